@@ -1,5 +1,5 @@
-//! From results to advice: rules look at the facts of every result, and what they find is ranked by what
-//! fixing it could bring. Pure.
+//! Turns results into advice. Rules examine every result, and their findings are ranked by the possible gain from a
+//! fix. These are pure functions.
 
 use consensus_bench_data::findings::{
     Background, Finding, GENERATOR_LIMITED, UNBATCHED, explains_disturbance, findings,
@@ -13,13 +13,13 @@ use protocol_core::Descriptor;
 
 use crate::measured;
 
-/// What could bring less than this is not worth a change.
+/// The minimum possible gain for which a change is recommended.
 const WORTH_IT: f64 = 0.05;
-/// The rule that says which resource is exhausted, as one always is under enough load.
+/// The rule that names the exhausted resource. Under enough load some resource always is exhausted.
 const EXHAUSTED: &str = "resource-constraint";
 
-/// Advice on all results of a run. `descriptor` knows protocols by name: without its descriptor nothing is known of a
-/// protocol's tunables.
+/// Returns advice on all results of a run. `descriptor` looks up a protocol by name; without a descriptor, the
+/// protocol's tunables are unknown.
 pub fn advise(
     results: &RunResults,
     descriptor: impl Fn(&str) -> Option<Descriptor>,
@@ -28,7 +28,7 @@ pub fn advise(
     advise_rows(&Vec::from_iter(results.results.iter().cloned().map(Row::from)), descriptor, background)
 }
 
-/// As [`advise`], on rows.
+/// Returns advice like [`advise`], but for rows.
 pub fn advise_rows(
     rows: &[Row],
     descriptor: impl Fn(&str) -> Option<Descriptor>,
@@ -42,7 +42,8 @@ pub fn advise_rows(
         let reason = reason_to_withhold(result);
         let heard = match (&reason, &result.outcome) {
             (None, _) => found,
-            // The generator is why it was disturbed, or time-outs why little or nothing was served.
+            // Keep the findings that explain the problem: a late generator for a disturbed run, or timeouts for a run
+            // that served little or nothing.
             (Some(_), Outcome::Completed) => found.into_iter().filter(explains_disturbance).collect(),
             (Some(_), Outcome::Failed { .. }) => found,
             (Some(_), _) => Vec::new(),
@@ -60,7 +61,7 @@ pub fn advise_rows(
     advice
 }
 
-/// Why nothing may rest on a result; none when something may.
+/// Returns the reason why no advice may be based on a result, or `None` if the result is usable.
 fn reason_to_withhold(result: &ScenarioResult) -> Option<String> {
     match &result.outcome {
         Outcome::Unsafe => Some("its safety check failed".into()),
@@ -96,13 +97,13 @@ fn add(advice: &mut Advice, result: &ScenarioResult, finding: Finding) {
     }
 }
 
-/// Whether a finding without a recommendation names something that its owner can fix, such as a leader that keeps its place
-/// with a stalled disk. The others only describe load, and are shown to nobody.
+/// Returns whether a finding without a recommendation is a defect that can be fixed, such as a leader that stays in
+/// office with a stalled disk. The other findings only describe the load, and are not shown.
 pub fn is_defect(symptom: &Symptom) -> bool {
     symptom.bottleneck.severity == Severity::High && symptom.bottleneck.rule != EXHAUSTED
 }
 
-/// Takes over from earlier advice on the same run what was tried.
+/// Copies the trial results from earlier advice on the same run.
 pub fn carry_over(before: &Advice, advice: &mut Advice) {
     for one in &mut advice.recommendations {
         let same = |other: &&Recommendation| {
@@ -117,8 +118,8 @@ pub fn carry_over(before: &Advice, advice: &mut Advice) {
     }
 }
 
-/// Sorts by what a change could bring times how sure it is; an overloaded generator comes before all else. A linger, which
-/// buys CPU time with response time, comes after what needs no such trade, and what was tried in vain comes last.
+/// Sorts by the possible gain times the confidence. An overloaded generator comes first. A linger, which trades
+/// response time for CPU time, comes after changes without such a trade-off. Changes that failed their trial come last.
 pub fn rank(recommendations: &mut [Recommendation]) {
     let score = |one: &Recommendation| {
         let sure = match one.confidence {
@@ -133,7 +134,7 @@ pub fn rank(recommendations: &mut [Recommendation]) {
             _ => sure * one.impact,
         }
     };
-    // Stable: of two that are worth the same, the one found first.
+    // The sort is stable, so ties keep the order in which they were found.
     recommendations.sort_by(|a, b| score(b).total_cmp(&score(a)));
 }
 

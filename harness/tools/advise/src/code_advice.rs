@@ -1,6 +1,6 @@
-//! Advice on code: the places in which the time of a commit goes, by a profile, and on what kind of work. A profile sees
-//! neither inputs nor what a change would save, so the advice names no remedy and predicts no gain.
-//! Settings are advised on by the results of a run, see [`crate::advice`].
+//! Advice on code, based on a profile: the functions in which a commit's CPU time is spent, and the kind of work that
+//! they do. A profile shows neither the inputs nor the possible savings, so the advice gives no remedy and predicts no
+//! gain. Advice on settings is based on a run's results instead; see [`crate::advice`].
 
 use std::cmp::Reverse;
 
@@ -18,35 +18,36 @@ use consensus_bench_profile::{
 };
 use consensus_bench_table::quantity;
 
-/// Share of the CPU time from which a place is worth a look.
+/// The share of the CPU time from which a function is reported.
 pub const WORTH_A_LOOK: f64 = 0.05;
-/// Places that are named of each protocol.
+/// The maximum number of functions reported for each protocol.
 const MOST: usize = 5;
-/// Share of a place's time from which a kind of work is named.
+/// The share of a function's time from which a kind of work is named.
 const MUCH: f64 = 0.4;
-/// A cost per commit that grows by less within a profile may be that of caches and tables that fill.
+/// The factor from which a cost per commit counts as growing. Smaller growth may come from caches and tables that fill
+/// up.
 const GROWS: f64 = 1.25;
-/// Below this sensitivity something else than CPU time limits the load.
+/// Below this sensitivity, something other than CPU time limits the load.
 const LIMITED: f64 = 0.3;
-/// Times the floor from which messages and flushes are too many. Healthy protocols announce some commits by messages of
-/// their own.
+/// The multiples of the floor from which messages and flushes count as excessive. Healthy protocols announce some
+/// commits in separate messages.
 const MESSAGES_OVER_FLOOR: f64 = 2.5;
 const FLUSHES_OVER_FLOOR: f64 = 1.5;
-/// Profiles that are looked through for the newest one of each protocol.
+/// The maximum number of profiles that are searched for each protocol's newest one.
 const LOOKED_THROUGH: usize = 100;
 
-/// What one rule says of a place.
+/// A rule's finding about a function.
 struct Observation {
     rule: &'static str,
-    /// What is special about the place, after its cost.
+    /// The explanation that follows the function's cost in the reason.
     because: String,
-    /// Where to look.
+    /// The suggested next step.
     action: String,
-    /// The kind of work that takes much of its time, with its share of that time.
+    /// The dominant kind of work, with its share of the function's time.
     work: Option<(&'static str, f64)>,
 }
 
-/// The places of a profile that are worth a change, the most expensive first.
+/// Returns recommendations for the functions in a profile that are worth changing, the most expensive first.
 pub fn of_profile(profile: &Attribution, places: &Places, source: &str) -> Vec<Recommendation> {
     let mut spent = places.to_change();
     spent.extend(places.with_spread_cost(WORTH_A_LOOK));
@@ -56,7 +57,8 @@ pub fn of_profile(profile: &Attribution, places: &Places, source: &str) -> Vec<R
     costly.chain(needless(profile, places, source)).collect()
 }
 
-/// Who sends more messages and asks for more flushes than such a protocol needs.
+/// Returns recommendations for the functions that cause the most messages or flushes, if the protocol uses more than it
+/// needs.
 fn needless<'a>(
     profile: &'a Attribution,
     places: &'a Places,
@@ -95,8 +97,8 @@ fn needless<'a>(
     })
 }
 
-/// Advice by the newest profile of each protocol that `is_asked` for, and of none that `knows` already. One of another
-/// build is named with the command that makes a new one.
+/// Returns advice from the newest profile of each protocol that `is_asked` accepts. A profile of another build is
+/// withheld, with the command that makes a new one.
 pub fn of_newest(
     store: &Store,
     (commit, machine): (Option<&str>, &str),
@@ -141,8 +143,8 @@ pub fn of_newest(
     advice
 }
 
-/// One line on the code of protocols that were measured: the first place of the newest profile of this build, or how to
-/// get one. None for those that can't be profiled here.
+/// Returns one line on the code of the measured protocols: the top hotspot in this build's newest profile, or the
+/// command that makes a profile. Returns `None` if `measured` is empty.
 pub fn in_a_line(store: &Store, build: (Option<&str>, &str), measured: &[(&str, &str)]) -> Option<String> {
     let found = of_newest(store, build, |name| measured.iter().any(|(_, protocol)| *protocol == name));
     let hotspots = found.recommendations.iter().filter_map(|one| Some((cpu_share(one)?, one)));
@@ -168,14 +170,14 @@ pub fn in_a_line(store: &Store, build: (Option<&str>, &str), measured: &[(&str, 
     )))
 }
 
-/// How a profile is called in evidence.
+/// Returns the name by which evidence refers to a profile.
 pub fn source(files: &ProfileFiles, profile: &Attribution) -> String {
     let run = files.folder.parent().and_then(std::path::Path::file_name).unwrap_or_default();
     let disturbed = if profile.disturbed.is_empty() { "" } else { ", disturbed" };
     format!("profile {}{disturbed}", run.to_string_lossy())
 }
 
-/// The command that makes such a profile.
+/// Returns the command that repeats a profile.
 fn command(profile: &Attribution) -> String {
     let of = &profile.profiled;
     let load = match of.load {
@@ -235,7 +237,7 @@ fn recommendation(
     on(place, profile, rule, share.value, (reason + &worth, action), evidence)
 }
 
-/// A recommendation for a place.
+/// Builds a recommendation for a function.
 fn on(
     place: &CodePlace,
     profile: &Attribution,
@@ -256,13 +258,13 @@ fn on(
         reason,
         evidence,
         expected: None,
-        // Shares hold on a busy machine too, times less so.
+        // A busy machine distorts times more than shares, so a disturbed profile is still used, with low confidence.
         confidence: if profile.disturbed.is_empty() { Confidence::Medium } else { Confidence::Low },
         status: Status::Untested,
     }
 }
 
-/// What holds the load back when CPU time doesn't.
+/// Describes the longest wait, which limits the load when CPU time does not.
 fn limit(profile: &Attribution) -> String {
     let longest =
         profile.waits.iter().flat_map(|waits| &waits.phases).max_by(|a, b| a.share.total_cmp(&b.share));
@@ -275,7 +277,7 @@ fn limit(profile: &Attribution) -> String {
     })
 }
 
-/// How the cost of a place grows, if it does.
+/// Describes the growth of a function's cost, if it grows.
 fn grows(place: &CodePlace) -> Option<String> {
     let is_more = |growth: &Bounded| growth.lower > GROWS;
     if let Some(growth) = place.growth.filter(is_more) {
@@ -288,7 +290,7 @@ fn grows(place: &CodePlace) -> Option<String> {
     Some(format!(". A commit costs {:.1} times as much there with more {}", growth.value, size.in_words()))
 }
 
-/// The rule that fits what is done in a place.
+/// Chooses the rule that matches a function's work.
 fn observation(place: &CodePlace) -> Observation {
     let [costly, copies, allocations, encoding, hashing, waking, growing, ..] = CODE_RULES;
     if let Some(because) = grows(place) {

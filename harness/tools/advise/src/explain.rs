@@ -1,4 +1,4 @@
-//! The pages of explanation, one for each rule: what it means, how it is found, what helps and when it misleads.
+//! The explanation of each rule: what it means, how it is detected, what helps and when it can mislead.
 
 /// Pages by the names of their rules, in alphabetical order.
 const PAGES: [(&str, &str); 32] = [
@@ -36,14 +36,14 @@ const PAGES: [(&str, &str); 32] = [
     ("window-too-small", include_str!("../rules/window-too-small.md")),
 ];
 
-/// A rule's page, as Markdown.
+/// Returns a rule's page as Markdown.
 pub fn page(rule: &str) -> Option<&'static str> {
     // Stored advice may have the rule's other name.
     let rule = if rule == "computed-again" { "hashing-heavy" } else { rule };
     PAGES.iter().find(|(name, _)| *name == rule).map(|(_, page)| *page)
 }
 
-/// All rules that have a page, each with the first sentence of it.
+/// Returns all rules that have a page, each with the page's first sentence.
 pub fn pages() -> impl Iterator<Item = (&'static str, &'static str)> {
     PAGES.into_iter().map(|(name, page)| {
         let body = page.lines().skip(1).find(|line| !line.is_empty()).unwrap_or_default();
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn each_page_says_what_a_reader_asks() {
+    fn each_page_has_the_required_sections() {
         for (name, page) in PAGES {
             assert!(page.starts_with(&format!("# {name}\n\n")), "{name}");
             for head in ["\n## How it is found\n", "\n## What helps\n", "\n## When it misleads\n"] {

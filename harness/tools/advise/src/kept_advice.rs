@@ -1,4 +1,4 @@
-//! Advice in a run's folder, and what that folder knows beside results.
+//! Stores advice in a run's folder, and gathers the context for advice from profiles and the history.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,23 +18,23 @@ use consensus_bench_profile::{
 };
 
 const ALLOCATIONS: &str = "allocations_per_commit";
-/// Functions that are named of each kind of work.
+/// The number of functions that are named for each kind of work.
 const PLACES: usize = 3;
-/// Earlier runs, at least, whose median is usual.
+/// The minimum number of earlier runs whose median counts as the usual value.
 const FEWEST_RUNS: usize = 3;
 
-/// The advice on a run, within its folder.
+/// The name of the file with a run's advice, in the run's folder.
 pub const ADVICE_FILE: &str = "advice.json";
 
 const ADVICE: Document = Document { what: "advice on a run", version: 1 };
 
-/// Writes the advice on a run into its folder, whole or not at all.
+/// Writes a run's advice into its folder atomically.
 pub fn write(folder: &Path, advice: &Advice) -> Result<(), FileError> {
     ADVICE.write(&folder.join(ADVICE_FILE), advice)
 }
 
-/// The advice that is kept in a run's folder; none when there is no such file. A stored verdict that rests on disturbed
-/// blocks is taken back.
+/// Reads the advice in a run's folder, or returns `None` if there is none. A stored verdict that is based on disturbed
+/// blocks is withdrawn.
 pub fn read(folder: &Path) -> Result<Option<Advice>, FileError> {
     let mut advice: Advice = match ADVICE.read_or_older(&folder.join(ADVICE_FILE)) {
         Err(FileError::Missing { .. }) => return Ok(None),
@@ -46,8 +46,7 @@ pub fn read(folder: &Path) -> Result<Option<Advice>, FileError> {
     Ok(Some(advice))
 }
 
-/// What is known of a run beside its results: the profiles of its work and the history. A profile that was disturbed
-/// is none.
+/// Gathers the context of a run from its profiles and the history. Disturbed profiles are ignored.
 pub fn background_of(folder: &Path, run: &RunResults, store: &Store) -> Background {
     let mut background = Background::default();
     for found in profiles_of(run, folder, store) {
@@ -55,7 +54,7 @@ pub fn background_of(folder: &Path, run: &RunResults, store: &Store) -> Backgrou
         if profile.disturbed.is_empty() {
             let key = (profile.profiled.protocol.clone(), profile.profiled.scenario.clone());
             let source = code_advice::source(&found.files, &profile);
-            // With the costs of functions places in code are advised on by themselves.
+            // If the profile has per-function costs, the advice on code is given separately.
             let protocol = match found.files.places() {
                 Ok(Some(places)) => to_change(&places, &source),
                 _ => {
@@ -88,7 +87,7 @@ pub fn background_of(folder: &Path, run: &RunResults, store: &Store) -> Backgrou
     background
 }
 
-/// Advice on code by the profiles of a run's work.
+/// Returns advice on code, based on the profiles that match a run.
 pub fn on_code(folder: &Path, run: &RunResults, store: &Store) -> Vec<Recommendation> {
     let of = |found: FoundProfile| {
         let places = found.files.places().ok().flatten().unwrap_or_default();
@@ -101,7 +100,7 @@ pub fn on_code(folder: &Path, run: &RunResults, store: &Store) -> Vec<Recommenda
     profiles_of(run, folder, store).into_iter().flat_map(of).collect()
 }
 
-/// The author's functions in which most time is spent, with the libraries that they use.
+/// Returns the author's most expensive functions, including the libraries that they call.
 fn to_change(places: &consensus_bench_profile::Places, source: &str) -> Vec<Evidence> {
     let place = |place: CodePlace| Evidence {
         what: format!("{} {}", place.place(), place.name),
@@ -113,7 +112,7 @@ fn to_change(places: &consensus_bench_profile::Places, source: &str) -> Vec<Evid
     places.to_change().into_iter().take(PLACES).map(place).collect()
 }
 
-/// The functions that do work of these kinds, with their share of the CPU time.
+/// Returns the functions that do these kinds of work, with their shares of the CPU time.
 fn functions(profile: &Attribution, kinds: &[Kind], source: &str) -> Vec<Evidence> {
     let place = |function: &Share<String>| Evidence {
         what: function.of.clone(),
@@ -125,9 +124,9 @@ fn functions(profile: &Attribution, kinds: &[Kind], source: &str) -> Vec<Evidenc
     profile.functions_of(kinds).take(PLACES).map(place).collect()
 }
 
-/// What earlier runs took from the heap, as medians: of undisturbed ones of the same scenario and settings, and in
-/// virtual time of each combination. Nothing where the history can't be read: it only sharpens what counts say by
-/// themselves.
+/// Returns the median allocations per commit of earlier undisturbed runs with the same scenario and settings, in
+/// virtual time for each combination. The result is empty if the history cannot be read, because the history only
+/// refines the advice that the counts give anyway.
 fn usual(run: &RunResults, store: &Store) -> BTreeMap<(String, String), BTreeMap<String, f64>> {
     let Ok(Some(history)) = History::open_existing(&store.history_path()) else {
         return BTreeMap::new();

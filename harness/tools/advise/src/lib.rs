@@ -1,5 +1,5 @@
-//! What to change: advice on settings and on code, trials that measure a change side by side, and the search for better
-//! settings.
+//! Recommends changes: advice on settings and on code, trials that measure a change side by side with the current
+//! settings, and the search for better settings.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 

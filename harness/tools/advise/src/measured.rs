@@ -1,7 +1,7 @@
-//! What was measured of a recommendation, and its words for every output: the gain and price of a setting, and the share of
-//! the CPU time that a function takes.
+//! The measurements behind a recommendation, and their wording in every output: the gain and the price of a setting,
+//! and a function's share of the CPU time. The *price* is any other metric that a change makes worse.
 //!
-//! [`Recommendation`] is a released type, so these numbers are kept as its evidence.
+//! [`Recommendation`] is a released type and cannot grow, so these numbers are stored in its evidence.
 
 use consensus_bench_load::quantity;
 use protocol_core::{DriverOptions, StorageSpec};
@@ -12,7 +12,7 @@ use consensus_bench_data::results::{Change, Effect, Evidence, Recommendation, St
 
 /// The name of the evidence that holds a function's share of the CPU time.
 pub const CPU_SHARE: &str = "share of the CPU time, with the libraries that it uses";
-/// How the name of the evidence begins that holds the share of a kind of work in a function's time.
+/// The name prefix of the evidence that holds the share of a kind of work in a function's time.
 pub const SPENT_ON: &str = "share of that spent on ";
 
 /// Sources of the evidence from a trial.
@@ -32,7 +32,7 @@ pub struct Shift {
 }
 
 impl Shift {
-    /// `p50 20.0 µs → 550 µs`.
+    /// Formats the shift, as in `p50 20.0 µs → 550 µs`.
     pub fn in_words(&self) -> String {
         let [before, after] = [self.before, self.after].map(|value| quantity::in_unit(value, self.unit()));
         format!("{} {before} → {after}", metric_in_words(&self.metric))
@@ -53,8 +53,8 @@ impl Shift {
     }
 }
 
-/// Enters the outcome of a trial in place of any earlier one. `shifts` are those of the trial's own metric and of every
-/// metric that got worse. `disturbed_blocks` explains a trial that ended without a status.
+/// Records the outcome of a trial, replacing any earlier one. `shifts` covers the trial's own metric and every metric
+/// that got worse. `disturbed_blocks` explains a trial that ended without a status.
 pub fn enter_trial(one: &mut Recommendation, status: Status, shifts: &[Shift], disturbed_blocks: usize) {
     one.evidence.retain(|seen| !is_of_trial(seen));
     one.evidence.extend(shifts.iter().flat_map(Shift::evidence));
@@ -70,12 +70,12 @@ pub fn enter_trial(one: &mut Recommendation, status: Status, shifts: &[Shift], d
     one.status = status;
 }
 
-/// Whether a number is from a trial, and not from the run.
+/// Returns whether a piece of evidence comes from a trial rather than from the run.
 pub fn is_of_trial(seen: &Evidence) -> bool {
     [TRIAL, BEFORE, AFTER].contains(&seen.source.as_str())
 }
 
-/// Takes back a verdict that rests on disturbed blocks, as stored advice may have it.
+/// Withdraws a verdict that is based on disturbed blocks, which stored advice may contain.
 pub fn without_disturbed_verdict(status: Status) -> Status {
     match status {
         Status::Verified { effect, disturbed } | Status::Refuted { effect, disturbed }
@@ -88,18 +88,19 @@ pub fn without_disturbed_verdict(status: Status) -> Status {
     }
 }
 
-/// Whether it rests on measurements alone. A setting does so only when undisturbed blocks of a trial have confirmed it.
+/// Returns whether a recommendation is based on measurements alone. For a setting, undisturbed blocks of a trial must
+/// have confirmed it.
 pub fn is_measured(one: &Recommendation) -> bool {
     match (&one.change, &one.status) {
         (_, Status::Verified { disturbed, .. } | Status::Rescued { disturbed, .. }) => disturbed.is_empty(),
         (Change::Code { .. }, Status::Untested) => true,
-        // With a prediction it is a setting of the scenario.
+        // A change with a prediction is a setting of the scenario.
         (Change::Surroundings { .. }, Status::Untested) => one.expected.is_none(),
         _ => false,
     }
 }
 
-/// What to do, and whose setting it is if it is not the library's.
+/// Describes the recommended change, and names the owner of a setting that is not the library's.
 pub fn change_in_words(one: &Recommendation) -> String {
     let owner =
         |name: &str| owner_of(name).map_or_else(String::new, |owner| format!(" (a setting of {owner})"));
@@ -112,7 +113,7 @@ pub fn change_in_words(one: &Recommendation) -> String {
     change + &String::from_iter(others)
 }
 
-/// Whose a setting is that protocols list although neither their library nor their server has it.
+/// Returns the owner of a setting that protocols list although their library or server does not have it.
 pub fn owner_of(setting: &str) -> Option<&'static str> {
     let is_among = |names: [&str; 2]| names.contains(&setting);
     if is_among([DriverOptions::LINGER.name, DriverOptions::LARGEST_PROPOSAL.name]) {
@@ -126,8 +127,8 @@ pub fn owner_of(setting: &str) -> Option<&'static str> {
     }
 }
 
-/// The gain and the price of a confirmed setting: `a trade: CPU time -25 %, p50 20.0 µs → 550 µs`. Of another one only a
-/// price that is known beforehand.
+/// Describes the gain and the price of a confirmed setting, as in `a trade: CPU time -25 %, p50 20.0 µs → 550 µs`. For
+/// an unconfirmed setting it returns only a price that is known in advance.
 pub fn gain_and_price(one: &Recommendation) -> Option<String> {
     let shifts = shifts_of(one);
     let (gain, mut price) = match &one.status {
@@ -140,7 +141,7 @@ pub fn gain_and_price(one: &Recommendation) -> Option<String> {
         }
         _ => return known_price(&one.rule).map(|price| format!("a trade: {price}")),
     };
-    // A trial sees how long responses wait for a linger, but it has no faults.
+    // A trial measures the price of a linger, but not the prices that only show under faults.
     if one.rule != UNBATCHED || price.is_empty() {
         price.extend(known_price(&one.rule).map(|price| format!("but {price}")));
     }
@@ -151,7 +152,7 @@ pub fn gain_and_price(one: &Recommendation) -> Option<String> {
     })
 }
 
-/// What the change of a rule costs in any case.
+/// Returns the price that a rule's change always has.
 fn known_price(rule: &str) -> Option<&'static str> {
     match rule {
         UNBATCHED => Some("responses wait for the linger"),
@@ -186,12 +187,13 @@ fn metric_in_words(metric: &str) -> &str {
     }
 }
 
-/// The share of the CPU time that a profile found in the function; none for other advice.
+/// Returns a hotspot's share of the CPU time, or `None` for other advice.
 pub fn cpu_share(one: &Recommendation) -> Option<f64> {
     one.evidence.iter().find(|seen| seen.what == CPU_SHARE).map(|seen| seen.value)
 }
 
-/// `raft/src/raft.rs:7 (step) takes 16 % of the CPU time, 80 % of that for copies`; none for other advice.
+/// Describes a hotspot, or returns `None` for other advice. For example:
+/// `raft/src/raft.rs:7 (step) takes 16 % of the CPU time, 80 % of that for copies`.
 pub fn hotspot_in_words(one: &Recommendation) -> Option<String> {
     let Change::Code { place, .. } = &one.change else { return None };
     let work = one.evidence.iter().find_map(|seen| Some((seen.value, seen.what.strip_prefix(SPENT_ON)?)));

@@ -1,4 +1,4 @@
-//! Advice for people: as text, and as Markdown.
+//! Formats advice as text and as Markdown.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -10,7 +10,7 @@ use consensus_bench_data::results::{Advice, Confidence, Effect, Evidence, Recomm
 
 use consensus_bench_table::{Table, markdown_text};
 
-/// Advice as text for a terminal, the most promising first.
+/// Formats advice for a terminal, the most promising first.
 pub fn text(advice: &Advice) -> String {
     let mut text = String::new();
     for (index, one) in advice.recommendations.iter().enumerate() {
@@ -49,7 +49,7 @@ pub fn text(advice: &Advice) -> String {
     text.trim_end().into()
 }
 
-/// The same as Markdown.
+/// Formats advice as Markdown.
 pub fn markdown(advice: &Advice) -> String {
     let mut table =
         Table::new(&["", "protocol", "scenario", "change", "why", "effect", "sure"]).right_aligned(&[]);
@@ -87,7 +87,7 @@ fn defects(advice: &Advice) -> impl Iterator<Item = String> {
     defects.map(|one| format!("defect of {}, {}: {}", one.protocol, one.scenario, one.bottleneck.evidence))
 }
 
-/// Why there is nothing to recommend.
+/// Returns the message that explains why there is nothing to recommend.
 fn nothing(advice: &Advice) -> String {
     let why = match (advice.withheld.is_empty(), advice.symptoms.is_empty()) {
         (false, _) => "some results are unreliable, and in the others no rule found a worthwhile change",
@@ -106,7 +106,7 @@ fn evidence(seen: &Evidence) -> String {
     format!("{} = {}{unit}{against} ({})", seen.what, number(seen.value), seen.source)
 }
 
-/// A prediction is of interest until a trial has measured the gain. Nothing predicts what a change of code gains.
+/// Formats the predicted gain, unless a trial has measured it. Changes of code have no prediction.
 fn expected(one: &Recommendation) -> Option<String> {
     let predicted = one.expected.as_ref().filter(|_| !is_measured(one))?;
     Some(match predicted.lower < predicted.upper {
@@ -115,7 +115,7 @@ fn expected(one: &Recommendation) -> Option<String> {
     })
 }
 
-/// What is expected and what is known of the change, in one cell.
+/// Formats the predicted and the measured effect of a change for one table cell.
 fn outcome(one: &Recommendation) -> String {
     let expected = expected(one).map(|expected| format!("expected: {expected}"));
     let parts = Vec::from_iter(expected.into_iter().chain(gain_and_price(one)));
@@ -248,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn names_in_advice_are_no_markup() {
+    fn markdown_escapes_names_in_advice() {
         let mut advice = some_advice();
         advice.recommendations[1].change = Change::Code { place: "Vec<T>::push".into(), action: "x".into() };
         advice.withheld[0].reason = "<img>".into();

@@ -1,4 +1,5 @@
-//! What enters and leaves: the files of other tools, files for them, and receipts with which others check a run.
+//! Imports the files of other tools, exports results for other tools, and writes receipts with which others can check a
+//! run.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 

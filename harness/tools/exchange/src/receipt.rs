@@ -1,4 +1,5 @@
-//! A receipt: what a stranger needs to run a result again, and which of its numbers should then hold.
+//! Receipts. A receipt holds everything that someone else needs to repeat a run, and the numbers that should then be
+//! reproduced.
 
 mod check;
 mod comparison;
@@ -25,80 +26,83 @@ use consensus_bench_data::results::{
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Hooks, Scenario};
 
-/// Metrics whose ratio between protocols that ran in turns should hold elsewhere.
+/// The metrics whose ratios between interleaved protocols should be reproducible on other machines.
 const IN_RATIOS: [&str; 4] =
     ["response_ns_p50", "cpu_ns_per_commit", "messages_per_commit", "bytes_per_commit"];
-/// The interval of a ratio is wider by this factor on either side: that of one run knows nothing of other runs.
+/// The factor by which a ratio's interval is widened on each side, because the interval of one run does not include the
+/// variation between runs.
 const BETWEEN_RUNS: f64 = 1.1;
-/// Significant digits of counts, and of what was timed.
+/// The significant digits kept of counts and of timed metrics.
 const EXACT_DIGITS: usize = 12;
 const TIMED_DIGITS: usize = 4;
 
-/// One run, as far as others can check it.
+/// The parts of a run that others can check.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Receipt {
-    /// The run's id, which is its time.
+    /// The run's id, which is its timestamp.
     pub run_id: String,
-    /// Version, commit, machine and topologies. Of the command only the program's name: arguments may name private hosts.
+    /// The version, commit, machine and topologies. The command is reduced to the program's name, because its arguments
+    /// may name private hosts.
     pub manifest: Manifest,
-    /// Git's id of the commit's `Cargo.lock`; none where the working tree was changed, or is not in git.
+    /// The Git object id of the commit's `Cargo.lock`, or `None` if the working tree was modified or is not in Git.
     pub lock_file: Option<String>,
-    /// [`digest`] of the program; none when it was built again since.
+    /// The [`digest`] of the program, or `None` if it has been rebuilt since the run.
     pub program: Option<String>,
-    /// One for each protocol and scenario.
+    /// A row for each protocol and scenario.
     pub rows: Vec<ReceiptRow>,
 }
 
-/// One protocol under one scenario.
+/// The result of one protocol in one scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct ReceiptRow {
-    /// Its name in the suite.
+    /// The protocol's name in the suite.
     pub protocol: String,
-    /// Library or server, with its version.
+    /// The library or server, with its version.
     pub implementation: String,
-    /// As it ran, with its seed and without hooks.
+    /// The scenario as it ran, with its seed but without hooks.
     pub scenario: Scenario,
-    /// What was done, where the scenario alone does not say it.
+    /// The work that was done, if the scenario alone does not describe it.
     #[doc(hidden)]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<StoredWork>,
-    /// Those that differ from the defaults.
+    /// The settings that differ from the defaults.
     pub settings: BTreeMap<String, f64>,
-    /// How it ended.
+    /// The outcome of the row.
     pub outcome: Outcome,
-    /// Why its times are not to be trusted.
+    /// The reasons why the row's times are unreliable.
     pub disturbed: Vec<String>,
-    /// What the safety check saw.
+    /// The result of the safety check.
     pub safety: Safety,
-    /// Counts, which are equal on every machine.
+    /// The counts, which are equal on every machine.
     pub equal: BTreeMap<String, f64>,
-    /// Ratios that should hold on another machine: by the protocol that they are to, and by metric.
+    /// The ratios that should hold on another machine, by reference protocol and metric.
     pub ratios: BTreeMap<String, BTreeMap<String, Bounded>>,
-    /// What the cycles of faults in real time should show on another machine too, by fault and question.
+    /// The results of real-time fault cycles that should hold on another machine too, by fault and question.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub verdicts: BTreeMap<String, Tally>,
-    /// Times and rates, which are this machine's own.
+    /// The times and rates, which are specific to this machine.
     pub own: BTreeMap<String, Bounded>,
-    /// The counts, times and rates that are not simply exact or measured, with what they are.
+    /// The kinds of those counts, times and rates that are not plain exact or measured values, such as bounds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub numbers: BTreeMap<String, Qualified>,
-    /// Response times of the measured phase in nanoseconds, encoded as in an HdrHistogram log.
+    /// The response times of the measured phase in nanoseconds, encoded as in an HdrHistogram log.
     pub histogram: Option<String>,
 }
 
-/// A value, and the lower and upper end of its interval. Without an interval all three are the same.
+/// A value with the lower and upper end of its confidence interval. Without an interval, all three are equal.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Bounded(pub f64, pub f64, pub f64);
 
 impl Receipt {
-    /// What the results say; lock file, program and histograms are for those to add who know the run's folder.
+    /// Builds a receipt from a run's results. The caller adds the lock file, the program and the histograms, which are
+    /// not part of the results.
     pub fn of(run: &RunResults) -> Receipt {
         Receipt::of_rows(run, &Vec::from_iter(run.results.iter().cloned().map(Row::from)))
     }
 
-    /// The same with the run's rows, whose events and sizes the receipt then holds.
+    /// Builds a receipt from a run's results and rows, so that it also holds the rows' events and sizes.
     #[doc(hidden)]
     pub fn of_rows(run: &RunResults, rows: &[Row]) -> Receipt {
         let mut manifest = run.manifest.clone();
@@ -120,7 +124,7 @@ impl ReceiptRow {
         let named = |metric: &&Metric| Some((metric.name.clone(), number(result, &metric.name)?));
         let qualified =
             |metric: &&Metric| Some((metric.name.clone(), Qualified::of(result.number_of(metric))?));
-        // Each ratio is to the first of those that promise the same and did equal work.
+        // Ratios are relative to the first protocol that has the same guarantee and did equal work.
         let task = row.task();
         let alike = all
             .iter()
@@ -156,13 +160,13 @@ impl ReceiptRow {
         }
     }
 
-    /// `scenario/protocol`.
+    /// Returns `scenario/protocol`.
     pub fn id(&self) -> String {
         format!("{}/{}", self.scenario.name, self.protocol)
     }
 }
 
-/// A metric of a row as a receipt holds it. No other place takes the value of a metric.
+/// Returns a row's metric in the form that a receipt stores. All metric values in a receipt go through this function.
 fn number(result: &ScenarioResult, name: &str) -> Option<Bounded> {
     let metric = result.metric(name)?;
     if metric.class == Class::Exact {
@@ -174,7 +178,8 @@ fn number(result: &ScenarioResult, name: &str) -> Option<Bounded> {
     Some(Bounded::new([value, lower.unwrap_or(value), upper.unwrap_or(value)]))
 }
 
-/// Whether it ran in turns with others, at a fixed rate: a rising one ends where the machine does.
+/// Returns whether the row was checked and interleaved with others at a fixed rate. A rising rate is excluded, because
+/// it ends at the machine's limit.
 fn takes_turns(result: &ScenarioResult) -> bool {
     let scenario = &result.scenario;
     result.safety.checked
@@ -188,8 +193,8 @@ impl Bounded {
         Bounded(value, lower.min(value), upper.max(value))
     }
 
-    /// The errors of both rows add in quadrature, as logarithms. Noise that both met in their turns cancels, so this is
-    /// rather too wide.
+    /// Divides two values and adds their logarithmic errors in quadrature. Noise that affected both interleaved rows
+    /// cancels in the ratio, so the interval tends to be too wide.
     fn ratio(Bounded(value, lower, upper): Bounded, Bounded(base, least, most): Bounded) -> Option<Bounded> {
         let error = |one: f64, other: f64| one.ln().hypot(other.ln()).exp() * BETWEEN_RUNS;
         let ratio = value / base;

@@ -1,4 +1,4 @@
-//! `consensus-bench history`: what earlier runs measured.
+//! `consensus-bench history`: shows and manages the results of earlier runs.
 
 mod text;
 mod trend;
@@ -141,7 +141,7 @@ pub struct Filters {
     since: Option<String>,
 }
 
-/// Runs the command, and gives its exit code.
+/// Runs the command and returns its exit code.
 pub fn run(command: HistoryCommand) -> Result<u8, Failure> {
     match command {
         HistoryCommand::List { filters, limit, format } => list(&filters.filter(Some(limit))?, format)?,
@@ -184,7 +184,7 @@ impl Filters {
 fn list(filter: &Filter, format: Format) -> Result<(), Failure> {
     let path = store().history_path();
     let Some(history) = History::open_existing(&path)? else {
-        // Nothing is a list too, and a program that reads one gets one.
+        // Programs that read the JSON expect a list, even if it is empty.
         match format {
             Format::Text => say!("{}", nothing_recorded(&path)),
             Format::Json => say!("[]"),
@@ -281,7 +281,7 @@ fn export(filter: &Filter, format: ExportFormat, output: Option<&Path>) -> Resul
     if is_read { written } else { Ok(()) }
 }
 
-/// The history of this store, which must be there.
+/// Opens the store's history, and fails if there is none.
 fn recorded() -> Result<History, Failure> {
     let path = store().history_path();
     History::open_existing(&path)?.ok_or_else(|| Failure::usage(nothing_recorded(&path)))
@@ -294,7 +294,7 @@ fn nothing_recorded(path: &Path) -> String {
     )
 }
 
-/// What there is, when what was asked for is not.
+/// Returns the message for a filter that matches no entry. It lists the available namespaces, protocols and scenarios.
 fn no_match(history: &History) -> Result<String, HistoryError> {
     let (namespaces, protocols, scenarios) =
         (history.namespaces()?, history.protocols()?, history.scenarios()?);

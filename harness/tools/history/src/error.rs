@@ -1,4 +1,4 @@
-//! Why the history does not do what it was asked. One line that says how to go on.
+//! The errors of the history. Each message is one line and gives the remedy.
 
 use std::path::{Path, PathBuf};
 
@@ -9,23 +9,23 @@ use thiserror::Error;
 use super::schema::{PATIENCE, VERSION};
 use super::{EntryId, KEEP_FOR_VARIABLE};
 
-/// Why something was not recorded or found.
+/// An error while recording to or reading from the history.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum HistoryError {
-    /// The folder of the database can't be made.
+    /// The database's folder cannot be created.
     #[error("{}: can't make this folder: {source}", path.display())]
     Folder { path: PathBuf, source: std::io::Error },
-    /// The file holds something else. It is left as it is.
+    /// The file is not a database. It is left unchanged.
     #[error("{}: not a database; move this file away, and the next run starts a new history", path.display())]
     NotADatabase { path: PathBuf },
-    /// A database, but not one of ours. It is left as it is.
+    /// The file is another program's database. It is left unchanged.
     #[error(
         "{}: a database of another program; move this file away, and the next run starts a new history",
         path.display()
     )]
     NotAHistory { path: PathBuf },
-    /// The writer knew tables that this version doesn't.
+    /// The database was written by a later version, with a schema that this version does not know.
     #[error(
         "{}: written by a later version (history {found}, this one reads up to {VERSION}): \
          update consensus-bench",
@@ -33,16 +33,16 @@ pub enum HistoryError {
     )]
     LaterVersion {
         path: PathBuf,
-        /// Version of the file.
+        /// The schema version of the file.
         found: i64,
     },
-    /// The database contradicts itself.
+    /// The database is corrupt.
     #[error(
         "{}: damaged ({reason}); move this file away, and the next run starts a new history",
         path.display()
     )]
     Damaged { path: PathBuf, reason: String },
-    /// Another process writes and does not come to an end.
+    /// Another process held the write lock until the timeout.
     #[error(
         "{}: another process has kept it locked for {} s; end that process or try again",
         path.display(),
@@ -52,16 +52,16 @@ pub enum HistoryError {
     /// The system or SQLite failed.
     #[error("{}: {}", path.display(), said_of(source))]
     Database { path: PathBuf, source: rusqlite::Error },
-    /// Not a time to keep entries for.
+    /// The retention time is not a valid age.
     #[error(
         "`{KEEP_FOR_VARIABLE}={text}` is not a valid age: write a number with its unit, as in 90d, 12h, \
          30min or 3months"
     )]
     BadAge {
-        /// What the variable says.
+        /// The value of the environment variable.
         text: String,
     },
-    /// Not a name for a namespace.
+    /// The namespace name is invalid.
     #[error(
         "`{name}` is not a valid namespace name: use letters, digits, `.`, `_` and `-`, do not start with `.`, and \
          avoid the reserved name `latest`"
@@ -75,27 +75,27 @@ pub enum HistoryError {
     #[error("no metric `{name}`; {known}")]
     UnknownMetric {
         name: String,
-        /// The nearest names, as half a sentence.
+        /// A clause that lists the most similar names.
         known: String,
     },
-    /// This result could be recorded, but never read back.
+    /// The result was not recorded, because it could not be parsed again after serialization.
     #[error("{key}: not recorded, because it could not be read back: {reason}")]
     NotReadableBack { key: String, reason: String },
-    /// The writer of an entry knew a schema of results that this version doesn't.
+    /// The entry was written by a later version, with a result schema that this version does not know.
     #[error(
         "entry {id}: recorded by a later version (schema {found}, this one reads up to {SCHEMA_VERSION}): \
          update consensus-bench"
     )]
     LaterResult {
         id: EntryId,
-        /// Schema of its result.
+        /// The schema version of the entry's result.
         found: u32,
     },
-    /// The result of an entry is not one.
+    /// The entry's result cannot be parsed.
     #[error("entry {id}: not a valid result: {reason}; the results file in its run's folder may have it")]
     BadResult {
         id: EntryId,
-        /// What and where, on one line.
+        /// The parse error and its position, on one line.
         reason: String,
     },
     /// Entries can't be written as JSON.
@@ -117,7 +117,7 @@ fn said_of(source: &rusqlite::Error) -> String {
 }
 
 impl HistoryError {
-    /// What an error of SQLite means for its user.
+    /// Converts an SQLite error into the matching variant.
     pub(super) fn of(path: &Path, source: rusqlite::Error) -> Self {
         let path = path.to_path_buf();
         match source.sqlite_error_code() {

@@ -1,4 +1,4 @@
-//! The history for other programs: everything as JSON, or a line per number as CSV.
+//! Exports the history for other programs: in full as JSON, or with a line per number as CSV.
 
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -17,7 +17,7 @@ pub enum ExportFormat {
     Csv,
 }
 
-/// Heads of the CSV's columns.
+/// The column headings of the CSV.
 const HEADS: [&str; 18] = [
     "id",
     "recorded",
@@ -39,11 +39,11 @@ const HEADS: [&str; 18] = [
     "unit",
 ];
 
-/// The year 10000, which [`timestamp`]'s format has no digits for.
+/// The start of the year 10000, which the format of [`timestamp`] cannot represent.
 const END_OF_CALENDAR: Duration = Duration::from_secs(253_402_300_800);
 
 impl History {
-    /// Entries as text in the given format, oldest first, without a line break at the end.
+    /// Returns the entries as text in the given format, oldest first and without a final line break.
     pub fn export(&self, filter: &Filter, format: ExportFormat) -> Result<String, HistoryError> {
         let mut text = String::new();
         self.export_each(filter, format, |piece| {
@@ -54,7 +54,7 @@ impl History {
         Ok(text)
     }
 
-    /// The same in pieces, with a line break at the end: one entry at a time is held, however many there are.
+    /// Passes the export to `write` in pieces, with a final line break. Only one entry at a time is held in memory.
     pub fn export_each<E: From<HistoryError>>(
         &self,
         filter: &Filter,
@@ -67,7 +67,7 @@ impl History {
                 self.each_entry(filter, |entry| -> Result<(), E> {
                     let text =
                         serde_json::to_string_pretty(&self.planned(&entry)?).map_err(HistoryError::from)?;
-                    // Texts within JSON contain no line breaks.
+                    // JSON strings contain no literal line breaks, so indenting this way is safe.
                     write(&format!("{before}\n  {}", text.replace('\n', "\n  ")))?;
                     before = ",";
                     Ok(())
@@ -82,7 +82,7 @@ impl History {
     }
 }
 
-/// A time as people and spreadsheets read it: `2026-11-21T11:45:00.123Z`.
+/// Formats a time for people and spreadsheets, as in `2026-11-21T11:45:00.123Z`.
 pub fn timestamp(unix_ms: i64) -> String {
     let since_1970 = Duration::from_millis(unix_ms.try_into().unwrap_or(0));
     if since_1970 >= END_OF_CALENDAR {
@@ -95,20 +95,20 @@ fn csv(lines: &[[String; HEADS.len()]]) -> Result<String, HistoryError> {
     let mut writer = csv::Writer::from_writer(Vec::new());
     lines.iter().try_for_each(|line| writer.write_record(line))?;
     let bytes = writer.into_inner().map_err(|error| csv::Error::from(error.into_error()))?;
-    // All that went in was text.
+    // All fields were strings, so the bytes are valid UTF-8.
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// A line for each metric.
+/// Returns a CSV line for each metric of an entry.
 fn lines(Entry { summary, result }: &Entry) -> Vec<[String; HEADS.len()]> {
     match metrics_of(result) {
-        // A failure has no metrics, and must not be missing.
+        // A failed entry has no metrics, but must still appear.
         [] => vec![line(summary, None)],
         metrics => metrics.iter().map(|metric| line(summary, Some(metric))).collect(),
     }
 }
 
-/// What does not apply is empty.
+/// Returns one CSV line. Fields that do not apply are empty.
 fn line(entry: &Summary, metric: Option<&Metric>) -> [String; HEADS.len()] {
     let number = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
     [

@@ -1,10 +1,8 @@
-//! The history: the results of all runs in one SQLite database, so that a metric can be looked at over
-//! time.
+//! The history: one SQLite database with the results of all runs, in which a metric can be followed over time.
 //!
-//! A run's folder holds what a run measured, the history what was measured of late. Entries expire,
-//! so that the database does not grow for ever; one that is pinned stays. Each entry is written in one
-//! transaction: whenever a process is killed, the database opens again and holds every entry that was
-//! recorded, whole.
+//! A run's folder holds the results of that run, and the history holds the results of all recent runs. Entries expire
+//! unless they are pinned, so the database does not grow forever. Each entry is written in one transaction: if a
+//! process is killed at any point, the database still opens and every recorded entry is complete.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
@@ -40,16 +38,16 @@ pub use series::{AllSeries, Observation, Series, SeriesOptions};
 pub use trend::{Change, DEFAULT_SIGNIFICANCE, Direction, Drift, MOST_OBSERVATIONS, Trend, Trends, drifts};
 pub use trials::{TRIAL_RETENTION, TrialConditions, TrialEntry};
 
-/// How long an entry is kept unless something else is asked for: a trend takes a dozen runs, which may be weeks.
+/// The default time for which an entry is kept. A trend needs a dozen runs, which may take weeks.
 pub const DEFAULT_RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
-/// The namespace of entries unless another is asked for.
+/// The default namespace of entries.
 pub const DEFAULT_NAMESPACE: &str = "default";
 
-/// Names the namespace of entries, where no flag does.
+/// The environment variable that sets the namespace of entries, unless a flag does.
 pub const NAMESPACE_VARIABLE: &str = "CONSENSUS_BENCH_NAMESPACE";
 
-/// How long entries are kept, as `30d`, where no flag says.
+/// The environment variable that sets how long entries are kept, as in `30d`, unless a flag does.
 pub const KEEP_FOR_VARIABLE: &str = "CONSENSUS_BENCH_KEEP_FOR";
 
 /// An open history.
@@ -57,23 +55,24 @@ pub const KEEP_FOR_VARIABLE: &str = "CONSENSUS_BENCH_KEEP_FOR";
 pub struct History {
     path: PathBuf,
     connection: Connection,
-    /// False for an earlier version that may not be written, and so was not migrated.
+    /// Whether the table of plans exists. It is missing from an older database that is read-only and so was not
+    /// migrated.
     has_plans: bool,
 }
 
-/// Names an entry; later entries have larger ones, and none is given twice.
+/// The id of an entry. Later entries have larger ids, and ids are never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct EntryId(i64);
 
-/// Under which name and for how long an entry is kept.
+/// The namespace and lifetime of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Retention {
-    /// Keeps entries of different purposes apart.
+    /// The namespace, which separates entries recorded for different purposes.
     pub namespace: String,
-    /// How long; none until someone removes it.
+    /// The time until the entry expires, or `None` to keep it until it is removed.
     pub keep_for: Option<Duration>,
-    /// A pinned entry neither expires nor is removed, whatever `keep_for` says.
+    /// Whether the entry is pinned. A pinned entry never expires and is never pruned, regardless of `keep_for`.
     pub pinned: bool,
 }
 
@@ -84,7 +83,7 @@ impl Default for Retention {
 }
 
 impl Retention {
-    /// The default, but for what `CONSENSUS_BENCH_NAMESPACE` and `CONSENSUS_BENCH_KEEP_FOR` say.
+    /// Returns the default retention, overridden by `CONSENSUS_BENCH_NAMESPACE` and `CONSENSUS_BENCH_KEEP_FOR`.
     pub fn from_environment() -> Result<Self, HistoryError> {
         Retention::of_variables(consensus_bench_data::caller::variable)
     }
@@ -101,33 +100,33 @@ impl Retention {
         Ok(retention)
     }
 
-    /// The same in another namespace.
+    /// Returns this retention with another namespace, or an error if the name is invalid.
     pub fn in_namespace(self, name: &str) -> Result<Self, HistoryError> {
         check_namespace(name)?;
         Ok(Retention { namespace: name.into(), ..self })
     }
 }
 
-/// What [`History::prune`] removes, of entries and of the tuner's trials. Never an entry that is pinned.
+/// The selection of entries and tuner trials that [`History::prune`] removes. Pinned entries are never removed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Prune {
-    /// What has expired.
+    /// Everything that has expired.
     Expired,
-    /// What was recorded longer ago, expired or not.
+    /// Everything older than this, whether or not it has expired.
     OlderThan(Duration),
 }
 
-/// How many [`History::prune`] removes.
+/// The numbers of entries and trials that [`History::prune`] removes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Pruned {
-    /// Entries.
+    /// The number of entries.
     pub entries: usize,
-    /// Trials of the tuner.
+    /// The number of tuner trials.
     pub trials: usize,
 }
 
 impl History {
-    /// Opens the history at `path`, and makes one with its folder where there is none.
+    /// Opens the history at `path`, creating the file and its folder if necessary.
     pub fn open(path: &Path) -> Result<History, HistoryError> {
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder)
@@ -136,9 +135,9 @@ impl History {
         History::on(path, schema::connect(path, true)?)
     }
 
-    /// Opens the history at `path`; none where there is none. One that can't be written is there to be read.
+    /// Opens the history at `path`, or returns `None` if it does not exist. An unwritable file is opened read-only.
     pub fn open_existing(path: &Path) -> Result<Option<History>, HistoryError> {
-        // What can't be looked at is for the database to complain about.
+        // If the path cannot be inspected, let SQLite report the error.
         if !path.try_exists().unwrap_or(true) {
             return Ok(None);
         }
@@ -150,11 +149,11 @@ impl History {
         Ok(History { path: path.into(), connection, has_plans })
     }
 
-    /// Records a result of `run`, which names the run, the commit and the machine; its own list of
-    /// results is not looked at. When this returns, the entry outlives the process.
+    /// Records a result. `run` supplies the run id, the commit and the machine; its own list of results is ignored. The
+    /// entry is durable when this function returns.
     ///
-    /// Expired entries go in the same transaction: so a history that is only ever recorded to does
-    /// not grow for ever, and finding them is one look at an index.
+    /// Expired entries are removed in the same transaction, so a history that is never pruned explicitly does not grow
+    /// forever. Finding them takes one index lookup.
     pub fn record(
         &mut self,
         run: &RunResults,
@@ -164,7 +163,7 @@ impl History {
         self.record_at(run, result, retention, now_unix_ms())
     }
 
-    /// As [`record`](History::record), at another time.
+    /// Records a result like [`record`](History::record), with `now_ms` as the current time.
     pub fn record_at(
         &mut self,
         run: &RunResults,
@@ -175,7 +174,7 @@ impl History {
         self.insert(run, result, None, retention, now_ms)
     }
 
-    /// As [`record`](History::record), with the row's plan.
+    /// Records a result like [`record`](History::record), together with the row's plan.
     #[doc(hidden)]
     pub fn record_row(
         &mut self,
@@ -236,8 +235,8 @@ impl History {
         self.set_retention(id, true, None)
     }
 
-    /// Lets an entry expire, `keep_for` from now: counted from its recording, an old one would be
-    /// gone at once.
+    /// Lets an entry expire after `keep_for`. The time counts from now rather than from the recording, because an old
+    /// entry would otherwise expire immediately.
     pub fn unpin(&mut self, id: EntryId, keep_for: Duration) -> Result<(), HistoryError> {
         self.set_retention(id, false, Some(after(now_unix_ms(), keep_for)))
     }
@@ -252,7 +251,7 @@ impl History {
         if changed == 0 { Err(HistoryError::UnknownEntry { id }) } else { Ok(()) }
     }
 
-    /// Removes entries and trials, and says how many. Their space in the file is for later ones.
+    /// Removes entries and trials, and returns their numbers. The file does not shrink; later entries reuse the space.
     pub fn prune(&mut self, what: Prune) -> Result<Pruned, HistoryError> {
         self.prune_at(what, now_unix_ms())
     }
@@ -261,7 +260,8 @@ impl History {
         self.write(|transaction| remove(transaction, what, now_ms))
     }
 
-    /// Gives the space of what was removed back to the system. For a moment that takes as much as all that is left.
+    /// Returns the file's unused space to the file system. This temporarily needs as much extra space as the remaining
+    /// data.
     pub fn shrink(&mut self) -> Result<(), HistoryError> {
         let shrink = |connection: &Connection| -> rusqlite::Result<()> {
             let unused: i64 = connection.query_row("PRAGMA freelist_count", [], |row| row.get(0))?;
@@ -269,13 +269,13 @@ impl History {
                 return Ok(());
             }
             connection.execute_batch("VACUUM")?;
-            // The file gets shorter only when the log is taken over.
+            // The file shrinks only when the write-ahead log is checkpointed.
             connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))
         };
         shrink(&self.connection).map_err(|source| self.failed(source))
     }
 
-    /// How many entries and trials [`History::prune`] would remove now.
+    /// Returns the numbers of entries and trials that [`History::prune`] would remove now.
     pub fn would_prune(&self, what: Prune) -> Result<Pruned, HistoryError> {
         let now_ms = now_unix_ms();
         let count = |table| {
@@ -287,8 +287,8 @@ impl History {
         Ok(Pruned { entries: count(Kept::Entries)?, trials: count(Kept::Trials)? })
     }
 
-    /// Does several writes or none. The lock is asked for first, because SQLite does not wait for one
-    /// in the midst of a transaction.
+    /// Runs `writes` in one transaction. The write lock is taken at the start, because SQLite does not wait for it in
+    /// the middle of a transaction.
     fn write<T>(
         &mut self,
         writes: impl FnOnce(&Transaction<'_>) -> rusqlite::Result<T>,
@@ -321,18 +321,18 @@ impl FromStr for EntryId {
     }
 }
 
-/// Refuses what can't be the name of a namespace: the names of baselines are the measure.
+/// Checks that `name` is a valid namespace name. The rules are the same as for the names of baselines.
 pub fn check_namespace(name: &str) -> Result<(), HistoryError> {
     check_name(name).map_err(|_| HistoryError::BadNamespace { name: name.into() })
 }
 
-/// The time by the system's clock, in milliseconds since 1970.
+/// Returns the system time in milliseconds since 1970.
 pub fn now_unix_ms() -> i64 {
-    // A clock before 1970 is wrong anyway; recording need not fail for it.
+    // A time before 1970 is wrong anyway, and is no reason for recording to fail.
     milliseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
-/// The metrics of an entry; none where tables withhold the numbers.
+/// Returns the metrics of a result, or an empty slice if tables withhold its numbers.
 pub fn metrics_of(result: &ScenarioResult) -> &[Metric] {
     if shows_numbers(result) { &result.metrics } else { &[] }
 }
@@ -345,12 +345,12 @@ fn after(now_ms: i64, age: Duration) -> i64 {
     now_ms.saturating_add(milliseconds(age))
 }
 
-/// The time that was `age` ago, in milliseconds since 1970.
+/// Returns the time `age` before `now_ms`, in milliseconds since 1970.
 pub fn before(now_ms: i64, age: Duration) -> i64 {
     now_ms.saturating_sub(milliseconds(age))
 }
 
-/// What is measured again under the same name: network and durability are part of it.
+/// Returns the key that identifies repeated measurements: scenario, protocol, network and storage.
 fn key_of(result: &ScenarioResult) -> String {
     let scenario = &result.scenario;
     let (network, storage) = (result.network_name(), scenario.storage.name());
@@ -366,8 +366,8 @@ fn status_of(outcome: &Outcome) -> &'static str {
     }
 }
 
-/// A result as JSON, and what a reader will find there: JSON has no infinity, and an entry
-/// that fails weeks later costs more than an error now.
+/// Serializes a result as JSON and parses it back, returning both. JSON cannot represent infinity, and an error now is
+/// better than an entry that turns out to be unreadable weeks later.
 fn readable_back(result: &ScenarioResult) -> Result<(String, ScenarioResult), HistoryError> {
     let refused = |error: serde_json::Error| HistoryError::NotReadableBack {
         key: key_of(result),
@@ -383,7 +383,7 @@ fn insert_metrics(
     id: EntryId,
     result: &ScenarioResult,
 ) -> rusqlite::Result<()> {
-    // Of two metrics of one name the first counts, as for `ScenarioResult::metric`.
+    // If two metrics have the same name, the first is used, as in `ScenarioResult::metric`.
     let mut insert = transaction.prepare_cached(
         "INSERT OR IGNORE INTO metrics (entry, name, value, lower, upper, unit) VALUES (?, ?, ?, ?, ?, ?)",
     )?;
@@ -400,7 +400,7 @@ enum Kept {
     Trials,
 }
 
-/// Rows that may go, as a table and a condition with one bound.
+/// Returns the SQL table and condition that select the rows to remove, and the value of the condition's parameter.
 fn removable(of: Kept, what: Prune, now_ms: i64) -> (&'static str, i64) {
     let earlier = |age| before(now_ms, age);
     match (of, what) {

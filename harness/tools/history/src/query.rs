@@ -1,4 +1,4 @@
-//! What the history holds: entries, and a metric over time.
+//! Queries of the history: entries, and a metric over time.
 
 use std::collections::BTreeSet;
 
@@ -9,64 +9,64 @@ use serde::Serialize;
 
 use super::{EntryId, History, HistoryError};
 
-/// Which entries are meant; by default all.
+/// A selection of entries. The default selects all.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Filter {
-    /// Only of this namespace.
+    /// Selects only entries in this namespace.
     pub namespace: Option<String>,
-    /// Only of this protocol.
+    /// Selects only entries of this protocol.
     pub protocol: Option<String>,
-    /// Only of this scenario.
+    /// Selects only entries of this scenario.
     pub scenario: Option<String>,
-    /// Only recorded at or after this time, in milliseconds since 1970.
+    /// Selects only entries recorded at or after this time, in milliseconds since 1970.
     pub since_unix_ms: Option<i64>,
-    /// At most this many, the newest ones.
+    /// The maximum number of entries. The newest are selected.
     pub limit: Option<u32>,
 }
 
 /// An entry without its result.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Summary {
-    /// Names it.
+    /// The entry's id.
     pub id: EntryId,
-    /// Its namespace.
+    /// The entry's namespace.
     pub namespace: String,
-    /// `scenario/protocol/network/storage`.
+    /// The key, as `scenario/protocol/network/storage`.
     pub key: String,
-    /// Scenario.
+    /// The scenario's name.
     pub scenario: String,
-    /// Protocol.
+    /// The protocol's name.
     pub protocol: String,
-    /// The run that measured it, and so the name of that run's folder.
+    /// The id of the run, which is also the name of the run's folder.
     pub run_id: String,
-    /// When it was recorded, in milliseconds since 1970.
+    /// The time of recording, in milliseconds since 1970.
     pub recorded_unix_ms: i64,
-    /// When it expires; none while it is pinned, or when it is kept until someone removes it.
+    /// The time of expiry, or `None` if the entry is pinned or kept until it is removed.
     pub expires_unix_ms: Option<i64>,
-    /// Whether it is kept until it is unpinned.
+    /// Whether the entry is kept until it is unpinned.
     pub pinned: bool,
-    /// Commit of the working tree that measured it; none outside git.
+    /// The commit of the working tree that was measured, or `None` outside Git.
     pub commit: Option<String>,
-    /// Fingerprint of the machine that measured it.
+    /// The fingerprint of the machine.
     pub fingerprint: String,
-    /// `completed`, `interrupted`, `failed` or `unsafe`.
+    /// The outcome: `completed`, `interrupted`, `failed` or `unsafe`.
     pub outcome: String,
     /// Whether something disturbed the measurement.
     pub disturbed: bool,
-    /// Commits per second; none when it was not measured or is withheld.
+    /// The commits per second, or `None` if they were not measured or are withheld.
     pub throughput_per_s: Option<f64>,
-    /// 99th percentile of the response time as the tables of runs have it, without what the machine itself held up (see
-    /// [`ScenarioResult::headline`]); none when it was not measured or is withheld.
+    /// The 99th percentile of the response time as the tables of runs show it, excluding stalls of the machine (see
+    /// [`ScenarioResult::headline`]). It is `None` if it was not measured or is withheld.
     pub response_ns_p99: Option<f64>,
 }
 
 /// An entry with its result.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Entry {
-    /// What lists show.
+    /// The fields that lists show.
     #[serde(flatten)]
     pub summary: Summary,
-    /// What was recorded.
+    /// The recorded result.
     pub result: ScenarioResult,
 }
 
@@ -80,11 +80,11 @@ pub struct Point {
     pub metric: String,
     /// The estimate.
     pub value: f64,
-    /// Lower end of the 95 % interval or of the range; none when there is no basis for one.
+    /// The lower end of the 95 % confidence interval or of the range, or `None` if there is neither.
     pub lower: Option<f64>,
-    /// Upper end.
+    /// The upper end of the interval or range.
     pub upper: Option<f64>,
-    /// Unit.
+    /// The unit of the value.
     pub unit: String,
 }
 
@@ -96,13 +96,13 @@ pub(super) const SUMMARY: &str = "entries.id, namespace, key, scenario, protocol
     (SELECT value FROM metrics WHERE entry = entries.id AND name = 'response_ns_p99'), \
     (SELECT value FROM metrics WHERE entry = entries.id AND name = 'stalled_share')";
 
-/// Columns of [`SUMMARY`].
+/// The number of columns in [`SUMMARY`].
 const SUMMARY_COLUMNS: usize = 17;
 
-/// What a [`Filter`] means, newest first. No limit is a negative one.
+/// Returns the SQL conditions, order (newest first) and limit for a [`Filter`]. A negative limit means no limit.
 ///
-/// Only what is asked for is a condition: SQLite finds entries by an index then, and would look at all of them for a
-/// condition that may not apply.
+/// Only the fields that are set become conditions, so that SQLite can use an index. An optional condition would make it
+/// scan all entries.
 pub(super) fn filtered(filter: &Filter) -> String {
     let conditions = [
         (filter.namespace.is_some(), "namespace = :namespace AND "),
@@ -115,13 +115,13 @@ pub(super) fn filtered(filter: &Filter) -> String {
 }
 
 impl History {
-    /// Entries without their results, newest first.
+    /// Returns the matching entries without their results, newest first.
     pub fn list(&self, filter: &Filter) -> Result<Vec<Summary>, HistoryError> {
         let sql = format!("SELECT {SUMMARY} FROM entries WHERE {}", filtered(filter));
         self.select(&sql, filter, &[], summary)
     }
 
-    /// One entry.
+    /// Returns the entry with this id.
     pub fn get(&self, id: EntryId) -> Result<Entry, HistoryError> {
         let sql = format!("SELECT {SUMMARY}, result_schema, result FROM entries WHERE id = ?");
         let read = || self.connection.prepare_cached(&sql)?.query_row([id.0], stored);
@@ -132,7 +132,7 @@ impl History {
         }
     }
 
-    /// Entries with their results, oldest first.
+    /// Returns the matching entries with their results, oldest first.
     pub fn entries(&self, filter: &Filter) -> Result<Vec<Entry>, HistoryError> {
         let mut entries = Vec::new();
         self.each_entry(filter, |entry| {
@@ -142,14 +142,14 @@ impl History {
         Ok(entries)
     }
 
-    /// Hands over entries with their results, oldest first and one at a time: together they may be larger than the
-    /// memory.
+    /// Passes the matching entries with their results to `take`, oldest first. They are loaded one at a time, because
+    /// together they may not fit into memory.
     pub(super) fn each_entry<E: From<HistoryError>>(
         &self,
         filter: &Filter,
         mut take: impl FnMut(Entry) -> Result<(), E>,
     ) -> Result<(), E> {
-        // What another process removes in the meantime is still there for this one.
+        // Read from a snapshot, so that entries that another process removes meanwhile stay visible.
         let _snapshot = self.connection.unchecked_transaction().map_err(|source| self.failed(source))?;
         let ids = format!("SELECT entries.id FROM entries WHERE {}", filtered(filter));
         let ids: Vec<i64> = self.select(&ids, filter, &[], |row| row.get(0))?;
@@ -159,8 +159,8 @@ impl History {
         Ok(())
     }
 
-    /// A metric over time, oldest first. A name that no entry has is an error, which names the
-    /// nearest there are.
+    /// Returns a metric's values over time, oldest first. If no entry has the metric, the error lists the most similar
+    /// names.
     pub fn query(&self, metric: &str, filter: &Filter) -> Result<Vec<Point>, HistoryError> {
         let sql = format!(
             "SELECT {SUMMARY}, metrics.name, metrics.value, metrics.lower, metrics.upper, metrics.unit \
@@ -176,22 +176,22 @@ impl History {
         Ok(points)
     }
 
-    /// The names of all metrics of all entries, sorted.
+    /// Returns the sorted names of all recorded metrics.
     pub fn metric_names(&self) -> Result<Vec<String>, HistoryError> {
         self.names("SELECT DISTINCT name FROM metrics ORDER BY name")
     }
 
-    /// All namespaces with entries, sorted.
+    /// Returns the sorted names of all namespaces that have entries.
     pub fn namespaces(&self) -> Result<Vec<String>, HistoryError> {
         self.names("SELECT DISTINCT namespace FROM entries ORDER BY namespace")
     }
 
-    /// All protocols with entries, sorted.
+    /// Returns the sorted names of all protocols that have entries.
     pub fn protocols(&self) -> Result<Vec<String>, HistoryError> {
         self.names("SELECT DISTINCT protocol FROM entries ORDER BY protocol")
     }
 
-    /// All scenarios with entries, sorted.
+    /// Returns the sorted names of all scenarios that have entries.
     pub fn scenarios(&self) -> Result<Vec<String>, HistoryError> {
         self.names("SELECT DISTINCT scenario FROM entries ORDER BY scenario")
     }
@@ -244,7 +244,7 @@ impl History {
     }
 }
 
-/// A summary with the schema and the text of its result.
+/// A summary with the schema version and the JSON text of its result.
 type Stored = (Summary, u32, String);
 
 fn summary(row: &Row<'_>) -> rusqlite::Result<Summary> {
@@ -292,7 +292,7 @@ pub(super) fn entry((summary, schema, result): Stored) -> Result<Entry, HistoryE
     Ok(Entry { summary, result })
 }
 
-/// The names that share the most words with what was asked for; none when none shares any.
+/// Returns the names that share the most words with `asked`, or nothing if no name shares a word.
 fn nearest<'a>(asked: &str, names: &'a [String]) -> Vec<&'a str> {
     fn words(name: &str) -> BTreeSet<&str> {
         name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect()

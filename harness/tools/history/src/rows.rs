@@ -1,4 +1,4 @@
-//! Entries as rows: each result with the plan that was recorded beside it.
+//! Converts entries to rows, by combining each result with its recorded plan.
 
 use consensus_bench_data::output::printable;
 use consensus_bench_data::plan::{RunPlans, StoredWork, Work};
@@ -9,24 +9,24 @@ use serde::Serialize;
 
 use super::{Entry, EntryId, History, HistoryError};
 
-/// An entry as other programs get it.
+/// An entry with its plan, as it is exported.
 #[derive(Clone, Debug, Serialize)]
 pub struct PlannedEntry<'a> {
     #[serde(flatten)]
     entry: &'a Entry,
-    /// Its events or sizes, where its scenario does not say them.
+    /// The entry's events or sizes, if its scenario does not describe them.
     #[serde(skip_serializing_if = "Option::is_none")]
     plan: Option<StoredWork>,
 }
 
 impl History {
-    /// The row of one entry.
+    /// Returns the row of an entry.
     #[doc(hidden)]
     pub fn row(&self, id: EntryId) -> Result<Row, HistoryError> {
         self.row_of(&self.get(id)?)
     }
 
-    /// An entry with its plan.
+    /// Returns an entry with its plan.
     #[doc(hidden)]
     pub fn planned<'a>(&self, entry: &'a Entry) -> Result<PlannedEntry<'a>, HistoryError> {
         Ok(PlannedEntry { entry, plan: StoredWork::beyond_scenario(&self.row_of(entry)?) })
@@ -54,23 +54,24 @@ impl History {
         plans.map_err(|error| HistoryError::BadResult { id, reason: printable(&error.to_string()) })
     }
 
-    /// Older versions kept plans only in the folders of runs, which are beside the history until someone removes them.
+    /// Reads the plans from a run's folder next to the history, if it still exists. Older versions stored plans only
+    /// there.
     fn plans_of_run(&self, run_id: &str) -> Option<RunPlans> {
         let home = self.path.parent().filter(|_| Store::is_run(run_id))?;
         RunPlans::read(&home.join(run_id).join(RESULTS_FILE)).ok()
     }
 }
 
-/// The plan of a row as the history stores it, in the format of results files.
+/// Serializes a row's plan for the history, in the format of results files.
 pub(super) fn plan_text(row: &Row) -> Result<String, serde_json::Error> {
     let mut plans = RunPlans::default();
     plans.enter(row);
-    // The kinds of numbers follow from the result.
+    // The kinds of numbers can be derived from the result, so they are not stored.
     plans.numbers.clear();
     serde_json::to_string(&plans)
 }
 
-/// Whether the scenario alone accounts for what a row measured.
+/// Returns whether the scenario alone describes the work that a row measured.
 fn is_explained(row: &Row) -> bool {
     match row.work {
         Work::Events { .. } => {
@@ -110,7 +111,7 @@ mod tests {
         Row { work: plan.work, ..Row::from(result) }
     }
 
-    /// The entries of each series.
+    /// Returns the entry ids of each series.
     fn series(history: &History) -> Vec<Vec<i64>> {
         let all = history.series(&Filter::default(), &SeriesOptions::default()).unwrap().series;
         let mut ids: Vec<Vec<i64>> =
@@ -120,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn each_timeline_has_its_own_series_and_its_plan_goes_with_its_entry() {
+    fn timelines_get_separate_series_and_plans_are_pruned() {
         let folder = tempfile::tempdir().unwrap();
         let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
         for at_s in [0.5, 0.6, 0.5] {
@@ -137,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn timelines_of_the_second_version_get_the_plans_of_their_runs_or_stay_alone() {
+    fn version_2_entries_take_plans_from_run_folders() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("history.sqlite");
         let mut history = History::open(&path).unwrap();
@@ -152,7 +153,7 @@ mod tests {
             }
         }
         history.connection.execute_batch("DROP TABLE plans; PRAGMA user_version = 2").unwrap();
-        // As for a reader who may not write the file.
+        // Use the database without migrating it, as a read-only user would.
         let unchanged = History::on(&path, history.connection).unwrap();
         assert_eq!(series(&unchanged), [[1], [2], [3], [4]]);
         let mut migrated = History::open(&path).unwrap();

@@ -1,4 +1,4 @@
-//! The tables of the database, how they came to be, and how a connection is set up.
+//! The database's tables, their migrations, and the setup of connections.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -7,27 +7,26 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, TransactionBehavior};
 
 use super::HistoryError;
 
-/// What brings the tables from each version to the next, oldest first. Databases are out there, so
-/// one that was released never changes: a change of the tables is one more.
+/// The migrations from each version to the next, oldest first. Users have existing databases, so a released migration
+/// must never change: add a new one instead.
 const MIGRATIONS: [&str; 3] = [VERSION_1, VERSION_2, VERSION_3];
 
-/// The version of the tables that this program writes, which the database keeps as `user_version`.
+/// The schema version that this program writes, stored in the database as `user_version`.
 pub(super) const VERSION: i64 = MIGRATIONS.len() as i64;
 
-/// Tells our databases from those of other programs: `cbhy`, which the database keeps as
-/// `application_id`.
+/// The `application_id` that distinguishes our databases from those of other programs: `cbhy` in ASCII.
 const APPLICATION_ID: i64 = 0x6362_6879;
 
-/// How long a statement waits for another process that writes. Ours write for milliseconds.
+/// The timeout for waiting on another process's write. Our own writes take milliseconds.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Between two attempts at what SQLite does not wait for by itself.
+/// The delay between retries of operations for which SQLite does not wait itself.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
 
-/// An id is never given again, so that a script does not show or pin another entry than it meant.
+/// The tables of entries and metrics. Ids are never reused, so that a script cannot show or pin the wrong entry.
 ///
-/// The result is the last column: a query of the others does not read its pages. Metrics are
-/// in the result too; their table is what makes them quick to find.
+/// The result is the last column, so a query of the other columns does not read its pages. The metrics are also part of
+/// the result; their own table makes them fast to query.
 const VERSION_1: &str = "
     CREATE TABLE entries (
         id INTEGER PRIMARY KEY AUTOINCREMENT,
@@ -61,7 +60,7 @@ const VERSION_1: &str = "
     CREATE INDEX metrics_by_name ON metrics (name, entry);
 ";
 
-/// Trials of the tuner. What is found again of them is what was set and what came of it, so that is text.
+/// The table of tuner trials. Settings and samples are only read back and never searched, so they are stored as text.
 const VERSION_2: &str = "
     CREATE TABLE trials (
         id INTEGER PRIMARY KEY AUTOINCREMENT,
@@ -82,7 +81,8 @@ const VERSION_2: &str = "
     CREATE INDEX trials_by_expiry ON trials (expires_unix_ms);
 ";
 
-/// The plans of entries, which say what their scenarios can't hold: timelines, sizes, and what happened.
+/// The table of plans, which hold the parts of an entry that its scenario cannot: timelines, sizes and the record of
+/// events.
 const VERSION_3: &str = "
     CREATE TABLE plans (
         entry INTEGER PRIMARY KEY REFERENCES entries (id) ON DELETE CASCADE,
@@ -90,23 +90,23 @@ const VERSION_3: &str = "
     ) STRICT;
 ";
 
-/// How entries of one scenario are found among many. It changes nothing that any version reads or writes, so it is not
-/// its own version.
+/// An index for finding the entries of one scenario. It does not change the data that any version reads or writes, so
+/// it needs no schema version.
 const BY_SCENARIO: &str =
     "CREATE INDEX IF NOT EXISTS entries_by_scenario ON entries (scenario, recorded_unix_ms)";
 
-/// Opens a database and brings it up to [`VERSION`]. With `create`, one that is not there is made.
+/// Opens a database and migrates it to [`VERSION`]. With `create`, a missing database is created.
 pub(super) fn connect(path: &Path, create: bool) -> Result<Connection, HistoryError> {
     let mut flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     flags.set(OpenFlags::SQLITE_OPEN_CREATE, create);
     let failed = |source| HistoryError::of(path, source);
-    // SQLite takes a single byte for an empty file, because on one system it writes such a byte itself.
+    // SQLite treats a file of one byte as empty, because on one system it writes such a byte itself.
     if path.metadata().is_ok_and(|file| file.is_file() && file.len() == 1) {
         return Err(HistoryError::NotADatabase { path: path.into() });
     }
     let mut connection = Connection::open_with_flags(path, flags).map_err(failed)?;
     connection.busy_timeout(PATIENCE).map_err(failed)?;
-    // Nothing is written before it is known whose file this is.
+    // Write nothing until the file is known to be a history.
     check_whose(&mut connection, path)?;
     set_up(&connection).map_err(failed)?;
     migrate(&mut connection, &MIGRATIONS).map_err(failed)?;
@@ -114,7 +114,7 @@ pub(super) fn connect(path: &Path, create: bool) -> Result<Connection, HistoryEr
     Ok(connection)
 }
 
-/// Opens a database that is there. Who may not write it, or not in its folder, can still read it.
+/// Opens an existing database. Falls back to read-only access if the file or its folder is not writable.
 pub(super) fn connect_existing(path: &Path) -> Result<Connection, HistoryError> {
     match connect(path, false) {
         Err(HistoryError::Database { source, .. }) if is_refused(&source) => connect_read_only(path),
@@ -122,12 +122,12 @@ pub(super) fn connect_existing(path: &Path) -> Result<Connection, HistoryError> 
     }
 }
 
-/// Whether a database has the table of [`VERSION_3`].
+/// Returns whether the database has the table of [`VERSION_3`].
 pub(super) fn has_plans(connection: &Connection) -> rusqlite::Result<bool> {
     connection.query_row("PRAGMA user_version", [], |row| Ok(row.get::<_, i64>(0)? >= 3))
 }
 
-/// Whether the system does not let us write: the file itself, or the log that SQLite keeps beside it.
+/// Returns whether the error means that the file, or SQLite's log next to it, is not writable.
 fn is_refused(error: &rusqlite::Error) -> bool {
     matches!(
         error.sqlite_error_code(),
@@ -135,7 +135,7 @@ fn is_refused(error: &rusqlite::Error) -> bool {
     )
 }
 
-/// An earlier version stays as it is: its entries have the same columns.
+/// Opens a database read-only. An older version is not migrated, but its entries have the same columns.
 fn connect_read_only(path: &Path) -> Result<Connection, HistoryError> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let open = |name: &Path, flags| -> Result<Connection, HistoryError> {
@@ -146,8 +146,8 @@ fn connect_read_only(path: &Path) -> Result<Connection, HistoryError> {
         Ok(connection)
     };
     match open(path, flags) {
-        // SQLite wants to make a log beside the file even to read. There is none, so nothing is writing, and
-        // it is told that the file does not change.
+        // SQLite tries to create its log next to the file even for reading. There is no log, so no process is writing,
+        // and the file can be opened as immutable.
         Err(HistoryError::Database { source, .. }) if is_refused(&source) => {
             let escaped = path.to_string_lossy().replace('%', "%25").replace('?', "%3f").replace('#', "%23");
             let unchanging = format!("file:{escaped}?immutable=1");
@@ -171,8 +171,8 @@ fn check_whose(connection: &mut Connection, path: &Path) -> Result<(), HistoryEr
     Ok(())
 }
 
-/// Application, version and number of tables and indices, all of one moment: another process may be
-/// making the database right now.
+/// Returns the application id, the version and the number of tables and indexes. They are read in one transaction,
+/// because another process may be creating the database.
 fn identity(connection: &mut Connection) -> rusqlite::Result<(i64, i64, i64)> {
     let snapshot = connection.transaction()?;
     let number = |sql: &str| snapshot.query_row(sql, [], |row| row.get(0));
@@ -185,20 +185,20 @@ fn identity(connection: &mut Connection) -> rusqlite::Result<(i64, i64, i64)> {
 
 fn set_up(connection: &Connection) -> rusqlite::Result<()> {
     use_write_ahead_log(connection)?;
-    // A commit is in the kernel's hands before it returns, so an entry survives `kill -9` of this
-    // process with NORMAL as well. Without power the kernel's pages are gone: NORMAL would then lose
-    // the last entries (and keep the database whole), FULL syncs the log at every commit and loses
-    // none. An entry per scenario, which takes seconds, is not worth saving that sync.
+    // A commit reaches the kernel before it returns, so an entry would survive `kill -9` of this process even with
+    // NORMAL. After a power failure NORMAL would keep the database consistent but lose the last entries, whereas FULL
+    // syncs the log at every commit and loses none. That fsync is negligible, because there is one entry per scenario
+    // and a scenario takes seconds.
     connection.pragma_update(None, "synchronous", "FULL")?;
     connection.pragma_update(None, "foreign_keys", true)
 }
 
-/// Readers and the writer don't wait for each other then. A file system without shared memory keeps
-/// the rollback journal, which is as safe.
+/// Enables write-ahead logging, so that readers and the writer do not block each other. A file system without shared
+/// memory keeps the rollback journal, which is equally safe.
 ///
-/// The mode is changed by a read transaction that becomes a write transaction, and SQLite does not
-/// wait with those, lest two of them wait for each other: when two processes make the database at
-/// once, one of them gets an error and has to try again.
+/// Changing the mode upgrades a read transaction to a write transaction. SQLite does not wait for the lock in that
+/// case, because two such transactions could deadlock. If two processes create the database at once, one of them
+/// therefore gets an error and has to retry.
 fn use_write_ahead_log(connection: &Connection) -> rusqlite::Result<()> {
     let started = Instant::now();
     loop {
@@ -211,18 +211,17 @@ fn use_write_ahead_log(connection: &Connection) -> rusqlite::Result<()> {
     }
 }
 
-/// Applies what is missing, each migration in its own transaction: a process that is killed
-/// leaves the version before or after it.
+/// Applies the missing migrations. Each has its own transaction, so a killed process never leaves one half applied.
 fn migrate(connection: &mut Connection, migrations: &[&str]) -> rusqlite::Result<()> {
     let version_of =
         |connection: &Connection| connection.query_row("PRAGMA user_version", [], |row| row.get::<_, i64>(0));
     for (version, migration) in (1i64..).zip(migrations) {
-        // A database that is up to date is not locked for writing.
+        // Avoid taking the write lock if the database is up to date.
         if version_of(connection)? >= version {
             continue;
         }
         let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-        // Another process may have been faster to get the lock.
+        // Another process may have taken the lock first and applied the migration.
         if version_of(&transaction)? < version {
             transaction.execute_batch(migration)?;
             transaction.pragma_update(None, "application_id", APPLICATION_ID)?;
@@ -257,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn a_database_is_set_up_as_the_comments_say() {
+    fn new_database_has_the_expected_pragmas() {
         let folder = tempfile::tempdir().unwrap();
         let connection = connect(&folder.path().join("h.sqlite"), true).unwrap();
         assert_eq!(text_of(&connection, "PRAGMA journal_mode").unwrap(), "wal");
@@ -273,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_database_is_brought_up_with_its_entries() {
+    fn migration_keeps_entries() {
         let folder = tempfile::tempdir().unwrap();
         let mut connection = with_an_entry(&folder.path().join("h.sqlite"));
         for _ in 0..2 {
@@ -296,12 +295,12 @@ mod tests {
     }
 
     #[test]
-    fn where_nothing_can_be_written_the_history_can_be_read() {
+    fn unwritable_history_opens_read_only() {
         let folder = tempfile::tempdir().unwrap();
-        // Marks that mean something in an address.
+        // The name has characters that are special in a URI.
         let path = folder.path().join("50%? #1.sqlite");
         drop(with_an_entry(&path));
-        // SQLite can't make its log then, as any user.
+        // A folder with the log's name prevents SQLite from creating its log, whichever user runs the test.
         let log = folder.path().join("50%? #1.sqlite-wal");
         std::fs::create_dir(&log).unwrap();
         let before = std::fs::read(&path).unwrap();

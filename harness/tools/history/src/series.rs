@@ -1,5 +1,4 @@
-//! What the history holds, as series: each metric of each row over time, as far as its values may stand beside
-//! each other.
+//! Groups the history into series: the comparable values of each metric of each row over time.
 
 use std::collections::BTreeMap;
 
@@ -13,83 +12,83 @@ use serde_json::json;
 use super::query::{Filter, SUMMARY, Summary, entry, filtered, stored};
 use super::{EntryId, History, HistoryError, metrics_of};
 
-/// Which series are made, beside a [`Filter`] of entries.
+/// Options that select series, in addition to a [`Filter`] of entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SeriesOptions {
-    /// Only of this metric.
+    /// Selects only this metric.
     pub metric: Option<String>,
-    /// Disturbed entries are in too.
+    /// Whether disturbed entries are included.
     pub with_disturbed: bool,
 }
 
 /// A metric of one row over time.
 ///
-/// Its values were measured by equal work under the same settings, and on one machine, unless the metric
-/// is exact and so the same on every machine.
+/// All values were measured with equal work and the same settings. They also come from one machine, unless the metric
+/// is exact and therefore the same on every machine.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Series {
-    /// Namespace of its entries.
+    /// The namespace of the entries.
     pub namespace: String,
-    /// `scenario/protocol/network/storage`.
+    /// The key, as `scenario/protocol/network/storage`.
     pub key: String,
     /// Name of the metric.
     pub metric: String,
-    /// Unit.
+    /// The unit of the values.
     pub unit: String,
-    /// Which way is better.
+    /// The direction in which the metric improves.
     pub better: Better,
-    /// What kind of number it is.
+    /// The metric's class.
     pub class: Class,
-    /// Fingerprint of the machine; none for exact metrics.
+    /// The fingerprint of the machine, or `None` for an exact metric.
     pub fingerprint: Option<String>,
     /// The scenario as it ran.
     pub scenario: Scenario,
     /// Settings that differ from the protocol's defaults.
     pub settings: BTreeMap<String, f64>,
-    /// Its values, oldest first.
+    /// The values, oldest first.
     pub observations: Vec<Observation>,
 }
 
-/// A value of a series, and where it is from.
+/// A value of a series, with its origin.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Observation {
-    /// The entry.
+    /// The id of the entry.
     pub entry: EntryId,
-    /// The run that measured it.
+    /// The id of the run.
     pub run_id: String,
-    /// When it was recorded, in milliseconds since 1970.
+    /// The time of recording, in milliseconds since 1970.
     pub recorded_unix_ms: i64,
-    /// Commit of the working tree that measured it; none outside git.
+    /// The commit of the working tree that was measured, or `None` outside Git.
     pub commit: Option<String>,
     /// The value.
     pub value: f64,
 }
 
-/// All series of some entries, and what is not in them.
+/// The series of a set of entries, with counts of the entries that were left out.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AllSeries {
-    /// By namespace, key and metric.
+    /// The series, sorted by namespace, key and metric.
     pub series: Vec<Series>,
-    /// Entries that the filter let through.
+    /// The number of entries that match the filter.
     pub entries: usize,
-    /// Entries without numbers of a whole run: interrupted, failed, unsafe.
+    /// The number of entries left out because they are interrupted, failed or unsafe.
     pub incomplete: usize,
-    /// Disturbed entries, of which only exact metrics are in.
+    /// The number of disturbed entries, of which only the exact metrics are included.
     pub disturbed: usize,
 }
 
-/// What values of one series have in common: namespace, key, metric, machine, and [conditions](conditions_of).
+/// The identity of a series: namespace, key, metric, machine, and [conditions](conditions_of).
 type Identity = (String, String, String, Option<String>, String);
 
 impl History {
-    /// The series of all entries that pass `filter`. A metric that no entry has is an error, which names the
-    /// nearest there are.
+    /// Returns the series of all entries that match `filter`. If no entry has the requested metric, the error lists the
+    /// most similar names.
     pub fn series(&self, filter: &Filter, options: &SeriesOptions) -> Result<AllSeries, HistoryError> {
         Ok(self.newest_of_series(filter, options, usize::MAX)?.0)
     }
 
-    /// The same with at most this many of the newest observations of each series, and how many older ones
-    /// each has: of all metrics of all entries there may be more than the memory holds.
+    /// Returns the series with at most the `most` newest observations each, and each series' number of older
+    /// observations. The limit exists because all metrics of all entries may not fit into memory.
     pub fn newest_of_series(
         &self,
         filter: &Filter,
@@ -106,8 +105,8 @@ impl History {
         Ok(sorted.finish())
     }
 
-    /// The series that a row would continue on any machine and in any namespace. `limit` is how many of the newest
-    /// entries of its protocol and scenario are read.
+    /// Returns the series, on any machine and in any namespace, whose conditions equal those of `like`. `limit` is the
+    /// number of newest entries of its protocol and scenario to read.
     #[doc(hidden)]
     pub fn series_like(
         &self,
@@ -125,7 +124,8 @@ impl History {
         Ok(sorted.finish().0.series)
     }
 
-    /// Hands over rows, newest first and one at a time: together, results of thousands of runs are large.
+    /// Passes the matching rows to `take`, newest first. They are loaded one at a time, because the results of
+    /// thousands of runs are large.
     fn each_row(&self, filter: &Filter, mut take: impl FnMut(&Summary, &Row)) -> Result<(), HistoryError> {
         let sql = format!("SELECT {SUMMARY}, result_schema, result FROM entries WHERE {}", filtered(filter));
         let read = |found: &rusqlite::Row<'_>| {
@@ -136,10 +136,10 @@ impl History {
     }
 }
 
-/// Series in the making, of entries that come newest first.
+/// A builder that groups entries into series. It expects the newest entry first.
 struct Sorted<'a> {
     options: &'a SeriesOptions,
-    /// Observations that a series keeps at most.
+    /// The maximum number of observations kept per series.
     most: usize,
     all: AllSeries,
     series: BTreeMap<Identity, Growing>,
@@ -147,9 +147,9 @@ struct Sorted<'a> {
 
 struct Growing {
     series: Series,
-    /// Observations that are not kept.
+    /// The number of older observations that were dropped.
     older: usize,
-    /// The entry that was looked at last.
+    /// The most recently processed entry.
     last: Option<EntryId>,
 }
 
@@ -169,7 +169,7 @@ impl<'a> Sorted<'a> {
         let conditions = conditions_of(row, Some(summary.id));
         for metric in metrics_of(row) {
             let is_asked_for = self.options.metric.as_ref().is_none_or(|name| *name == metric.name);
-            // What disturbs a run changes its times, not its counts.
+            // A disturbance changes a run's times, but not its counts.
             if is_asked_for && (metric.class == Class::Exact || !is_left_out) {
                 self.add_metric(summary, row, metric, &conditions);
             }
@@ -194,7 +194,7 @@ impl<'a> Sorted<'a> {
         };
         let growing = || Growing { series: series(), older: 0, last: None };
         let growing = self.series.entry(identity).or_insert_with(growing);
-        // Of two metrics of one name the first counts, as for `ScenarioResult::metric`.
+        // If two metrics have the same name, the first is used, as in `ScenarioResult::metric`.
         if growing.last.replace(summary.id) == Some(summary.id) {
             return;
         }
@@ -221,7 +221,8 @@ impl<'a> Sorted<'a> {
     }
 }
 
-/// The task of a row as text, with all else that may change its numbers. An entry whose timeline is lost shares it with none.
+/// Serializes a row's task and everything else that may change its numbers. If an entry's timeline is lost, its id is
+/// included, so that it matches no other entry.
 fn conditions_of(row: &Row, entry: Option<EntryId>) -> String {
     let Scenario { target, hooks, .. } = &row.scenario;
     let alone = entry.filter(|_| row.has_lost_its_timeline());

@@ -54,7 +54,7 @@ impl Place {
 }
 
 #[test]
-fn the_environment_says_the_namespace_and_how_long_entries_are_kept() {
+fn environment_sets_namespace_and_retention() {
     let of = |name: &'static str, value: &'static str| {
         Retention::of_variables(move |asked| (asked == name).then(|| value.into()))
     };
@@ -75,7 +75,7 @@ fn ids(history: &History, filter: &Filter) -> Vec<i64> {
 }
 
 #[test]
-fn the_csv_guards_text_and_leaves_numbers_as_they_are() {
+fn csv_escapes_formulas_but_not_numbers() {
     let place = Place::new();
     let mut history = place.open();
     history.record(&run(), &result_of("=cmd()", "-A1", -5.0), &in_namespace("-B2")).unwrap();
@@ -86,7 +86,7 @@ fn the_csv_guards_text_and_leaves_numbers_as_they_are() {
 }
 
 #[test]
-fn an_entry_says_where_it_is_from_and_when_it_goes() {
+fn entry_records_its_origin_and_expiry() {
     let place = Place::new();
     let mut history = place.open();
     let (run, mut result) = (run(), result_of("raft-rs", "high_load", 5e6));
@@ -117,12 +117,12 @@ fn an_entry_says_where_it_is_from_and_when_it_goes() {
     assert_eq!(missing, "no entry 7; `cargo consensus-bench history list` lists all");
 }
 
-/// The number under `p99` is the same where a run ends and where it is listed later.
+/// A list must show the same p99 as the table at the end of the run.
 #[test]
 fn a_list_has_the_response_times_that_the_run_showed() {
     let place = Place::new();
     let mut history = place.open();
-    // Where most requests were left out, the rest says nothing.
+    // If most requests fell into stalls, the remainder is not representative.
     for (left_out, expected) in [(0.1, 206e3), (0.998, 543e3)] {
         let (run, mut result) = (run(), result_of("raft-rs", "high_load", 543e3));
         let all = result.metric("response_ns_p99").unwrap().clone();
@@ -160,7 +160,7 @@ fn an_export_holds_one_entry_at_a_time() {
         history.record(&run, &result, &Retention::default()).unwrap();
     }
     assert_eq!(formats.map(|format| largest(&history, format)), one);
-    // As one piece would be written.
+    // The result equals serializing all entries at once.
     let entries = history.entries(&Filter::default()).unwrap();
     let whole = serde_json::to_string_pretty(&entries).unwrap();
     assert_eq!(history.export(&Filter::default(), ExportFormat::Json).unwrap(), whole);
@@ -190,7 +190,7 @@ fn pruning_makes_the_file_smaller() {
 }
 
 #[test]
-fn what_expired_goes_when_the_next_is_recorded_and_what_is_pinned_stays() {
+fn recording_removes_expired_entries_but_keeps_pinned_ones() {
     let place = Place::new();
     let mut history = place.open();
     let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
@@ -215,7 +215,7 @@ fn what_expired_goes_when_the_next_is_recorded_and_what_is_pinned_stays() {
         .unwrap();
     assert_eq!(metrics, 0, "the metrics of an entry go with it");
 
-    // It does not expire at once, although it was recorded in 1970.
+    // The entry does not expire immediately, although it was recorded in 1970.
     history.unpin(pinned, 2 * DAY).unwrap();
     let unpinned = history.get(pinned).unwrap().summary;
     let left_ms = unpinned.expires_unix_ms.unwrap() - now_unix_ms();
@@ -226,7 +226,7 @@ fn what_expired_goes_when_the_next_is_recorded_and_what_is_pinned_stays() {
 }
 
 #[test]
-fn pruning_by_age_takes_what_has_not_expired_and_never_what_is_pinned() {
+fn pruning_by_age_ignores_expiry_but_keeps_pinned_entries() {
     let place = Place::new();
     let mut history = place.open();
     let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
@@ -244,7 +244,7 @@ fn pruning_by_age_takes_what_has_not_expired_and_never_what_is_pinned() {
     assert_eq!(ids(&history, &Filter::default()), [4, 3, 2]);
     assert_eq!(history.prune(Prune::OlderThan(Duration::MAX)).unwrap(), none);
 
-    // Ids are not given again.
+    // Ids are not reused.
     assert_eq!(history.prune_at(Prune::OlderThan(Duration::ZERO), now + 1).unwrap().entries, 2);
     let next = history.record(&run, &result, &Retention::default()).unwrap();
     assert!(next > EntryId(4), "{next}");
@@ -305,12 +305,12 @@ fn filters_of_a_query_combine() {
 }
 
 #[test]
-fn withheld_numbers_are_not_found_and_of_two_of_a_name_the_first_counts() {
+fn queries_skip_withheld_numbers_and_duplicate_metrics() {
     let place = Place::new();
     let mut history = place.open();
     let (run, mut result) = (run(), result_of("raft-rs", "high_load", 5e6));
     let like = result.metric("response_ns_p99").unwrap().clone();
-    // The first of two of one name counts.
+    // If two metrics have the same name, the first is used.
     result.metrics.push(Metric { value: 1.0, ..like });
     history.record(&run, &result, &Retention::default()).unwrap();
 
@@ -331,7 +331,7 @@ fn withheld_numbers_are_not_found_and_of_two_of_a_name_the_first_counts() {
 }
 
 #[test]
-fn what_can_not_be_recorded_is_refused_and_nothing_is_written() {
+fn failed_recording_writes_nothing() {
     let place = Place::new();
     let mut history = place.open();
     let (run, good) = (run(), result_of("raft-rs", "high_load", 5e6));
@@ -343,7 +343,7 @@ fn what_can_not_be_recorded_is_refused_and_nothing_is_written() {
     let error = history.record(&run, &bad, &Retention::default()).unwrap_err().to_string();
     assert!(error.starts_with("high_load/raft-rs/channel/memory: not recorded, because it"), "{error}");
 
-    // Whatever fails on the way takes the entry with it.
+    // A failure partway through rolls the entry back.
     history.connection.execute_batch("DROP TABLE metrics").unwrap();
     let error = history.record(&run, &good, &Retention::default()).unwrap_err();
     assert!(matches!(error, HistoryError::Database { .. }), "{error}");
@@ -353,7 +353,7 @@ fn what_can_not_be_recorded_is_refused_and_nothing_is_written() {
 }
 
 #[test]
-fn an_entry_of_a_later_version_or_without_a_result_is_told_by_its_id() {
+fn unreadable_entry_is_reported_with_its_id() {
     let place = Place::new();
     let mut history = place.open();
     let id = history.record(&run(), &result_of("raft-rs", "high_load", 5e6), &Retention::default()).unwrap();
@@ -387,7 +387,7 @@ fn outcome() -> impl Strategy<Value = Outcome> {
 }
 
 prop_compose! {
-    /// A result with anything where a user or a library decides what stands there.
+    /// Generates a result with arbitrary values in the fields that a user or a library controls.
     fn any_result()(
         strings in proptest::array::uniform6(any::<String>()),
         numbers in proptest::collection::vec(
@@ -418,11 +418,11 @@ prop_compose! {
 }
 
 proptest! {
-    // Each case makes a database and syncs it.
+    // Each case creates and fsyncs a database, so run only a few.
     #![proptest_config(ProptestConfig::with_cases(40))]
 
     #[test]
-    fn what_is_recorded_comes_back_equal(
+    fn recorded_results_round_trip(
         results in proptest::collection::vec(any_result(), 1..4),
         run_id in any::<String>(),
         commit in proptest::option::of(any::<String>()),

@@ -1,5 +1,5 @@
-//! Where series changed their level. A gate compares two runs and can't see what creeps in over many; this looks
-//! at all of them, and judges nothing.
+//! Finds the points at which a series changed its level. The gate compares two runs and cannot see changes that
+//! accumulate over many. This analysis covers all runs, and gives no pass or fail verdict.
 
 mod drift;
 
@@ -13,10 +13,11 @@ use serde::Serialize;
 use self::drift::Ramp;
 use super::series::{AllSeries, Observation, Series};
 
-/// Observations of a series that are looked at, at most: the newest. Time grows with their square.
+/// The maximum number of observations analysed per series; the newest are used. The running time is quadratic in this
+/// number.
 pub const MOST_OBSERVATIONS: usize = 1_000;
 
-/// The chance of a false alarm per series unless another is asked for.
+/// The default probability of a false alarm per series.
 pub const DEFAULT_SIGNIFICANCE: f64 = 0.01;
 
 /// Seed of the permutations, so that the same history has the same change points.
@@ -28,54 +29,55 @@ pub struct Trend {
     /// The series.
     #[serde(flatten)]
     pub series: Series,
-    /// Older observations that were not looked at.
+    /// The number of older observations that were not analysed.
     pub left_out: usize,
-    /// Its change points, oldest first; a drift has one or several. None in a series of fewer than [`FEWEST_VALUES`].
+    /// The change points, oldest first. A drift consists of one or more of them. The list is empty if the series has
+    /// fewer than [`FEWEST_VALUES`] values.
     pub changes: Vec<Change>,
 }
 
 /// A change of level.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Change {
-    /// The first observation after it.
+    /// The first observation after the change.
     #[serde(flatten)]
     pub first: Observation,
-    /// Which of the series' observations that is, from 0.
+    /// The index of that observation in the series.
     pub index: usize,
-    /// Commit of the last observation before it; none outside git.
+    /// The commit of the last observation before the change, or `None` outside Git.
     pub commit_before: Option<String>,
-    /// Which way it went.
+    /// The direction of the change.
     pub direction: Direction,
-    /// Median since the change before this one.
+    /// The median between the previous change and this one.
     pub before: f64,
-    /// Median until the change after this one.
+    /// The median between this change and the next one.
     pub after: f64,
-    /// Relative change of the median; none when there is no such number.
+    /// The relative change of the median, or `None` if it is undefined.
     pub relative: Option<f64>,
-    /// Share of random orders of the values that show as large a change.
+    /// The p-value: the share of random permutations of the values that show an equally large change.
     pub p: f64,
 }
 
 /// A gradual change over many runs.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Drift {
-    /// The numbers of the change points that are parts of it, and no steps of their own.
+    /// The indexes of the change points that belong to this drift and so are not separate steps.
     pub changes: Range<usize>,
     /// The index of the last observation at the old level.
     pub from: usize,
-    /// That of the first at the new level, or of the newest.
+    /// The index of the first observation at the new level, or of the newest observation.
     pub to: usize,
-    /// Which way it went.
+    /// The direction of the drift.
     pub direction: Direction,
     /// The fitted level at its start.
     pub before: f64,
     /// The fitted level at its end.
     pub after: f64,
-    /// Relative change of the level; none when there is no such number.
+    /// The relative change of the level, or `None` if it is undefined.
     pub relative: Option<f64>,
 }
 
-/// The drifts of a series, oldest first.
+/// Returns the drifts of a series, oldest first.
 pub fn drifts(Trend { series, changes, .. }: &Trend) -> Vec<Drift> {
     let values = Vec::from_iter(series.observations.iter().map(|observation| observation.value));
     let drift = |Ramp { changes, from, to, before, after }| {
@@ -88,15 +90,15 @@ pub fn drifts(Trend { series, changes, .. }: &Trend) -> Vec<Drift> {
         .collect()
 }
 
-/// Which way a metric went.
+/// The direction in which a metric changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
     /// The metric is worse than before.
     Worse,
-    /// It is better.
+    /// The metric is better than before.
     Better,
-    /// Neither way is better, or its median is as before and its spread is not.
+    /// The metric has no preferred direction, or only its spread changed and not its median.
     Neither,
 }
 
@@ -105,38 +107,39 @@ pub enum Direction {
 pub struct Trends {
     /// The chance of a false alarm per series.
     pub significance: f64,
-    /// Observations that a series needs.
+    /// The minimum number of observations that a series needs.
     pub fewest_observations: usize,
-    /// Entries that were looked at.
+    /// The number of entries that were read.
     pub entries: usize,
-    /// Those without numbers of a whole run.
+    /// The number of entries left out because they are interrupted, failed or unsafe.
     pub incomplete_entries: usize,
-    /// Disturbed ones, of which only exact metrics were looked at.
+    /// The number of disturbed entries, of which only the exact metrics were analysed.
     pub disturbed_entries: usize,
-    /// Series with enough observations.
+    /// The number of series with enough observations.
     pub judged: usize,
-    /// Series with fewer.
+    /// The number of series with too few observations.
     pub too_few: usize,
-    /// Observations of the longest series with fewer.
+    /// The length of the longest series that has too few observations.
     pub most_of_too_few: usize,
-    /// The worst first; those without changes last.
+    /// The trends, worst first. Trends without changes come last.
     pub trends: Vec<Trend>,
 }
 
 impl Trends {
-    /// Looks at all series.
+    /// Finds the changes in all series.
     pub fn of(all: AllSeries, significance: f64) -> Trends {
         let older = vec![0; all.series.len()];
         Trends::of_newest((all, older), significance)
     }
 
-    /// Looks at series of which each has this many older observations that were not read.
+    /// Finds the changes in truncated series. `older` holds each series' number of older observations that were not
+    /// read.
     pub fn of_newest((all, older): (AllSeries, Vec<usize>), significance: f64) -> Trends {
         let lengths: Vec<usize> = all.series.iter().map(|series| series.observations.len()).collect();
         let short = || lengths.iter().copied().filter(|&length| length < FEWEST_VALUES);
         let trends =
             all.series.into_iter().zip(older).map(|(series, older)| Trend::of(series, older, significance));
-        // What did not change comes after what became better.
+        // Unchanged series are sorted after improved ones.
         let mut ranked =
             Vec::from_iter(trends.map(|trend| (trend.badness().unwrap_or(f64::NEG_INFINITY), trend)));
         ranked.sort_by(|a, b| b.0.total_cmp(&a.0));
@@ -186,7 +189,7 @@ impl Trend {
         Trend { series, left_out, changes }
     }
 
-    /// How bad its worst change is; the more, the worse. Negative when all are for the better.
+    /// Returns the severity of the worst change; larger is worse. It is negative if all changes are improvements.
     fn badness(&self) -> Option<f64> {
         let steps = self.changes.iter().map(|step| badness(step.direction, step.before, step.after));
         let drifts =
@@ -195,11 +198,11 @@ impl Trend {
     }
 }
 
-/// The logarithm of how many times worse it became: half as many commits are as bad as twice the latency.
-/// What has no direction is sorted between worse and better.
+/// Returns the logarithm of the factor by which a metric became worse, so half the throughput is as bad as twice the
+/// latency. A change without a direction gets 0, between worse and better.
 fn badness(direction: Direction, before: f64, after: f64) -> f64 {
     let ratio = (after / before).ln().abs();
-    // A change from nothing, or through it, has no ratio and is larger than any.
+    // A change from or across zero has no finite logarithm, and counts as larger than any other.
     let size = if ratio.is_finite() { ratio } else { f64::MAX };
     match direction {
         Direction::Worse => size,

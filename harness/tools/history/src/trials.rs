@@ -1,5 +1,4 @@
-//! Trials of the tuner in the history: what was tried under which conditions, so that a later tuning starts from
-//! what an earlier one learned.
+//! Stores the tuner's trials and their conditions, so that a later tuning can start from earlier results.
 
 use std::time::Duration;
 
@@ -10,52 +9,52 @@ use serde::Serialize;
 
 use super::{Filter, History, HistoryError, Prune, after, now_unix_ms, remove};
 
-/// How long a trial is kept: as long as a baseline of a machine is likely to be any good.
+/// The time for which a trial is kept: about as long as a machine's baseline is likely to stay valid.
 pub const TRIAL_RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
-/// Under which conditions trials were made: only those of the same ones know anything of each other.
+/// The conditions of a trial. Only trials with the same conditions are comparable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TrialConditions {
-    /// Protocol.
+    /// The protocol's name.
     pub protocol: String,
-    /// Scenario, by its name.
+    /// The scenario's name.
     pub scenario: String,
-    /// Digest of all that makes numbers comparable: the scenario without its name, the load, the build of the
-    /// program, and in virtual time the costs and links.
+    /// A digest of everything that must match for numbers to be comparable: the scenario without its name, the load,
+    /// the build of the program, and in virtual time the costs and links.
     pub digest: String,
     /// Whether the clock was virtual.
     pub is_virtual: bool,
-    /// Fingerprint of the machine; trials in virtual time are the same on all of them.
+    /// The fingerprint of the machine. Trials in virtual time are valid on every machine.
     pub fingerprint: String,
 }
 
-/// A trial as it is kept.
+/// A stored trial.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct TrialEntry {
-    /// Protocol.
+    /// The protocol's name.
     pub protocol: String,
-    /// Scenario.
+    /// The scenario's name.
     pub scenario: String,
     /// Digest of the conditions.
     pub digest: String,
-    /// What the tuning was after; what was measured serves every goal under the same load.
+    /// The goal of the tuning. The measurement is valid for every goal with the same load.
     pub goal: Goal,
-    /// What was set, besides what the scenario's run had set.
+    /// The settings that were tried, on top of those that the run had already set.
     pub settings: SettingValues,
     /// Whether the clock was virtual.
     pub is_virtual: bool,
-    /// What was measured; none when the cluster did not serve.
+    /// The measurement, or `None` if the trial failed.
     pub sample: Option<Sample>,
-    /// Why there is none.
+    /// The reason why the trial failed.
     pub failure: Option<String>,
     /// Fingerprint of the machine.
     pub fingerprint: String,
-    /// When, in milliseconds since 1970.
+    /// The time of recording, in milliseconds since 1970.
     pub recorded_unix_ms: i64,
 }
 
 impl History {
-    /// Keeps a trial. Expired ones go in the same transaction.
+    /// Records a trial, and removes expired entries and trials in the same transaction.
     pub fn record_trial(
         &mut self,
         conditions: &TrialConditions,
@@ -91,8 +90,8 @@ impl History {
         Ok(())
     }
 
-    /// What was measured under these conditions, the newest of each settings; in real time on this machine only.
-    /// A failure teaches nothing: it may have been the machine's.
+    /// Returns the newest measurement of each combination of settings under these conditions. Real-time trials must
+    /// come from this machine. Failed trials are ignored, because the machine may have caused the failure.
     pub fn known_trials(
         &self,
         conditions: &TrialConditions,
@@ -121,7 +120,7 @@ impl History {
         Ok(known)
     }
 
-    /// Trials, newest first. They have no namespace.
+    /// Returns the matching trials, newest first. Trials have no namespace, so a filter with one matches nothing.
     pub fn trials(&self, filter: &Filter) -> Result<Vec<TrialEntry>, HistoryError> {
         let sql = format!(
             "SELECT {COLUMNS} FROM trials WHERE :namespace IS NULL
@@ -194,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn trials_come_back_under_their_conditions_and_the_newest_counts() {
+    fn known_trials_match_conditions_and_prefer_the_newest() {
         let folder = tempfile::tempdir().unwrap();
         let mut history = History::open(&folder.path().join("h.sqlite")).unwrap();
         let goal = Goal::MaxThroughput;
@@ -203,7 +202,7 @@ mod tests {
         }
         history.record_trial(&conditions(), Goal::MinP99, &set(64.0), Err("it hangs")).unwrap();
         let known = history.known_trials(&conditions()).unwrap();
-        // What failed may serve the next time, and is not known to do anything.
+        // The failed trial is not returned, because its settings may work the next time.
         let expected = [(set(16.0), sample(7.0)), (set(32.0), sample(6.0))];
         assert_eq!(known, expected);
         for other in [
@@ -238,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn what_virtual_time_found_counts_on_every_machine() {
+    fn virtual_trials_are_valid_on_every_machine() {
         let folder = tempfile::tempdir().unwrap();
         let mut history = History::open(&folder.path().join("h.sqlite")).unwrap();
         let simulated = TrialConditions { is_virtual: true, ..conditions() };

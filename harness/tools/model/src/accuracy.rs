@@ -1,5 +1,5 @@
-//! Checks the instrument against known answers. The reference protocol runs the scenarios of the summary with one property
-//! planted at a time, and each measured number is divided by the true one.
+//! Checks the benchmark against known answers. The reference protocol runs the summary's scenarios with known
+//! properties planted in it, and each measured number is divided by the true value.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -25,8 +25,8 @@ use consensus_bench_table::quantity::{self, NOTHING};
 use protocol_core::Tunable;
 use thiserror::Error;
 
-/// What can be planted: the setting, its usual value, and the range in which the true answers are plain. A tail near 1 % or
-/// 50 % of the commands would leave open on which side a percentile falls.
+/// The settings that can be planted, each with its default and the range in which the true answers are unambiguous. For
+/// example, a tail near 1 % or 50 % of the commands would leave open whether a percentile falls into it.
 const PLANTED: [(Tunable, f64, (f64, f64)); 10] = [
     (WORK, 20.0, (0.1, 2_000.0)),
     (DELAY, 1_000.0, (1.0, 200_000.0)),
@@ -39,23 +39,23 @@ const PLANTED: [(Tunable, f64, (f64, f64)); 10] = [
     (AGEING, 100.0, (20.0, 500.0)),
     (FLUSHES, 2.0, (1.0, 10.0)),
 ];
-/// Tolerances: of means and medians, and of tails, gaps and sizes.
+/// The relative tolerances: `TIGHT` for means and medians, and `LOOSE` for tails, gaps and sizes.
 const TIGHT: f64 = 0.05;
 const LOOSE: f64 = 0.10;
-/// The leader stays down for at least this long, and for twice the silence.
+/// The minimum time for which the leader stays down. The fault also lasts at least twice the planted silence.
 const FAULT_S: f64 = 0.9;
-/// The work of a cluster that has to get old, in µs.
+/// The work per command in the experiments on ageing, in µs.
 const AGEING_WORK_US: f64 = 10.0;
-/// The delays of a durable cluster in µs, which are longer than its flush on most disks.
+/// The planted delay and tail of a durable cluster in µs. Both are longer than a flush on most disks.
 const DURABLE_DELAYS_US: [f64; 2] = [20_000.0, 50_000.0];
-/// At this rate a flush ends before the next request, so each command has its own.
+/// A rate at which each flush ends before the next request, so that every command has its own flush.
 const UNBATCHED_PER_S: f64 = 100.0;
 
-/// Why the check did not come to its numbers.
+/// An error that prevents the accuracy check from producing its numbers.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum AccuracyError {
-    /// A planted value is unknown, or has no plain true answer.
+    /// A planted setting is unknown, or its value has no unambiguous true answer.
     #[error("{0}")]
     Planted(String),
     #[error(transparent)]
@@ -74,7 +74,7 @@ pub struct Experiment {
     answers: Vec<Answer>,
 }
 
-/// A quantity, with its true value and tolerance. A floor has neither.
+/// A quantity with its true value and tolerance. A floor (the harness's own overhead) has neither.
 #[derive(Clone, Copy, Debug)]
 struct Answer {
     quantity: &'static str,
@@ -82,26 +82,26 @@ struct Answer {
     truth: Option<(f64, f64)>,
 }
 
-/// A known answer with what was measured.
+/// A known answer with its measured value.
 pub struct Check {
     answer: Answer,
     measured: Option<Number>,
-    /// Why the run's numbers are not to be trusted.
+    /// The reasons why the run's numbers are unreliable.
     disturbed: Vec<String>,
 }
 
-/// How a measured number relates to the true one.
+/// The relation of a measured number to the true value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// It is within the tolerance, or it is a floor.
+    /// The number is within the tolerance, or is a floor.
     Holds,
-    /// It is outside, and marked as disturbed or as a bound.
+    /// The number is outside the tolerance, but is marked as disturbed or as a bound.
     Marked,
-    /// It is outside or missing, and nothing says so.
+    /// The number is outside the tolerance or missing, without being marked.
     Wrong,
 }
 
-/// The experiments, with these planted values in place of the usual ones.
+/// Returns the experiments, with the values in `set` planted instead of the defaults.
 pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, AccuracyError> {
     let planted = planted_values(set)?;
     let value = |tunable: Tunable| planted[tunable.name];
@@ -207,7 +207,7 @@ fn planted_values(set: &BTreeMap<String, f64>) -> Result<BTreeMap<&'static str, 
         tunable.check(value).or_else(|error| refuse(error.to_string()).map(drop))?;
         values.insert(tunable.name, value);
     }
-    // Usual values follow those that were set, so that one setting is enough.
+    // Adjust the dependent defaults to the values that were set, so that one setting is enough.
     let (delay, silence) = (values[DELAY.name], values[SILENCE.name]);
     if !set.contains_key(TAIL.name) {
         values.insert(TAIL.name, values[TAIL.name].max(2.0 * delay));
@@ -228,7 +228,8 @@ fn planted_values(set: &BTreeMap<String, f64>) -> Result<BTreeMap<&'static str, 
     Ok(values)
 }
 
-/// The share of a fault that lies outside silences, which begin with it and then once in every period.
+/// Returns the share of a fault's duration that is outside silences. A silence begins with the fault and repeats every
+/// period.
 fn availability(silence_s: f64, period_s: f64, fault_s: f64) -> f64 {
     let period_s = if period_s > 0.0 { period_s } else { fault_s };
     let silent_s = (fault_s / period_s).floor() * silence_s + (fault_s % period_s).min(silence_s);
@@ -241,7 +242,8 @@ impl Experiment {
         self
     }
 
-    /// The load before the ladder is written for fast libraries, and would only bury a slow reference.
+    /// Replaces the phases before the rate search with a light load. They are meant for fast libraries and would
+    /// overload a slow reference protocol.
     fn without_ramp(mut self) -> Experiment {
         let rate_per_s = 0.2e6 / self.settings[WORK.name];
         for phase in &mut self.plan.scenario.phases {
@@ -250,17 +252,17 @@ impl Experiment {
         self
     }
 
-    /// What it measures, for a progress line.
+    /// Returns the names of the measured quantities, for a progress line.
     pub fn about(&self) -> String {
         Vec::from_iter(self.answers.iter().map(|answer| answer.quantity)).join(", ")
     }
 
-    /// Runs it like any other job, with logs in `folder`. One that is interrupted checks nothing.
+    /// Runs the experiment like any other job, with logs in `folder`. Returns no checks if it is interrupted.
     pub fn run(&self, folder: &Path) -> Result<Vec<Check>, AccuracyError> {
         let mut job = job_of(Suite::default().get(self.protocol)?, &self.plan, Limits::default());
         job.pair.settings.clone_from(&self.settings);
         let mut result = complete(job.run(folder, &Progress::default()).result)?;
-        // The driver's own 100 kB would hide a few bytes per command, so the same job is run with nothing planted.
+        // The driver's own 100 kB would hide a few bytes per command, so subtract a run with nothing planted.
         if let Some(answer) =
             self.answers.iter().find(|answer| [OWN_MEMORY, SETTLED_MEMORY].contains(&answer.metric))
         {
@@ -292,7 +294,7 @@ impl Check {
         Some(self.measured.as_ref()?.metric.value / self.answer.truth?.0)
     }
 
-    /// Whether the measured number is right.
+    /// Compares the measured number with the true value.
     pub fn finding(&self) -> Finding {
         let Some((truth, tolerance)) = self.answer.truth else { return Finding::Holds };
         let is_value = self.measured.as_ref().is_some_and(|number| number.kind.is_value());
@@ -330,7 +332,7 @@ impl Check {
     }
 }
 
-/// The table of all checks, with what disturbed them.
+/// Formats all checks as a table, followed by their disturbances.
 pub fn text(checks: &[Check]) -> String {
     let heads = ["quantity", "true", "measured", "measured ÷ true", "tolerance", "verdict"];
     let mut table = Table::new(&heads).right_aligned(&[1, 2, 3, 4]);

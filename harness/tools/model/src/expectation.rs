@@ -1,5 +1,5 @@
-//! What to expect of servers on hosts that were looked at, before anything is installed there; and later, how far off that
-//! was. The first part is pure.
+//! Predicts the performance of servers on surveyed hosts before anything is installed there, and later reports the
+//! error of those predictions. The predictions are pure functions.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -19,43 +19,43 @@ use consensus_bench_run::suite::{Registration, job_of};
 
 pub use protocol_live::{HostSurvey, Survey, Times};
 
-/// The file of the last look, in the home of results.
+/// The file in the store's home that holds the latest predictions.
 const FILE: &str = "expected.json";
 const EXPECTED: Document = Document { what: "expectations", version: 1 };
 
-/// Rates are expected to within this factor, and outages to within this share.
+/// The factor within which predicted rates are accurate. `OUTAGE_WITHIN` is the relative accuracy of outages.
 pub const RATE_WITHIN: f64 = 1.5;
 /// See [`RATE_WITHIN`].
 pub const OUTAGE_WITHIN: f64 = 0.3;
-/// The p99 that is allowed.
+/// The latency target for the p99.
 const TARGET: Duration = Duration::from_millis(100);
-/// Share of the cores' time for a command that the leader's host has to give, if every node has a host.
+/// The share of a command's CPU time that falls on the leader's host, if every node has its own host.
 const OF_LEADER: f64 = 0.5;
-/// Flushes and round trips of an election, about.
+/// The approximate number of flushes and round trips in an election.
 const IN_ELECTION: u32 = 5;
-/// An election time-out is this many round trips at least, as etcd's documents advise …
+/// The minimum election timeout in round trips, as etcd's documentation advises.
 const ROUND_TRIPS: u32 = 10;
-/// … and this many times the longest moment in which a host did nothing.
+/// The minimum election timeout as a multiple of a host's longest stall.
 const STANDSTILLS: u32 = 2;
 
-/// A stall in virtual time that outlasts elections.
+/// The length of a simulated disk stall, longer than any election.
 const STALL: Duration = Duration::from_secs(5);
 
-/// What to expect of one protocol.
+/// The predictions for one protocol.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Expected {
-    /// Highest rate with a p99 below 100 ms, with three nodes; none where nothing is known of the
-    /// product's speed, or the hosts can't hold that at all.
+    /// The highest rate of three nodes with a p99 below 100 ms. It is `None` if the server's speed is unknown, or if
+    /// the hosts cannot meet that latency target at all.
     pub held_per_s: Option<f64>,
-    /// The outage after the leader was killed.
+    /// The outage after the leader is killed, in seconds.
     pub outage_s: Option<f64>,
-    /// What holds the rate down.
+    /// The bottleneck that limits the rate.
     pub limit: Option<String>,
-    /// Least times for its heartbeat and its election time-out on these hosts, if its defaults are shorter.
+    /// The minimum heartbeat interval and election timeout on these hosts, if the protocol's defaults are too short.
     pub longer_times_ms: Option<(f64, f64)>,
 }
 
-/// A protocol on these hosts.
+/// Returns the predictions for a protocol on these hosts.
 pub fn expected(protocol: &dyn Protocol, survey: &Survey) -> Expected {
     let timing = protocol.timing(Timing::default(), &Settings::default());
     let longer_times_ms = longer_times(timing, survey);
@@ -78,7 +78,7 @@ fn round_trip(survey: &Survey) -> Duration {
 }
 
 fn rate(usual: &Usual, survey: &Survey) -> (Option<f64>, String) {
-    // A command waits for a flush that is under way, and for its own, on both sides of a round trip.
+    // A command waits for a flush in progress and then for its own, at both ends of a round trip.
     let slow = [
         (2 * slowest(survey, |host| host.flush.p99_ns), "flushes of the slowest disk"),
         (2 * round_trip(survey), "the round trip between hosts"),
@@ -100,7 +100,8 @@ fn rate(usual: &Usual, survey: &Survey) -> (Option<f64>, String) {
     )
 }
 
-/// A leader must not be replaced because its host or a link took a moment.
+/// Returns a longer heartbeat interval and election timeout, in milliseconds, if a slow link or a short stall of a host
+/// would otherwise replace the leader.
 fn longer_times(timing: Timing, survey: &Survey) -> Option<(f64, f64)> {
     let standstill = slowest(survey, |host| host.late.most_ns.max(host.flush.most_ns));
     let election = (ROUND_TRIPS * round_trip(survey)).max(STANDSTILLS * standstill);
@@ -110,8 +111,8 @@ fn longer_times(timing: Timing, survey: &Survey) -> Option<(f64, f64)> {
         .then(|| (ms(heartbeat), ms(election)))
 }
 
-/// How long a protocol serves nobody when its leader's disk stands still for as long as the longest flush of these hosts; none
-/// where that is not known. That of a library is tried in virtual time.
+/// Returns a protocol's outage if its leader's disk stalls for as long as the longest flush of these hosts, or `None`
+/// if that is unknown. A library's behaviour is determined in virtual time.
 pub fn outage_of_stall(one: &Registration, survey: &Survey) -> Option<Duration> {
     let stall = match Server::behind(&*one.protocol) {
         Some(server) => server.on_disk_stall(),
@@ -120,7 +121,7 @@ pub fn outage_of_stall(one: &Registration, survey: &Survey) -> Option<Duration> 
     Some(stall?.outage(longest_flush(survey)))
 }
 
-/// The longest flush of all hosts.
+/// Returns the longest flush on any host.
 pub fn longest_flush(survey: &Survey) -> Duration {
     slowest(survey, |host| host.flush.most_ns)
 }
@@ -153,7 +154,7 @@ struct Kept {
     expected: BTreeMap<String, Expected>,
 }
 
-/// Keeps what is expected, by protocol, for the next run.
+/// Stores the predictions by protocol, for comparison with the next run.
 pub fn keep(home: &Path, expected: BTreeMap<String, Expected>) -> Result<(), FileError> {
     let kept = Kept { schema_version: EXPECTED.version, expected };
     let path = home.join(FILE);
@@ -162,7 +163,7 @@ pub fn keep(home: &Path, expected: BTreeMap<String, Expected>) -> Result<(), Fil
     write_atomically(&path, &text)
 }
 
-/// How far off the last expectations were, a line for each that was measured now.
+/// Compares the stored predictions with `results`, and returns a line for each prediction that was measured.
 pub fn against(home: &Path, results: &[ScenarioResult]) -> Vec<String> {
     let path = home.join(FILE);
     if !path.exists() {
@@ -215,8 +216,8 @@ mod tests {
     }
 
     #[test]
-    fn the_weakest_host_decides_and_a_slow_disk_before_it() {
-        // Half as fast as the machine of the numbers.
+    fn rate_is_limited_by_weakest_host_or_slow_disk() {
+        // These hosts are half as fast as the machine that `USUAL` describes.
         let one = Survey { hosts: vec![host(1, 4)], links: Vec::new() };
         assert_eq!(rate(&USUAL, &one), (Some(10_000.0), "cores of host4".into()));
         let several = Survey { hosts: vec![host(1, 4), host(1, 2)], links: vec![(500_000, 0); 2] };
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn times_grow_with_round_trips_and_standstills_only_beyond_the_defaults() {
+    fn longer_timeouts_are_advised_only_if_defaults_are_short() {
         let ms = Duration::from_millis;
         let timing = Timing { heartbeat: ms(100), election_min: ms(1_000), election_max: ms(2_000) };
         let near = Survey { hosts: vec![host(1, 4)], links: vec![(1_000_000, 0)] };
@@ -240,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_kept_is_held_against_what_was_measured() {
+    fn stored_predictions_are_compared_with_measurements() {
         let home = tempfile::tempdir().unwrap();
         assert!(against(home.path(), &[]).is_empty());
         let expected =

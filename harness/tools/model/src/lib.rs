@@ -1,5 +1,5 @@
-//! Models of protocols and machines, and checks of how true they are: the costs of virtual time, predictions for settings,
-//! quorums and hosts that were not run, and known answers for the instrument itself.
+//! Models of protocols and machines, and checks of their accuracy: the cost model of virtual time, predictions for
+//! settings, quorums and hosts that were not run, and known answers for the benchmark itself.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 

@@ -1,8 +1,8 @@
-//! Where memory is taken, per commit: dhat's profile of the heap, read back and given to functions.
+//! Allocation profiles: dhat's heap profile, attributed to functions and divided by the number of commits.
 //!
-//! Watching takes an allocator that notes the stack of every allocation, so it is only in builds with the
-//! feature `dhat`; reading is in every build. While it watches, everything is many times slower, so only
-//! counts per commit come of it, and no times.
+//! Recording needs an allocator that captures the stack of every allocation, so it is only available with the feature
+//! `dhat`. Every build can read the results. Recording slows everything down many times, so it yields only counts per
+//! commit and no times.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -21,9 +21,9 @@ use super::{Kind, Profiled};
 
 /// Version of the schema of [`AllocationSites`].
 const ALLOCATIONS_SCHEMA_VERSION: u32 = 1;
-/// Sites that are kept, the most frequent first.
+/// The number of allocation sites that are kept, the most frequent first.
 const SITES_KEPT: usize = 40;
-/// Frames of each stack that dhat keeps: enough to get out of the standard library.
+/// The number of frames that dhat keeps of each stack, enough to reach beyond the standard library.
 #[cfg(feature = "dhat")]
 const FRAMES_KEPT: usize = 32;
 
@@ -32,21 +32,21 @@ const HEAP: &str = "dhat-heap.json";
 pub(super) const SITES: &str = "allocations.json";
 const DOCUMENT: Document = Document { what: "profile of allocations", version: ALLOCATIONS_SCHEMA_VERSION };
 
-/// Why the heap was not watched.
+/// An error while profiling the heap.
 #[derive(Debug, Error)]
 pub enum HeapProfileError {
-    /// This build's allocator does not count.
+    /// This build's allocator does not record allocations.
     #[error(
         "this build can't profile allocations; this one can: \
          `cargo run --release -p consensus-bench-suite --features dhat --bin consensus-bench -- profile …`"
     )]
     NotBuilt,
-    /// What dhat wrote can't be read.
+    /// dhat's output cannot be read.
     #[error("{}: not a profile of the heap: {reason}", path.display())]
     Unreadable {
-        /// File.
+        /// The path of the file.
         path: PathBuf,
-        /// What and where, on one line.
+        /// The error and its position, on one line.
         reason: String,
     },
 }
@@ -83,30 +83,30 @@ pub struct AllocationSite {
     pub bytes_per_commit: f64,
 }
 
-/// The heap, while it is watched.
+/// A heap profile in progress.
 #[cfg(feature = "dhat")]
 pub struct HeapProfile {
     path: PathBuf,
     profiler: dhat::Profiler,
 }
 
-/// Nothing: this build can't watch the heap.
+/// An uninhabited placeholder, because this build cannot profile the heap.
 #[cfg(not(feature = "dhat"))]
 pub struct HeapProfile(std::convert::Infallible);
 
 #[cfg(feature = "dhat")]
 impl HeapProfile {
-    /// Whether this build can watch the heap.
+    /// Whether this build can profile the heap.
     pub const IS_BUILT: bool = true;
 
-    /// Watches from now on; what was seen will be in `folder`, which has to exist.
+    /// Starts profiling. The result will be written into `folder`, which must exist.
     pub fn start(folder: &Path) -> Result<HeapProfile, HeapProfileError> {
         let path = folder.join(HEAP);
         let builder = dhat::Profiler::builder().file_name(&path).trim_backtraces(Some(FRAMES_KEPT));
         Ok(HeapProfile { path, profiler: builder.build() })
     }
 
-    /// Writes what was seen, and reads who took the memory.
+    /// Stops profiling, writes dhat's file, and attributes the allocations to functions.
     pub fn stop(self) -> Result<SeenHeap, HeapProfileError> {
         drop(self.profiler);
         SeenHeap::read(&self.path, named)
@@ -115,36 +115,36 @@ impl HeapProfile {
 
 #[cfg(not(feature = "dhat"))]
 impl HeapProfile {
-    /// Whether this build can watch the heap.
+    /// Whether this build can profile the heap.
     pub const IS_BUILT: bool = false;
 
-    /// Watches from now on; what was seen will be in `folder`, which has to exist.
+    /// Always fails, because this build cannot profile the heap.
     pub fn start(_folder: &Path) -> Result<HeapProfile, HeapProfileError> {
         Err(HeapProfileError::NotBuilt)
     }
 
-    /// Writes what was seen, and reads who took the memory.
+    /// Stops profiling. This is unreachable, because `start` always fails in this build.
     pub fn stop(self) -> Result<SeenHeap, HeapProfileError> {
         match self.0 {}
     }
 }
 
-/// The functions at an address of this process, the innermost first.
+/// Returns the functions at an address of this process, innermost first.
 #[cfg(feature = "dhat")]
 fn named(address: usize) -> Vec<Frame> {
     super::sampling::named(address).into_iter().map(|(frame, _)| frame).collect()
 }
 
-/// What was taken from the heap while it was watched.
+/// The allocations that a heap profile recorded.
 #[derive(Clone, Debug)]
 pub struct SeenHeap {
-    /// dhat's own file.
+    /// The path of dhat's own file.
     pub path: PathBuf,
     /// Allocations and bytes, by crate and function.
     by_site: BTreeMap<(String, String), (u64, u64)>,
 }
 
-/// What dhat writes, as far as it is read here. Its names are short because the file is long.
+/// The fields of dhat's output that are read here. dhat abbreviates their names to keep the file small.
 #[cfg(any(feature = "dhat", test))]
 #[derive(Deserialize)]
 struct DhatFile {
@@ -167,8 +167,7 @@ struct ProgramPoint {
 
 #[cfg(any(feature = "dhat", test))]
 impl SeenHeap {
-    /// Reads what dhat wrote. Its names lack the crate of a function, so that `named` finds them again by their
-    /// addresses.
+    /// Reads dhat's output. Its function names lack the crate, so `named` resolves the addresses again.
     fn read(path: &Path, named: impl Fn(usize) -> Vec<Frame>) -> Result<SeenHeap, HeapProfileError> {
         let unreadable = |reason: String| HeapProfileError::Unreadable { path: path.into(), reason };
         let text = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
@@ -192,14 +191,14 @@ impl SeenHeap {
     }
 }
 
-/// The address that a frame's text begins with.
+/// Parses the address at the start of a frame's text.
 #[cfg(any(feature = "dhat", test))]
 fn address(frame: &str) -> Option<usize> {
     usize::from_str_radix(frame.split_once(':')?.0.strip_prefix("0x")?, 16).ok()
 }
 
 impl AllocationSites {
-    /// What was seen while `commits` commands were committed.
+    /// Converts a heap profile, during which `commits` commands were committed, to counts per commit.
     pub fn of(heap: &SeenHeap, profiled: Profiled, commits: u64) -> AllocationSites {
         let per_commit = |count: u64| count as f64 / commits.max(1) as f64;
         let all: u64 = heap.by_site.values().map(|(blocks, _)| blocks).sum();
@@ -227,7 +226,7 @@ impl AllocationSites {
         DOCUMENT.read(path)
     }
 
-    /// Writes it into a folder; where it is then.
+    /// Writes `allocations.json` into `folder` and returns its path.
     pub fn write(&self, folder: &Path) -> Result<PathBuf, FileError> {
         let path = folder.join(SITES);
         let refused = |error: serde_json::Error| FileError::NotReadableBack {
@@ -238,12 +237,12 @@ impl AllocationSites {
         Ok(path)
     }
 
-    /// The sites that are not the benchmark's own, the most frequent first.
+    /// Returns the sites outside the harness, the most frequent first.
     pub fn beside_harness(&self) -> impl Iterator<Item = &AllocationSite> {
         self.sites.iter().filter(|site| kind_of_function(&site.function) != Some(Kind::Harness))
     }
 
-    /// How it is called: `scenario/protocol`.
+    /// Returns the profile's name, as `scenario/protocol`.
     pub fn name(&self) -> String {
         format!("{}/{}", self.profiled.scenario, self.profiled.protocol)
     }
@@ -278,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn sites_are_the_innermost_functions_that_someone_could_change() {
+    fn sites_skip_the_allocator_and_the_standard_library() {
         let folder = tempfile::tempdir().unwrap();
         let heap = folder.path().join(HEAP);
         std::fs::write(&heap, HEAP_FILE).unwrap();
@@ -299,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_profile_of_the_heap_is_told_in_one_line() {
+    fn invalid_heap_profile_gives_a_one_line_error() {
         let folder = tempfile::tempdir().unwrap();
         let heap = folder.path().join(HEAP);
         std::fs::write(&heap, "{}").unwrap();

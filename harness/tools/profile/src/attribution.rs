@@ -1,9 +1,9 @@
-//! Whose CPU time it was and what for: every stack is given to one kind of work, one crate and one function.
+//! Attributes CPU time: every stack is assigned to one kind of work, one crate and one function.
 //!
-//! - *Kind*: that of the innermost function that the table of [rules](Kind) knows. A copy of memory inside of
-//!   an encoder is encoding; taking memory is allocation, regardless of the caller.
-//! - *Crate and function*: the innermost that is neither the standard library's nor the allocator's: the code
-//!   that someone could change.
+//! - *Kind*: that of the innermost function that matches the table of [rules](Kind). A memory copy inside an encoder
+//!   counts as encoding, but allocating counts as allocation regardless of the caller.
+//! - *Crate and function*: the innermost function outside the standard library and the allocator, because that is the
+//!   code that someone could change.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -20,16 +20,17 @@ use super::{Frame, Kind, Origin, RuntimeUse, Samples, Stack, Waits};
 /// Version of the schema of [`Attribution`]. Files of a later version are refused.
 pub const PROFILE_SCHEMA_VERSION: u32 = 1;
 
-/// Fewer samples than this say too little: a share of a half is then only known to ten points.
+/// The minimum number of samples for a useful profile. With this many, a share of 50 % is known only to within ten
+/// percentage points.
 pub const FEWEST_SAMPLES: u64 = 100;
 
-/// Functions that are kept, the most expensive first.
+/// The number of functions that are kept, the most expensive first.
 const FUNCTIONS_KEPT: usize = 40;
 
-/// The crate of what the standard library or the C library does for no known caller.
+/// The crate name for time in the standard library or the C library without a known caller.
 const NO_CRATE: &str = "(none)";
 
-/// The system capped the rate when it gave less than this share of what was asked for.
+/// The sampling rate counts as capped by the system if it is below this share of the requested rate.
 const CAPPED_BELOW: f64 = 0.8;
 
 const DOCUMENT: Document = Document { what: "profile", version: PROFILE_SCHEMA_VERSION };
@@ -159,7 +160,7 @@ impl Attribution {
         }
     }
 
-    /// Writes it, whole or not at all.
+    /// Writes the profile atomically.
     pub fn write(&self, path: &Path) -> Result<(), FileError> {
         let refused = |error: serde_json::Error| FileError::NotReadableBack {
             path: path.into(),
@@ -170,24 +171,24 @@ impl Attribution {
         write_atomically(path, &bytes)
     }
 
-    /// How it is called: `scenario/protocol`.
+    /// Returns the profile's name, as `scenario/protocol`.
     pub fn name(&self) -> String {
         format!("{}/{}", self.profiled.scenario, self.profiled.protocol)
     }
 
-    /// Of the functions that are kept, those that do work of these kinds, the most expensive first.
+    /// Returns the listed functions that do these kinds of work, the most expensive first.
     pub fn functions_of(&self, kinds: &[Kind]) -> impl Iterator<Item = &Share<String>> {
         let is_of = |function: &str| kind_of_function(function).is_some_and(|kind| kinds.contains(&kind));
         self.functions.iter().filter(move |share| is_of(&share.of))
     }
 
-    /// The share of one kind of work; none of it is a share too.
+    /// Returns the share of one kind of work. Kinds without samples have a share too.
     pub fn kind(&self, kind: Kind) -> Option<&Share<Kind>> {
         self.kinds.iter().find(|share| share.of == kind)
     }
 }
 
-/// Attributes samples. `cpu_ns_per_commit` is what the load measured, if it did.
+/// Attributes samples. `cpu_ns_per_commit` is the load's measurement, if there is one.
 pub fn attribute(samples: &Samples, profiled: Profiled, cpu_ns_per_commit: Option<Bounded>) -> Attribution {
     let (mut kinds, mut crates) = (Counted::default(), Counted::default());
     let (mut functions, mut threads) = (Counted::default(), Counted::default());
@@ -225,7 +226,7 @@ pub fn attribute(samples: &Samples, profiled: Profiled, cpu_ns_per_commit: Optio
     }
 }
 
-/// Whom a stack is given to.
+/// The kind of work, the crate and the function that a stack is attributed to.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Whose {
     pub(super) kind: Kind,
@@ -236,7 +237,8 @@ pub(super) struct Whose {
 pub(super) fn whose(stack: &Stack) -> Whose {
     let mut kind = None;
     let mut owner: Option<(String, String)> = None;
-    // A library that is not in the table, so far without a caller that is; and one that not everybody uses.
+    // `stranger`: a library outside the table was seen before any frame in the table. `someones`: such a library is not
+    // one of the general-purpose ones.
     let (mut stranger, mut someones) = (false, false);
     for frame in &stack.frames {
         let origin = Origin::of(frame);
@@ -251,9 +253,10 @@ pub(super) fn whose(stack: &Stack) -> Whose {
         someones |= is_stranger && !is_everybodys(origin);
         let drives_replicas = package(origin) == "protocol-core";
         kind = kind.or(match of_frame {
-            // What drives replicas calls them, and next to nothing else: the adapter between the two may be inlined.
+            // The driver calls almost nothing but replicas, so the library is the protocol's. The adapter between the
+            // two may have been inlined.
             Some(_) if someones && drives_replicas => Some(Kind::ProtocolLogic),
-            // A runtime polls whatever it is given, so that it is not a caller.
+            // A runtime polls arbitrary tasks, so it does not count as the library's caller.
             Some(Kind::Runtime) if stranger && !origin.is_local && !drives_replicas => Some(Kind::Unknown),
             known => known,
         });
@@ -267,19 +270,20 @@ pub(super) fn whose(stack: &Stack) -> Whose {
     Whose { kind: kind.unwrap_or(Kind::Unknown), krate, function }
 }
 
-/// The package that a crate is of: where the crate is known only from a function's name, its dashes are lost.
+/// Returns the package name of a frame's crate. A crate known only from a function's name has underscores instead of
+/// dashes, which are converted back.
 pub(super) fn package(origin: Origin<'_>) -> String {
     if origin.file.is_empty() { origin.krate.replace('_', "-") } else { origin.krate.into() }
 }
 
-/// A function with its crate and file: the name of one that was inlined has no path.
+/// Returns a function's name with its crate and file, because the name of an inlined function has no path.
 fn in_full(frame: &Frame, origin: Origin<'_>) -> String {
     let name = if frame.function.is_empty() { "(unnamed)" } else { &frame.function };
     if origin.file.is_empty() { name.into() } else { format!("{}/{}: {name}", origin.krate, origin.file) }
 }
 
-/// The kind of work of a function that is called as [`in_full`] calls it; none where its name does not show
-/// it. One in a file that no rule knows is taken for the protocol's, of which there may be any.
+/// Returns the kind of work of a function named as by [`in_full`], or `None` if the name does not show it. A function
+/// in a file that no rule matches counts as protocol logic, because protocols can be in any crate.
 pub(super) fn kind_of_function(function: &str) -> Option<Kind> {
     let in_file = function.split_once(": ").and_then(|(place, name)| Some((place.split_once('/')?, name)));
     let name = in_file.map_or(function, |(_, name)| name);
@@ -309,7 +313,7 @@ impl<N: Ord> Counted<N> {
         self.total += samples;
     }
 
-    /// The largest first, equal ones by name.
+    /// Returns the `most` largest shares, largest first. Ties are ordered by name.
     fn shares(self, cpu_ns_per_commit: Option<Bounded>, most: usize) -> Vec<Share<N>> {
         let total = self.total;
         let mut shares: Vec<Share<N>> = self
@@ -323,7 +327,7 @@ impl<N: Ord> Counted<N> {
     }
 }
 
-/// All CPU time per commit, in nanoseconds; 0 where it is not known.
+/// Returns the total CPU time per commit in nanoseconds, or 0 if it is unknown.
 pub(super) fn whole(attribution: &Attribution) -> f64 {
     attribution.cpu_ns_per_commit.map_or(0.0, |cpu| cpu.value)
 }
@@ -338,7 +342,7 @@ impl From<LoadKind> for ProfiledLoad {
 }
 
 impl ProfiledLoad {
-    /// None for a load that is not known.
+    /// Returns the load as an open or a closed loop, or `None` if it is unknown.
     pub(crate) fn kind(self) -> Option<LoadKind> {
         match self {
             ProfiledLoad::Closed { clients } => Some(LoadKind::Closed { clients }),
@@ -347,7 +351,7 @@ impl ProfiledLoad {
         }
     }
 
-    /// For people.
+    /// Describes the load for display.
     pub fn in_words(&self) -> String {
         match self.kind() {
             Some(load @ LoadKind::Closed { .. }) => format!("{} in a closed loop", load_kind::in_words(load)),
@@ -358,7 +362,7 @@ impl ProfiledLoad {
 }
 
 impl<N> Share<N> {
-    /// The same under another name.
+    /// Returns a copy with another name.
     pub(super) fn called<M>(&self, name: M) -> Share<M> {
         let Share { samples, share, lower, upper, ns_per_commit, .. } = *self;
         Share { of: name, samples, share, lower, upper, ns_per_commit }
@@ -374,12 +378,12 @@ impl<N> Share<N> {
 }
 
 impl Bounded {
-    /// A number that nothing is known about how far it can be off.
+    /// Returns a number whose error is unknown, so that both ends equal the value.
     pub const fn exactly(value: f64) -> Bounded {
         Bounded { value, lower: value, upper: value }
     }
 
-    /// The product of two independent numbers: what either can be off adds up in squares, each side by itself
+    /// Multiplies two independent numbers. Their errors add in quadrature, separately for the lower and the upper side
     /// (G. Y. Zou and A. Donner, Statistics in Medicine 2008, for the interval of a combination).
     pub fn times(self, other: Bounded) -> Bounded {
         let value = self.value * other.value;
@@ -391,7 +395,7 @@ impl Bounded {
         }
     }
 
-    /// This less another that is independent of it, by the same method.
+    /// Subtracts an independent number, combining the errors in the same way as `times`.
     pub fn minus(self, other: Bounded) -> Bounded {
         let value = self.value - other.value;
         Bounded {

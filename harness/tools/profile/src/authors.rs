@@ -1,6 +1,8 @@
-//! Whose functions an author can change: the package with the adapter, which is one that depends on the contract, and what
-//! that package depends on directly, among which is the library under test. The manifests lie beside the sources that the
-//! stacks name. Where none can be read, every function counts that is not known to be somebody else's.
+//! Determines which functions an adapter's author can change. These are the functions of the adapter's package,
+//! recognised by its dependency on the contract, and of its direct dependencies, which include the library under test.
+//!
+//! The manifests are found next to the source files that the stacks name. If none can be read, every function counts as
+//! the author's unless it is known to be someone else's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -13,17 +15,18 @@ use super::attribution::package;
 use super::rules::{is_everybodys, kind_of};
 use super::{Frame, Kind, Origin, Stack};
 
-/// The contract, by all names that it has had, and the harness, which hands it on.
+/// All current and former package names of the contract, and the harness, which re-exports it.
 const CONTRACT: [&str; 3] = ["consensus-bench", "consensus-bench-protocol", "protocol-core"];
 
-/// The packages of an author.
+/// The packages that an adapter's author can change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Authors {
-    /// Packages that implement a protocol. Everything in them is the author's.
+    /// The packages that implement a protocol. All their functions are the author's.
     adapters: BTreeSet<String>,
-    /// Their folders: a package may be in one that is called as one of the benchmark's.
+    /// The folders of those packages. They are needed because a folder may have the same name as one of the
+    /// benchmark's.
     folders: BTreeSet<String>,
-    /// What these depend on directly: their names with dashes, and as they are.
+    /// The direct dependencies of those packages, as a map from the name with dashes to the original name.
     libraries: BTreeMap<String, String>,
 }
 
@@ -48,7 +51,7 @@ enum Dependency {
 }
 
 impl Authors {
-    /// Of the packages whose functions are on these stacks.
+    /// Finds the author's packages among those whose functions are on these stacks.
     pub fn of(stacks: &[Stack]) -> Authors {
         let frames = stacks.iter().flat_map(|stack| &stack.frames);
         let folders: BTreeMap<&str, String> = frames
@@ -67,7 +70,8 @@ impl Authors {
         authors
     }
 
-    /// Takes over what the manifest of a package says, which profiles may call otherwise than it calls itself.
+    /// Records a package and its dependencies if its manifest shows it to be an adapter. `package` is its name in
+    /// profiles, which may differ from the name in the manifest.
     fn learn(&mut self, (folder, package): (&str, &str), manifest: &str) {
         let Ok(Manifest { package: Some(Package { name }), dependencies }) = text::parse(manifest) else {
             return;
@@ -88,13 +92,14 @@ impl Authors {
         }
     }
 
-    /// The package that a function is of, as its manifest has it: the name of a function has no dashes.
+    /// Returns a function's package name as the manifest spells it. Function names do not distinguish dashes from
+    /// underscores.
     pub(super) fn package(&self, origin: Origin<'_>) -> String {
         let package = package(origin);
         self.libraries.get(&dashed(&package)).cloned().unwrap_or(package)
     }
 
-    /// Whether a function is the author's.
+    /// Returns whether a function is the author's.
     pub(super) fn wrote(&self, frame: &Frame, origin: Origin<'_>) -> bool {
         if self.folders.iter().any(|folder| frame.file.starts_with(folder)) {
             return true;
@@ -103,7 +108,7 @@ impl Authors {
         if package.is_empty() || origin.is_standard() || is_ours(&package) {
             return false;
         }
-        // What the table knows as a tool, such as a library of signatures, is nobody's under test.
+        // A helper library in the table of rules, such as one for signatures, is never the library under test.
         let is_tool =
             !matches!(kind_of(frame, origin), None | Some(Kind::ProtocolLogic)) || is_everybodys(origin);
         let is_known = !self.adapters.is_empty();
@@ -112,12 +117,12 @@ impl Authors {
     }
 }
 
-/// Whether a package is the benchmark's own and implements no protocol.
+/// Returns whether a package belongs to the benchmark itself and implements no protocol.
 fn is_ours(package: &str) -> bool {
     CONTRACT.contains(&package) || package.starts_with("consensus-bench-")
 }
 
-/// Packages may have dashes where their crates can't.
+/// Replaces underscores with dashes, which package names may contain but crate names cannot.
 fn dashed(name: &str) -> String {
     name.replace('_', "-")
 }
@@ -136,7 +141,7 @@ mod tests {
         vec![Stack { thread: "cluster".into(), frames: files.iter().map(frame).collect(), samples: 1 }]
     }
 
-    /// A package as `consensus-bench new` makes it, and one that the harness's own main function is in.
+    /// Uses a package like those that `consensus-bench new` creates.
     #[test]
     fn the_manifest_beside_the_sources_says_which_library_is_under_test() {
         let folder = tempfile::tempdir().unwrap();
@@ -150,7 +155,7 @@ mod tests {
         let authors = Authors::of(&stack(std::slice::from_ref(&own)));
         for (function, file, expected) in [
             ("step", own.as_str(), true),
-            // Without debug information a name has to do.
+            // Without debug information, only the name is available.
             ("hotstuff_rs::types::validators::ValidatorSet::get", "", true),
             ("get", "/c/registry/src/i/hotstuff_rs-0.4.0/src/types.rs", true),
             ("<hot_bench::Mine as protocol_core::Replica>::step", "", true),
@@ -170,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_manifest_whatever_is_not_known_to_be_a_tool_is_the_authors() {
+    fn without_a_manifest_unknown_crates_are_the_authors() {
         let authors = Authors::of(&stack(&["/nowhere/suite/src/lib.rs".into()]));
         assert_eq!(authors, Authors::default());
         assert!(wrote(&authors, "some_tree::Tree::get", ""));
@@ -181,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn packages_are_called_as_in_the_manifest() {
+    fn package_names_are_spelled_as_in_the_manifest() {
         let mut authors = Authors::default();
         let manifest = "[package]\nname = \"mine\"\n[dependencies]\nprotocol-core = \"0.1\"\nhotstuff_rs = \"0.4\"\n\
                         iroh-gossip = \"1\"\n";
@@ -194,7 +199,7 @@ mod tests {
     }
 
     #[test]
-    fn a_package_that_does_not_know_the_contract_is_not_an_adapter() {
+    fn package_without_the_contract_dependency_is_no_adapter() {
         let mut authors = Authors::default();
         authors.learn(("/c/raft/", "raft"), "[package]\nname = \"raft\"\n[dependencies]\nslog = \"2\"\n");
         authors.learn(
@@ -206,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_package_may_be_in_a_folder_that_the_benchmark_has_too() {
+    fn adapter_folder_may_share_a_name_with_the_benchmark() {
         let mut authors = Authors::default();
         let manifest = "[package]\nname = \"mine\"\n[dependencies]\nconsensus-bench = \"0.1\"\n";
         authors.learn(("/me/harness/", "consensus-bench"), manifest);

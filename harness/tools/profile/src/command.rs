@@ -1,4 +1,4 @@
-//! `consensus-bench profile`: a scenario's load under a profiler, and what two profiles differ in.
+//! `consensus-bench profile`: profiles a scenario's load, or compares two profiles.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -27,16 +27,16 @@ use consensus_bench_command::failure::Failure;
 use consensus_bench_command::overrides::Overrides;
 use consensus_bench_command::{Format, Source, help, settings, step_line, store};
 
-/// How long it is counted what functions cause.
+/// The duration of the run that counts each function's allocations, messages, flushes and signatures.
 const CAUSES_TIME: Duration = Duration::from_millis(300);
-/// With `--growth`: this many times the clients, and so many replicas more.
+/// The larger clusters of `--growth`: the factor on the clients, and the maximum number of extra replicas.
 const MORE_CLIENTS: usize = 4;
 const MORE_REPLICAS: usize = 4;
-/// How long a load may be profiled.
+/// The minimum and maximum duration of a profile.
 const TIMES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(600));
 const NOTHING: &str =
     "what to profile? `cargo consensus-bench profile SCENARIO PROTOCOL`, or `profile diff A B`";
-/// The difference's flame graph, in the folder of the second profile.
+/// The file name of the differential flame graph, in the folder of the second profile.
 const DIFFERENCE_GRAPH: &str = "flamegraph-diff.svg";
 
 /// The arguments of `profile`.
@@ -111,7 +111,7 @@ struct ProfileDifference {
 }
 
 impl Profile {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         match &self.command {
             Some(ProfileCommand::Diff(compared)) => compared.run(),
@@ -138,7 +138,7 @@ impl MakeProfile {
             false => self.profile_cpu(&pair, load, time, &run_folder),
         };
         if made.is_err() {
-            // Each fails when something is in the folder, and then it is to stay.
+            // `remove_dir` fails on a folder that is not empty, so any output is kept.
             std::fs::remove_dir(run_folder.join(PROFILE_FOLDER)).ok();
             std::fs::remove_dir(&run_folder).ok();
         }
@@ -187,7 +187,8 @@ impl MakeProfile {
         Ok(single_job(&suite, at_its_own_size(plan))?.pair)
     }
 
-    /// The scenario's clients in a closed loop, unless something else is asked for or can't be had.
+    /// Returns the load to profile: by default a closed loop with the scenario's clients, or an open loop with
+    /// `--rate`.
     fn load(&self, pair: &Pair) -> Result<LoadKind, Failure> {
         if let Some(rate_per_s) = self.rate {
             return match rate_per_s {
@@ -239,7 +240,7 @@ impl MakeProfile {
         self.print(&taken.attribution, &taken.places, &files)
     }
 
-    /// Notes which functions cost more per commit in a larger cluster and with more clients.
+    /// Records which functions cost more per commit with more replicas and with more clients.
     fn compare_sizes(
         &self,
         pair: &Pair,
@@ -277,7 +278,7 @@ impl MakeProfile {
                 watch_load(&larger, load.into(), time, run_folder, start, |one| Ok(one.stop_with_details()?));
             line.finish_and_clear();
             let watched = watched?;
-            // Each replica more does its part, and handles as many messages more as the protocol has.
+            // Some growth is expected: each extra replica does its own work, and the protocol sends more messages.
             let more_replicas = replicas as f64 / pair.scenario.replicas as f64;
             let more_messages = messages_per_commit(&watched.counters, watched.record.commits) / messages;
             let expected = more_replicas.max(if more_messages.is_finite() { more_messages } else { 1.0 });
@@ -286,8 +287,8 @@ impl MakeProfile {
         Ok(())
     }
 
-    /// What functions cause, in how many commits, and what a saving is worth to the whole. Each has a cluster of its own,
-    /// so that nothing of it is in the samples.
+    /// Measures the events that each function causes, the number of commits in that run, and the sensitivity to CPU
+    /// savings. Each measurement uses its own cluster, so that it does not affect the samples.
     fn beside_time(
         &self,
         pair: &Pair,
@@ -355,7 +356,8 @@ impl MakeProfile {
     }
 }
 
-/// What to do instead if a protocol's replicas run in other processes; none if they run in this one.
+/// Returns advice on how to profile a protocol whose replicas run in other processes, or `None` if they run in this
+/// one.
 fn out_of_sight(protocol: &Registration, place_of_file: Option<Place>) -> Option<String> {
     if is_server(&*protocol.protocol) {
         return Some("use the server's own profiler, or `perf record -p`, during a `run`".into());

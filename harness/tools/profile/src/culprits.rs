@@ -1,4 +1,4 @@
-//! The author's functions that a stretch of time was spent in, with everything that they called.
+//! Finds the author's functions in which a period of time was spent, including their callees.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +6,7 @@ use super::names::short_name;
 use super::places::is_harness;
 use super::{Authors, Origin, Stack};
 
-/// The culprit of a pause is on at least this share of its stacks.
+/// The culprit of a pause must be on at least this share of its stacks.
 const MOST: f64 = 0.5;
 
 /// Returns the samples of each of the author's functions, including those of its callees.
@@ -36,10 +36,10 @@ pub fn culprit(stacks: &[Stack]) -> Option<String> {
 
 /// Returns the author's functions on a stack with their packages, the innermost first. A closure counts as its caller.
 fn functions_on<'a>(stack: &'a Stack, authors: &'a Authors) -> impl Iterator<Item = String> + 'a {
-    // Further out is what started the load.
+    // Frames beyond the harness belong to the code that started the load.
     stack.frames.iter().take_while(|frame| !is_harness(frame, Origin::of(frame))).filter_map(|frame| {
         let (origin, name) = (Origin::of(frame), short_name(&frame.function));
-        // An adapter's codec counts as a tool where time is attributed by its kind.
+        // Include an adapter's codec explicitly, because the attribution by kind treats it as a helper.
         let is_codec = frame.function.contains("wire::Wire>::") && origin.krate != "protocol_core";
         ((is_codec || authors.wrote(frame, origin)) && !name.starts_with(['{', '(']))
             .then(|| format!("{name} ({})", authors.package(origin)))

@@ -1,4 +1,4 @@
-//! What two profiles of the same work differ in: which kinds of work and which crates grew or shrank.
+//! Compares two profiles of the same work, to find the kinds of work and the crates that grew or shrank.
 
 use std::collections::BTreeSet;
 
@@ -9,18 +9,18 @@ use super::attribution::whole;
 use super::{Attribution, Bounded, Share};
 use consensus_bench_table::quantity;
 
-/// What is compared.
+/// The quantity that is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Measured {
     /// CPU time per commit, in nanoseconds.
     NsPerCommit,
-    /// Shares of the CPU time, 0 to 1, because a profile does not know its commits.
+    /// Shares of the CPU time from 0 to 1, used if a profile has no CPU time per commit.
     Share,
 }
 
 impl Measured {
-    /// A number in its unit. Of shares tenths of a per cent: samples are no more precise.
+    /// Formats a number in this unit. Shares are rounded to a tenth of a per cent, because sampling is no more precise.
     pub fn number(self, value: f64) -> String {
         match self {
             Measured::NsPerCommit => quantity::in_unit(value, "ns"),
@@ -28,7 +28,7 @@ impl Measured {
         }
     }
 
-    /// The same with its sign.
+    /// Formats a number with its sign.
     pub fn signed(self, value: f64) -> String {
         let sign = if value > 0.0 { "+" } else { "" };
         format!("{sign}{}", self.number(value))
@@ -38,29 +38,29 @@ impl Measured {
 /// One kind of work or crate in both profiles.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Change {
-    /// Name.
+    /// The name of the kind of work or crate.
     pub of: String,
-    /// In the first profile.
+    /// The value in the first profile.
     pub before: Bounded,
-    /// In the second.
+    /// The value in the second profile.
     pub after: Bounded,
-    /// The second less the first.
+    /// The second value minus the first.
     pub change: Bounded,
 }
 
-/// The difference of two profiles. Intervals hold what the sampling and the rounds of each run leave open,
-/// and not what differs from one process to the next.
+/// The difference between two profiles. The intervals cover the sampling error and the variation between a run's
+/// rounds, but not the variation between processes.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Difference {
-    /// What the numbers are.
+    /// The quantity that is compared.
     pub measured: Measured,
-    /// Everything together; none when shares are compared.
+    /// The change of the total, or `None` if shares are compared.
     pub total: Option<Change>,
     /// Kinds of work, the largest change first.
     pub kinds: Vec<Change>,
     /// Crates, the largest change first.
     pub crates: Vec<Change>,
-    /// Why the two can hardly be compared, in words; empty when they can.
+    /// The reasons why the two profiles are hard to compare, if any.
     pub notes: Vec<String>,
 }
 
@@ -69,18 +69,18 @@ impl Change {
         Change { of: of.into(), before, after, change: after.minus(before) }
     }
 
-    /// Whether either profile saw any of it.
+    /// Returns whether either profile has samples of this item.
     pub fn is_seen(&self) -> bool {
         self.before.value > 0.0 || self.after.value > 0.0
     }
 
-    /// Whether the interval of the change says that there is one.
+    /// Returns whether the interval of the change excludes zero.
     pub fn is_certain(&self) -> bool {
         self.change.lower > 0.0 || self.change.upper < 0.0
     }
 }
 
-/// Compares two profiles, per commit where both know their commits.
+/// Compares two profiles, per commit if both have a CPU time per commit.
 pub fn difference(before: &Attribution, after: &Attribution) -> Difference {
     let totals = before.cpu_ns_per_commit.zip(after.cpu_ns_per_commit);
     let measured = if totals.is_some() { Measured::NsPerCommit } else { Measured::Share };
@@ -108,7 +108,7 @@ pub fn difference(before: &Attribution, after: &Attribution) -> Difference {
     }
 }
 
-/// What a name has in a profile; nothing seen is a share too.
+/// Returns the share or cost of `name` in a profile. A name without samples gets 0 with an interval.
 fn part(profile: &Attribution, shares: &[Share<String>], name: &str, measured: Measured) -> Bounded {
     let share = match shares.iter().find(|share| share.of == name) {
         Some(share) => Bounded { value: share.share, lower: share.lower, upper: share.upper },
@@ -140,8 +140,8 @@ fn notes(before: &Attribution, after: &Attribution) -> Vec<String> {
     notes
 }
 
-/// By how much the samples of a profile have to be multiplied so that both profiles are in one unit:
-/// nanoseconds per 1,000 commits, or parts of a million.
+/// Returns the factor that converts a profile's samples to a common unit: nanoseconds per 1,000 commits, or parts per
+/// million.
 pub(super) fn scale(profile: &Attribution, measured: Measured) -> f64 {
     let whole = match measured {
         Measured::NsPerCommit => whole(profile) * 1e3,
@@ -171,8 +171,8 @@ mod tests {
     }
 
     #[test]
-    fn what_doubled_is_found_and_what_stayed_is_not_though_its_share_fell() {
-        // Signatures cost 2 µs more; the rest is as it was.
+    fn doubled_cost_is_detected_and_unchanged_cost_is_not() {
+        // Hashing costs 2 µs more; the rest is unchanged.
         let before = profile(&[("raft", 2_000), ("blake3", 2_000)], Some(Bounded::exactly(4_000.0)));
         let after = profile(&[("raft", 1_340), ("blake3", 2_660)], Some(Bounded::exactly(6_000.0)));
         let difference = difference(&before, &after);
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn without_commits_shares_are_compared_and_what_came_new_counts() {
+    fn without_commits_shares_are_compared_including_new_crates() {
         let before = profile(&[("raft", 500)], None);
         let mut after = profile(&[("raft", 400), ("protobuf", 100)], Some(Bounded::exactly(1.0)));
         after.profiled.load = ProfiledLoad::Closed { clients: 8 };

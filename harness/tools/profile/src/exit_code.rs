@@ -1,4 +1,4 @@
-//! The exit codes of what a profile can fail with.
+//! The exit codes of profiling errors.
 
 use consensus_bench_command::exit_codes;
 use consensus_bench_data::exit::{EXIT_TOOL, EXIT_USAGE, exit_code_of_file};
@@ -8,7 +8,7 @@ use crate::{HeapProfileError, ProfileError};
 exit_codes! {
     ProfileError {
         ProfileError::Run(error) => error.exit_code(),
-        // The command line names profiles, and has to name usable ones.
+        // An unusable profile is a usage error, because the command line named it.
         ProfileError::File(error) => if exit_code_of_file(error) == EXIT_TOOL { EXIT_TOOL } else { EXIT_USAGE },
         ProfileError::Unknown { .. }
         | ProfileError::Folded { .. }

@@ -1,4 +1,4 @@
-//! The files of a profile: written together into a folder, and found again.
+//! Writes a profile's files into a folder, and finds them again.
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -17,41 +17,41 @@ use super::{
     Samples, SamplingError,
 };
 
-/// The folder of a profile within that of its run.
+/// The name of a profile's folder within its run's folder.
 pub const PROFILE_FOLDER: &str = "profile";
 
 const ATTRIBUTION: &str = "profile.json";
-/// What the author's functions cost, within the folder of a profile.
+/// The name of the file with the costs of the author's functions, in a profile's folder.
 pub const PLACES_FILE: &str = "places.json";
 const ENCODED: &str = "profile.pb";
 const FOLDED: &str = "stacks.folded";
 const FLAME_GRAPH: &str = "flamegraph.svg";
 
-/// Why there is no profile.
+/// An error while taking, writing or reading a profile.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum ProfileError {
-    /// The load did not run.
+    /// The load failed to run.
     #[error(transparent)]
     Run(#[from] RunError),
     #[error(transparent)]
     Sampling(#[from] SamplingError),
-    /// The heap was not watched.
+    /// Profiling the heap failed.
     #[error(transparent)]
     Heap(#[from] HeapProfileError),
-    /// A file was not written or not understood.
+    /// A file could not be written or parsed.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The folder can't be made.
+    /// The folder cannot be created.
     #[error("{}: can't make this folder: {source}", path.display())]
     Folder { path: PathBuf, source: std::io::Error },
     /// The stacks can't be read.
     #[error("{}: not collapsed stacks: {source}", path.display())]
     Folded { path: PathBuf, source: FoldedError },
-    /// The graph was not drawn.
+    /// The flame graph could not be drawn.
     #[error(transparent)]
     FlameGraph(#[from] FlameGraphError),
-    /// Shares of so few samples say nothing.
+    /// There are too few samples for meaningful shares.
     #[error(
         "{what}: {samples} samples in {cpu_s:.2} CPU seconds are too few, {FEWEST_SAMPLES} are needed: profile for \
          longer, or under more load"
@@ -62,7 +62,7 @@ pub enum ProfileError {
         /// CPU time, in seconds.
         cpu_s: f64,
     },
-    /// Neither a path nor a run with a profile.
+    /// The reference is neither the path of a profile nor a run that has one.
     #[error(
         "`{reference}` is not a profile: neither a {ATTRIBUTION}, nor a folder or a run with one; \
          `cargo consensus-bench profile SCENARIO PROTOCOL` makes one"
@@ -78,7 +78,7 @@ pub struct ProfileFiles {
 }
 
 impl ProfileFiles {
-    /// Writes all files of a profile; the folder is made. A profile of too few samples is refused.
+    /// Creates the folder and writes all files of a profile. A profile with too few samples is refused.
     pub fn write(
         folder: &Path,
         samples: &Samples,
@@ -103,12 +103,12 @@ impl ProfileFiles {
         Ok(files)
     }
 
-    /// Adds what the author's functions cost.
+    /// Writes the costs of the author's functions.
     pub fn write_places(&self, places: &Places) -> Result<(), ProfileError> {
         Ok(places.write(&self.folder.join(PLACES_FILE))?)
     }
 
-    /// What the author's functions cost; none in profiles of before that was written.
+    /// Reads the costs of the author's functions, or returns `None` for an older profile without them.
     pub fn places(&self) -> Result<Option<Places>, ProfileError> {
         match Places::read(&self.folder.join(PLACES_FILE)) {
             Err(FileError::Missing { .. }) => Ok(None),
@@ -116,8 +116,8 @@ impl ProfileFiles {
         }
     }
 
-    /// Finds a profile by a path (of its `profile.json`, its folder or its run's folder), a run's id, or
-    /// `latest`; the first that fits, in this order.
+    /// Finds a profile by a path (of its `profile.json`, its folder or its run's folder), a run's id, or `latest`.
+    /// These are tried in that order.
     pub fn find(reference: &str, store: &Store) -> Result<ProfileFiles, ProfileError> {
         let path = Path::new(reference);
         let in_run = || store.home.join(reference).join(PROFILE_FOLDER);
@@ -132,7 +132,7 @@ impl ProfileFiles {
                 .map(|latest| latest.folder),
         ];
         let found = candidates.into_iter().flatten().find(|folder| folder.join(ATTRIBUTION).is_file());
-        // For a file of another name the error says what is wrong in it.
+        // If the reference is a file with another name, report why it cannot be parsed.
         let file = || path.is_file().then(|| Attribution::read(path));
         match (found, reference.is_empty()) {
             (Some(folder), false) => Ok(ProfileFiles { folder }),
@@ -143,13 +143,13 @@ impl ProfileFiles {
         }
     }
 
-    /// The profiles of all runs, the newest first.
+    /// Returns the profiles of all runs, newest first.
     pub fn all(store: &Store) -> impl Iterator<Item = ProfileFiles> {
         let paths = store.files_of_runs(&Path::new(PROFILE_FOLDER).join(ATTRIBUTION));
         paths.into_iter().filter_map(|path| Some(ProfileFiles { folder: path.parent()?.into() }))
     }
 
-    /// Draws what differs from an earlier profile, in the unit of `measured`, as SVG.
+    /// Draws the difference from an earlier profile as SVG, in the unit of `measured`.
     pub fn draw_difference(
         &self,
         before: &ProfileFiles,
@@ -171,7 +171,7 @@ impl ProfileFiles {
         Ok(difference_graph(&weighed(before)?, &weighed(self)?, &labels)?)
     }
 
-    /// The numbers; refused when they are of too few samples.
+    /// Reads the profile's numbers. Fails if they are based on too few samples.
     pub fn attribution(&self) -> Result<Attribution, ProfileError> {
         let path = self.attribution_path();
         let attribution = Attribution::read(&path)?;
@@ -179,7 +179,7 @@ impl ProfileFiles {
         Ok(attribution)
     }
 
-    /// The collapsed stacks.
+    /// Reads the collapsed stacks.
     pub fn folded(&self) -> Result<Folded, ProfileError> {
         let path = self.folder.join(FOLDED);
         let text = std::fs::read_to_string(&path).map_err(|source| match source.kind() {
@@ -189,23 +189,23 @@ impl ProfileFiles {
         Folded::parse(&text).map_err(|source| ProfileError::Folded { path, source })
     }
 
-    /// Where the numbers are.
+    /// Returns the path of `profile.json`.
     pub fn attribution_path(&self) -> PathBuf {
         self.folder.join(ATTRIBUTION)
     }
 
-    /// Where the flame graph is.
+    /// Returns the path of the flame graph.
     pub fn flame_graph(&self) -> PathBuf {
         self.folder.join(FLAME_GRAPH)
     }
 
-    /// Names of all files, as one line.
+    /// Returns the names of all files, as one line.
     pub fn names() -> String {
         [ATTRIBUTION, ENCODED, FOLDED, FLAME_GRAPH].join(", ")
     }
 }
 
-/// As pprof's format wants it on a disk.
+/// Compresses bytes with gzip, as pprof's file format requires.
 fn compressed(bytes: &[u8]) -> Vec<u8> {
     let mut compressed = Vec::new();
     // Neither reading nor writing memory can fail.
@@ -250,7 +250,7 @@ mod tests {
         let run = store.create_run("profile").unwrap();
         let folder = run.path.join(PROFILE_FOLDER);
         let files = write(&folder, 300).unwrap();
-        // A later run without one is not an obstacle.
+        // A later run without a profile is skipped.
         store.create_run("run").unwrap();
         for reference in [
             files.attribution_path().display().to_string(),
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_profile_is_told_in_one_line() {
+    fn invalid_profile_reference_gives_a_one_line_error() {
         let home = tempfile::tempdir().unwrap();
         let store = Store { home: home.path().into(), committed: None, fingerprint: "x".into() };
         let text = home.path().join("notes.txt");

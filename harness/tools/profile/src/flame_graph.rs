@@ -6,30 +6,30 @@ use thiserror::Error;
 
 use super::Folded;
 
-/// A flame graph that was not drawn.
+/// An error while drawing a flame graph.
 #[derive(Debug, Error)]
 #[error("no flame graph: {0}")]
 pub struct FlameGraphError(#[from] std::io::Error);
 
-/// How a graph is labelled.
+/// The labels of a graph.
 pub struct Labels<'a> {
-    /// Above the graph.
+    /// The title above the graph.
     pub title: &'a str,
-    /// Below that.
+    /// The line below the title.
     pub subtitle: &'a str,
-    /// What the width of a function stands for.
+    /// The unit of a function's width.
     pub unit: &'a str,
 }
 
-/// Draws stacks.
+/// Draws a flame graph of the stacks.
 pub fn flame_graph(folded: &Folded, labels: &Labels<'_>) -> Result<Vec<u8>, FlameGraphError> {
     let mut svg = Vec::new();
     flamegraph::from_reader(&mut options(labels), folded.text().as_bytes(), &mut svg)?;
     Ok(svg)
 }
 
-/// Draws the stacks of `after`, red where they grew and blue where they shrank since `before`. Both have to
-/// be weighed in the same unit.
+/// Draws the stacks of `after`, red where they grew and blue where they shrank since `before`. Both must be weighted in
+/// the same unit.
 pub fn difference_graph(
     before: &Folded,
     after: &Folded,

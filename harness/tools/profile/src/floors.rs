@@ -1,4 +1,4 @@
-//! Messages and flushes beside the least that such a protocol needs.
+//! Compares a protocol's messages and flushes with their theoretical minimum.
 
 use std::collections::BTreeMap;
 
@@ -6,8 +6,9 @@ use protocol_core::{Counters, Descriptor, FaultModel, MessageKind, Order};
 
 use super::Counted;
 
-/// Messages and flushes per proposal as multiples of their floors, of those that have one. A replica that tolerates crashes
-/// flushes a proposal once; Byzantine protocols keep more than that, and differ in how much.
+/// Returns the messages and flushes per proposal as multiples of their floors, for those that have a floor. A
+/// crash-tolerant replica flushes each proposal once. Byzantine protocols have no floor for flushes, because they
+/// persist more, by amounts that differ.
 pub fn over_floor(descriptor: &Descriptor, replicas: usize, counted: &Counters) -> BTreeMap<Counted, f64> {
     let proposals = counted.proposals as f64;
     let messages = counted.of(MessageKind::Protocol).messages as f64;

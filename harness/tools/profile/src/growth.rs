@@ -1,4 +1,4 @@
-//! Work that grows: the same functions in a cluster with more clients or more replicas.
+//! Finds growing costs, by comparing each function with a profile that has more clients or more replicas.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,7 +16,7 @@ pub enum Size {
 }
 
 impl Size {
-    /// How a sentence names it.
+    /// Returns the name for use in a sentence.
     pub fn in_words(self) -> &'static str {
         match self {
             Size::Clients => "clients",
@@ -26,8 +26,9 @@ impl Size {
 }
 
 impl Places {
-    /// Notes how many times as much each function costs per commit in `larger`, a profile with more of `size`, beyond the
-    /// `expected` factor: each replica more has to do its part of every commit.
+    /// Records the ratio of each function's cost per commit in `larger`, a profile with more of `size`, to its cost
+    /// here. The ratio is divided by the `expected` factor, because each extra replica has to do its part of every
+    /// commit.
     pub fn compare_with(&mut self, size: Size, larger: &Places, expected: f64) {
         for place in &mut self.functions {
             let same = |other: &&CodePlace| {

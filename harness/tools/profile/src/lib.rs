@@ -1,9 +1,9 @@
-//! Profiles: where the CPU time of a commit goes, and where a request waits.
+//! Profiles that show how a commit's CPU time is spent and where a request waits.
 //!
-//! [`Sampling`] looks at the stacks of the process while something runs, [`attribute`] says of each stack
-//! whose it is and what kind of work it did, by one table of rules, and [`ProfileFiles`] keeps all of it in a
-//! folder: `profile.pb`, `stacks.folded`, `flamegraph.svg`, `profile.json` and, for the author's own functions,
-//! `places.json`. The only crate that sees pprof, inferno and dhat.
+//! [`Sampling`] samples the stacks of the process under load. [`attribute`] assigns each stack to a crate, a function
+//! and a kind of work, using one table of rules. [`ProfileFiles`] stores the results in a folder: `profile.pb`,
+//! `stacks.folded`, `flamegraph.svg`, `profile.json` and, for the adapter author's own functions, `places.json`. This
+//! is the only crate that uses pprof, inferno and dhat.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 

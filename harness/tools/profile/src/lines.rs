@@ -1,5 +1,6 @@
-//! Where functions begin. Stacks have the line that was running; the source above it has the function's own, and the name
-//! of the function that a closure is in. Without the source, the first line that was seen has to do.
+//! Finds the lines at which functions begin. A stack has only the line that was executing. Searching the source upwards
+//! from there gives the function's declaration, and for a closure the enclosing function. Without the source, the
+//! lowest sampled line is used.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,29 +9,29 @@ use consensus_bench_data::text;
 
 use super::Frame;
 
-/// For each function of each stack, in their order, a line of it that ran; none without debug information.
+/// A sampled source line for each frame of each stack, in the same order. Frames without debug information have none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Lines(Vec<Vec<u32>>);
 
-/// Sources, each read once.
+/// A cache of source files.
 #[derive(Default)]
 pub(super) struct Sources(RefCell<BTreeMap<String, Vec<String>>>);
 
 impl Lines {
-    /// Lines by stack and by function on it; 0 where it is not known.
+    /// Wraps lines that are indexed by stack and then by frame. An unknown line is 0.
     pub fn of(lines: Vec<Vec<u32>>) -> Lines {
         Lines(lines)
     }
 
-    /// The line of a function on a stack, both by their places.
+    /// Returns the line of the frame at `depth` in the stack with index `stack`, if it is known.
     pub(super) fn at(&self, stack: usize, depth: usize) -> Option<u32> {
         self.0.get(stack)?.get(depth).copied().filter(|line| *line > 0)
     }
 }
 
 impl Sources {
-    /// The frame with the name of its function, if it is the inlined body of an `async fn` or an async block, which the
-    /// compiler calls `{async_fn#0}` and `{async_block#0}`.
+    /// Gives the inlined body of an `async fn` or an async block the name of its function. The compiler calls these
+    /// frames `{async_fn#0}` and `{async_block#0}`.
     pub(super) fn with_name(&self, frame: Frame, line: u32) -> Frame {
         let is_async = frame.function.starts_with("{async_");
         match is_async.then(|| self.function_at(&frame.file, line, &frame.function)).flatten() {
@@ -39,8 +40,8 @@ impl Sources {
         }
     }
 
-    /// The name and the line of the function called `name` that begins last before `line`; of a closure, whose
-    /// name is none, of the function around it. None where the source says nothing.
+    /// Returns the name and line of the last function called `name` that begins at or before `line`. For a closure,
+    /// which has no name, it returns the enclosing function. Returns `None` if the source has no such function.
     pub(super) fn function_at(&self, file: &str, line: u32, name: &str) -> Option<(String, u32)> {
         let mut files = self.0.borrow_mut();
         let source = files.entry(file.into()).or_insert_with(|| {
@@ -55,7 +56,7 @@ impl Sources {
     }
 }
 
-/// The function that a line declares: `pub(crate) async fn step<T>(` is step.
+/// Returns the name of the function that a line declares, such as `step` for `pub(crate) async fn step<T>(`.
 fn declared(line: &str) -> Option<&str> {
     let (before, after) = line.trim_start().split_once("fn ")?;
     let is_qualifier = |word: &str| {
@@ -63,7 +64,7 @@ fn declared(line: &str) -> Option<&str> {
             || word.starts_with('"')
             || ["async", "const", "default", "extern", "unsafe"].contains(&word)
     };
-    // `pub(in some::path)` has a blank of its own.
+    // `pub(in some::path)` contains a space.
     let is_declaration = before.starts_with("pub(in ") || before.split_whitespace().all(is_qualifier);
     let end = after.find(|c: char| !c.is_alphanumeric() && c != '_').unwrap_or(after.len());
     (is_declaration && end > 0).then(|| &after[..end])
@@ -74,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_async_function_is_called_by_its_name() {
+    fn async_body_gets_the_name_of_its_function() {
         let source = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(source.path(), "fn other() {}\npub async fn replicate() {\n    send().await\n}\n")
             .unwrap();
@@ -91,7 +92,7 @@ mod tests {
                           fn other(with: fn (u8)) {\n        1;\n    }\n}\n";
 
     #[test]
-    fn the_source_says_where_a_function_begins_and_in_which_one_a_closure_is() {
+    fn source_gives_function_starts_and_enclosing_functions() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("keys.rs");
         std::fs::write(&path, SOURCE).unwrap();
@@ -107,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn what_has_no_line_has_none() {
+    fn unknown_lines_are_none() {
         let lines = Lines::of(vec![vec![7, 0]]);
         assert_eq!(
             [(0, 0), (0, 1), (0, 2), (1, 0)].map(|(stack, depth)| lines.at(stack, depth)),

@@ -1,5 +1,5 @@
-//! A scenario's load with something that watches: launched, warmed up, watched for so long, checked for
-//! safety.
+//! Runs a scenario's load under an observer: launches the cluster, warms it up, observes it for a given time, and
+//! checks safety.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -20,52 +20,54 @@ use protocol_core::{Counters, patient};
 use super::waits::RuntimeLook;
 use super::{Bounded, MeasuredLoad, ProfileError, ProfiledLoad, RuntimeUse, Waits};
 
-/// Load before anyone watches.
+/// The duration of the load before the observer starts.
 const WARM_UP: Duration = Duration::from_millis(500);
-/// Commands of the round that shows that the cluster works.
+/// The number of commands in the round that checks that the cluster works.
 pub(super) const PROBE_COMMANDS: u64 = 100;
-/// A closed loop is watched in this many rounds, the blocks of its statistics.
+/// The number of rounds in which a closed loop is observed. Each round is one block in the statistics.
 const ROUNDS: f64 = 12.0;
-/// A round has this many commands per client at least: its end, when clients fall idle, must not weigh.
+/// The minimum number of commands per client in a round, so that the round's end, when clients fall idle, has little
+/// weight.
 pub(super) const COMMANDS_PER_CLIENT: u64 = 4;
-/// How long an observer may take to evaluate what it saw.
+/// The time that an observer may take to process its data.
 const STOP_LIMIT: Duration = Duration::from_secs(120);
-/// A process that spent this little CPU time gave too few samples, at the slowest usual clock tick of 100 Hz.
+/// The CPU time that gives enough samples at the slowest common clock tick of 100 Hz.
 const ENOUGH_CPU_NS: u64 = 1_200_000_000;
-/// Then the load goes on, for this many times as long at most, and longer still where other programs take the cores.
+/// Until there is enough CPU time, the load is extended up to this multiple of its duration, and further if other
+/// programs occupy the cores.
 const LONGEST: u32 = 5;
 const RESAMPLES: usize = 200;
 
-/// What the load did while it was watched.
+/// The measurements of a load while it was observed.
 #[derive(Clone, Debug)]
 pub struct LoadRecord {
     /// Commands committed.
     pub commits: u64,
-    /// CPU time of the process per commit, in nanoseconds; none where the system does not report it.
+    /// The CPU time of the process per commit in nanoseconds, or `None` if the system does not report it.
     pub cpu_ns_per_commit: Option<Bounded>,
-    /// Where requests spent their time; none when none was acknowledged.
+    /// The breakdown of the requests' time, or `None` if no request was acknowledged.
     pub waits: Option<Waits>,
-    /// What the runtime of the cluster's thread did.
+    /// The activity of the runtime on the cluster's thread.
     pub runtime: Option<RuntimeUse>,
-    /// Why times are unreliable, as far as the load shows.
+    /// The reasons why the times are unreliable, as far as the load shows them.
     pub disturbed: Vec<String>,
 }
 
-/// What a load did, and what was seen meanwhile.
+/// The measurements of a load, with the observer's result.
 #[derive(Clone, Debug)]
 pub struct WatchedLoad<S> {
-    /// What it did.
+    /// The measurements of the load.
     pub record: LoadRecord,
-    /// CPU time in nanoseconds, where it is known, and commits of its parts, in the order of time.
+    /// The CPU time in nanoseconds, if known, and the commits of each part of the load, in chronological order.
     pub parts: Vec<(Option<u64>, u64)>,
-    /// What the replicas counted.
+    /// The replicas' counters.
     pub counters: Counters,
-    /// What was seen.
+    /// The observer's result.
     pub seen: S,
 }
 
 impl<S> WatchedLoad<S> {
-    /// What costs of functions rest on.
+    /// Returns the measurements from which the costs of functions are computed.
     pub fn measured(&self) -> MeasuredLoad {
         MeasuredLoad {
             cpu_ns_per_commit: self.record.cpu_ns_per_commit,
@@ -74,7 +76,7 @@ impl<S> WatchedLoad<S> {
     }
 }
 
-/// Commits in the first and in the second half of the CPU time; none where that is not known.
+/// Returns the commits in the first and in the second half of the CPU time, or `None` if the CPU time is unknown.
 fn commits_of_halves(parts: &[(Option<u64>, u64)]) -> Option<[u64; 2]> {
     let known: Option<Vec<(u64, u64)>> = parts.iter().map(|&(cpu, commits)| Some((cpu?, commits))).collect();
     let known = known?;
@@ -89,10 +91,11 @@ fn commits_of_halves(parts: &[(Option<u64>, u64)]) -> Option<[u64; 2]> {
     Some([early.round() as u64, all.saturating_sub(early.round() as u64)])
 }
 
-/// Puts a load on the pair's cluster; once it is warm, `start` is called, and after `time` `stop` with what
-/// that returned. A load that leaves the processor idle goes on for up to five times as long, for its samples
-/// would be too few. Logs are kept below `folder` meanwhile. Nothing is returned of a run that was not safe, and replicas
-/// in other processes are refused.
+/// Runs a load on the pair's cluster. Calls `start` after the warm-up, and after `time` calls `stop` with its result.
+/// Logs are kept below `folder`.
+///
+/// A load that leaves the processor idle is extended up to five times, to get enough samples. The function fails if the
+/// run violates safety or if the replicas run in other processes.
 pub fn run_load<W: 'static, S: Send + 'static>(
     pair: &Pair,
     load: ProfiledLoad,
@@ -105,7 +108,7 @@ pub fn run_load<W: 'static, S: Send + 'static>(
     Ok((watched.record, watched.seen))
 }
 
-/// The same, with the parts of the load.
+/// Runs a load like `run_load`, and also returns its parts and the replicas' counters.
 pub fn watch_load<W: 'static, S: Send + 'static>(
     pair: &Pair,
     load: ProfiledLoad,
@@ -120,7 +123,7 @@ pub fn watch_load<W: 'static, S: Send + 'static>(
     }
 }
 
-/// What watches this process would see only the clients of replicas that run in others.
+/// Fails if the replicas run in other processes, because an observer of this process would see only their clients.
 fn require_in_this_process(stage: &Stage) -> Result<(), RunError> {
     if stage.cluster().processes().is_empty() {
         return Ok(());
@@ -155,7 +158,7 @@ fn closed_loop<W, S>(
     while !length.is_over() {
         for round in measure_closed(&closed, BlockShape::round(clients, commands))?.rounds {
             blocks.push((round.cpu_ns, round.commits));
-            // Each client always has one request under way.
+            // Each client always has one request in flight.
             service_ns =
                 service_ns.saturating_add(round.took.as_nanos() as u64 * (clients as u64).min(commands));
         }
@@ -171,7 +174,7 @@ fn closed_loop<W, S>(
     Ok(WatchedLoad { record, parts: blocks, counters, seen })
 }
 
-/// Rounds without anyone who watches; commits per second in the last of them.
+/// Runs unobserved rounds, and returns the commits per second of the last one.
 pub(super) fn warm_up(closed: &ClosedStage, clients: usize) -> Result<f64, ProfileError> {
     let started = Instant::now();
     let mut commands = clients as u64 * COMMANDS_PER_CLIENT;
@@ -181,7 +184,7 @@ pub(super) fn warm_up(closed: &ClosedStage, clients: usize) -> Result<f64, Profi
         if started.elapsed() >= WARM_UP || interrupt::requested() {
             return Ok(per_s);
         }
-        // At most doubled, so that a lucky first round does not make the next too long.
+        // Grow by at most a factor of two, so that an unusually fast first round does not make the next one too long.
         commands = commands.saturating_mul(2).min((per_s * WARM_UP.as_secs_f64() / 2.0) as u64).max(commands);
     }
 }
@@ -236,13 +239,13 @@ fn open_loop<W: 'static, S: Send + 'static>(
         return Err(stopped.into());
     }
     let (measured, runtime, seen) = seen?;
-    // Its warm-up counts too, in which replicas do the same.
+    // The counters include the warm-up, in which the replicas do the same work.
     let counters = stage.observe()?.total() - counted;
     let record = record_of_phase(pair, &measured, runtime);
     Ok(WatchedLoad { record, parts: parts_of(&measured), counters, seen })
 }
 
-/// How long a load is watched.
+/// The condition for ending the observation of a load.
 struct Length {
     started: Instant,
     cpu: Option<CpuTimes>,
@@ -262,16 +265,16 @@ impl Length {
     }
 }
 
-/// One record of two phases with the same rate.
+/// Appends the record of another phase with the same rate.
 fn append(record: &mut PhaseRecord, more: PhaseRecord) {
     record.intervals.extend(more.intervals);
-    // Both have the bounds of one recorder.
+    // Adding cannot fail, because both histograms have the same bounds.
     record.lateness.add(&more.lateness).ok();
     let delays = record.run_delay_ratio.zip(more.run_delay_ratio);
     record.run_delay_ratio = delays.map(|(before, after)| before.max(after));
 }
 
-/// CPU time in nanoseconds and commits of each interval.
+/// Returns the CPU time in nanoseconds and the commits of each interval.
 fn parts_of(phase: &PhaseRecord) -> Vec<(Option<u64>, u64)> {
     let part = |interval: &consensus_bench_load::load::IntervalRecord| {
         (interval.cpu.map(|cpu| cpu.process_ns), interval.recorder.succeeded)
@@ -290,7 +293,7 @@ fn record_of_phase(pair: &Pair, phase: &PhaseRecord, runtime: Option<RuntimeUse>
     record(pair, &blocks, &spans, runtime, disturbed)
 }
 
-/// From blocks of CPU time in nanoseconds and commits.
+/// Builds a record from blocks, each with its CPU time in nanoseconds and its commits.
 fn record(
     pair: &Pair,
     blocks: &[(Option<u64>, u64)],
@@ -332,7 +335,7 @@ mod tests {
         let blocks = [(Some(1_000), 10), (Some(3_000), 10), (Some(2_000), 20)];
         let bounded = cpu_per_commit(&blocks, 1).unwrap();
         assert_eq!(bounded.value, 150.0);
-        // Three blocks leave more open than their own range.
+        // With only three blocks, the interval is wider than their range.
         assert!(
             (10.0..100.0).contains(&bounded.lower) && (300.0..1_500.0).contains(&bounded.upper),
             "{bounded:?}"
@@ -343,7 +346,7 @@ mod tests {
     }
 
     #[test]
-    fn halves_are_of_the_cpu_time_and_not_of_the_commits() {
+    fn halves_are_split_by_cpu_time() {
         assert_eq!(commits_of_halves(&[(Some(100), 50), (Some(100), 10)]), Some([50, 10]));
         assert_eq!(commits_of_halves(&[(Some(100), 50), (Some(300), 30)]), Some([60, 20]));
         assert_eq!(commits_of_halves(&[(Some(100), 50), (None, 30)]), None);

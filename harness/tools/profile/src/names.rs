@@ -1,11 +1,12 @@
-//! Names of functions as people say them.
+//! Shortens function names for display.
 
-/// The name of a function without its path and its types: `<raft::raft::Raft<T> as raft::Step>::step::{{closure}}` is
-/// Raft::step, and `step<protocol_raft_rs::LogStore>`, as inlined functions are called, is step.
+/// Returns a function's name without its module path and generics.
+/// `<raft::raft::Raft<T> as
+/// raft::Step>::step::{{closure}}` becomes `Raft::step`, and the inlined `step<protocol_raft_rs::LogStore>` becomes `step`.
 pub(super) fn short_name(name: &str) -> String {
     let bare = without_types(name.trim_start_matches('_'));
     let mut parts: Vec<&str> = bare.split("::").filter(|part| !part.starts_with("{{")).collect();
-    // A crate and its modules are told beside the name; a type is not.
+    // Keep the type, but not the crate and modules, which are shown separately.
     let is_type = |part: &str| part.starts_with(char::is_uppercase);
     let from = parts.len().saturating_sub(2);
     let from =
@@ -14,7 +15,7 @@ pub(super) fn short_name(name: &str) -> String {
     if short.is_empty() { "(unnamed)".into() } else { short }
 }
 
-/// `<A<T> as B>::f<U>` is `A::f`.
+/// Removes generics and trait qualifiers: `<A<T> as B>::f<U>` becomes `A::f`.
 fn without_types(name: &str) -> String {
     let mut bare = String::new();
     let mut rest = name;
@@ -38,11 +39,11 @@ fn without_types(name: &str) -> String {
         }
         before = letter;
     }
-    // What stood before types that were named on their own: `f::<T>`.
+    // Remove the `::` that a turbofish such as `f::<T>` leaves behind.
     bare.trim_end_matches("::").replace("::::", "::")
 }
 
-/// Where the bracket ends that began before this text.
+/// Returns the position of the `>` that closes a bracket opened just before `text`.
 fn end_of_brackets(text: &str) -> usize {
     let mut depth = 1_usize;
     let mut before = ' ';
@@ -60,7 +61,7 @@ fn end_of_brackets(text: &str) -> usize {
     text.len()
 }
 
-/// The text before a mark that is in no brackets.
+/// Returns the text before the first `mark` that is outside angle brackets.
 fn top_level<'a>(text: &'a str, mark: &str) -> &'a str {
     let is_outside = |at: &usize| {
         let before = &text[..*at];

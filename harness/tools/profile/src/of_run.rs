@@ -1,4 +1,4 @@
-//! Which profile belongs to which result of a run: a run and the profile of its work are made by two commands.
+//! Matches profiles to the results of a run. This is needed because runs and profiles are made by separate commands.
 
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -12,29 +12,29 @@ use super::{AllocationSites, Attribution, PROFILE_FOLDER, ProfileFiles, Profiled
 /// A profile with its numbers.
 #[derive(Clone, Debug)]
 pub struct FoundProfile {
-    /// Its files.
+    /// The profile's files.
     pub files: ProfileFiles,
-    /// Its numbers.
+    /// The profile's numbers.
     pub attribution: Attribution,
 }
 
-/// Where memory was taken, and which run's folder says so.
+/// An allocation profile, with the run that it belongs to.
 #[derive(Clone, Debug)]
 pub struct FoundAllocations {
-    /// The name of the folder.
+    /// The name of the run's folder.
     pub run: String,
-    /// The sites.
+    /// The allocation sites.
     pub sites: AllocationSites,
 }
 
-/// The profiles of a run's results, one for each at most: the one in the run's own folder, or the one made nearest
-/// in time by itself, of the same protocol, scenario and settings, at the same commit and on the same machine. A
-/// profile that can't be read is none.
+/// Returns at most one profile for each of a run's results. The profile must have the same protocol, scenario,
+/// settings, commit and machine. One in the run's own folder is preferred, and otherwise the one nearest in time.
+/// Unreadable profiles are ignored.
 pub fn profiles_of(run: &RunResults, folder: &Path, store: &Store) -> Vec<FoundProfile> {
     nearest(run, folder, store, profile_in, |found| &found.attribution.profiled)
 }
 
-/// The profiles of allocations of a run's results, found in the same way.
+/// Returns the allocation profiles of a run's results, found in the same way as by `profiles_of`.
 pub fn allocations_of(run: &RunResults, folder: &Path, store: &Store) -> Vec<FoundAllocations> {
     nearest(run, folder, store, allocations_in, |found| &found.sites.profiled)
 }
@@ -48,7 +48,7 @@ fn nearest<F: Clone>(
 ) -> Vec<F> {
     let mut known: Vec<(Duration, F)> =
         store.run_folders().iter().filter_map(|other| Some((apart(run, other), found_in(other)?))).collect();
-    // Those made at the same distance are distinguished by their names, which sort by time.
+    // The sort is stable, so ties keep the order of the folders' names, which sort by time.
     known.sort_by_key(|(apart, _)| *apart);
     let all: Vec<F> = found_in(folder).into_iter().chain(known.into_iter().map(|(_, found)| found)).collect();
     let of = |result: &ScenarioResult| all.iter().find(|found| is_of(profiled(found), run, result)).cloned();
@@ -66,10 +66,10 @@ fn allocations_in(run_folder: &Path) -> Option<FoundAllocations> {
     Some(FoundAllocations { run: run_folder.file_name()?.to_string_lossy().into_owned(), sites })
 }
 
-/// How far in time a folder was made from a run; a folder without a time in its name is the farthest.
+/// Returns the time between a run and a folder's creation, or the maximum if the folder's name has no time.
 fn apart(run: &RunResults, folder: &Path) -> Duration {
     let made = folder.file_name().and_then(|name| RunFolder::started(&name.to_string_lossy()));
-    // A results file may hold a time that no clock has.
+    // A results file may hold a time that `SystemTime` cannot represent.
     let started = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(run.started_unix_s));
     made.zip(started).map_or(Duration::MAX, |(made, started)| {
         made.duration_since(started).or_else(|_| started.duration_since(made)).unwrap_or(Duration::MAX)
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
     use crate::{Frame, Samples, Stack, attribute};
 
-    /// A profile of raft-rs at a commit, in a folder of a run called so.
+    /// Writes a profile of raft-rs at `commit` into the folder of run `id`.
     fn profile(store: &Store, id: &str, commit: &str, settings: &[(&str, f64)]) {
         let settings: BTreeMap<String, f64> =
             settings.iter().map(|(name, value)| (name.to_string(), *value)).collect();
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_result_gets_the_profile_of_its_own_work_at_its_own_commit_made_nearest_in_time() {
+    fn result_gets_the_nearest_matching_profile() {
         let home = tempfile::tempdir().unwrap();
         let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
         let stored = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/it/report-run/results.json");
@@ -136,7 +136,7 @@ mod tests {
         assert_eq!(found(&run), ["20261121T090000.000Z-profile/profile"]);
         run.manifest.commit = Some("b".into());
         assert_eq!(found(&run), ["20261121T120001.000Z-profile/profile"]);
-        // What lies in the run's own folder comes first.
+        // A profile in the run's own folder takes precedence.
         profile(&store, "own", "b", &[]);
         assert_eq!(found(&run), ["own/profile"]);
         run.results.retain(|result| result.protocol != "raft-rs");

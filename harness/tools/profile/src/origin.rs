@@ -1,12 +1,12 @@
-//! Which crate a function is from, and which file of it: by the path of its source, which, unlike its name,
-//! also shows where generic code was written.
+//! Determines a function's crate and file from its source path. Unlike the function's name, the path also shows where
+//! generic code was written.
 
 use super::Frame;
 
 /// Crates of the standard library.
 const STANDARD: [&str; 3] = ["alloc", "core", "std"];
 
-/// Packages whose folder is not called as they are, by the end of its path.
+/// The packages whose folder has a different name, by the end of the folder's path.
 const FOLDERS: [(&str, &str); 25] = [
     ("/harness", "consensus-bench"),
     ("/harness/command", "consensus-bench-command"),
@@ -35,38 +35,38 @@ const FOLDERS: [(&str, &str); 25] = [
     ("/benches/servers", "consensus-bench-servers"),
 ];
 
-/// Packages whose crate has another name, which profiles show.
+/// The packages whose crate has a different name. Profiles show the crate's name.
 const CRATES: [(&str, &str); 1] = [("consensus-bench-protocol", "protocol-core")];
 
-/// Where a function was written.
+/// The crate and file in which a function is defined.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Origin<'a> {
     /// The crate; empty when it is not known.
     pub krate: &'a str,
-    /// The file within it: `src/raft.rs`; empty when it is not known.
+    /// The file within the crate, such as `src/raft.rs`; empty when it is not known.
     pub file: &'a str,
-    /// Whether its sources are a workspace's own or a git checkout's, and not a registry's or the compiler's.
+    /// Whether the source is in a workspace or a Git checkout, rather than in a registry or the toolchain.
     pub is_local: bool,
 }
 
 impl<'a> Origin<'a> {
-    /// Of a frame: by its file, or else by its function's name.
+    /// Determines a frame's origin from its file, or else from its function's name.
     pub fn of(frame: &'a Frame) -> Origin<'a> {
         let by_file = of_path(&frame.file);
-        // The contract's way to take a lock works for its caller, as the lock itself does.
+        // The contract's lock helper is attributed to its caller, like the lock itself.
         if (by_file.krate, by_file.file) == ("protocol-core", "src/lock.rs") {
             return Origin { krate: "std", ..Origin::default() };
         }
         if by_file.krate.is_empty() { of_name(&frame.function) } else { by_file }
     }
 
-    /// Whether it is from the standard library.
+    /// Returns whether the function is in the standard library.
     pub fn is_standard(self) -> bool {
         STANDARD.contains(&self.krate)
     }
 }
 
-/// Reads the paths that cargo and rustc give to sources.
+/// Parses the source paths that cargo and rustc produce.
 fn of_path(path: &str) -> Origin<'_> {
     let after = |mark: &str| path.split_once(mark).map(|(_, rest)| rest);
     let library =
@@ -74,7 +74,7 @@ fn of_path(path: &str) -> Origin<'_> {
     if let Some((krate, file)) = library.and_then(|rest| rest.split_once('/')) {
         return Origin { krate, file, is_local: false };
     }
-    // What the standard library is made of, such as the map behind its maps.
+    // The standard library's own dependencies, such as `hashbrown`.
     if let Some(file) = path.strip_prefix("/rust/deps/") {
         return Origin { krate: "std", file, is_local: false };
     }
@@ -83,14 +83,14 @@ fn of_path(path: &str) -> Origin<'_> {
     if let Some((folder, file)) = unpacked.and_then(|rest| rest.split_once('/')) {
         return Origin { krate: crate_of(without_version(folder)), file, is_local: false };
     }
-    // What a build script wrote: build/CRATE-HASH/out/FILE.
+    // The output of a build script: build/CRATE-HASH/out/FILE.
     if let Some((before, file)) = path.split_once("/out/")
         && let Some((_, folder)) = before.rsplit_once("/build/")
         && let Some((krate, _)) = folder.rsplit_once('-')
     {
         return Origin { krate, file, is_local: false };
     }
-    // A package of a workspace or of a git checkout: the folder that its sources' folder is in.
+    // A package in a workspace or a Git checkout is named after the folder that contains its source folder.
     let Some(at) = ["/src/", "/tests/", "/benches/"].iter().filter_map(|folder| path.rfind(folder)).max()
     else {
         return Origin::default();
@@ -105,7 +105,8 @@ fn crate_of(package: &str) -> &str {
     CRATES.iter().find(|(name, _)| *name == package).map_or(package, |(_, krate)| krate)
 }
 
-/// `…/git/checkouts/NAME-HASH/REVISION` is NAME; a package in a folder below that is called as its folder.
+/// Returns NAME for `…/git/checkouts/NAME-HASH/REVISION`, and `None` for a package in a subfolder, which is named after
+/// that folder.
 fn checked_out(package: &str) -> Option<&str> {
     let (_, checkout) = package.split_once("/git/checkouts/")?;
     let (repository, revision) = checkout.split_once('/')?;
@@ -113,8 +114,8 @@ fn checked_out(package: &str) -> Option<&str> {
     (!revision.contains('/')).then_some(name)
 }
 
-/// `curve25519-dalek-4.1.3` is curve25519-dalek: the version is three numbers after a dash, and what may
-/// follow them after another.
+/// Strips the version, so that `curve25519-dalek-4.1.3` becomes `curve25519-dalek`. A version is three numbers after a
+/// dash, with an optional suffix.
 fn without_version(folder: &str) -> &str {
     let is_number = |part: &str| !part.is_empty() && part.chars().all(|c| c.is_ascii_digit());
     let dashes = folder.match_indices('-').map(|(at, _)| at);
@@ -125,8 +126,8 @@ fn without_version(folder: &str) -> &str {
     versions.next().map_or(folder, |at| &folder[..at])
 }
 
-/// The first part of a path such as `tokio::runtime::park`; in `<raft::Raft<T> as Trait>::f` that of the
-/// type. C functions and operators have no parts, and so no crate.
+/// Takes the crate from the first segment of a path such as `tokio::runtime::park`. For `<raft::Raft<T> as Trait>::f`
+/// it uses the type's path. C functions and operators have no path, and so no crate.
 fn of_name(name: &str) -> Origin<'_> {
     let bare = name.trim_start_matches(['<', '&', '*', '_', ' ', '[', '(']);
     let bare = bare.strip_prefix("mut ").or(bare.strip_prefix("dyn ")).unwrap_or(bare);
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn a_path_tells_crate_and_file() {
+    fn crate_and_file_are_parsed_from_the_path() {
         for (path, krate, file) in [
             ("/home/u/.cargo/registry/src/index.example-19cf/raft-0.7.0/src/raft.rs", "raft", "src/raft.rs"),
             ("/c/registry/src/i-1/curve25519-dalek-4.1.3/src/field.rs", "curve25519-dalek", "src/field.rs"),
@@ -193,7 +194,7 @@ mod tests {
         }
     }
 
-    /// A package that is not known by its folder would be taken for somebody's protocol.
+    /// A package missing from `FOLDERS` would be mistaken for a protocol.
     #[test]
     fn the_folders_of_this_workspace_are_known() {
         let workspace = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
@@ -205,7 +206,7 @@ mod tests {
                 let Some(name) = manifest.lines().find_map(|line| line.strip_prefix("name = ")) else {
                     continue;
                 };
-                // A workspace of its own, which nothing here links.
+                // Skip a separate workspace, which nothing here links.
                 if manifest.lines().any(|line| line == "[workspace]") {
                     continue;
                 }

@@ -1,5 +1,5 @@
-//! What the author's functions cost: each with all that it calls, and by itself. Tools such as a library of signatures and the
-//! allocator are part of what their callers cost, for that is where their use can be changed.
+//! The costs of the author's functions, with and without their callees. A *place* is one such function. Helpers such as
+//! a signature library and the allocator count towards their callers, because only the callers can change their use.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,15 +19,15 @@ use super::work::{Work, is_encoder, is_tool, shares, work_below};
 use super::{Authors, Bounded, Frame, Kind, Lines, Origin, Size, Stack};
 use crate::rules::kind_of;
 
-/// Functions that are kept, the most expensive first.
+/// The number of functions that are kept, the most expensive first.
 const KEPT: usize = 100;
-/// A function only passes on to another when all but this share of its time is spent there.
+/// A function merely forwards to a callee if at most this share of its time is spent outside that callee.
 const OWN_PART: f64 = 0.02;
-/// Share of a function's time from which it does nearly nothing else.
+/// The share of a function's time that counts as nearly all of it.
 const NEARLY_ALL: f64 = 0.9;
-/// Samples of each half of a profile, at least, that say whether a cost grows.
+/// The minimum number of samples in each half of a profile for judging whether a cost grows.
 const FEWEST_OF_HALF: u64 = 10;
-/// Parts of the harness that run the load: what calls them is not part of the protocol.
+/// The crates of the harness that run the load. Their callers are not part of the protocol.
 const HARNESS: [&str; 3] = ["consensus-bench", "consensus-bench-load", "consensus-bench-run"];
 
 const DOCUMENT: Document = Document { what: "profile of functions", version: 1 };
@@ -100,7 +100,7 @@ pub struct Cost {
     pub ns_per_commit: Option<Bounded>,
 }
 
-/// What distinguishes functions: a closure is part of the function around it, where its source can be read.
+/// The identity of a function. A closure counts as part of its enclosing function, if the source can be read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Function {
     krate: String,
@@ -109,32 +109,32 @@ struct Function {
     line: Option<u32>,
 }
 
-/// Samples of a function, and of each that it calls.
+/// The sample counts of a function and of each of its callees.
 #[derive(Default)]
 struct Counts {
     inclusive: u64,
     alone: u64,
-    /// Of those, the ones of the second half.
+    /// The samples in `alone` that fall into the second half of the profile.
     late: u64,
     own: u64,
     work: BTreeMap<Work, u64>,
     callees: BTreeMap<usize, u64>,
-    /// Where it is known by no line of its own.
+    /// The lowest sampled line, used if the line of the declaration is unknown.
     seen_line: Option<u32>,
 }
 
-/// The author's functions on a stack, the innermost first, each where it is innermost.
+/// The author's functions on a stack, innermost first. A recursive function appears only at its innermost position.
 struct OnStack {
     functions: Vec<usize>,
-    /// Whether the innermost is where the time was spent, but for the standard library.
+    /// Whether the time was spent in the innermost function itself, or in the standard library on its behalf.
     is_own: bool,
-    /// What was done below the innermost.
+    /// The kind of work done in the callees of the innermost function.
     work: Work,
     samples: u64,
     late: u64,
 }
 
-/// What a load measured while it was sampled.
+/// The measurements of a load while it was sampled.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct MeasuredLoad {
     /// CPU time per commit, in nanoseconds.
@@ -144,12 +144,13 @@ pub struct MeasuredLoad {
 }
 
 impl Places {
-    /// Finds the author's functions on stacks, and what they cost by what the load measured.
+    /// Finds the author's functions on the stacks, and computes their costs from the load's measurements.
     pub fn of(sampled: &Sampled, authors: &Authors, measured: MeasuredLoad) -> Places {
         Places::on((&sampled.samples.stacks, &sampled.late), &sampled.lines, authors, measured)
     }
 
-    /// Adds what the functions cause per commit; those that take no time worth mentioning come last.
+    /// Adds the events that each function causes per commit. Functions that are not yet listed, because they take
+    /// almost no time, are appended.
     pub fn with_causes(mut self, seen: &[SeenCauses], authors: &Authors, commits: u64) -> Places {
         for one in seen {
             let all = one.all as f64 / commits.max(1) as f64;
@@ -158,7 +159,7 @@ impl Places {
                 let is_same = |known: &&mut CodePlace| {
                     (&known.krate, &known.file, &known.name) == (&place.krate, &place.file, &place.name)
                 };
-                // How sure a share is depends on the looks, and not on what each stands for.
+                // A share's uncertainty depends on the number of samples, not on their weights.
                 let share = place.alone.share.value;
                 let (lower, upper) = wilson_interval((share * one.looks as f64).round() as u64, one.looks);
                 let count = Bounded { value: share, lower: lower.min(share), upper: upper.max(share) }
@@ -207,7 +208,7 @@ impl Places {
         let cost = |samples: u64| Cost::of(samples, total, measured.cpu_ns_per_commit);
         let all = stacks.iter().filter(|stack| !stack.functions.is_empty()).map(|stack| stack.samples).sum();
         let mut order: Vec<usize> = (0..counts.len()).collect();
-        // Of a chain of calls, in which all cost the same, the innermost says most.
+        // In a chain of calls with equal inclusive costs, put the innermost first, because it is the most informative.
         order.sort_by_key(|&id| {
             (Reverse(counts[id].1.inclusive), Reverse(counts[id].1.alone), counts[id].0.clone())
         });
@@ -248,13 +249,13 @@ impl Places {
         DOCUMENT.read(path)
     }
 
-    /// Writes it, whole or not at all.
+    /// Writes `places.json` atomically.
     pub fn write(&self, path: &Path) -> Result<(), FileError> {
         DOCUMENT.write(path, self)
     }
 
-    /// Those in which most time is spent outside of the author's other functions, the most expensive first: where a change
-    /// saves something. In place of a function that serves another one there is that one, with its cost.
+    /// Returns the functions worth optimising, ordered by the time spent outside the author's other functions. If a
+    /// function `serves` another, that other function is listed in its place, with its cost.
     pub fn to_change(&self) -> Vec<CodePlace> {
         let spent = self.functions.iter().filter(|place| place.alone.samples > 0);
         let mut places: Vec<CodePlace> = spent.map(|place| self.whom_it_serves(place)).collect();
@@ -262,8 +263,8 @@ impl Places {
         places
     }
 
-    /// Functions whose cost is spread over many that they call, so that `least` of the CPU time is reached by none of these
-    /// but by the function with all that it calls. Each has that cost as its own, and none calls another one.
+    /// Returns the functions whose cost is spread over many callees: the function's inclusive share of the CPU time
+    /// reaches `least`, but no callee's does. Each result has its inclusive cost in `alone`, and none calls another.
     pub fn with_spread_cost(&self, least: f64) -> Vec<CodePlace> {
         let is_costly = |place: &&CodePlace| place.inclusive.share.value >= least;
         let calls = |outer: &CodePlace, inner: &CodePlace| {
@@ -293,7 +294,8 @@ impl Places {
 }
 
 impl CodePlace {
-    /// Where it is: `hotstuff_rs/src/types/validators.rs:88`, or the package alone.
+    /// Returns the location, such as `hotstuff_rs/src/types/validators.rs:88`, or only the package if the file is
+    /// unknown.
     pub fn place(&self) -> String {
         let frame = Frame { function: self.name.clone(), file: self.file.clone() };
         match (Origin::of(&frame).file, self.line) {
@@ -304,14 +306,15 @@ impl CodePlace {
     }
 }
 
-/// How much more something costs per commit in the second half than in the first, by the samples of both.
+/// Returns the ratio of the cost per commit in the second half of a profile to that in the first, from their sample
+/// counts.
 fn growth(early: u64, late: u64, commits: Option<[u64; 2]>) -> Option<Bounded> {
     let [before, after] = commits.filter(|commits| !commits.contains(&0))?;
     if early.min(late) < FEWEST_OF_HALF {
         return None;
     }
     let ratio = (late as f64 / after as f64) / (early as f64 / before as f64);
-    // Samples come independently of each other.
+    // Samples are independent of each other.
     let error = (1.96 * (1.0 / early as f64 + 1.0 / late as f64).sqrt()).exp();
     Some(Bounded { value: ratio, lower: ratio / error, upper: ratio * error })
 }
@@ -326,12 +329,12 @@ impl Cost {
     }
 }
 
-/// Functions by their numbers.
+/// The functions seen so far, with their ids.
 #[derive(Default)]
 struct Known {
     ids: BTreeMap<Function, usize>,
     seen_lines: BTreeMap<usize, u32>,
-    /// Closures of which no source says in which function they are.
+    /// The closures whose enclosing function is unknown, because their source is missing.
     closures: BTreeSet<usize>,
     sources: Sources,
 }
@@ -345,7 +348,7 @@ impl Known {
             samples: stack.samples,
             late: 0,
         };
-        // What belongs to a caller, unless none is the author's.
+        // `of_caller` is a closure or encoder that counts towards its caller, unless no caller is the author's.
         let (mut is_innermost, mut of_caller) = (true, None);
         let mut seen = BTreeSet::new();
         for (depth, frame) in stack.frames.iter().enumerate() {
@@ -356,14 +359,15 @@ impl Known {
                 }
                 on_stack.is_own |= is_innermost;
                 let id = self.id_of(frame, authors.package(origin), line(depth));
-                // A closure's caller, through the standard library or not, has most likely made it.
+                // A closure was most likely created by its nearest caller outside the standard library.
                 if self.closures.contains(&id) || is_encoder(frame) {
                     of_caller = of_caller.or(Some(id));
                 } else if seen.insert(id) {
                     on_stack.functions.push(id);
                 }
             } else if is_harness(frame, origin) {
-                // Further out is what started the load, or a replica that has answered a client.
+                // Frames beyond this belong to the code that started the load, or to a replica that is answering a
+                // client.
                 break;
             }
             let serves_all = origin.krate.is_empty()
@@ -396,14 +400,15 @@ impl Known {
     }
 }
 
-/// Whether a function runs the load or is a client. The allocator that counts works for its caller.
+/// Returns whether a function runs the load or is a client. The counting allocator is excluded, because it is
+/// attributed to its caller.
 pub(super) fn is_harness(frame: &Frame, origin: Origin<'_>) -> bool {
     let is_client = origin.krate == "protocol-core" && origin.file.starts_with("src/client");
     (is_client || HARNESS.contains(&package(origin).as_str()))
         && kind_of(frame, origin) != Some(Kind::Allocation)
 }
 
-/// Samples of all functions, by their numbers.
+/// Returns the sample counts of all functions, indexed by id.
 fn count(stacks: &[OnStack], known: Known) -> Vec<(Function, Counts)> {
     let mut functions: Vec<(usize, Function)> =
         known.ids.into_iter().map(|(function, id)| (id, function)).collect();
@@ -430,7 +435,7 @@ fn count(stacks: &[OnStack], known: Known) -> Vec<(Function, Counts)> {
     counts
 }
 
-/// The functions through which one is called in most samples, the outermost first.
+/// Returns the most frequently sampled call path to function `id`, outermost first.
 fn usual_path(id: usize, stacks: &[OnStack]) -> Vec<usize> {
     let mut paths: BTreeMap<&[usize], u64> = BTreeMap::new();
     for stack in stacks {
@@ -442,7 +447,8 @@ fn usual_path(id: usize, stacks: &[OnStack]) -> Vec<usize> {
     usual.map_or_else(Vec::new, |(path, _)| path.iter().rev().copied().collect())
 }
 
-/// The function that has one called through several others, and does nearly nothing else; `path` leads to the one.
+/// Returns the function that calls `id` through several intermediate functions and does almost nothing else. `path` is
+/// the usual call path to `id`.
 fn served_by(id: usize, path: &[usize], stacks: &[OnStack], counts: &[(Function, Counts)]) -> Option<usize> {
     let mut through: BTreeMap<usize, u64> = BTreeMap::new();
     for stack in stacks.iter().filter(|stack| stack.functions.first() == Some(&id)) {

@@ -1,8 +1,7 @@
-//! What kind of work a function does: one table, in which the first rule that fits decides.
+//! Classifies functions by their kind of work, with one table in which the first matching rule applies.
 //!
-//! The standard library and the libraries that are not in the table work for their caller, and so no
-//! rule is needed for them. A package of the workspace that is not in the table is one that someone measures:
-//! its work is the protocol's.
+//! The standard library and libraries outside the table are attributed to their caller, so they need no rule. A
+//! workspace package outside the table is assumed to be under test, and its work counts as protocol logic.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -47,7 +46,7 @@ impl Kind {
         Kind::Unknown,
     ];
 
-    /// The name in tables.
+    /// Returns the name used in tables.
     pub fn name(self) -> &'static str {
         match self {
             Kind::ProtocolLogic => "protocol logic",
@@ -63,8 +62,7 @@ impl Kind {
     }
 }
 
-/// A line of the table. A pattern is a whole name, or the beginning of one before `*`; an empty list fits
-/// everything.
+/// A row of the table. A pattern is a whole name, or a prefix followed by `*`. An empty list matches everything.
 struct Rule {
     kind: Kind,
     crates: &'static [&'static str],
@@ -72,17 +70,17 @@ struct Rule {
     functions: &'static [&'static str],
 }
 
-/// Every function of these crates.
+/// Returns a rule for every function in these crates.
 const fn crates(kind: Kind, crates: &'static [&'static str]) -> Rule {
     Rule { kind, crates, files: &[], functions: &[] }
 }
 
-/// These files of these crates.
+/// Returns a rule for these files in these crates.
 const fn files(kind: Kind, crates: &'static [&'static str], files: &'static [&'static str]) -> Rule {
     Rule { kind, crates, files, functions: &[] }
 }
 
-/// Functions of the C library, the compiler and assembler, which have a name and nothing else.
+/// Returns a rule for functions from the C library, the compiler or assembly, which have a name but no crate.
 const fn functions(kind: Kind, functions: &'static [&'static str]) -> Rule {
     Rule { kind, crates: &[""], files: &[], functions }
 }
@@ -96,7 +94,7 @@ const RULES: &[Rule] = &[
         "unlink_chunk*", "sysmalloc*", "systrim*", "tcache_*", "brk", "sbrk", "default_morecore",
         "__rust_alloc*", "__rust_dealloc", "__rust_realloc", "__rdl_*", "__rg_*",
     ]),
-    // These have the file of the binary that chose the allocator.
+    // These shims have the source file of the binary that chose the allocator.
     Rule { kind: Kind::Allocation, crates: &[], files: &[], functions: &["__rustc::__r*", "__rust_alloc*"] },
     files(Kind::Allocation, &["alloc"], &["src/alloc.rs"]),
     files(Kind::Allocation, &["std"], &["src/alloc.rs", "src/sys/alloc/*"]),
@@ -116,7 +114,7 @@ const RULES: &[Rule] = &[
         "tiny-keccak", "twox-hash", "xxhash-rust",
     ]),
 
-    // Bytes.
+    // Serialization.
     files(Kind::Encoding, &["protocol-core"], &["src/wire.rs"]),
     files(Kind::Encoding, &["protocol-*"], &["src/codec.rs", "src/encoding.rs", "src/messages.rs", "src/packet.rs"]),
     crates(Kind::Encoding, &[
@@ -145,13 +143,13 @@ const RULES: &[Rule] = &[
         "tokio-macros", "tokio-stream", "tokio-util",
     ]),
 
-    // The benchmark, after the parts of the contract's crate that do replicas' work.
+    // The benchmark. This comes after the rules for the parts of the contract that do a replica's work.
     crates(Kind::Harness, &[
         "consensus-bench", "consensus-bench-*", "criterion", "gungraun", "hdrhistogram", "plotters", "pprof",
         "protocol-core", "rayon", "rayon-core",
     ]),
 
-    // Protocols, last: what is left of their crates.
+    // Protocols come last, and get the rest of their crates.
     crates(Kind::ProtocolLogic, &[
         "commonware-*", "hotstuff*", "libp2p-*",
         "arc-malachitebft-*", "foca", "informalsystems-malachitebft-*", "iroh-gossip", "malachitebft-*",
@@ -159,7 +157,7 @@ const RULES: &[Rule] = &[
     ]),
 ];
 
-/// Libraries that the harness and the contract use for themselves, as any program does.
+/// General-purpose libraries that the harness and the contract use too.
 const EVERYBODYS: &[&str] = &[
     "bytes",
     "hashbrown",
@@ -173,14 +171,14 @@ const EVERYBODYS: &[&str] = &[
     "smallvec",
 ];
 
-/// Whether a library says nothing about its user.
+/// Returns whether a library is so widely used that it does not identify its caller.
 pub(super) fn is_everybodys(origin: Origin<'_>) -> bool {
     any(EVERYBODYS, origin.krate)
 }
 
-/// The kind of work that a function does; none for what works for its caller.
+/// Returns a function's kind of work, or `None` if it is attributed to its caller.
 pub(super) fn kind_of(frame: &Frame, origin: Origin<'_>) -> Option<Kind> {
-    // A name can't have dashes where a package has them.
+    // A function's path has underscores where its package name has dashes.
     let dashed = origin.krate.replace('_', "-");
     let fits = |rule: &&Rule| {
         (any(rule.crates, origin.krate) || any(rule.crates, &dashed))
@@ -191,7 +189,8 @@ pub(super) fn kind_of(frame: &Frame, origin: Origin<'_>) -> Option<Kind> {
     RULES.iter().find(fits).map(|rule| rule.kind).or(origin.is_local.then_some(Kind::ProtocolLogic))
 }
 
-/// Whether a function without a file is of the module that a file's pattern is about: its name has the path.
+/// Returns whether a function without a source file is in the module that a file pattern describes, judging by its
+/// path.
 fn is_in(function: &str, origin: Origin<'_>, file: &str) -> bool {
     let Some((_, path)) = function.split_once(origin.krate).filter(|_| origin.file.is_empty()) else {
         return false;
@@ -201,7 +200,7 @@ fn is_in(function: &str, origin: Origin<'_>, file: &str) -> bool {
     module.split('/').all(|part| parts.next() == Some(part))
 }
 
-/// The name that a function of the C library has for programs: `__GI___libc_malloc` is malloc.
+/// Strips the C library's internal prefixes: `__GI___libc_malloc` becomes `malloc`.
 fn c_name(function: &str) -> &str {
     ["__GI_", "__", "libc_"].iter().fold(function, |name, prefix| name.strip_prefix(prefix).unwrap_or(name))
 }
@@ -250,18 +249,19 @@ mod tests {
         }
     }
 
-    /// Where the allocator's file moves, its rule has to follow: else it is blamed for what others take.
+    /// If the allocator's file moves, its rule must follow. Otherwise the allocator is blamed for its callers'
+    /// allocations.
     #[test]
-    fn the_harnesss_own_allocator_is_where_its_rule_looks() {
+    fn allocator_rule_matches_the_allocators_actual_path() {
         let allocator =
             std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../load/src/resources/allocator.rs");
-        // It fails where there is no such file.
+        // This fails if the file does not exist.
         let allocator = allocator.canonicalize().unwrap();
         assert_eq!(kind("alloc", &allocator.display().to_string()), Some(Kind::Allocation));
     }
 
     #[test]
-    fn names_without_files_are_known_where_they_say_what_they_do() {
+    fn functions_without_files_are_classified_by_name() {
         for (function, expected) in [
             ("malloc", Some(Kind::Allocation)),
             ("__rust_alloc", Some(Kind::Allocation)),
@@ -288,7 +288,7 @@ mod tests {
             assert_eq!(kind(function, ""), expected, "{function}");
         }
         assert_eq!(kind("__rustc::__rust_alloc", "/w/benches/src/lib.rs"), Some(Kind::Allocation));
-        // The same name as a function of a library is something else.
+        // A Rust function with the same name as a C function does not match its rule.
         assert_eq!(kind("send", "/w/protocols/protocol-pbft/src/exchange.rs"), Some(Kind::ProtocolLogic));
     }
 

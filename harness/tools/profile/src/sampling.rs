@@ -1,11 +1,11 @@
-//! Looks at the stack of whichever thread runs, this many times per second of CPU time, from start to stop.
+//! Samples the stack of whichever thread is running, at a fixed rate per second of CPU time.
 //!
-//! A timer that runs with the CPU time of the process interrupts one of its threads. The kernel looks at this timer
-//! only at its own clock tick, often 250 times a second, whatever is asked for; so the samples that came are compared
-//! with the CPU time that the kernel counted, and each stands for its part of that.
+//! A timer on the process's CPU time interrupts one of its threads. The kernel checks this timer only at its own clock
+//! tick, often 250 times a second, whatever rate is requested. Each sample therefore represents an equal part of the
+//! CPU time that the kernel counted.
 //!
-//! On Linux the signal handler is our own. That of pprof keeps one address for each function on a stack, so all code inlined
-//! into a function would be attributed to the first address seen.
+//! On Linux the signal handler is our own. pprof's handler keeps one address for each function on a stack, so all code
+//! inlined into a function would be attributed to the first address seen.
 
 mod causes;
 mod encoding;
@@ -25,20 +25,20 @@ use ticks::{Tick, Ticks};
 use super::lines::Sources;
 use super::{Frame, Lines, Origin, Stack};
 
-/// Samples per CPU second that are asked for. Prime, so that nothing periodic is seen at its own pace.
+/// The requested samples per CPU second. The number is prime, so that sampling does not synchronise with periodic work.
 const ASKED_PER_S: i32 = 997;
-/// Crates that the signal's handler is made of, beside this module.
+/// The crates that implement the signal handler, apart from this module.
 const PROFILER: [&str; 2] = ["backtrace", "pprof"];
 
-/// Why there are no samples.
+/// An error while sampling.
 #[derive(Debug, Error)]
 pub enum SamplingError {
-    /// The profiler did not start or stop.
+    /// The profiler failed to start or stop.
     #[error("no profile: {0}")]
     Profiler(#[from] pprof::Error),
 }
 
-/// Sampling that goes on until it is stopped or dropped. There is one at a time in a process.
+/// Stack sampling that runs until it is stopped or dropped. A process can have only one at a time.
 pub struct Sampling {
     ticks: Ticks,
     started: Instant,
@@ -47,36 +47,36 @@ pub struct Sampling {
     run_delay_ns: Option<u64>,
 }
 
-/// What was seen.
+/// The result of sampling.
 #[derive(Clone, Debug, Default)]
 pub struct Samples {
-    /// The stacks, each once per thread.
+    /// The distinct stacks of each thread.
     pub stacks: Vec<Stack>,
-    /// Samples per CPU second that were asked for.
+    /// The requested samples per CPU second.
     pub asked_per_s: f64,
-    /// CPU time of the process meanwhile, in seconds; none where the system does not report it.
+    /// The CPU time of the process during sampling in seconds, or `None` if the system does not report it.
     pub cpu_s: Option<f64>,
-    /// Time that passed, in seconds.
+    /// The elapsed time, in seconds.
     pub wall_s: f64,
-    /// Why the profile is not to be trusted; empty when nothing disturbed it.
+    /// The reasons why the profile is unreliable, if any.
     pub disturbed: Vec<String>,
-    /// The same in pprof's own encoding, with addresses of lines.
+    /// The samples in pprof's encoding, with source lines.
     pub encoded: Vec<u8>,
 }
 
-/// What was seen, with what finds functions in their sources and costs that grow.
+/// The samples, with the details needed to locate functions in their sources and to detect growing costs.
 #[derive(Clone, Debug, Default)]
 pub struct Sampled {
     /// The samples.
     pub samples: Samples,
     /// Lines of the functions on each stack.
     pub lines: Lines,
-    /// How many samples of each stack are of the second half of all.
+    /// For each stack, the number of its samples that fall into the second half of the profile.
     pub late: Vec<u64>,
 }
 
 impl Sampling {
-    /// Starts.
+    /// Starts sampling.
     pub fn start() -> Result<Sampling, SamplingError> {
         let ticks = Ticks::start(ASKED_PER_S)?;
         Ok(Sampling {
@@ -88,12 +88,12 @@ impl Sampling {
         })
     }
 
-    /// Stops, and finds names for what was seen.
+    /// Stops sampling and resolves the function names.
     pub fn stop(self) -> Result<Samples, SamplingError> {
         Ok(self.stop_with_details()?.samples)
     }
 
-    /// The same, with the lines that ran, and when.
+    /// Stops sampling like `stop`, and also returns the sampled lines and the counts of the second half.
     pub fn stop_with_details(self) -> Result<Sampled, SamplingError> {
         let cpu = CpuTimes::now().zip(self.cpu).map(|(now, before)| now - before);
         let length = self.started.elapsed();
@@ -120,7 +120,7 @@ impl Sampling {
             cpu_s: process.map(|cpu| cpu.as_secs_f64()),
             wall_s,
         };
-        // Both have the same order.
+        // Both lists are sorted in the same order.
         let mut of_second_half = of_second_half.into_iter().peekable();
         let late = samples.stacks.iter().map(|stack| {
             let is_it = |late: &Stack| (&late.thread, &late.frames) == (&stack.thread, &stack.frames);
@@ -130,7 +130,8 @@ impl Sampling {
     }
 }
 
-/// Sampling of the calling thread by the wall clock, which can name the function of a single pause, even one that sleeps.
+/// Wall-clock sampling of the calling thread. It can identify the function behind a single pause, even if that function
+/// sleeps.
 pub struct ThreadSampling(Ticks);
 
 impl ThreadSampling {
@@ -148,10 +149,10 @@ impl ThreadSampling {
     }
 }
 
-/// A function with the line of it that ran.
+/// A function with its sampled line.
 type Place = (Frame, u32);
 
-/// Names of functions by their addresses, each looked up once.
+/// A cache of function names by address.
 #[derive(Default)]
 struct Named {
     by_address: BTreeMap<usize, Vec<Place>>,
@@ -167,10 +168,10 @@ impl Named {
             .clone()
     }
 
-    /// Weighed stacks with the names of their functions, each once, and the lines of these.
+    /// Resolves weighted samples into distinct stacks of functions, and returns those with their lines.
     fn stacks(&mut self, ticks: impl IntoIterator<Item = (Tick, u64)>) -> (Vec<Stack>, Lines) {
         let mut by_lines = self.by_lines(ticks);
-        // Stacks of the same functions differ in lines, of which one is enough to find each function.
+        // Merge stacks that differ only in their lines, because one line is enough to locate each function.
         by_lines.dedup_by(|(later, _), (first, _)| {
             let is_same = (&later.thread, &later.frames) == (&first.thread, &first.frames);
             first.samples += if is_same { later.samples } else { 0 };
@@ -180,12 +181,13 @@ impl Named {
         (stacks, Lines::of(lines))
     }
 
-    /// The same with a stack for each combination of lines, in the order of threads and functions.
+    /// Resolves weighted samples into a stack for each combination of lines, sorted by thread and functions.
     fn by_lines(&mut self, ticks: impl IntoIterator<Item = (Tick, u64)>) -> Vec<(Stack, Vec<u32>)> {
         let mut weights: BTreeMap<(String, Vec<Frame>, Vec<u32>), u64> = BTreeMap::new();
         for (tick, weight) in ticks {
             let addresses = tick.addresses.iter().enumerate().map(|(index, address)| {
-                // Names are looked up for the instruction before the one that a function returns to.
+                // Symbol lookup expects a return address and uses the instruction before it, so add 1 to the
+                // interrupted address.
                 address + usize::from(index == 0 && tick.begins_where_it_was)
             });
             let mut calls: Vec<Vec<Place>> = addresses.map(|address| self.at(address)).collect();
@@ -200,7 +202,7 @@ impl Named {
     }
 }
 
-/// The functions at an address of this process, the innermost first: what was inlined there is a function of its own.
+/// Returns the functions at an address of this process, innermost first. Each inlined function gets its own frame.
 pub(super) fn named(address: usize) -> Vec<Place> {
     let mut places = Vec::new();
     backtrace::resolve(address as *mut _, |symbol| {
@@ -219,14 +221,16 @@ fn is_profiler(frame: &Frame) -> bool {
         })
 }
 
-/// A process that has to wait for cores shares their caches too, and so its costs are not its own.
+/// Reports a disturbance if the process waited too long for cores. It then shares their caches too, which distorts its
+/// costs.
 fn disturbance(run_delay: f64) -> Option<String> {
     (run_delay > RUN_DELAY_AT_MOST).then(|| {
         format!("threads waited for a core during {:.1} % of the time (limit 2 %)", run_delay * 100.0)
     })
 }
 
-/// Without source lines, functions that were inlined have no name, and their work is taken for their callers'.
+/// Reports a build without line tables. Inlined functions then have no names, and their work is attributed to their
+/// callers.
 fn without_lines(stacks: &[Stack]) -> Option<String> {
     let is_known = |frame: &Frame| Origin::of(frame).is_local;
     let is_seen = !stacks.is_empty() && !stacks.iter().flat_map(|stack| &stack.frames).any(is_known);
@@ -237,8 +241,7 @@ fn without_lines(stacks: &[Stack]) -> Option<String> {
     })
 }
 
-/// Where it is not known where a thread was, its stack begins inside of the profiler, which was called in the middle of
-/// what it looks at.
+/// Removes the profiler's own frames. They are at the top of a stack whose interrupted address is unknown.
 fn leave_out_the_profiler(calls: &mut Vec<Vec<Place>>) {
     let serves_all = |frame: &Frame| Origin::of(frame).is_standard() || Origin::of(frame).krate.is_empty();
     let inner =
@@ -259,19 +262,20 @@ mod tests {
     use super::messages::Profile;
     use super::*;
 
-    /// What the profiler has to find. It uses this much CPU time, however long that takes.
+    /// The function that the profiler has to find. It spins until its thread has used this much CPU time.
     #[inline(never)]
     fn spin_for_the_profiler(cpu_ns: u64) -> u64 {
         let mut sum = 0_u64;
         while CpuTimes::now().is_some_and(|times| times.thread_ns < cpu_ns) {
-            // Reading the clock lets the scheduler switch threads between its ticks, and only ticks take samples.
+            // Read the clock rarely: doing so lets the scheduler switch threads between ticks, and only ticks take
+            // samples.
             sum = (0..4_000_000_u64).fold(sum, |sum, step| black_box(sum.wrapping_mul(31) ^ step));
         }
         sum
     }
 
-    /// The system signals each tick to some thread of the process, so the test starts itself again, without
-    /// others.
+    /// The system delivers each tick to an arbitrary thread, so the test re-executes itself in a process without other
+    /// tests.
     #[test]
     fn a_busy_function_is_found_with_its_file_its_thread_and_its_cpu_time() {
         const ALONE: &str = "CONSENSUS_BENCH_TEST_ALONE";
@@ -292,7 +296,7 @@ mod tests {
         let of_busy = Vec::from_iter(samples.stacks.iter().filter(|stack| stack.thread == "busy").cloned());
         let count = |stacks: &[Stack]| stacks.iter().map(|stack| stack.samples).sum::<u64>();
         let all = count(&of_busy);
-        // The slowest tick, of 100 Hz, gives 40.
+        // The slowest tick, of 100 Hz, gives 40 samples.
         assert!(all >= 20, "{all} samples");
         let is_it = |frame: &Frame| {
             frame.function.ends_with("spin_for_the_profiler")
@@ -302,7 +306,7 @@ mod tests {
             of_busy.iter().filter(|stack| stack.frames.iter().any(is_it)).map(|stack| stack.samples).sum();
         let begins_there = |stack: &&Stack| stack.frames.first().is_some_and(|inner| !is_profiler(inner));
         assert_eq!(of_busy.iter().filter(begins_there).count(), of_busy.len(), "{of_busy:?}");
-        // The thread's own start is next to nothing.
+        // The thread's start-up takes almost no time.
         assert!(found * 10 >= all * 9, "{found} of {all}: {of_busy:?}");
         assert!(samples.cpu_s.unwrap() >= 0.4 && samples.wall_s > 0.0);
         let decoded = Profile::decode(&samples.encoded[..]).unwrap();
@@ -311,7 +315,7 @@ mod tests {
         let time_ns: i64 = decoded.sample.iter().map(|sample| sample.value[1]).sum();
         let ratio = time_ns as f64 / 1e9 / samples.cpu_s.unwrap();
         assert!((ratio - 1.0).abs() < 1e-6, "{ratio}: other tools show the CPU time that was counted");
-        // A later one starts afresh.
+        // A later sampling starts without the earlier samples.
         let none = Sampling::start().unwrap().stop().unwrap();
         assert!(none.stacks.iter().all(|stack| stack.thread != "busy"));
     }

@@ -1,5 +1,6 @@
-//! What a saving of CPU time is worth to the whole. It is measured the other way round: commands are made to cost more, in
-//! turns with rounds in which they don't, and what the load then loses it would gain by as large a saving.
+//! Measures how much a saving of CPU time would improve throughput and latency. The measurement works in reverse:
+//! rounds with extra CPU cost per command alternate with normal rounds, and the observed loss is taken as the gain from
+//! an equal saving.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,11 +16,11 @@ use serde::{Deserialize, Serialize};
 use super::load::{COMMANDS_PER_CLIENT, PROBE_COMMANDS, warm_up};
 use super::{Bounded, ProfileError};
 
-/// Pairs of a round with and one without additional cost.
+/// The number of pairs of rounds, each with one round with extra cost and one without.
 const PAIRS: u64 = 12;
 /// Length of a round.
 const ROUND: Duration = Duration::from_millis(100);
-/// What is added to the CPU time of a commit.
+/// The extra cost, as a share of the CPU time per commit.
 const ADDED: f64 = 0.3;
 const RESAMPLES: usize = 400;
 
@@ -33,7 +34,7 @@ pub struct Sensitivity {
     pub p99: Bounded,
 }
 
-/// What one pair of rounds showed, as logarithms of with over without.
+/// The result of one pair of rounds, as logarithms of the ratio with extra cost to without.
 struct Seen {
     cpu: f64,
     time: f64,
@@ -41,8 +42,8 @@ struct Seen {
 }
 
 impl Sensitivity {
-    /// Measures it with this many clients; none where the system does not report CPU time, and after Ctrl-C. Logs are kept
-    /// below `folder`.
+    /// Measures the sensitivity with this many clients, with logs below `folder`. Returns `None` if the system does not
+    /// report CPU time, or after Ctrl-C.
     pub fn measure(
         pair: &Pair,
         clients: usize,
@@ -67,7 +68,7 @@ impl Sensitivity {
                 let known = block.cpu_ns_per_commit().zip(p99);
                 Ok(known.map(|(cpu, &p99)| [cpu, block.throughput_per_s().recip(), p99 as f64]))
             };
-            // In turns, so that what drifts meets both alike.
+            // Alternate the order, so that drift affects both kinds of round equally.
             let first = round(pair % 2 == 0)?;
             let second = round(pair % 2 == 1)?;
             let Some((with, without)) = first.zip(second) else { return Ok(None) };
@@ -93,14 +94,14 @@ impl Sensitivity {
         Some(Sensitivity { throughput: follows(|one| one.time)?, p99: follows(|one| one.p99)? })
     }
 
-    /// What the throughput is multiplied by when a commit takes this share of its CPU time less.
+    /// Returns the factor by which the throughput changes if this share of a commit's CPU time is saved.
     pub fn throughput_without(&self, share: f64) -> Bounded {
         // A measured value above 1 is noise: by Amdahl's law a saving gains no more than its share.
         let Bounded { value, lower, upper } = self.throughput;
         gain(share, Bounded { value: value.min(1.0), lower: lower.min(1.0), upper: upper.min(1.0) })
     }
 
-    /// The same of the 99th percentile of the response.
+    /// Returns the factor by which the p99 response time changes if this share of a commit's CPU time is saved.
     pub fn p99_without(&self, share: f64) -> Bounded {
         let Bounded { value, lower, upper } = gain(share, self.p99);
         Bounded { value: 1.0 / value, lower: 1.0 / upper, upper: 1.0 / lower }
@@ -130,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lost_by_a_cost_is_what_its_saving_gains() {
+    fn loss_from_extra_cost_predicts_gain_from_saving() {
         let bound = Sensitivity::of(&[seen(0.2, 0.2), seen(0.3, 0.3), seen(0.25, 0.25)], 1).unwrap();
         assert!((bound.throughput.value - 1.0).abs() < 1e-9 && (bound.p99.value - 2.0).abs() < 1e-9);
         assert!((bound.throughput_without(0.5).value - 2.0).abs() < 1e-9);

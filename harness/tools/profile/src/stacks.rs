@@ -6,37 +6,37 @@ use std::fmt::Write;
 
 use thiserror::Error;
 
-/// One function on a stack, as the debug information has it.
+/// One function on a stack, as the debug information describes it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Frame {
-    /// The function's demangled name; empty when nothing names it.
+    /// The function's demangled name; empty if it is unknown.
     pub function: String,
-    /// The source file, as the compiler wrote it down; empty for code without debug information.
+    /// The source file as the compiler recorded it; empty for code without debug information.
     pub file: String,
 }
 
-/// A stack that was seen, and how often.
+/// A sampled stack with its number of samples.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Stack {
     /// Name of the thread.
     pub thread: String,
-    /// Functions from the innermost to the outermost; one that was inlined is its own frame.
+    /// The functions from the innermost to the outermost. An inlined function has its own frame.
     pub frames: Vec<Frame>,
-    /// Samples.
+    /// The number of samples.
     pub samples: u64,
 }
 
-/// Stacks in collapsed form, with their samples: the same stack is there once.
+/// Distinct stacks in collapsed form, with their sample counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Folded(BTreeMap<String, u64>);
 
-/// Why a text can't be read as collapsed stacks.
+/// An error while parsing collapsed stacks.
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum FoldedError {
     /// A line that does not end in a number.
     #[error("line {line}: not `stack count`")]
     NoCount {
-        /// Line, from 1.
+        /// The line number, starting at 1.
         line: usize,
     },
     /// There are no stacks.
@@ -56,7 +56,7 @@ impl Folded {
         Folded(folded)
     }
 
-    /// Reads what [`text`](Folded::text) or another tool wrote.
+    /// Parses the output of [`text`](Folded::text) or of another tool.
     pub fn parse(text: &str) -> Result<Folded, FoldedError> {
         let mut folded = BTreeMap::new();
         for (index, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
@@ -69,7 +69,7 @@ impl Folded {
         if folded.is_empty() { Err(FoldedError::Empty) } else { Ok(Folded(folded)) }
     }
 
-    /// A line per stack, sorted.
+    /// Returns a line for each stack, sorted.
     pub fn text(&self) -> String {
         self.0.iter().fold(String::new(), |mut text, (stack, samples)| {
             // Writing to a string can't fail.
@@ -78,12 +78,13 @@ impl Folded {
         })
     }
 
-    /// Samples of all stacks.
+    /// Returns the total number of samples.
     pub fn samples(&self) -> u64 {
         self.0.values().sum()
     }
 
-    /// The stacks with their weights multiplied and rounded: a stack that weighs nothing then is left out.
+    /// Returns the stacks with their weights multiplied by `factor` and rounded. Stacks whose weight becomes 0 are
+    /// dropped.
     pub fn scaled(&self, factor: f64) -> Folded {
         let scale = |(stack, &samples): (&String, &u64)| {
             let weight = (samples as f64 * factor).round() as u64;
@@ -93,7 +94,7 @@ impl Folded {
     }
 }
 
-/// A name as one frame of a line: a type such as `[u8; 32]` has the sign in it that parts frames.
+/// Makes a name safe for use as a frame. A type such as `[u8; 32]` contains the `;` that separates frames.
 fn one_name(name: &str) -> String {
     if name.is_empty() {
         return "[unknown]".into();
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_collapsed_stack_is_told_by_its_line() {
+    fn parse_errors_give_the_line_number() {
         assert_eq!(Folded::parse("a;b 3\n\nc;d x\n"), Err(FoldedError::NoCount { line: 3 }));
         assert_eq!(Folded::parse("a;b"), Err(FoldedError::NoCount { line: 1 }));
         assert_eq!(Folded::parse("\n"), Err(FoldedError::Empty));

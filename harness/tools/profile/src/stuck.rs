@@ -12,13 +12,13 @@ const MOST_FUNCTIONS: usize = 4;
 const LONGEST_NAME: usize = 15;
 const STANDARD: [&str; 4] = ["core::", "alloc::", "std::", "hashbrown::"];
 
-/// Returns the innermost functions that nearly all samples of a thread share, without those of the standard library. The
-/// first one holds the loop. A thread that waits gives no samples, and so no functions.
+/// Returns the innermost functions that nearly all samples of a thread share, excluding the standard library. The first
+/// one contains the loop. A blocked thread yields no samples, and so no functions.
 pub fn stack_of_thread(name: &str) -> Vec<String> {
     let Ok(sampling) = Sampling::start() else { return Vec::new() };
     std::thread::sleep(patient(SAMPLED_FOR));
     let Ok(samples) = sampling.stop() else { return Vec::new() };
-    // The system calls the main thread by the program's name.
+    // The system names the main thread after the program.
     let own = std::fs::read_to_string("/proc/self/comm").ok().filter(|_| name == "main");
     let name = own.as_deref().map_or(name.get(..LONGEST_NAME).unwrap_or(name), str::trim_end);
     let stacks = Vec::from_iter(samples.stacks.iter().filter(|stack| stack.thread == name));

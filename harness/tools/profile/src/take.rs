@@ -1,4 +1,4 @@
-//! One profile of CPU time, from the launch of a cluster to its files.
+//! Takes one CPU profile, from launching a cluster to writing the files.
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,21 +13,21 @@ use super::{
     ProfiledLoad, Samples, Sampling, WatchedLoad, attribute, over_floor, watch_load,
 };
 
-/// A profile before it is written.
+/// A profile that has not been written yet.
 #[non_exhaustive]
 pub struct TakenProfile {
-    /// Its numbers.
+    /// The profile's numbers.
     pub attribution: Attribution,
-    /// What the author's functions cost.
+    /// The costs of the author's functions.
     pub places: Places,
     /// The author's packages.
     pub authors: Authors,
-    /// What the replicas counted meanwhile.
+    /// The replicas' counters during the profile.
     pub counters: Counters,
     samples: Samples,
 }
 
-/// Samples a load for this long; logs are kept below `folder`.
+/// Profiles a load for `time`, with logs below `folder`.
 pub fn take_profile(
     pair: &Pair,
     load: ProfiledLoad,
@@ -55,7 +55,7 @@ pub fn stacks_of(profile: &TakenProfile) -> &[super::Stack] {
 }
 
 impl TakenProfile {
-    /// Writes its files into the folder of a run.
+    /// Writes the profile's files into a run's folder.
     pub fn write(&self, run_folder: &Path) -> Result<ProfileFiles, ProfileError> {
         let files = ProfileFiles::write(&run_folder.join(PROFILE_FOLDER), &self.samples, &self.attribution)?;
         files.write_places(&self.places)?;
@@ -64,7 +64,7 @@ impl TakenProfile {
 }
 
 impl Profiled {
-    /// What ran under a load, on this machine and at this commit.
+    /// Describes a load that ran on this machine at the current commit.
     pub fn of(pair: &Pair, load: ProfiledLoad, record: &LoadRecord) -> Profiled {
         Profiled {
             scenario: pair.scenario.name.clone(),

@@ -1,4 +1,4 @@
-//! Profiles as people read them.
+//! Formats profiles for a terminal.
 
 use std::collections::BTreeSet;
 
@@ -7,20 +7,20 @@ use super::{
 };
 use consensus_bench_table::{Table, quantity};
 
-/// Rows of a table of crates, functions or sites.
+/// The maximum number of rows in a table of crates, functions or allocation sites.
 const ROWS: usize = 12;
-/// Characters of a function's name.
+/// The maximum number of characters shown of a function's name.
 const NAME_CHARACTERS: usize = 70;
 
-/// Functions that are named as those where the time is spent.
+/// The number of functions that are named as taking the most time.
 const SPENT_IN: usize = 3;
 
-/// A profile: kinds of work, crates, functions, waits, and how it was sampled.
+/// Formats a profile: its sampling, kinds of work, crates, functions and waits.
 pub fn attribution_text(attribution: &Attribution) -> String {
     with_places(attribution, None)
 }
 
-/// The same, with what the author's functions cost before all else.
+/// Formats a profile like `attribution_text`, with the costs of the author's functions first.
 pub fn profile_text(attribution: &Attribution, places: &Places) -> String {
     with_places(attribution, Some(places))
 }
@@ -57,7 +57,7 @@ fn with_places(attribution: &Attribution, places: Option<&Places>) -> String {
     parts.join("\n\n")
 }
 
-/// The author's functions, without those that only call another one.
+/// Formats the author's functions, omitting those that only call another one.
 fn places_text(places: &Places) -> String {
     let (passing, shown): (Vec<&CodePlace>, Vec<&CodePlace>) =
         places.functions.iter().partition(|place| place.passes_on_to.is_some());
@@ -114,7 +114,7 @@ fn places_text(places: &Places) -> String {
     lines.join("\n")
 }
 
-/// How often was looked, and what caps that; and what it cost.
+/// Formats the sample count, the sampling rate and any cap on it, and the CPU time per commit.
 fn facts(attribution: &Attribution) -> String {
     let facts = &attribution.sampling;
     let mut line = format!("{} samples", facts.samples);
@@ -178,7 +178,7 @@ fn waits_text(waits: &Waits) -> String {
     text
 }
 
-/// What two profiles differ in.
+/// Formats the difference between two profiles.
 pub fn difference_text(difference: &Difference) -> String {
     let mut parts = Vec::new();
     let mut judged = 0;
@@ -232,7 +232,7 @@ fn verdict(change: &Change) -> &'static str {
     }
 }
 
-/// Where memory is taken, per commit.
+/// Formats the allocation sites with their counts per commit.
 pub fn allocations_text(sites: &AllocationSites) -> String {
     let mut table = Table::new(&["allocated by", "per commit", "bytes/commit", "share"]);
     for site in sites.sites.iter().take(ROWS) {
@@ -253,12 +253,12 @@ pub fn allocations_text(sites: &AllocationSites) -> String {
     )
 }
 
-/// Per cent to a tenth: samples are no more precise.
+/// Formats a share to a tenth of a per cent, because sampling is no more precise.
 fn percent(share: f64) -> String {
     format!("{:.1} %", share * 100.0)
 }
 
-/// The end of a name says which function it is, and the beginning of which crate.
+/// Shortens a long name in the middle, because its start identifies the crate and its end the function.
 fn shortened(name: &str) -> String {
     let length = name.chars().count();
     if length <= NAME_CHARACTERS {

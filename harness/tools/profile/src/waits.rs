@@ -1,6 +1,6 @@
-//! Where requests spent their time whether or not a core worked for them: what a sampling of stacks can't
-//! see, from the marks that every request leaves on its way through the cluster; and what the runtime of the
-//! cluster's thread did meanwhile.
+//! Breaks down the time of requests, including the off-CPU time that stack sampling cannot see. It uses the timestamps
+//! that every request records on its way through the cluster. The module also reports the activity of the runtime on
+//! the cluster's thread.
 
 use std::time::{Duration, Instant};
 
@@ -37,8 +37,9 @@ pub struct PhaseWait {
 }
 
 impl Waits {
-    /// From sums over requests. The quorum wait is cut further: into the flush of the own log, and what of
-    /// one round trip of the links is left when that is over. None without requests.
+    /// Computes the means from totals over requests, or returns `None` if there are no requests. The quorum wait is
+    /// split further into the flush of the replica's own log, and the part of one network round trip that remains after
+    /// the flush.
     pub fn of(spans: &SpanTotals, round_trip_ns: f64, cpu_ns_per_commit: Option<f64>) -> Option<Waits> {
         let requests = spans.requests();
         if requests == 0 {
@@ -92,7 +93,7 @@ pub struct RuntimeUse {
     pub queued: usize,
 }
 
-/// The runtime's counts at one moment.
+/// A snapshot of a runtime's counters.
 #[derive(Clone, Copy, Debug)]
 pub struct RuntimeLook {
     at: Instant,
@@ -101,7 +102,7 @@ pub struct RuntimeLook {
 }
 
 impl RuntimeLook {
-    /// Looks at a runtime.
+    /// Takes a snapshot of a runtime's counters.
     pub fn at(runtime: &Handle) -> RuntimeLook {
         let metrics = runtime.metrics();
         let workers = 0..metrics.num_workers();
@@ -112,7 +113,7 @@ impl RuntimeLook {
         }
     }
 
-    /// What the same runtime did since; none when no time passed.
+    /// Returns the runtime's activity since this snapshot, or `None` if no time has passed.
     pub fn until_now(self, runtime: &Handle, commits: Option<u64>) -> Option<RuntimeUse> {
         let now = RuntimeLook::at(runtime);
         let metrics = runtime.metrics();
@@ -155,14 +156,14 @@ mod tests {
     }
 
     #[test]
-    fn the_parts_add_up_and_links_count_only_beyond_the_flush_that_goes_on_meanwhile() {
+    fn parts_add_up_and_network_excludes_the_concurrent_flush() {
         let waits = Waits::of(&spans(3_000), 4_000.0, Some(2_000.0)).unwrap();
         assert_eq!(means(&waits), [100.0, 200.0, 3_000.0, 1_000.0, 1_000.0, 300.0, 400.0]);
         assert_eq!((waits.requests, waits.service_ns), (2, 6_000.0));
         assert_eq!(waits.off_cpu_ns_at_least, Some(4_000.0));
         assert_eq!(waits.phases.iter().map(|phase| phase.share).sum::<f64>(), 1.0);
 
-        // Links that are slower than the wait can't be what all of it was for.
+        // If the round trip is longer than the quorum wait, the network's part is capped at that wait.
         let far = Waits::of(&spans(0), 9_000.0, None).unwrap();
         assert_eq!(means(&far)[2..5], [0.0, 5_000.0, 0.0]);
         let near = Waits::of(&spans(3_000), 0.0, Some(7_000.0)).unwrap();

@@ -1,4 +1,5 @@
-//! What a function has others do for it: copies, memory, bytes, hashes. It says what kind of change would help.
+//! Classifies the work that a function's callees do for it, such as copying, allocating, encoding or hashing. This
+//! suggests what kind of change would help.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +34,7 @@ pub enum Work {
     Network,
 }
 
-/// Functions that make copies, by the end of their names.
+/// The functions that make copies, by the last segment of their names.
 const COPIES: [&str; 9] = [
     "clone",
     "clone_from",
@@ -45,22 +46,22 @@ const COPIES: [&str; 9] = [
     "memcpy",
     "memmove",
 ];
-/// Functions of traits that are mostly derived.
+/// The trait methods that are usually derived.
 const DERIVED: [&str; 10] =
     ["clone", "clone_from", "eq", "ne", "cmp", "partial_cmp", "fmt", "default", "serialize", "deserialize"];
 /// Functions that turn values into bytes.
 const ENCODERS: [&str; 3] = ["encode", "encoded_len", "encode_to_vec"];
-/// Modules of the standard library that find things.
+/// The modules of the standard library that implement maps and sets.
 const LOOKUPS: [&str; 4] = ["src/collections/btree/", "src/collections/hash/", "hashbrown", "src/raw/"];
 const LOCKS: [&str; 6] = ["src/sync/", "src/sys/sync/", "futex", "pthread_mutex", "parking_lot", "lock_api"];
 
-/// Whether a function of the author's only serves its caller, as a derived `clone` does: then the caller is what can be
-/// changed. Inlined functions lack the trait in their names.
+/// Returns whether one of the author's functions is a mere helper, such as a derived `clone`, so that its caller is the
+/// code to change. Only the method's name is checked, because inlined functions lack the trait in their names.
 pub(super) fn is_tool(frame: &Frame) -> bool {
     DERIVED.contains(&last_name(frame).as_str())
 }
 
-/// Whether it turns a value into bytes. How often that is done is up to its caller.
+/// Returns whether a function turns a value into bytes. Its caller decides how often that happens.
 pub(super) fn is_encoder(frame: &Frame) -> bool {
     ENCODERS.contains(&last_name(frame).as_str())
 }
@@ -70,7 +71,7 @@ fn last_name(frame: &Frame) -> String {
     short.rsplit("::").next().unwrap_or_default().into()
 }
 
-/// What was done below a function, by the functions that it called, the innermost first.
+/// Classifies the work in a function's callees, which are given innermost first.
 pub(super) fn work_below(frames: &[Frame]) -> Work {
     if frames.iter().any(is_encoder) {
         return Work::Encoding;
@@ -112,7 +113,7 @@ fn copies(frame: &Frame) -> bool {
     COPIES.contains(&last_name(frame).as_str())
 }
 
-/// Shares of a total.
+/// Converts counts to shares of their total.
 pub(super) fn shares(counts: &BTreeMap<Work, u64>) -> BTreeMap<Work, f64> {
     let total: u64 = counts.values().sum();
     counts.iter().map(|(work, count)| (*work, *count as f64 / total.max(1) as f64)).collect()
@@ -129,7 +130,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_function_has_others_do_is_known_by_whom_it_calls() {
+    fn work_is_classified_by_the_callees() {
         let sip = ("write", "/rustc/1/library/core/src/hash/sip.rs");
         for (frames, expected) in [
             (vec![], Work::Own),
@@ -160,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_derived_function_serves_its_caller() {
+    fn derived_trait_methods_are_helpers() {
         for (name, expected) in [
             ("<raft::Message as core::clone::Clone>::clone", true),
             ("<raft::Message as core::cmp::PartialEq>::eq", true),

@@ -1,4 +1,4 @@
-//! Advice on results as they are stored.
+//! Tests of advice on stored results.
 
 use std::path::Path;
 
@@ -70,7 +70,7 @@ fn a_disturbed_run_and_an_unsafe_one_get_a_reason_and_no_advice() {
 }
 
 #[test]
-fn a_generator_that_did_not_keep_up_is_all_that_is_said_of_a_run() {
+fn late_generator_suppresses_all_other_advice() {
     let mut results = with_metric("achieved_over_offered", 0.5);
     results.results[0].metrics.push(metric("messages_per_commit_over_floor", 9.0));
     results.results[0].disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
@@ -81,7 +81,7 @@ fn a_generator_that_did_not_keep_up_is_all_that_is_said_of_a_run() {
 }
 
 #[test]
-fn a_cpu_quota_that_was_used_up_is_named_and_not_the_queue_for_cores() {
+fn exhausted_cpu_quota_is_reported_instead_of_run_delay() {
     let mut results = with_metric("throttled_share", 0.4);
     results.results[0].metrics.push(metric("run_delay_ratio", 0.5));
     let seen = |results: &RunResults| {
@@ -95,7 +95,7 @@ fn a_cpu_quota_that_was_used_up_is_named_and_not_the_queue_for_cores() {
 }
 
 #[test]
-fn elections_that_are_shorter_than_an_entry_explain_a_disturbed_run() {
+fn timeout_below_entry_transfer_time_explains_a_disturbed_run() {
     let mut results = with_metric("achieved_over_offered", 0.5);
     let result = &mut results.results[0];
     result.disturbed = vec!["the generator reached 50.0 % of the offered load".into()];
@@ -137,7 +137,7 @@ fn time_outs_are_blamed_for_a_failure_only_where_nothing_was_served() {
 }
 
 #[test]
-fn a_row_says_that_nothing_was_served_in_whatever_words_it_failed() {
+fn served_nothing_flag_works_with_any_failure_message() {
     let mut row = Row::from(sample().results.remove(0));
     row.outcome = Outcome::Failed { reason: "in other words".into() };
     set_timing(&mut row, [20.0, 60.0, 120.0]);
@@ -150,14 +150,14 @@ fn a_row_says_that_nothing_was_served_in_whatever_words_it_failed() {
     }
 }
 
-/// Failure detection as the scenario has it.
+/// Sets the heartbeat interval and election timeouts of a result and its scenario.
 fn set_timing(result: &mut ScenarioResult, [heartbeat_ms, election_min_ms, election_max_ms]: [f64; 3]) {
     result.scenario.timing = Some(TimingConfig { heartbeat_ms, election_min_ms, election_max_ms });
     result.timing = TimingUsed { heartbeat_ms, election_min_ms, election_max_ms };
 }
 
-/// A leader that crashed and was missed for 5 s, over links of a fault scenario, which does not report how
-/// its cluster behaved.
+/// Returns a fault scenario's result in which a leader crash caused an outage of 5 s. It has the given link delay, and
+/// no record of the cluster's conduct.
 fn leader_missed(one_way_ms: f64) -> RunResults {
     let mut results = sample();
     results.results.truncate(1);
@@ -174,20 +174,20 @@ fn leader_missed(one_way_ms: f64) -> RunResults {
 }
 
 #[test]
-fn a_time_out_is_too_slow_only_for_links_as_fast_as_those_that_are_set() {
+fn timeout_is_too_slow_only_relative_to_link_delay() {
     let rules = |one_way_ms| -> Vec<String> {
         let advice = advice_on(&leader_missed(one_way_ms));
         advice.recommendations.into_iter().map(|one| one.rule).collect()
     };
     assert_eq!(rules(0.0), ["election-too-slow"]);
     assert_eq!(rules(150.0), [""; 0], "4 s are fewer than twenty round trips");
-    // A server with times of its own, which neither it nor the scenario can change.
+    // A server with its own timeouts, which neither a setting nor the scenario can change.
     let mut results = leader_missed(0.0);
     results.results[0].scenario.timing = None;
     assert_eq!(advice_on(&results).recommendations, []);
 }
 
-/// Two places of a plan, in which commits take this many messages over the floor.
+/// Returns results for two topologies, with these ratios of messages per commit to the floor.
 fn in_two_places(over_floor: [f64; 2]) -> RunResults {
     let mut results = sample();
     results.results.truncate(1);
@@ -218,7 +218,7 @@ fn advice_is_about_the_combination_in_which_it_matters_most() {
     let wan = Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) };
     assert_eq!(cell(&in_two_places([4.0, 9.0])), wan);
     assert_eq!(cell(&in_two_places([9.0, 4.0])).topology, "lan");
-    // Of a run that failed, that in which time-outs are the first to be too short.
+    // For a failed run, the advice names the combination in which the timeouts become too short first.
     let mut failed = in_two_places([1.0, 1.0]);
     let result = &mut failed.results[0];
     result.exact = None;
@@ -252,7 +252,7 @@ fn recommendation(rule: &str, impact: f64, confidence: Confidence) -> Recommenda
 }
 
 #[test]
-fn the_surest_and_greatest_comes_first_and_the_generator_before_all() {
+fn ranking_weighs_impact_by_confidence_with_generator_first() {
     let mut all = vec![
         recommendation(UNBATCHED, 0.95, Confidence::Medium),
         Recommendation {
@@ -296,7 +296,7 @@ fn some_advice() -> Advice {
 }
 
 #[test]
-fn what_was_tried_is_carried_over() {
+fn trial_results_are_carried_over() {
     let before = some_advice();
     let mut again = some_advice();
     again.recommendations.iter_mut().for_each(|one| one.status = Status::Untested);
@@ -314,7 +314,7 @@ fn what_was_tried_is_carried_over() {
     assert_eq!(elsewhere.recommendations[0].status, Status::Untested, "it was tried in another place");
 }
 
-/// A setting whose trial confirmed a quarter less CPU time, with these shifts.
+/// Returns a recommendation whose trial confirmed 25 % less CPU time, with these shifts.
 fn confirmed(rule: &str, setting: &str, shifts: &[(&str, f64, f64)]) -> Recommendation {
     let mut one = recommendation(rule, 0.5, Confidence::Medium);
     (one.change, one.with) =
@@ -331,7 +331,7 @@ fn confirmed(rule: &str, setting: &str, shifts: &[(&str, f64, f64)]) -> Recommen
 }
 
 #[test]
-fn a_trade_is_called_a_trade_and_a_setting_of_the_driver_ours() {
+fn trade_offs_and_driver_settings_are_labelled() {
     let (cpu, p50) = (("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3));
     let told = |one: &Recommendation| measured::gain_and_price(one).unwrap();
     let linger = confirmed(UNBATCHED, "linger_us", &[cpu, p50]);

@@ -50,7 +50,7 @@ fn rules(places: Vec<CodePlace>) -> Vec<String> {
 }
 
 #[test]
-fn what_is_done_in_a_place_decides_the_rule() {
+fn functions_kind_of_work_selects_the_rule() {
     assert_eq!(PROFILE_SCHEMA_VERSION, 1);
     let grows = |lower| CodePlace {
         growth: Some(Bounded { value: 2.0, lower, upper: 3.0 }),
@@ -103,7 +103,7 @@ fn advice_says_where_and_what_it_costs() {
 }
 
 #[test]
-fn a_digest_gets_its_measured_share_and_neither_a_remedy_nor_a_range() {
+fn hashing_hotspot_gets_its_share_but_no_prediction() {
     let places =
         Places { functions: vec![place("digest", 0.16, &[(Work::Hashing, 0.9)])], ..Places::default() };
     let [one] = &of_profile(&profile(), &places, "profile 1")[..] else { panic!("one hotspot") };
@@ -120,7 +120,7 @@ fn a_digest_gets_its_measured_share_and_neither_a_remedy_nor_a_range() {
 }
 
 #[test]
-fn a_line_names_the_first_place_or_how_to_find_it() {
+fn summary_line_names_top_hotspot_or_profile_command() {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let told = |commit| in_a_line(&store, (commit, ""), &[("low_load", "raft-rs")]).unwrap();
@@ -145,6 +145,6 @@ fn a_line_names_the_first_place_or_how_to_find_it() {
         "{}",
         told(None)
     );
-    // Of another commit.
+    // The profile is from another commit.
     assert!(told(Some("b")).contains("finds the functions"), "{}", told(Some("b")));
 }

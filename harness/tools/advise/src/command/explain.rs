@@ -1,4 +1,4 @@
-//! `consensus-bench explain`: what a rule of advice means, how it is found, and when it misleads.
+//! `consensus-bench explain`: prints what an advice rule means, how it is detected, and when it can mislead.
 
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
@@ -15,7 +15,7 @@ pub struct Explain {
 }
 
 impl Explain {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self) -> Result<u8, Failure> {
         match &self.rule {
             None => pages().for_each(|(name, summary)| say!("{name:24}{summary}")),

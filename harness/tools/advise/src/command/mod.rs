@@ -32,7 +32,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ctrl_c_is_told_from_a_failure_by_the_exit_code() {
+    fn ctrl_c_and_failures_have_different_exit_codes() {
         assert_eq!(TuneError::from(TrialError::Interrupted).exit_code(), 130);
         let full = TrialError::Folder(std::io::ErrorKind::StorageFull.into());
         assert_eq!(TuneError::from(full).exit_code(), EXIT_TOOL);

@@ -1,4 +1,4 @@
-//! `consensus-bench tune`: settings that serve a goal better, searched, proven and written down.
+//! `consensus-bench tune`: searches for better settings, confirms them, and writes them to a file.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -91,7 +91,7 @@ pub struct Tune {
 }
 
 impl Tune {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let mut trial = self.trial(suite)?;
         trial.target = self.target.as_deref().map(str::parse).transpose()?;
@@ -99,7 +99,7 @@ impl Tune {
             return self.follow(&trial);
         }
         let options = self.options()?;
-        // A file that can't be extended is reported before the search, not after it.
+        // Report an unusable output file before the search rather than after it.
         self.output.as_deref().map(settings::kept).transpose()?;
         let calibration = measured_costs()?;
         if let Err(error) = interrupt::listen() {
@@ -118,7 +118,7 @@ impl Tune {
         let tuning = tune(&trial, &options, calibration.as_ref(), &known, |one| {
             tried += 1;
             line.set_message(format!("{}: {tried} trials", trial.pair.id()));
-            // What was given up early was not measured as others are.
+            // A pruned trial has fewer blocks than the others, so it is not stored.
             let (Some(history), false) = (&mut history, one.pruned) else { return };
             let found = one.sample.as_ref().ok_or_else(|| one.failure.as_deref().unwrap_or("no sample"));
             unwritten = history.record_trial(&conditions, trial.goal, &one.settings, found).err();
@@ -145,7 +145,7 @@ impl Tune {
         let pair = single_job(&suite, plan)?.pair;
         self.overrides.check([&pair])?;
         check_costs(std::slice::from_ref(&pair))?;
-        // Live mode follows a response time, under an offered rate.
+        // `--adapt` has no goal. It tracks the response time under an offered rate, as `MinP99` does.
         let mut trial = Trial::of(pair, self.goal.unwrap_or(Goal::MinP99));
         match (self.clients, self.rate_per_s) {
             (Some(clients), _) => trial.load = LoadKind::Closed { clients },
@@ -219,7 +219,7 @@ impl Tune {
             }
         }
         let Some(path) = &self.output else { return Ok(()) };
-        // A default that stands takes nothing away from what was proven before.
+        // If nothing better was found, leave the settings in the file unchanged.
         let written = match &tuning.best {
             Some(best) => {
                 settings::write(path, &tuning.protocol, &tuning.settings_with(best))?;
@@ -234,7 +234,7 @@ impl Tune {
     }
 }
 
-/// This machine's costs; none where they were not measured.
+/// Returns this machine's calibrated costs, or `None` if they were not measured.
 fn measured_costs() -> Result<Option<calibration::Calibration>, Failure> {
     match calibration::of_this_machine() {
         Ok(costs) => Ok(Some(costs)),

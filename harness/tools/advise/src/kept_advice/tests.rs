@@ -1,4 +1,4 @@
-//! Advice on disk, and what is known beside results.
+//! Tests of stored advice and of the context from profiles and the history.
 
 use crate::advice::advise;
 use consensus_bench_data::files;
@@ -54,7 +54,7 @@ fn in_two_places(over_floor: [f64; 2]) -> RunResults {
 }
 
 #[test]
-fn the_usual_count_of_allocations_is_that_of_the_same_combination_in_virtual_time() {
+fn usual_allocations_are_tracked_per_virtual_time_combination() {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let taking = |lan: f64, wan: f64| {
@@ -83,7 +83,7 @@ fn the_usual_count_of_allocations_is_that_of_the_same_combination_in_virtual_tim
 }
 
 #[test]
-fn a_profile_says_where_in_the_code() {
+fn profiles_supply_code_locations_as_evidence() {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let run = sample();
@@ -111,7 +111,7 @@ fn a_profile_says_where_in_the_code() {
     };
     let source = "profile 20261121T120000.000Z-profile".to_string();
     assert_eq!(places(&store), [vec![("raft::raft::step".to_string(), 0.8, source.clone())], vec![], vec![]]);
-    // With the costs of functions, libraries are part of what those that use them cost.
+    // With per-function costs, a library counts towards its caller.
     let stacks = vec![Stack {
         frames: ["blake3::hash", "mine::log::Log::append"]
             .map(|function| Frame { function: function.into(), file: String::new() })
@@ -167,7 +167,7 @@ fn advice_is_kept_with_its_version() {
 }
 
 #[test]
-fn a_stored_verdict_on_disturbed_blocks_is_taken_back() {
+fn stored_verdict_on_disturbed_blocks_becomes_inconclusive() {
     let folder = tempfile::tempdir().unwrap();
     let mut advice = advise(&in_two_places([9.0, 1.0]), |_| None, &Background::default());
     let effect = Effect {

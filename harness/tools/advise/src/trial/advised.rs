@@ -1,4 +1,4 @@
-//! Trying a recommendation: the current settings and what is recommended, side by side.
+//! Tests a recommendation, by running the current and the recommended settings side by side.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -17,11 +17,11 @@ use super::blocks::FEWEST_ROUNDS;
 use super::side_by_side::side_by_side_until;
 use super::{Goal, Plan, SettingValues, SideBySide, Trial, TrialError, Verdict};
 
-/// The goal by which a rule's change shows under the load that it is about; none for a change that no trial of a load
-/// can show, as one of what happens after a crash.
+/// Returns the goal that shows the effect of a rule's change under the given load. Returns `None` if no trial of a load
+/// can show it, as with a change to the behaviour after a crash.
 pub fn goal_of(rule: &str, cell: Option<&Cell>) -> Option<Goal> {
     match rule {
-        // An open loop gets as many commits as it asks for, and gets them sooner.
+        // An open loop's throughput is fixed by its rate, so the gain shows in its latency.
         "batch-too-small" | "group-commit-off" | "election-too-twitchy"
             if cell.is_some_and(Cell::is_open_loop) =>
         {
@@ -36,8 +36,8 @@ pub fn goal_of(rule: &str, cell: Option<&Cell>) -> Option<Goal> {
     }
 }
 
-/// Tries a recommendation on a pair as it was measured, and says what came of it; none where it can't be tried: it
-/// is not a setting, nothing that a trial measures would show it, or no trial of this scenario can.
+/// Tests a recommendation on the pair that was measured, and returns its new status. Returns `None` if it cannot be
+/// tested: it is not a setting, no trial metric would show its effect, or the scenario does not allow trials.
 pub fn verify(
     recommendation: &Recommendation,
     pair: Pair,
@@ -47,8 +47,8 @@ pub fn verify(
     Ok(try_out(&mut tried, pair, plan, None)?.then_some(tried.status))
 }
 
-/// As [`verify`], but enters the status and the price in the recommendation, and returns whether it could be tried. No round
-/// starts after `until`.
+/// Tests a recommendation like [`verify`], but records the status and the price in it, and returns whether it could be
+/// tested. No round starts after `until`.
 pub fn try_out(
     recommendation: &mut Recommendation,
     pair: Pair,
@@ -90,7 +90,7 @@ fn status_of(found: &SideBySide, plan: &Plan) -> Status {
         (Verdict::Better, None) => Status::Rescued { rounds: found.rounds, disturbed },
         (Verdict::Worse, Some(effect)) => Status::Refuted { effect, disturbed },
         (Verdict::Undecided, Some(effect)) => Status::Inconclusive { effect, disturbed },
-        // Neither a busy machine nor a lack of time speaks against a setting.
+        // Neither a busy machine nor a lack of time is evidence against a setting.
         (_, None) if is_disturbed || found.rounds < plan.rounds => Status::Untested,
         (_, None) if found.rounds < FEWEST_ROUNDS => {
             Status::Refused { reason: format!("{} rounds are too few for an interval", found.rounds) }
@@ -101,8 +101,8 @@ fn status_of(found: &SideBySide, plan: &Plan) -> Status {
     }
 }
 
-/// The pair that a result was measured with, its plan cut down to the combination that advice is about: a trial of
-/// another would say nothing of it. None when the suite has no such protocol.
+/// Returns the pair that a result was measured with, or `None` if the suite has no such protocol. Its plan is reduced
+/// to the combination in `cell`, because a trial of another one would not test the advice.
 pub fn pair_of(result: &ScenarioResult, cell: Option<&Cell>, suite: &Suite, limits: Limits) -> Option<Pair> {
     let registration = suite.get(&result.protocol).ok()?;
     let settings = result.settings.clone();
@@ -114,13 +114,13 @@ pub fn pair_of(result: &ScenarioResult, cell: Option<&Cell>, suite: &Suite, limi
     Some(pair)
 }
 
-/// The same for a row, on the machines of its deployment.
+/// Returns the pair of a row like `pair_of`, on the machines of the row's deployment.
 pub fn pair_of_row(row: &Row, cell: Option<&Cell>, suite: &Suite) -> Option<Pair> {
     let pair = pair_of(row, cell, suite, Limits::default())?;
     Some(Pair { protocol: deployed(pair.protocol.clone(), row.deployment.as_ref(), &row.work), ..pair })
 }
 
-/// Leaves one combination of a plan.
+/// Reduces a plan to one combination.
 fn cut(plan: &mut ExactPlan, cell: &Cell) {
     plan.topologies = vec![cell.topology.clone()];
     plan.replicas = vec![cell.replicas];
@@ -193,12 +193,12 @@ mod tests {
         let (mut one, pair) = (untested(), trial(Order::Total, offered(), Goal::MinCost).pair);
         assert!(try_out(&mut one, pair.clone(), &Plan::default(), Some(Instant::now())).unwrap());
         assert_eq!(one, untested());
-        // With time, it finds that this protocol can't be launched.
+        // Without the deadline the trial runs, and finds that this protocol cannot be launched.
         assert!(matches!(verify(&one, pair, &Plan::default()), Ok(Some(Status::Refused { .. }))));
     }
 
     #[test]
-    fn a_trial_is_of_the_combination_that_the_advice_is_about() {
+    fn trial_is_reduced_to_the_advised_combination() {
         let whole = ExactPlan {
             topologies: vec!["lan".into(), "planet13".into()],
             replicas: vec![5, 13],

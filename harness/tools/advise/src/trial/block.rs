@@ -1,4 +1,4 @@
-//! A block in real time: a fresh cluster under a closed or an open loop, for about as long as asked.
+//! Measures a block in real time: a fresh cluster under a closed or an open loop, for about the requested length.
 
 use std::path::Path;
 use std::time::Duration;
@@ -11,16 +11,16 @@ use consensus_bench_stats::nearest_rank;
 
 use super::Sample;
 
-/// Of a block's length, what comes on top of it to warm up.
+/// The length of the warm-up that precedes a block, as a share of the block's length.
 const WARM_UP_SHARE: f64 = 0.25;
-/// The first commands, of which the cluster's speed is guessed.
+/// The commands per client in the pilot round that estimates the cluster's speed.
 const PILOT_PER_CLIENT: u64 = 4;
-/// Commands of a block for each client, at least: with fewer some clients would wait for nothing.
+/// The minimum number of commands per client in a block. With fewer, some clients would be idle.
 const FEWEST_PER_CLIENT: u64 = 8;
-/// A block that takes this much longer than its length hangs.
+/// The multiple of its length after which a block counts as hung.
 const PATIENCE: u32 = 20;
 
-/// A block of a closed loop.
+/// Measures a block of a closed loop.
 pub(super) fn closed(
     pair: &Pair,
     clients: usize,
@@ -59,7 +59,7 @@ fn run_delay(ratio: f64) -> Metric {
     }
 }
 
-/// A block of an open loop.
+/// Measures a block of an open loop.
 pub(super) fn open(
     pair: &Pair,
     rate_per_s: f64,
@@ -78,7 +78,7 @@ pub(super) fn open(
     })
 }
 
-/// An open loop of this many requests a second on a fresh cluster, by the run that any scenario gets.
+/// Runs an open loop at this rate on a fresh cluster, in the same way as any scenario.
 pub fn open_loop(
     pair: &Pair,
     rate_per_s: f64,

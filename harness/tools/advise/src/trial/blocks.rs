@@ -1,4 +1,5 @@
-//! The blocks of two settings, and the verdict on them. A round with a disturbed block decides nothing.
+//! The blocks of two settings, and the verdict on them. A round with a disturbed block does not count towards the
+//! verdict.
 
 use std::collections::BTreeMap;
 
@@ -7,19 +8,19 @@ use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios,
 
 use super::{P99Target, Sample, SideBySide, Trial, Verdict};
 
-/// With fewer rounds no interval is sure enough.
+/// The minimum number of rounds for a confidence interval.
 pub(super) const FEWEST_ROUNDS: usize = 6;
 pub(super) const BASE: usize = 0;
 pub(super) const CHANGED: usize = 1;
 /// After this many rounds without a usable pair, a trial that is short of time gives up.
 const HOPELESS_ROUNDS: usize = 3;
-/// What targets are about.
+/// The metric that latency targets apply to.
 const P99: &str = "response_ns_p99";
 
-/// A block of either side; none where the cluster did not serve.
+/// A block of each side, or `None` where the cluster did not commit.
 type Round = [Option<Sample>; 2];
 
-/// What was measured so far.
+/// The blocks that have been measured so far.
 #[derive(Default)]
 pub(super) struct Blocks {
     pub(super) rounds: Vec<Round>,
@@ -28,8 +29,9 @@ pub(super) struct Blocks {
 }
 
 impl Blocks {
-    /// Whether to run another round: a planned one, or one in place of a disturbed one. Rounds are replaced only while
-    /// twice the planned number could still give an interval, and not at all if every round was disturbed.
+    /// Returns whether to run another round, either a planned one or a replacement for a disturbed one. Rounds are
+    /// replaced only while twice the planned number could still give an interval, and not at all if every round was
+    /// disturbed.
     pub(super) fn wants_round(&self, planned: usize) -> bool {
         let (ran, undisturbed) = (self.rounds.len(), self.undisturbed().count());
         let is_in_reach = undisturbed + (2 * planned).saturating_sub(ran) >= FEWEST_ROUNDS;
@@ -37,7 +39,7 @@ impl Blocks {
             || (planned >= FEWEST_ROUNDS && (1..FEWEST_ROUNDS).contains(&undisturbed) && is_in_reach)
     }
 
-    /// Whether the first rounds gave no undisturbed pair of a metric.
+    /// Returns whether the first rounds gave no undisturbed pair of values for a metric.
     pub(super) fn is_hopeless(&self, metric: &str) -> bool {
         self.rounds.len() >= HOPELESS_ROUNDS
             && pairs_of(metric, &Vec::from_iter(self.undisturbed())).is_empty()
@@ -47,7 +49,7 @@ impl Blocks {
         self.rounds.iter().filter(|round| round.iter().flatten().all(|block| block.disturbed.is_empty()))
     }
 
-    /// Judges the undisturbed rounds. If they are too few, the numbers are those of all rounds, and decide nothing.
+    /// Judges the undisturbed rounds. If they are too few, the numbers cover all rounds but lead to no verdict.
     pub(super) fn judged(&self, trial: &Trial, refused: Option<String>) -> SideBySide {
         let undisturbed = Vec::from_iter(self.undisturbed());
         let decides = undisturbed.len() >= FEWEST_ROUNDS.min(self.rounds.len());
@@ -90,7 +92,8 @@ impl Blocks {
         blocks
     }
 
-    /// Pairs are of rounds in which both served, so what fails more often is not in them.
+    /// Returns a reason to refuse the change if it failed more often than the base. The pairs do not show this, because
+    /// they include only rounds in which both sides committed.
     fn serves_less(&self) -> Option<String> {
         let [base, changed] = self.failed;
         let rounds = self.rounds.len();
@@ -103,7 +106,7 @@ impl Blocks {
     }
 }
 
-/// The numbers in a reason differ from block to block, what they are about does not.
+/// Replaces the numbers in a reason with `…`, so that the same reason from different blocks can be counted together.
 fn without_numbers(reason: &str) -> String {
     let mut about = String::new();
     for letter in reason.chars() {
@@ -121,8 +124,8 @@ fn pairs_of(metric: &str, rounds: &[&Round]) -> Vec<(f64, f64)> {
     rounds.iter().filter_map(|round| of(&round[BASE]).zip(of(&round[CHANGED]))).collect()
 }
 
-/// What the change does to a metric: the Hodges-Lehmann estimate over the logarithms of the pairs' ratios, with
-/// the interval that belongs to the signed-rank test.
+/// Returns the change's effect on a metric: the Hodges-Lehmann estimate over the logarithms of the pairs' ratios, with
+/// the interval of the signed-rank test.
 fn effect_on(metric: &str, rounds: &[&Round], basis: impl Fn(usize) -> String) -> Option<Effect> {
     let logs = log_ratios(&pairs_of(metric, rounds));
     let (estimate, (lower, upper)) = (hodges_lehmann(&logs)?, hodges_lehmann_interval(&logs)?);
@@ -140,12 +143,13 @@ fn verdict(trial: &Trial, found: &SideBySide) -> Verdict {
         return Verdict::Refused { reason };
     }
     let Some(effect) = &found.effect else {
-        // Six failures of six, and none with the change: as unlikely by chance as the interval asks for.
+        // Six failures in six rounds without the change, and none with it, are unlikely enough by chance for the
+        // interval's confidence level.
         let only_changed_serves = found.failed == [found.rounds, 0];
         let enough = found.rounds >= FEWEST_ROUNDS;
         return if only_changed_serves && enough { Verdict::Better } else { Verdict::Undecided };
     };
-    // A target comes before the goal, as long as its metric did not just happen to fall on the right side.
+    // Meeting the latency target takes precedence over the goal, provided that the p99 improved significantly.
     let missed = trial.target.is_some_and(|target| found.base_misses(target).is_some());
     if missed && found.effects.iter().any(|effect| effect.metric == P99 && effect.upper < 1.0) {
         return Verdict::Better;
@@ -168,7 +172,7 @@ fn misses_target(trial: &Trial, found: &SideBySide) -> Option<String> {
     Some(format!("misses {target}: p99 is {:.3} ms{without}", p99 / 1e6))
 }
 
-/// The median of the blocks' 99th percentiles where it misses a target.
+/// Returns the median of the blocks' 99th percentiles, if it misses the latency target.
 pub(super) fn p99_beyond(target: P99Target, samples: &[Sample]) -> Option<f64> {
     median_of(samples, P99).filter(|&p99| p99 >= target.below_ns)
 }

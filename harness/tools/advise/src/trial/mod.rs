@@ -1,9 +1,9 @@
-//! Trials: one protocol under one scenario with given settings, measured by what a goal asks for; and two
-//! settings side by side, with an interval around what the change does.
+//! Trials. A trial measures one protocol in one scenario with given settings, by the metric of a goal. Two settings can
+//! be compared side by side, with a confidence interval for the effect of the change.
 //!
-//! A trial runs on a fresh cluster, in real or in virtual time as its scenario says, and no number comes without
-//! the safety check of the cluster that gave it. Two settings are compared by [`side_by_side`]: blocks of both are
-//! interleaved, and only what blocks of the same round don't share is looked at.
+//! A trial runs on a fresh cluster, in its scenario's real or virtual time, and reports numbers only after that
+//! cluster's safety check. [`side_by_side`] interleaves the blocks of both settings, and uses only the differences
+//! between blocks of the same round.
 //!
 //! ```
 //! use std::collections::BTreeMap;
@@ -48,45 +48,45 @@ pub use side_by_side::{Plan, SideBySide, Verdict, side_by_side};
 pub use target::{P99Target, TargetError};
 pub use twin::{NOMINAL, TwinCosts, twin};
 
-/// What is tried.
+/// The definition of a trial.
 pub struct Trial {
-    /// The protocol under its scenario; its own settings are those that every trial starts from.
+    /// The protocol and its scenario. Every trial starts from the pair's own settings.
     pub pair: Pair,
-    /// What is looked at.
+    /// The goal, which selects the metric.
     pub goal: Goal,
-    /// How it is loaded.
+    /// The load.
     pub load: LoadKind,
-    /// What has to hold besides; nothing when there is none.
+    /// The latency target that must also be met, if any.
     pub target: Option<P99Target>,
-    /// What virtual time takes for the costs of work, where the scenario is a [`twin`]; its own otherwise.
+    /// The costs of work if the trial is a [`twin`], or `None` to use the scenario's own.
     pub costs: Option<TwinCosts>,
 }
 
-/// Why there is no trial.
+/// An error that prevents a trial.
 #[derive(Debug, Error)]
 pub enum TrialError {
-    /// The settings with which everything is compared can't be launched.
+    /// The base settings cannot be launched.
     #[error("the settings to compare with: {0}")]
     Base(LaunchError),
-    /// The run that everything is compared with did not keep its promises.
+    /// The run with the base settings violated a guarantee.
     #[error("the settings to compare with: SAFETY VIOLATION: {0}")]
     UnsafeBase(String),
     /// No trial of this scenario is possible.
     #[error("{0}")]
     Unsuitable(String),
-    /// A run did not finish for a reason that is not the settings'.
+    /// A run failed.
     #[error(transparent)]
     Run(#[from] RunError),
-    /// No place for logs.
+    /// The folder for logs cannot be created.
     #[error("the folder for the trial's logs can't be created: {0}")]
     Folder(std::io::Error),
-    /// Someone stopped it.
+    /// The user interrupted the trial.
     #[error("interrupted")]
     Interrupted,
 }
 
 impl TrialError {
-    /// Whether it is a failure that settings can cause, and so says something of them.
+    /// Returns whether the settings can have caused this failure, so that it counts against them.
     pub fn is_the_settings_doing(&self) -> bool {
         let TrialError::Run(error) = self else { return false };
         !matches!(
@@ -100,15 +100,17 @@ impl TrialError {
     }
 }
 
-/// The cluster in virtual time that a trial's blocks run on.
+/// Returns the simulated cluster that a trial's blocks run on.
 pub fn simulation_of(trial: &Trial, seed: u64) -> Result<SimulationSpec, RunError> {
     virtual_block::spec(trial, &trial.pair, seed)
 }
 
 impl Trial {
-    /// A trial under the scenario's own load. The goal of throughput takes a closed loop with the scenario's
-    /// clients, of which a sweep or a plan of virtual time has the most that it lists; other goals take the rate of the
-    /// scenario's measured phase, or the first that such a plan offers, and a closed loop where there is none.
+    /// Creates a trial with the scenario's own load.
+    ///
+    /// The throughput goal uses a closed loop with the scenario's clients, or with the largest client count of a sweep
+    /// or a virtual-time plan. Other goals use the rate of the measured phase or the plan's first rate, and a closed
+    /// loop if there is no rate.
     pub fn of(pair: Pair, goal: Goal) -> Trial {
         let pair = Pair { scenario: at_its_own_size(pair.scenario.into()).scenario, ..pair };
         let (scenario, work) = (&pair.scenario, Work::from(&pair.scenario));
@@ -128,7 +130,7 @@ impl Trial {
         Trial { pair, goal, load, target: None, costs: None }
     }
 
-    /// Size of the cluster that it measures.
+    /// Returns the size of the cluster.
     pub fn replicas(&self) -> usize {
         let planned = match &self.work() {
             Work::Exact(plan) => plan.replicas.first().copied(),
@@ -137,7 +139,7 @@ impl Trial {
         planned.unwrap_or(self.pair.scenario.replicas)
     }
 
-    /// Where its cluster runs and how large it is: `wan5, 5 replicas`, or `channel, 20 ms one way, 3 replicas`.
+    /// Describes the cluster's network and size, as in `wan5, 5 replicas` or `channel, 20 ms one way, 3 replicas`.
     pub fn place(&self) -> String {
         let scenario = &self.pair.scenario;
         let delay_ms = scenario.network.delay_ms;
@@ -155,7 +157,7 @@ impl Trial {
         }
     }
 
-    /// Whether its clock is virtual.
+    /// Returns whether the trial runs in virtual time.
     pub fn is_virtual(&self) -> bool {
         self.work().is_virtual()
     }
@@ -164,8 +166,7 @@ impl Trial {
         Work::from(&self.pair.scenario)
     }
 
-    /// Refuses what no trial can measure, before anything runs: one cluster at one place, under a load without
-    /// faults, is what a trial is about.
+    /// Checks that the trial can run. A trial measures one cluster on one topology, under a load without faults.
     pub fn check(&self) -> Result<(), TrialError> {
         let unsuitable = |why: &str| Err(TrialError::Unsuitable(format!("{}: {why}", self.pair.id())));
         let closed = matches!(self.load, LoadKind::Closed { .. });
@@ -195,8 +196,8 @@ impl Trial {
         self.with(settings).check_settings()
     }
 
-    /// The value that a tunable has in force under settings: that of the scenario where it stands for a time that
-    /// is not set. None when the protocol has no such tunable.
+    /// Returns a tunable's effective value under these settings, or `None` if the protocol has no such tunable. A
+    /// timing tunable that is not set has the scenario's value.
     pub fn in_force(&self, settings: &SettingValues, name: &str) -> Option<f64> {
         let pair = self.with(settings);
         let protocol = pair.protocol.descriptor();
@@ -206,18 +207,17 @@ impl Trial {
         Some(timing.in_force_ms(tunable).or(set).unwrap_or(tunable.default))
     }
 
-    /// The pair with further settings.
+    /// Returns the pair with additional settings.
     pub fn with(&self, settings: &SettingValues) -> Pair {
         let mut own = self.pair.settings.clone();
         own.extend(settings.clone());
         Pair { settings: own, ..self.pair.clone() }
     }
 
-    /// Measures one block on a fresh cluster: in real time for about so long, in virtual time the commands that
-    /// the scenario counts, by this seed.
+    /// Measures one block on a fresh cluster with this seed. In real time the block lasts about `length`. In virtual
+    /// time it runs the scenario's number of commands.
     ///
-    /// An error of the settings themselves, and a cluster that does not serve with them, are a
-    /// [`TrialError::Run`].
+    /// Invalid settings, and a cluster that does not commit with them, result in a [`TrialError::Run`].
     pub fn block(&self, settings: &SettingValues, length: Duration, seed: u64) -> Result<Sample, TrialError> {
         if consensus_bench_load::interrupt::requested() {
             return Err(TrialError::Interrupted);
@@ -233,7 +233,7 @@ impl Trial {
             LoadKind::Closed { clients } => block::closed(&pair, clients, length, folder.path()),
             LoadKind::Open { rate_per_s } => block::open(&pair, rate_per_s, length, folder.path()),
         };
-        // What was cut short is not a measurement, and its failure does not count.
+        // An interrupted block is not a measurement, and its failure does not count.
         if consensus_bench_load::interrupt::requested() { Err(TrialError::Interrupted) } else { Ok(found?) }
     }
 }

@@ -1,4 +1,4 @@
-//! Two settings side by side: blocks of both, interleaved, and what the change does to each metric.
+//! Compares two settings in interleaved blocks, and estimates the change's effect on each metric.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -14,18 +14,18 @@ use super::blocks::{BASE, Blocks, CHANGED, median_of, p99_beyond};
 use super::{P99Target, Sample, SettingValues, Trial, TrialError};
 use consensus_bench_compare::interleave::{Round, Sides, Stage, interleave};
 
-/// A metric that gets worse by less than this factor is not a price.
+/// The factor by which a metric must get worse to count as a price of the change.
 const NOTICEABLE: f64 = 1.05;
 
-/// How thoroughly two settings are compared.
+/// The number and length of the blocks in a comparison.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Plan {
-    /// Rounds, each of one block of either; at least six for an interval. If fewer than six are undisturbed, up to as
-    /// many again are run.
+    /// The number of rounds, each with one block of each side. An interval needs at least six. If fewer than six are
+    /// undisturbed, up to twice this number are run.
     pub rounds: usize,
     /// Length of a block in real time.
     pub block: Duration,
-    /// Seed of the order, and of the blocks: both of a round have the same.
+    /// The seed of the order and of the blocks. Both blocks of a round use the same seed.
     pub seed: u64,
 }
 
@@ -36,7 +36,8 @@ impl Default for Plan {
 }
 
 impl Plan {
-    /// The default for a pair: a server does less in the same time, and takes seconds to start anyway.
+    /// Returns the default plan for a pair. Servers get longer blocks, because they commit less in the same time and
+    /// take seconds to start anyway.
     pub fn of(pair: &Pair) -> Self {
         let usual = Plan::default();
         if is_server(&*pair.protocol) { Plan { block: 4 * usual.block, ..usual } } else { usual }
@@ -86,27 +87,28 @@ pub struct SideBySide {
 }
 
 impl SideBySide {
-    /// Median of a metric with the change; none when no block has it.
+    /// Returns a metric's median with the change, or `None` if no block has the metric.
     pub fn changed_median(&self, metric: &str) -> Option<f64> {
         median_of(&self.changed, metric)
     }
 
-    /// Median of a metric without it.
+    /// Returns a metric's median without the change, or `None` if no block has the metric.
     pub fn base_median(&self, metric: &str) -> Option<f64> {
         median_of(&self.base, metric)
     }
 
-    /// The 99th percentile of the response time without the change, in nanoseconds, where it misses a target.
+    /// Returns the p99 response time without the change in nanoseconds, if it misses the latency target.
     pub fn base_misses(&self, target: P99Target) -> Option<f64> {
         p99_beyond(target, &self.base)
     }
 
-    /// How many of the blocks behind its numbers were disturbed. With any, it has no verdict on them.
+    /// Returns the number of disturbed blocks among those behind the numbers. If there are any, the numbers lead to no
+    /// verdict.
     pub(crate) fn disturbed_blocks(&self) -> usize {
         self.base.iter().chain(&self.changed).filter(|block| !block.disturbed.is_empty()).count()
     }
 
-    /// The medians of a metric on both sides.
+    /// Returns the medians of a metric on both sides.
     pub(crate) fn shift(&self, metric: &str) -> Option<Shift> {
         Some(Shift {
             metric: metric.into(),
@@ -115,7 +117,7 @@ impl SideBySide {
         })
     }
 
-    /// The metrics besides the goal's that the change makes significantly and noticeably worse.
+    /// Returns the metrics other than the goal's that the change makes significantly and noticeably worse.
     pub(crate) fn price(&self) -> Vec<Shift> {
         let is_price = |effect: &&Effect| match Sample::METRICS
             .iter()
@@ -129,12 +131,12 @@ impl SideBySide {
     }
 }
 
-/// Compares settings with others that differ from them. Blocks of both come in the order ABBA or BAAB, by the
-/// seed, each on its own cluster; in virtual time a block is exact, and rounds differ by their seed.
+/// Compares changed settings with base settings. The blocks run in the order ABBA or BAAB, chosen by the seed, each on
+/// its own cluster. In virtual time a block is exact, and rounds differ only by their seed.
 ///
-/// The change is refused as soon as one of its blocks breaks a promise, or does not serve where the settings
-/// without it do. Settings that do not serve without the change are not an error: then it is better when it always
-/// serves where they never did. Only rounds without a disturbed block decide.
+/// The change is refused as soon as one of its blocks violates a guarantee, or fails to commit while the base settings
+/// do. Base settings that do not commit are not an error: the change is then better if it always commits and the base
+/// never does. Only rounds without a disturbed block count towards the verdict.
 pub fn side_by_side(
     trial: &Trial,
     base: &SettingValues,
@@ -144,7 +146,8 @@ pub fn side_by_side(
     side_by_side_until(trial, [base, changed], plan, None)
 }
 
-/// The same within a time, if there is one: no round starts after it, or after first rounds that were of no use.
+/// Compares settings like `side_by_side`, with an optional deadline. With a deadline, no round starts after it, or
+/// after the first rounds gave no usable pair.
 pub(super) fn side_by_side_until(
     trial: &Trial,
     [base, changed]: [&SettingValues; 2],
@@ -173,12 +176,12 @@ struct Settings<'a> {
     values: [&'a SettingValues; 2],
     plan: &'a Plan,
     blocks: Blocks,
-    /// Why the change gets no more blocks.
+    /// The reason why the change was refused, after which no more blocks run.
     refused: Option<String>,
 }
 
 impl Sides for Settings<'_> {
-    /// None when the cluster did not serve.
+    /// A sample, or `None` if the cluster did not commit.
     type Block = Option<Sample>;
     type Error = TrialError;
 

@@ -1,4 +1,4 @@
-//! A target that settings have to hold besides their goal: `p99<100ms`.
+//! A latency target that settings have to meet in addition to their goal, such as `p99<100ms`.
 
 use std::fmt::{Display, Formatter};
 use std::str::FromStr;
@@ -7,14 +7,14 @@ use thiserror::Error;
 
 use super::Sample;
 
-/// The 99th percentile of the response time, below this many nanoseconds.
+/// An upper limit on the 99th percentile of the response time.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct P99Target {
-    /// The limit, excluded.
+    /// The exclusive limit, in nanoseconds.
     pub below_ns: f64,
 }
 
-/// What is not a target.
+/// The error for a text that is not a valid latency target.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("`{text}` is not a valid target: write p99<TIME with a time such as 500us, 100ms or 2s")]
 pub struct TargetError {
@@ -22,7 +22,7 @@ pub struct TargetError {
 }
 
 impl P99Target {
-    /// Whether a block holds it.
+    /// Returns whether a block meets the latency target.
     pub fn holds(&self, sample: &Sample) -> bool {
         sample.response_ns_p99 < self.below_ns
     }

@@ -43,7 +43,7 @@ fn set(name: &str, value: f64) -> SettingValues {
 }
 
 #[test]
-fn the_load_is_the_scenarios_as_far_as_it_suits_the_goal() {
+fn load_is_derived_from_scenario_and_goal() {
     let load = |scenario, goal| trial(Order::Total, scenario, goal).load;
     let open = |rate_per_s| LoadKind::Open { rate_per_s };
     assert_eq!(load(offered(), Goal::MaxThroughput), LoadKind::Closed { clients: 9 });
@@ -55,7 +55,7 @@ fn the_load_is_the_scenarios_as_far_as_it_suits_the_goal() {
 }
 
 #[test]
-fn what_no_trial_can_measure_is_refused_in_one_line() {
+fn unsuitable_scenarios_are_refused() {
     let gossip = trial(Order::Set, offered(), Goal::MaxThroughput).check().unwrap_err().to_string();
     assert!(gossip.contains("a closed loop might never finish; choose the goal min-p99"), "{gossip}");
     assert!(trial(Order::Set, offered(), Goal::MinP99).check().is_ok());
@@ -67,7 +67,7 @@ fn what_no_trial_can_measure_is_refused_in_one_line() {
 }
 
 #[test]
-fn a_plan_of_several_places_or_sizes_is_refused_and_one_is_told() {
+fn plan_must_have_one_topology_and_one_size() {
     let planned = |topologies: &[&str], replicas: &[usize]| {
         let plan = ExactPlan {
             topologies: topologies.iter().map(|name| name.to_string()).collect(),
@@ -117,7 +117,7 @@ fn a_sweep_is_tried_at_its_own_size_and_clients() {
 }
 
 #[test]
-fn a_load_that_asks_for_nothing_is_refused() {
+fn empty_or_invalid_load_is_refused() {
     let refused = |load| {
         let mut trial = trial(Order::Total, offered(), Goal::MinP99);
         trial.load = load;
@@ -131,7 +131,7 @@ fn a_load_that_asks_for_nothing_is_refused() {
 }
 
 #[test]
-fn values_in_force_are_the_scenarios_where_a_tunable_stands_for_its_times() {
+fn unset_timing_tunables_take_the_scenarios_values() {
     let trial = trial(Order::Total, offered(), Goal::MinP99);
     let in_force = |settings: &SettingValues, name| trial.in_force(settings, name);
     let none = SettingValues::new();
@@ -143,7 +143,7 @@ fn values_in_force_are_the_scenarios_where_a_tunable_stands_for_its_times() {
 }
 
 #[test]
-fn settings_that_contradict_each_other_are_not_a_change_to_try_and_no_base() {
+fn contradictory_settings_are_refused_on_either_side() {
     let trial = trial(Order::Total, offered(), Goal::MinP99);
     let (none, broken) = (SettingValues::new(), set("heartbeat_ms", 400.0));
     let found = side_by_side(&trial, &none, &broken, &Plan::default()).unwrap();
@@ -156,7 +156,7 @@ fn settings_that_contradict_each_other_are_not_a_change_to_try_and_no_base() {
 }
 
 #[test]
-fn a_change_that_serves_no_better_than_a_base_that_never_serves_is_undecided() {
+fn verdict_is_undecided_if_neither_side_commits() {
     let trial = trial(Order::Total, counted(vec![]), Goal::MaxThroughput);
     let plan = Plan { rounds: 6, ..Plan::default() };
     let found = side_by_side(&trial, &SettingValues::new(), &set("speed_commands", 1.0), &plan).unwrap();

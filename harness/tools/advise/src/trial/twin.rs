@@ -1,5 +1,5 @@
-//! A real-time scenario in virtual time: the same cluster, links and load, with the costs of this machine where
-//! they were measured. What a simulation finds is a guess to be confirmed for real.
+//! The *twin* of a real-time scenario: the same cluster, links and load in virtual time, with this machine's costs if
+//! they were measured. A simulated result is only an estimate, and has to be confirmed in real time.
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::scenario::{ExactPlan, Scenario, StorageConfig};
@@ -10,8 +10,8 @@ use protocol_core::{SharedCores, SimulationSpec};
 use super::{LoadKind, Trial};
 use consensus_bench_model::calibration::{Calibration, WorkCosts};
 
-/// Costs of work in nanoseconds where none were measured: in the order of what `calibrate` finds on a machine
-/// of today, so that work is scarce and what saves some shows. They show which of two settings is better, and
+/// The costs of work in nanoseconds on a machine without a calibration. They are of the order that `calibrate` finds on
+/// current machines, so that CPU time is scarce and savings are visible. They show which of two settings is better, but
 /// not by how much.
 pub const NOMINAL: WorkCosts = WorkCosts {
     wake_up_ns: 1_500.0,
@@ -24,24 +24,24 @@ pub const NOMINAL: WorkCosts = WorkCosts {
     mac_ns: 100.0,
     fsync_ns: 500_000.0,
 };
-/// Times of flushes that stand for their spread.
+/// The number of flush times that represent the measured distribution.
 const FLUSH_TIMES: usize = 200;
-/// Commands of a block, for each client and at least.
+/// The length of a block: commands per client, and a minimum in total.
 const COMMANDS_PER_CLIENT: usize = 20;
 const COMMANDS_AT_LEAST: usize = 4_000;
 const WARM_UP_COMMITS: u64 = 200;
 
-/// What a twin takes for the costs of work.
+/// The costs of work that a twin uses.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TwinCosts {
-    /// The scenario that it stands for.
+    /// The real-time scenario that the twin simulates.
     scenario: Scenario,
-    /// None where they were not measured: [`NOMINAL`] ones then.
+    /// The machine's calibration, or `None` to use the [`NOMINAL`] costs.
     calibration: Option<Calibration>,
 }
 
-/// The trial in virtual time; none when it is in virtual time already. `calibration` has the costs of this
-/// machine, if they were measured; a protocol that is not in it has nominal ones.
+/// Returns the trial's twin in virtual time, or `None` if the trial is virtual already. `calibration` has this
+/// machine's costs, if they were measured. A protocol that it does not cover gets nominal costs.
 pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
     if trial.is_virtual() {
         return None;
@@ -53,7 +53,7 @@ pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
         LoadKind::Open { .. } => 1,
     };
     let plan = ExactPlan {
-        // Not looked at: links and size are those of the scenario.
+        // These are unused, because the links and the size come from the scenario.
         topologies: Vec::new(),
         replicas: Vec::new(),
         clients: vec![clients],
@@ -74,28 +74,28 @@ pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
 }
 
 impl TwinCosts {
-    /// The scenario in real time.
+    /// Returns the real-time scenario.
     pub fn scenario(&self) -> &Scenario {
         &self.scenario
     }
 
-    /// What distinguishes these costs from others: none of the machine, or when it was measured.
+    /// Returns the machine's fingerprint and the time of its calibration, or `None` for nominal costs.
     pub fn identity(&self) -> Option<(String, u64)> {
         let known = self.calibration.as_ref()?;
         Some((known.machine.fingerprint.clone(), known.calibrated_unix_s))
     }
 
-    /// Whether they are this machine's.
+    /// Returns whether the costs were measured on this machine.
     pub fn is_calibrated(&self) -> bool {
         self.calibration.is_some()
     }
 
-    /// How late this machine's generator sends when it slept; on time where that was not measured.
+    /// Returns the distribution of this machine's generator delays after a sleep, or `None` if it was not measured.
     pub(super) fn lateness(&self) -> Option<&Spread> {
         self.calibration.as_ref().map(|known| &known.machine_times.hand_over)
     }
 
-    /// A cluster of the scenario's size over its links.
+    /// Returns a simulated cluster with the scenario's size and links.
     pub fn spec(&self, pair: &Pair, seed: u64) -> Result<SimulationSpec, RunError> {
         let scenario = &self.scenario;
         let replicas = scenario.replicas;
@@ -106,7 +106,7 @@ impl TwinCosts {
             settings,
             durable: scenario.storage == StorageConfig::Wal,
             costs: NOMINAL.into(),
-            // One, because a host's runtime has one thread.
+            // There is one core, because a host's runtime has one thread.
             cores: Some(SharedCores { count: 1, resume_ns: 0 }),
             ..SimulationSpec::uniform(replicas, link.delay, seed)
         };

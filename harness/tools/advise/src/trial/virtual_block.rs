@@ -1,4 +1,4 @@
-//! A block in virtual time: as many commands as the scenario counts, on the first of its places and sizes.
+//! Measures a block in virtual time: the scenario's number of commands, on its first topology and cluster size.
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::scenario::ExactPlan;
@@ -9,7 +9,7 @@ use protocol_core::{Costs, SimulationSpec};
 use super::{LoadKind, Sample, Trial};
 use consensus_bench_model::calibration::{CostModel, FittedCell, WorkCosts};
 
-/// Measures one.
+/// Measures one block.
 pub(super) fn measure(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sample, RunError> {
     consensus_bench_run::run::isolated(&*pair.protocol, || measure_on_this_thread(trial, pair, seed))
 }
@@ -22,7 +22,7 @@ fn measure_on_this_thread(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sampl
     let before = cluster.observe();
     let (record, sent) = match trial.load {
         LoadKind::Closed { clients } => {
-            // Until as many are under way as clients, nothing is as it will be.
+            // Fill the pipeline first: the steady state begins only when every client has a request in flight.
             cluster.closed(clients, clients as u64)?;
             let record = cluster.closed(clients, plan.commits)?;
             let commits = record.in_time;
@@ -67,7 +67,7 @@ fn measure_on_this_thread(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sampl
     })
 }
 
-/// The cluster that a trial's blocks run on, with these settings.
+/// Returns the simulated cluster that a trial's blocks run on, with the settings of `pair`.
 pub fn spec(trial: &Trial, pair: &Pair, seed: u64) -> Result<SimulationSpec, RunError> {
     match &trial.costs {
         Some(costs) => costs.spec(pair, seed),
@@ -82,7 +82,7 @@ fn plan_of(pair: &Pair) -> Result<ExactPlan, RunError> {
     }
 }
 
-/// The first cluster of a plan.
+/// Returns the simulated cluster for a plan's first topology and size.
 fn spec_of_plan(pair: &Pair, plan: &ExactPlan, seed: u64) -> Result<SimulationSpec, RunError> {
     let first = |what: &str| RunError::Failed(format!("the scenario's plan lists no {what}"));
     let topology = plan.topologies.first().ok_or_else(|| first("topologies"))?;

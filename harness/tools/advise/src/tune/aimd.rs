@@ -1,14 +1,13 @@
 //! Additive increase, multiplicative decrease (Chiu and Jain, *Analysis of the Increase and Decrease Algorithms for
-//! Congestion Avoidance*, 1989): the rule by which TCP finds a rate that holds, applied to a tunable.
+//! Congestion Avoidance*, 1989): the rule by which TCP finds a sustainable rate, applied to a tunable.
 
 use protocol_core::Tunable;
 
-/// What a value is multiplied by when the target breaks: what CUBIC takes (RFC 9438), which gives less away than a
-/// half.
+/// The factor applied when the latency target is missed. It is CUBIC's (RFC 9438), which loses less than halving does.
 const DECREASE: f64 = 0.7;
-/// Steps from the start to the highest value, about.
+/// The approximate number of increases from the start to the highest value.
 const STEPS: f64 = 64.0;
-/// Values of the last third may differ by a cut and what is added before the next one.
+/// The factor within which settled values lie: one decrease, plus the increases before the next.
 const BAND: f64 = 1.0 / DECREASE * 1.25;
 
 /// The controller of one tunable.
@@ -21,19 +20,19 @@ pub struct Aimd {
 }
 
 impl Aimd {
-    /// A controller that starts at a value; it stays within the tunable's range, and below `most`.
+    /// Creates a controller that begins at `start`. Its value stays within the tunable's range and at most `most`.
     pub fn new(tunable: &Tunable, start: f64, most: f64) -> Aimd {
         let (low, high) = (tunable.range.0, tunable.range.1.min(most));
         let step = ((high - start) / STEPS).max(1.0);
         Aimd { value: start.clamp(low, high), step, low, high }
     }
 
-    /// The value now.
+    /// Returns the current value.
     pub fn value(&self) -> f64 {
         self.value
     }
 
-    /// The value for the next interval: more while the target holds, less when it broke.
+    /// Returns the value for the next interval: higher if the latency target was met, and lower otherwise.
     pub fn next(&mut self, held: bool) -> f64 {
         let next = if held { self.value + self.step } else { self.value * DECREASE };
         self.value = next.clamp(self.low, self.high).round();
@@ -41,7 +40,7 @@ impl Aimd {
     }
 }
 
-/// Whether values settled: those of the last third lie within a factor that cuts and increases explain.
+/// Returns whether the values have settled: those of the last third lie within the factor `BAND`.
 pub fn settled(values: &[f64]) -> bool {
     let last = &values[values.len() - values.len() / 3..];
     let (low, high) =
@@ -59,7 +58,7 @@ mod tests {
         Tunable::logarithmic("window_messages", (1.0, 10_000.0), 8.0).role(Role::Window).live();
 
     #[test]
-    fn it_settles_about_what_holds_wherever_it_starts() {
+    fn controller_settles_near_the_limit_from_any_start() {
         for (holds_up_to, start) in [(300.0, 8.0), (300.0, 640.0), (40.0, 8.0), (620.0, 1.0)] {
             let mut controller = Aimd::new(&TUNABLE, start, 640.0);
             let values: Vec<f64> = (0..120)
@@ -77,14 +76,14 @@ mod tests {
     }
 
     #[test]
-    fn it_keeps_to_the_range_and_to_the_most() {
+    fn controller_stays_within_its_bounds() {
         let mut controller = Aimd::new(&TUNABLE, 20_000.0, 64.0);
         assert_eq!((controller.value(), controller.next(true)), (64.0, 64.0));
         assert_eq!((0..60).map(|_| controller.next(false)).last(), Some(1.0));
     }
 
     #[test]
-    fn what_still_climbs_or_jumps_about_has_not_settled() {
+    fn climbing_or_jumping_values_have_not_settled() {
         assert!(!settled(&[]) && !settled(&[5.0]));
         assert!(settled(&[1.0, 90.0, 4.0, 40.0, 42.0, 38.0]));
         let climbing: Vec<f64> = (1..=30).map(|step| f64::from(step * step)).collect();

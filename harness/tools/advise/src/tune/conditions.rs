@@ -1,4 +1,4 @@
-//! Under which conditions a tuning's trials are made: what decides whether an earlier one knows anything of them.
+//! The conditions of a tuning's trials, which determine whether earlier trials can be reused.
 
 use consensus_bench_data::machine;
 use consensus_bench_data::scenario::{Hooks, Scenario};
@@ -6,12 +6,12 @@ use consensus_bench_history::TrialConditions;
 
 use crate::trial::{Trial, simulation_of};
 
-/// The conditions of a trial by a build of the program, on the machine with this fingerprint.
+/// Returns the conditions of a trial that the build `program` runs on the machine with this fingerprint.
 pub fn conditions(trial: &Trial, program: &str, fingerprint: &str) -> TrialConditions {
     let pair = &trial.pair;
     let mut scenario = trial.costs.as_ref().map_or(&pair.scenario, |twin| twin.scenario()).clone();
     scenario = Scenario { name: String::new(), about: String::new(), hooks: Hooks::default(), ..scenario };
-    // It has what a scenario only names: the links of a topology's file, and the costs that were measured.
+    // The spec contains the data that a scenario only refers to: the links in a topology file and the calibrated costs.
     let simulated = trial.is_virtual().then(|| simulation_of(trial, pair.scenario.seed).ok());
     let costs = trial.costs.as_ref().map(|twin| twin.identity());
     let identity =
@@ -25,8 +25,8 @@ pub fn conditions(trial: &Trial, program: &str, fingerprint: &str) -> TrialCondi
     }
 }
 
-/// What distinguishes this build of the program from others, by its file: with an adapter that was fixed, or
-/// without optimisation, nothing is known of what another build measured.
+/// Returns an identifier of this build of the program, based on its executable file. Another build's trials cannot be
+/// reused, because it may have another version of an adapter or other optimisation settings.
 pub fn this_program() -> String {
     let file = std::env::current_exe().and_then(|path| path.metadata());
     let identity = file.map(|file| (file.len(), file.modified().ok()));

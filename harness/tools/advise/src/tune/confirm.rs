@@ -1,5 +1,6 @@
-//! From what the search found to what is proven: the best few side by side with the current settings, each
-//! change of the best one side by side with the rest of it, and what is left again, on fresh blocks.
+//! Confirms the search's results in three steps. The best few candidates run side by side with the current settings.
+//! Each change of the best one then runs against that candidate without it. Finally, the remaining changes run against
+//! the current settings on fresh blocks.
 
 use std::time::{Duration, Instant};
 
@@ -10,15 +11,16 @@ use super::search::PENALTY;
 use super::{Changed, Finalist, Proposal, Space, TuneError, TuneOptions, Tuning};
 use crate::trial::{Plan, SettingValues, SideBySide, Trial, Verdict, side_by_side};
 
-/// Rounds in which finalists are compared, and in which the best one is proven.
+/// The number of rounds in which finalists are compared. `PROOF_ROUNDS` is the range for confirming the best one.
 const FIRST_ROUNDS: usize = 6;
 const PROOF_ROUNDS: (usize, usize) = (8, 24);
 
-/// Of the time for proofs, what comparing finalists may take, and what looking at each of their changes may.
+/// The shares of the confirmation time by which comparing the finalists, and then testing each change, must be
+/// finished.
 const FINALISTS_SHARE: f64 = 0.5;
 const APART_SHARE: f64 = 0.75;
 
-/// Proves the best of the proposals, and enters what came of it.
+/// Confirms the best of the proposals, and records the outcome in `tuning`.
 pub(super) fn confirm(
     trial: &Trial,
     space: &Space,
@@ -30,7 +32,7 @@ pub(super) fn confirm(
     let mut proof = Proof { trial, space, options, left, started: Instant::now(), per_round: Duration::ZERO };
     let mut ranked: Vec<(f64, Proposal, Finalist)> = Vec::new();
     for proposal in finalists {
-        // Time for the first is taken in any case.
+        // The first finalist is always compared, regardless of the time.
         if !ranked.is_empty() && !proof.has_time(FINALISTS_SHARE) {
             break;
         }
@@ -52,11 +54,11 @@ pub(super) fn confirm(
     }
     let (proposal, idle) = proof.without_idle(proposal)?;
     tuning.dropped.extend(idle);
-    // What the search dropped from one of the best settings may stand in another.
+    // A change that the search dropped from one finalist may be part of another.
     tuning.dropped.retain(|name| !proposal.settings.contains_key(name));
     tuning.dropped.sort();
     tuning.dropped.dedup();
-    // Blocks that had no part in the choice.
+    // Use fresh blocks, which had no part in the choice.
     let found = proof.compare(&SettingValues::new(), &proposal.settings, proof.rounds_left(), 1_000)?;
     tuning.now_p99_ns = trial.target.and_then(|target| found.base_misses(target));
     tuning.disturbed =
@@ -81,14 +83,14 @@ pub(super) fn confirm(
     Ok(())
 }
 
-/// Comparisons side by side, within a time.
+/// A runner of side-by-side comparisons with a time budget.
 struct Proof<'a> {
     trial: &'a Trial,
     space: &'a Space,
     options: &'a TuneOptions,
     left: Duration,
     started: Instant,
-    /// How long a round took last.
+    /// The duration of a round in the latest comparison.
     per_round: Duration,
 }
 
@@ -97,7 +99,7 @@ impl Proof<'_> {
         self.started.elapsed() + self.per_round * FIRST_ROUNDS as u32 <= self.left.mul_f64(share)
     }
 
-    /// Rounds that the rest of the time is enough for.
+    /// Returns the number of rounds that fit into the remaining time.
     fn rounds_left(&self) -> usize {
         let left = self.left.saturating_sub(self.started.elapsed());
         let rounds = left.as_secs_f64() / self.per_round.as_secs_f64().max(1e-3);
@@ -119,8 +121,8 @@ impl Proof<'_> {
         Ok(found)
     }
 
-    /// The proposal without the changes that no interval speaks for once the others are made, and their names. The
-    /// model may see something in a setting that does nothing on this machine.
+    /// Removes the changes that show no significant gain on top of the others, and returns the proposal with their
+    /// names. The simulator may favour a setting that has no effect on this machine.
     fn without_idle(&mut self, proposal: Proposal) -> Result<(Proposal, Vec<String>), TuneError> {
         let (mut kept, mut idle) = (proposal.settings.clone(), Vec::new());
         for (index, name) in proposal.settings.keys().enumerate() {
@@ -134,7 +136,7 @@ impl Proof<'_> {
                 continue;
             }
             let found = self.compare(&without, &kept, FIRST_ROUNDS, 100 + index as u64)?;
-            // Disturbed blocks do not show that a change is idle either.
+            // Disturbed blocks cannot show that a change is useless either.
             if found.verdict != Verdict::Better && found.disturbed_blocks() == 0 {
                 kept = without;
                 idle.push(name.clone());
@@ -163,7 +165,8 @@ impl Proof<'_> {
     }
 }
 
-/// The basis of a gain, followed by its price if it has one. [`Finalist`] is a released type, and has no other place for it.
+/// Returns the basis of a gain, followed by its price if it has one. [`Finalist`] is a released type and has no other
+/// field for the price.
 fn with_price(basis: &str, found: &SideBySide) -> String {
     let price = Vec::from_iter(found.price().iter().map(Shift::in_words));
     match found.verdict == Verdict::Better && !price.is_empty() {
@@ -172,8 +175,8 @@ fn with_price(basis: &str, found: &SideBySide) -> String {
     }
 }
 
-/// How much better, in logarithms; below zero when it is refused, and more than any metric differs when it holds a
-/// target that the current settings miss.
+/// Returns the improvement as a logarithm. It is negative infinity for a refused change, and larger than any metric's
+/// difference if the change meets a latency target that the current settings miss.
 fn gain(trial: &Trial, found: &SideBySide) -> f64 {
     let missed = trial.target.is_some_and(|target| found.base_misses(target).is_some());
     let met = if missed { PENALTY } else { 0.0 };

@@ -12,19 +12,19 @@ use super::aimd::{Aimd, settled};
 use super::{SpaceError, TuneError};
 use crate::trial::{LoadKind, P99Target, SettingValues, Trial, TrialError, simulation_of};
 
-/// How far above the value at the start the tunable may go, when the start is not zero.
+/// The tunable's upper limit as a multiple of its initial value, if that is not zero.
 const MOST_TIMES: f64 = 64.0;
-/// And when it is.
+/// The tunable's upper limit if its initial value is zero.
 const MOST_ABOVE_ZERO: f64 = 20_000.0;
 
-/// How to adapt.
+/// The options of live mode.
 #[derive(Clone, Debug)]
 pub struct LiveOptions {
-    /// Which tunable; the first that changes live when none is named.
+    /// The tunable's name. The default is the first tunable that can change while the cluster runs.
     pub tunable: Option<String>,
-    /// What has to hold.
+    /// The latency target.
     pub target: P99Target,
-    /// Intervals, after each of which the value may change.
+    /// The number of intervals. The value may change after each.
     pub intervals: usize,
     /// Length of an interval in seconds.
     pub interval_s: f64,
@@ -52,8 +52,8 @@ pub struct LiveRun {
     pub held: f64,
 }
 
-/// Runs the scenario's load at its rate, and adapts a tunable to the target after every interval: more while it
-/// holds, less when it breaks.
+/// Runs the scenario's load at its rate, and adapts a tunable after every interval: upwards while the latency target is
+/// met, and downwards when it is missed.
 pub fn live(trial: &Trial, options: &LiveOptions) -> Result<LiveRun, TuneError> {
     let LoadKind::Open { rate_per_s } = trial.load else {
         let why = "`--adapt` needs an offered rate: name one with `--rate-per-s`".to_string();

@@ -1,11 +1,12 @@
-//! The tuner: finds settings that serve a goal better than those that are set, and proves it.
+//! The tuner, which finds settings that meet a goal better than the current ones, and confirms the gain.
 //!
-//! It proposes by the performance model of settings, the simulator with this machine's costs
-//! ([`by_simulation`](consensus_bench_model::model::by_simulation) is the same for predictions), because there a trial is
-//! exact and takes milliseconds; drops from the best settings what does not matter; and then runs the few
-//! that are left side by side with the current settings, in the scenario's own clock. A change is kept only
-//! when its interval excludes no change: each of the best settings by itself, and all together on blocks that
-//! had no part in choosing them.
+//! It searches in the simulator with this machine's costs, as
+//! [`by_simulation`](consensus_bench_model::model::by_simulation) does for predictions, because a simulated trial is
+//! exact and takes milliseconds. It then drops the changes that make no difference, and runs the few best candidates
+//! side by side with the current settings, on the scenario's own clock.
+//!
+//! A change is kept only if its confidence interval shows an effect. Each change is tested by itself, and all of them
+//! together on fresh blocks that had no part in choosing them.
 
 mod aimd;
 mod conditions;
@@ -37,9 +38,9 @@ pub use space::{Dimension, Space, SpaceError};
 use confirm::confirm;
 use search::{Search, SearchBudget};
 
-/// Of the time, what the search may take; the rest proves what it found.
+/// The share of the time budget that the search may use. The rest is for confirming its results.
 const SEARCH_SHARE: f64 = 0.4;
-/// Blocks of a trial in real time; the median counts, and a poor first one ends the trial.
+/// The number of blocks per trial in real time. The median is used, and a poor first block ends the trial.
 const REAL_BLOCKS: usize = 3;
 
 /// Which clock the search runs by.
@@ -53,16 +54,16 @@ pub enum SearchClock {
     Own,
 }
 
-/// How to tune.
+/// The options of a tuning.
 #[derive(Clone, Debug)]
 pub struct TuneOptions {
-    /// Time for everything, about.
+    /// The approximate total time.
     pub budget: Duration,
-    /// Blocks that the search runs, at most.
+    /// The maximum number of blocks in the search.
     pub most_blocks: usize,
-    /// Tunables to search, by name; all that a load shows the whole price of when none is named.
+    /// The names of the tunables to search. If it is empty, all tunables without a hidden trade-off are searched.
     pub tunables: Vec<String>,
-    /// By which clock to search.
+    /// The clock of the search.
     pub clock: SearchClock,
     /// Seed of the search and of the order of blocks.
     pub seed: u64,
@@ -173,25 +174,25 @@ pub struct Tuning {
     pub disturbed: Vec<String>,
 }
 
-/// Why nothing was tuned.
+/// An error that prevents tuning.
 #[derive(Debug, Error)]
 pub enum TuneError {
     /// There is nothing to search.
     #[error(transparent)]
     Space(#[from] SpaceError),
-    /// No trial can measure this.
+    /// A trial could not run.
     #[error(transparent)]
     Trial(#[from] TrialError),
-    /// The sampler refused.
+    /// The sampler returned an error.
     #[error("the sampler: {0}")]
     Sampler(#[from] optimizer::Error),
-    /// With the current settings nothing is served, so nothing can be compared with it.
+    /// The cluster does not commit with the current settings, so there is no base to compare with.
     #[error("the current settings do not commit: {0}")]
     NothingToCompareWith(String),
 }
 
-/// Tunes a protocol under a scenario. `known` are trials of earlier tunings under the same conditions as the
-/// search's; `tried` is called with every trial.
+/// Tunes a protocol for a scenario. `known` holds the trials of earlier tunings under the same conditions as this
+/// search. `tried` is called for every trial.
 pub fn tune(
     trial: &Trial,
     options: &TuneOptions,
@@ -233,8 +234,8 @@ pub fn tune(
     Ok(tuning)
 }
 
-/// The first half of [`tune`]: what seems best, and nothing proven. The settings are changes to the current
-/// settings.
+/// Runs only the search stage of [`tune`], so the results are unconfirmed. The returned settings are changes to the
+/// current ones.
 pub fn search(
     trial: &Trial,
     options: &TuneOptions,
@@ -274,14 +275,14 @@ fn search_in(
     Ok((space, searched))
 }
 
-/// The trial that the search runs instead of the scenario's own; none when that is as good or there is no
-/// other.
+/// Returns the virtual-time twin that the search runs instead of the trial. Returns `None` if the scenario's own clock
+/// was requested or is virtual already, or if the twin does not run.
 pub fn simulated(trial: &Trial, options: &TuneOptions, calibration: Option<&Calibration>) -> Option<Trial> {
     if options.clock == SearchClock::Own {
         return None;
     }
     let twin = twin(trial, calibration)?;
-    // One block shows whether the protocol has virtual time, and whether it serves there.
+    // One block shows whether the protocol can run and commit in virtual time.
     twin.block(&SettingValues::new(), options.block, options.seed).is_ok().then_some(twin)
 }
 

@@ -1,9 +1,9 @@
-//! The search: a base, then each tunable moved by itself, then in turn what the sampler proposes and moves from
-//! the best point so far.
+//! The search. It measures the current settings, then varies each tunable by itself, and then alternates between the
+//! sampler's proposals and moves from the best point so far.
 //!
-//! The sampler is a tree-structured Parzen estimator (Bergstra et al., *Algorithms for Hyper-Parameter
-//! Optimization*, 2011); moves that help are repeated, as in pattern search (Hooke and Jeeves, 1961), which finds
-//! the last few per cent of a slope that an estimator of densities is blind to.
+//! The sampler is a tree-structured Parzen estimator (Bergstra et al., *Algorithms for Hyper-Parameter Optimization*,
+//! 2011). Moves that help are repeated, as in pattern search (Hooke and Jeeves, 1961), which finds the last few per
+//! cent of a slope that a density estimator misses.
 
 mod proposal;
 
@@ -27,58 +27,58 @@ use super::space::{Point, Space};
 use super::{Tried, TuneError, TuneOptions};
 use crate::trial::{Sample, SettingValues, Trial};
 
-/// What the search may still take up when it ends, for every tunable: blocks that show what does not matter.
+/// The trials per tunable that are reserved for the end of the search, to find the changes that make no difference.
 const KEPT_PER_DIMENSION: usize = 1;
-/// Settings that may matter less than this, as a share, don't: in virtual and in real time.
+/// The relative differences that count as negligible, in virtual and in real time.
 const NO_MATTER: (f64, f64) = (0.005, 0.03);
-/// What missing the target costs, in units of the logarithm of the goal's metric: more than any metric differs.
+/// The loss added for missing the latency target. It exceeds any difference in the logarithm of the goal's metric.
 pub(super) const PENALTY: f64 = 1e3;
-/// The sampler's proposals that were tried before, until something else is tried.
+/// The number of attempts to draw an untried point before another method is used.
 const PATIENCE: usize = 12;
 
-/// How much the search may take.
+/// The limits on the search's blocks and time.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SearchBudget {
     pub(super) blocks: usize,
     pub(super) until: Instant,
-    /// Blocks of one trial.
+    /// The number of blocks per trial.
     pub(super) per_trial: usize,
 }
 
-/// What the search found.
+/// The results of a search.
 #[derive(Clone, Debug, Default)]
 pub struct Searched {
-    /// Trials that it knew already.
+    /// The number of trials reused from earlier tunings.
     pub known: usize,
-    /// What was measured with the current settings.
+    /// The measurement with the current settings.
     pub base: Option<Sample>,
-    /// Trials that it made.
+    /// The number of trials that were run.
     pub trials: usize,
-    /// Blocks of those.
+    /// The number of blocks in those trials.
     pub blocks: usize,
-    /// Trials given up early.
+    /// The number of trials that were pruned early.
     pub pruned: usize,
-    /// Trials that did not serve.
+    /// The number of trials in which the cluster did not commit.
     pub failed: usize,
-    /// Tunables that the best settings changed without need.
+    /// The tunables whose changes were dropped from the best settings because they made no difference.
     pub dropped: Vec<String>,
-    /// The best few settings that promise something, the best first.
+    /// The few settings with the largest expected gains, best first.
     pub finalists: Vec<Proposal>,
 }
 
 pub(super) struct Search<'a> {
-    /// Where trials run.
+    /// The trial that is actually run, which may be a twin in virtual time.
     arena: &'a Trial,
-    /// The trial that the search is for, whose constraints hold.
+    /// The trial that is being tuned, whose constraints apply.
     own: &'a Trial,
     space: &'a Space,
     options: &'a TuneOptions,
     budget: SearchBudget,
     study: Study<f64>,
     parameters: Vec<IntParam>,
-    /// Losses of what was tried; infinite where it failed.
+    /// The loss of every point that was tried. It is infinite if the trial failed.
     losses: BTreeMap<Point, f64>,
-    /// Tunables that made a difference by themselves; all before that is known.
+    /// For each tunable, whether varying it alone made a difference. If none did, all are set to true.
     matters_at: Vec<bool>,
     found: Searched,
     last_failure: Option<String>,
@@ -94,7 +94,7 @@ impl<'a> Search<'a> {
         budget: SearchBudget,
     ) -> Result<Self, TuneError> {
         let dimensions = space.dimensions();
-        // Until each was moved by itself there is nothing to estimate densities from.
+        // The sampler has no data for its densities until each tunable has been varied by itself.
         let sampler =
             TpeSampler::builder().seed(options.seed).n_startup_trials(1 + 2 * dimensions.len()).build()?;
         let pruner = MedianPruner::new(Direction::Minimize).n_min_trials(4);
@@ -145,7 +145,7 @@ impl<'a> Search<'a> {
             }
             let loss = self.evaluate(&point, tried)?;
             if loss < before - self.matters() {
-                // What helped may help again.
+                // Repeat a move that helped.
                 queue.extend(self.further(&from, &point));
             }
         }
@@ -153,8 +153,8 @@ impl<'a> Search<'a> {
         Ok(self.found)
     }
 
-    /// Moves each tunable by itself, and gives what to try next: all moves that helped together, and each of them
-    /// again. A tunable whose moves changed nothing is left to the sampler from then on.
+    /// Varies each tunable by itself, and returns the points to try next: all helpful moves combined, and each of them
+    /// repeated. A tunable whose moves made no difference is varied only by the sampler from then on.
     fn screen(&mut self, kept: usize, tried: &mut dyn FnMut(&Tried)) -> Result<VecDeque<Point>, TuneError> {
         let base = self.space.base();
         let (base_loss, matters) = (self.losses[&base], self.matters());
@@ -177,12 +177,12 @@ impl<'a> Search<'a> {
         Ok(std::iter::once(together).chain(further).collect())
     }
 
-    /// Differences of the loss up to this are none.
+    /// Returns the largest difference in loss that is negligible.
     fn matters(&self) -> f64 {
         if self.arena.is_virtual() { NO_MATTER.0 } else { NO_MATTER.1 }
     }
 
-    /// Takes over what earlier tunings measured. What says nothing of the goal is tried again.
+    /// Adds the trials of earlier tunings. A trial without the goal's metric is skipped, so it may be run again.
     fn learn(&mut self, known: &[(SettingValues, Sample)]) -> Result<(), TuneError> {
         for (settings, sample) in known {
             let Some(point) = self.space.point(settings) else { continue };
@@ -205,7 +205,7 @@ impl<'a> Search<'a> {
         self.losses.insert(point, loss);
     }
 
-    /// A trial of the study at a point of our own choice.
+    /// Creates a trial of the study at the given point, instead of at one that the sampler chooses.
     fn ask(&self, point: &Point) -> Result<optimizer::Trial, TuneError> {
         let values = self.parameters.iter().zip(point);
         let values: HashMap<_, _> =
@@ -218,14 +218,14 @@ impl<'a> Search<'a> {
         Ok(trial)
     }
 
-    /// The loss at a point, tried now unless it was before.
+    /// Returns the loss at a point, running a trial unless it is already known.
     fn evaluate(&mut self, point: &Point, tried: &mut dyn FnMut(&Tried)) -> Result<f64, TuneError> {
         if let Some(&loss) = self.losses.get(point) {
             return Ok(loss);
         }
         let settings = self.space.settings(point);
         if self.own.check_settings(&settings).is_err() {
-            // No run was needed to know.
+            // Invalid settings fail without a run.
             self.losses.insert(point.clone(), f64::INFINITY);
             return Ok(f64::INFINITY);
         }
@@ -272,7 +272,8 @@ impl<'a> Search<'a> {
         Ok(loss)
     }
 
-    /// The logarithm of the goal's metric, the better the less; far more when the target is missed.
+    /// Returns the loss to minimise: the logarithm of the goal's metric, negated if higher is better, plus a large
+    /// penalty if the latency target is missed.
     fn loss(&self, sample: &Sample) -> f64 {
         let goal = self.own.goal;
         let Some(value) = sample.metric(goal.metric()).filter(|&value| value > 0.0) else {
@@ -292,7 +293,7 @@ impl<'a> Search<'a> {
         median(&mut losses).unwrap_or(f64::INFINITY)
     }
 
-    /// The block in the middle.
+    /// Returns the block with the median loss.
     fn middle(&self, mut samples: Vec<Sample>) -> Option<Sample> {
         samples.sort_by(|a, b| self.loss(a).total_cmp(&self.loss(b)));
         let middle = samples.len() / 2;
@@ -313,7 +314,7 @@ impl<'a> Search<'a> {
         self.losses.values().copied().fold(f64::INFINITY, f64::min)
     }
 
-    /// From the base, each tunable half-way to either end of its levels.
+    /// Returns the points in which one tunable is moved from the base halfway to either end of its levels.
     fn moved_apart(&self) -> Vec<(usize, Point)> {
         let base = self.space.base();
         let mut moved = Vec::new();
@@ -330,7 +331,7 @@ impl<'a> Search<'a> {
         moved
     }
 
-    /// What the sampler proposes, unless it keeps to what was tried.
+    /// Returns an untried point from the sampler, or `None` if it keeps proposing known points.
     fn proposed(&mut self) -> Result<Option<Point>, TuneError> {
         for _ in 0..PATIENCE {
             let mut trial = self.study.ask();
@@ -340,7 +341,7 @@ impl<'a> Search<'a> {
             }
             match self.losses.get(&point) {
                 None => {
-                    // It is asked for again at this point, so that there is one trial of it.
+                    // Discard this trial of the study, because `evaluate` creates another one at the same point.
                     self.study.fail_trial(trial, "asked again");
                     return Ok(Some(point));
                 }
@@ -351,7 +352,7 @@ impl<'a> Search<'a> {
         Ok(None)
     }
 
-    /// A point next to the best one that was not tried, the nearest first.
+    /// Returns an untried point near the best one, preferring the nearest.
     fn neighbour(&mut self) -> Option<Point> {
         let best = self.best();
         for step in [1i64, 2, 4] {
@@ -377,7 +378,7 @@ impl<'a> Search<'a> {
         None
     }
 
-    /// Any point that was not tried; none when chance finds none.
+    /// Returns a random untried point, or `None` if several draws find none.
     fn anything(&mut self) -> Option<Point> {
         (0..PATIENCE).find_map(|_| {
             let drawn = self.space.dimensions().iter().map(|one| one.levels.len());
@@ -386,7 +387,7 @@ impl<'a> Search<'a> {
         })
     }
 
-    /// The same move again, from where it led.
+    /// Returns the point reached by repeating the move from `from` to `to`, unless it was already tried.
     fn further(&self, from: &Point, to: &Point) -> Option<Point> {
         let moved = from.iter().zip(to).zip(self.space.dimensions());
         let point: Point = moved

@@ -1,7 +1,7 @@
-//! What is searched: for each tunable a few levels, by its range and scale.
+//! The search space: a few levels for each tunable, derived from its range and scale.
 //!
-//! Levels and not a continuum: doubling a batch may matter, a command more does not, and settings that are
-//! tried twice need not be run twice.
+//! The levels are discrete because doubling a batch may matter whereas one more command does not, and because settings
+//! that are proposed twice then need to run only once.
 
 use consensus_bench_data::scenario::StorageConfig;
 use protocol_core::{Role, Scale, StorageSpec, Tunable};
@@ -9,13 +9,14 @@ use thiserror::Error;
 
 use crate::trial::{SettingValues, Trial};
 
-/// On a logarithmic scale, doublings to either side of the value that is set.
+/// The number of doublings on each side of the current value, on a logarithmic scale.
 const DOUBLINGS: i32 = 8;
-/// Where such a scale begins that has zero, in its unit, when zero is set.
+/// The first non-zero level of a logarithmic scale whose current value is zero, in the tunable's unit.
 const ABOVE_ZERO: f64 = 16.0;
 /// A linear scale this long or shorter has a level for each value.
 const MOST_UNITS: f64 = 101.0;
-/// Levels of a longer one, about, besides doublings of the distance from the value that is set.
+/// The approximate number of evenly spaced levels on a longer scale. More are added at doubling distances from the
+/// current value.
 const STEPS: f64 = 10.0;
 
 /// A tunable with the values that are tried.
@@ -23,43 +24,43 @@ const STEPS: f64 = 10.0;
 pub struct Dimension {
     /// The tunable.
     pub tunable: Tunable,
-    /// Values, ascending.
+    /// The values, in ascending order.
     pub levels: Vec<f64>,
-    /// Which of them is in force now.
+    /// The index of the current value.
     pub base: usize,
 }
 
-/// All that is searched.
+/// The tunables and values that are searched.
 #[derive(Clone, Debug)]
 pub struct Space {
     dimensions: Vec<Dimension>,
 }
 
-/// A level of each dimension.
+/// The index of a level in each dimension.
 pub type Point = Vec<usize>;
 
-/// Why there is nothing to search.
+/// An error that leaves nothing to search.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[allow(missing_docs)]
 pub enum SpaceError {
     /// The protocol has no such tunable.
     #[error("{protocol} has no tunable `{name}`; it has: {known}")]
     Unknown { protocol: String, name: String, known: String },
-    /// It can't change while a cluster runs.
+    /// The tunable cannot change while a cluster runs.
     #[error("{protocol}: `{name}` can't change while a cluster runs; tunables that can: {known}")]
     NotLive {
         protocol: String,
         name: String,
-        /// Names of those that do.
+        /// The names of the tunables that can.
         known: String,
     },
-    /// None whose price a load shows.
+    /// The protocol has no tunable without a hidden trade-off.
     #[error("{protocol} has no tunable without hidden costs; name some with `--tunable`; available: {known}")]
     Nothing { protocol: String, known: String },
 }
 
 impl Space {
-    /// The tunables of these names, or all whose price the load shows.
+    /// Returns the space of the named tunables, or of all tunables without a hidden trade-off if `names` is empty.
     pub fn of(trial: &Trial, names: &[String]) -> Result<Space, SpaceError> {
         let tunables = trial.pair.protocol.descriptor().tunables;
         let known = || tunables.iter().map(|tunable| tunable.name).collect::<Vec<_>>().join(", ");
@@ -87,33 +88,33 @@ impl Space {
         Ok(Space { dimensions })
     }
 
-    /// A space of these dimensions.
+    /// Creates a space with these dimensions.
     pub fn new(dimensions: Vec<Dimension>) -> Space {
         Space { dimensions }
     }
 
-    /// The dimensions.
+    /// Returns the dimensions.
     pub fn dimensions(&self) -> &[Dimension] {
         &self.dimensions
     }
 
-    /// What is set now.
+    /// Returns the point of the current settings.
     pub fn base(&self) -> Point {
         self.dimensions.iter().map(|one| one.base).collect()
     }
 
-    /// How many points there are.
+    /// Returns the number of points.
     pub fn size(&self) -> usize {
         self.dimensions.iter().map(|one| one.levels.len()).product()
     }
 
-    /// The settings of a point that differ from the current settings.
+    /// Returns the settings of a point that differ from the current settings.
     pub fn settings(&self, point: &[usize]) -> SettingValues {
         let changed = self.dimensions.iter().zip(point).filter(|(one, level)| **level != one.base);
         changed.map(|(one, &level)| (one.tunable.name.to_string(), one.levels[level])).collect()
     }
 
-    /// The point of settings; none when one of them is not a level, or not a dimension.
+    /// Returns the point of these settings, or `None` if a name is not a dimension or a value is not a level.
     pub fn point(&self, settings: &SettingValues) -> Option<Point> {
         let mut point = self.base();
         for (name, value) in settings {
@@ -125,7 +126,7 @@ impl Space {
 }
 
 impl Dimension {
-    /// The levels around the value in force, in a cluster of this many replicas.
+    /// Returns the levels around the current value, for a cluster of this many replicas.
     pub fn of(tunable: Tunable, in_force: f64, replicas: usize) -> Dimension {
         let (low, high) = tunable.range;
         let mut levels = if tunable.is_flag() {
@@ -133,7 +134,7 @@ impl Dimension {
         } else if tunable.scale == Scale::Logarithmic {
             let middle = if in_force > 0.0 { in_force } else { ABOVE_ZERO };
             let doublings = if in_force > 0.0 { -DOUBLINGS..=DOUBLINGS } else { 0..=DOUBLINGS + 2 };
-            // Times shorter than a millisecond are for units that say so.
+            // Drop levels below 1: times under a millisecond belong to tunables with a smaller unit.
             let doubled =
                 doublings.map(|times| rounded(middle * 2f64.powi(times))).filter(|&level| level >= 1.0);
             doubled.chain((low == 0.0).then_some(0.0)).collect()
@@ -149,7 +150,8 @@ impl Dimension {
     }
 }
 
-/// All values of a short scale. Of a long one every tenth of it, and what is nearer to the value in force.
+/// Returns all values of a short scale. For a long one, returns steps of a tenth of its range and finer steps near the
+/// current value.
 fn linear(low: f64, high: f64, in_force: f64) -> Vec<f64> {
     if high - low <= MOST_UNITS {
         return (0..).map(|index| low + f64::from(index)).take_while(|&level| level <= high).collect();
@@ -160,17 +162,18 @@ fn linear(low: f64, high: f64, in_force: f64) -> Vec<f64> {
     coarse.chain(distances.flat_map(|distance| [in_force - distance, in_force + distance])).collect()
 }
 
-/// Whether its values are numbers of replicas, of which there are no more than the cluster has.
+/// Returns whether a tunable counts replicas, and so is limited by the cluster's size.
 fn counts_replicas(tunable: &Tunable) -> bool {
     matches!(tunable.role, Role::ReadQuorum | Role::WriteQuorum) || tunable.name.ends_with("_replicas")
 }
 
-/// Times of failure detection take zero for the scenario's, which has its own level already.
+/// Returns whether the level is the zero of a timing tunable. That means "use the scenario's value", which already has
+/// its own level.
 fn stands_for_the_scenarios(tunable: &Tunable, level: f64) -> bool {
     level == 0.0 && protocol_core::Timing::default().in_force_ms(tunable).is_some()
 }
 
-/// A whole number: tunables count commands, bytes or milliseconds.
+/// Rounds to an integer, because tunables count commands, bytes or milliseconds.
 fn rounded(value: f64) -> f64 {
     value.round()
 }

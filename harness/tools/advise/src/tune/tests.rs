@@ -12,7 +12,7 @@ fn levels(tunable: Tunable, in_force: f64) -> (Vec<f64>, f64) {
 }
 
 #[test]
-fn levels_are_doublings_around_what_is_in_force_within_the_range() {
+fn levels_double_around_the_current_value_within_range() {
     let (found, base) = levels(LINGER, 0.0);
     assert_eq!((found[..4].to_vec(), found.len(), base), (vec![0.0, 16.0, 32.0, 64.0], 12, 0.0));
     let (found, base) = levels(Tunable { range: (1.0, 1_000.0), ..LINGER }, 100.0);
@@ -23,9 +23,9 @@ fn levels_are_doublings_around_what_is_in_force_within_the_range() {
 }
 
 #[test]
-fn a_linear_scale_has_every_value_where_there_are_few_and_those_near_what_is_in_force_else() {
+fn linear_levels_are_complete_or_dense_near_current_value() {
     let linear = |name, range| Tunable { name, range, scale: Scale::Linear, ..LINGER };
-    // No more peers than there are replicas, unless that is what is in force.
+    // The levels do not exceed the number of replicas, except for the current value.
     assert_eq!(levels(linear("fanout_replicas", (1.0, 100.0)), 3.0), (vec![1.0, 2.0, 3.0, 4.0, 5.0], 3.0));
     assert_eq!(levels(linear("view_replicas", (4.0, 100.0)), 9.0), (vec![4.0, 5.0, 9.0], 9.0));
     let quorum = Tunable { role: Role::ReadQuorum, ..linear("read_quorum", (0.0, 101.0)) };
@@ -40,14 +40,14 @@ fn a_linear_scale_has_every_value_where_there_are_few_and_those_near_what_is_in_
 }
 
 #[test]
-fn a_time_of_the_scenario_has_a_level_of_its_own_and_zero_is_none() {
+fn timing_levels_include_the_scenarios_value_but_not_zero() {
     let (found, base) = levels(Timing::HEARTBEAT, 50.0);
     assert_eq!((found[0], base), (1.0, 50.0));
     assert!(found.contains(&100.0) && !found.contains(&0.0), "{found:?}");
 }
 
 #[test]
-fn points_and_settings_are_two_ways_to_say_the_same() {
+fn points_and_settings_round_trip() {
     let flag = Tunable { name: "batch_flag", range: (0.0, 1.0), scale: Scale::Linear, ..LINGER };
     let space = Space::new(vec![Dimension::of(LINGER, 0.0, 3), Dimension::of(flag, 1.0, 3)]);
     assert_eq!((space.size(), space.base(), space.settings(&[0, 1])), (24, vec![0, 1], SettingValues::new()));
@@ -106,7 +106,7 @@ fn what_was_found_is_told_with_its_interval_and_the_command_to_set_it() {
         found.command(&finalist()),
         "cargo consensus-bench run --protocol raft-rs --scenario high_load --set linger_us=512"
     );
-    // What was set already is part of what was measured.
+    // The command includes the earlier settings, because they were part of the measurement.
     let settings = SettingValues::from([("linger_us".into(), 0.0), ("max_inflight_messages".into(), 1.0)]);
     assert_eq!(
         Tuning { settings, ..found }.command(&finalist()),
@@ -116,7 +116,7 @@ fn what_was_found_is_told_with_its_interval_and_the_command_to_set_it() {
 }
 
 #[test]
-fn a_target_that_what_is_set_now_misses_is_told() {
+fn latency_target_missed_by_current_settings_is_reported() {
     let stands = Some("nothing was better".into());
     let missed = Tuning { stands, now_p99_ns: Some(9e6), ..tuning() };
     assert!(missed.to_string().contains("the current settings miss p99<5ms: p99 is 9.000 ms"), "{missed}");

@@ -1,4 +1,4 @@
-//! What tuning found, as people read it.
+//! Formats the results of a tuning.
 
 use std::fmt::{Display, Formatter};
 
@@ -53,14 +53,14 @@ impl Display for Tuning {
 }
 
 impl Tuning {
-    /// All that is set with a finalist: what was set before, and what it changes.
+    /// Returns the previous settings combined with a finalist's changes.
     pub fn settings_with(&self, finalist: &Finalist) -> SettingValues {
         let mut settings = self.settings.clone();
         settings.extend(finalist.changes.iter().map(|change| (change.name.clone(), change.to)));
         settings
     }
 
-    /// The command that runs the scenario with settings.
+    /// Returns the command that runs the scenario with a finalist's settings.
     pub fn command(&self, finalist: &Finalist) -> String {
         let settings = self.settings_with(finalist);
         let set: String = settings.iter().map(|(name, value)| format!(" --set {name}={value}")).collect();

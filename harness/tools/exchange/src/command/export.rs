@@ -1,4 +1,4 @@
-//! `consensus-bench export`: the numbers of a run for other tools.
+//! `consensus-bench export`: writes the results of a run in the formats of other tools.
 
 mod memory;
 
@@ -53,17 +53,17 @@ struct Memory {
 }
 
 impl Export {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self) -> Result<u8, Failure> {
         match (&self.mcp, self.format, &self.output) {
             (Some(command), ..) => self.remember(command),
             (None, Some(format), Some(output)) => self.write(format, output),
-            // The command line asks for them.
+            // clap requires `--format` and `--output` unless `--mcp` is given.
             _ => Ok(EXIT_USAGE),
         }
     }
 
-    /// Has another program's memory keep the results.
+    /// Stores the results in an assistant's memory, through the MCP server that `command` starts.
     fn remember(&self, command: &str) -> Result<u8, Failure> {
         let Memory { mcp_tool, mcp_argument, mcp_namespace, mcp_keep_for } = &self.memory;
         let names = memory::renamed(mcp_argument)
@@ -87,7 +87,7 @@ impl Export {
             )));
         }
         let recorded = store().load(&self.run)?;
-        // critcmp knows a run by its file's name, which a pipe has none of.
+        // critcmp identifies a run by its file name. A pipe has no useful name, so the run's name is used.
         let named = into.map_or_else(|| output.clone(), |_| file_name(&recorded.name, "json").into());
         let exported = export(&recorded, format, &named)?;
         for file in &exported.files {

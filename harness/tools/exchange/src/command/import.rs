@@ -1,4 +1,4 @@
-//! `consensus-bench import`: numbers and histories that other tools recorded.
+//! `consensus-bench import`: reads results and histories that other tools recorded.
 
 use std::path::{Path, PathBuf};
 
@@ -72,7 +72,7 @@ enum Promised {
 }
 
 impl Import {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self) -> Result<u8, Failure> {
         if self.name.is_some() && self.files.len() > 1 {
             let count = self.files.len();
@@ -88,7 +88,7 @@ impl Import {
             Options::from(Known { name: self.name.clone(), ns_per_unit: self.unit.ns(), promise });
         options.ns_per_time = self.time_unit.ns();
         options.initial = self.initial.clone();
-        // Where they go is known before they are read, which may take long.
+        // Resolve the destination first, because reading the files may take a long time.
         let folder = self.beside.as_deref().map(folder_of).transpose()?;
         let read = self.files.iter().map(|file| import_with_findings(file, &options));
         let (imported, findings): (Vec<Imported>, Vec<Vec<Finding>>) = read.collect::<Result<_, _>>()?;
@@ -116,7 +116,7 @@ impl Import {
         Ok(code)
     }
 
-    /// Puts numbers into a run's folder, and gives their names there.
+    /// Stores the imported results in a run's folder and returns the names under which they are stored.
     fn keep(&self, folder: &Path, imported: Vec<Imported>) -> Result<Vec<String>, FileError> {
         match &self.name {
             Some(name) => put_beside(folder, imported).map(|()| vec![name.clone()]),
@@ -125,14 +125,15 @@ impl Import {
     }
 }
 
-/// The operations of the first violation, and where the diagrams of all are written. A page that can't be written costs no verdict.
+/// Writes an HTML page with diagrams of the findings, and returns a text with the first finding's operations and the
+/// page's path. A failure to write the page is only mentioned in that text, so the verdict is still shown.
 fn explained(imported: &Imported, findings: &[Finding]) -> String {
     let Some(first) = findings.first() else { return String::new() };
     let page = page(&imported.name, findings);
-    // Histories of different runs are all called `history`.
+    // Histories of different runs are all called `history`, so the file is named after a digest of the page.
     let name = format!("history-{}.html", &files::digest(page.as_bytes())[..8]);
     let path = store().home.join(FINDINGS).join(name);
-    // The write says what is wrong with a folder that can't be made.
+    // If the folder cannot be created, the write below reports the error.
     path.parent().map(std::fs::create_dir_all);
     let diagram = match files::write_atomically(&path, page.as_bytes()) {
         Ok(()) => format!("diagram: {}", path.display()),

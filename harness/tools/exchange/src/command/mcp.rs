@@ -1,4 +1,5 @@
-//! The Model Context Protocol, by a program of its own beside this one: the benchmark is built without what that needs.
+//! Support for the Model Context Protocol (MCP). A separate program implements it, so that the benchmark is built
+//! without its dependencies.
 
 use std::ffi::OsStr;
 use std::io::{self, Write};
@@ -28,18 +29,19 @@ fn failed(error: io::Error) -> Failure {
     Failure::tool(format!("{PROGRAM}: {error}"))
 }
 
-/// Serves this program to an assistant, until that is gone.
+/// Runs an MCP server for this program until the assistant disconnects.
 pub fn serve() -> Result<u8, Failure> {
     let itself = std::env::current_exe().map_err(failed)?;
     let status = Command::new(program()?).arg::<&OsStr>(itself.as_ref()).status().map_err(failed)?;
     Ok(if status.success() { EXIT_OK } else { EXIT_TOOL })
 }
 
-/// Has it call a tool of another server, as the order says.
+/// Runs the MCP program to call a tool of another server. `order` is JSON with the server's command, the tool and its
+/// arguments.
 pub(super) fn store(order: &str) -> Result<u8, Failure> {
     let mut child = Command::new(program()?).arg("--store").stdin(Stdio::piped()).spawn().map_err(failed)?;
     if let Some(mut input) = child.stdin.take() {
-        // One that ends without reading says why by itself.
+        // A child process that exits without reading its input reports the reason itself.
         input.write_all(order.as_bytes()).ok();
     }
     Ok(if child.wait().map_err(failed)?.success() { EXIT_OK } else { EXIT_TOOL })

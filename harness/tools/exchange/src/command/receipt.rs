@@ -1,4 +1,4 @@
-//! `consensus-bench receipt`: one file with which others can check a run.
+//! `consensus-bench receipt`: writes a file with which others can check a run.
 
 use std::path::{Path, PathBuf};
 
@@ -26,7 +26,7 @@ pub struct WriteReceipt {
 }
 
 impl WriteReceipt {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self) -> Result<u8, Failure> {
         let store = store();
         let (recorded, folder) = store.rows(&self.run).map_err(Failure::no_run)?;
@@ -65,7 +65,7 @@ impl WriteReceipt {
     }
 }
 
-/// The response times of the measured phase, where it has one.
+/// Returns the encoded response-time histogram of the measured phase, if there is one.
 fn histogram(result: &ScenarioResult, folder: Option<&Path>) -> Option<String> {
     let file = result.phases.get(result.scenario.measured_phase()?)?.histograms.get(TAGS[0])?;
     let read = read_encoded(&folder.unwrap_or(Path::new("")).join(file), TAGS[0]);

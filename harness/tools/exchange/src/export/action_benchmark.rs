@@ -1,5 +1,5 @@
-//! The two formats that github-action-benchmark has for tools that it does not know: `customSmallerIsBetter`
-//! and `customBiggerIsBetter`, each an array of named values with their units.
+//! The two custom formats of github-action-benchmark, `customSmallerIsBetter` and `customBiggerIsBetter`. Each is an
+//! array of named values with their units.
 
 use std::path::{Path, PathBuf};
 
@@ -13,7 +13,8 @@ struct Entry<'a> {
     name: String,
     unit: &'a str,
     value: f64,
-    /// Shown beside the value, and scaled with it when the unit changes: that works for one number alone.
+    /// The uncertainty shown beside the value. The action rescales it when the unit changes, which works only if it is
+    /// a single number.
     #[serde(skip_serializing_if = "Option::is_none")]
     range: Option<String>,
     extra: String,
@@ -27,7 +28,7 @@ pub(super) fn files(
     for (better, direction) in [(Better::Lower, "smaller"), (Better::Higher, "bigger")] {
         let entries: Vec<_> =
             numbers.iter().filter(|number| number.metric.better == better).map(entry).collect();
-        // The action takes a file without values for a failure.
+        // The action treats a file without values as a failure.
         if !entries.is_empty() {
             let text = serde_json::to_string_pretty(&entries)? + "\n";
             files.push(ExportedFile { path: called_after(output, direction), text, numbers: entries.len() });
@@ -43,7 +44,7 @@ fn entry<'a>(number: &Number<'a>) -> Entry<'a> {
     let wider = number.interval().map(|(lower, upper)| (metric.value - lower).max(upper - metric.value));
     Entry {
         name: number.id(),
-        // A unit is asked for, and shown.
+        // The action requires a unit and displays it.
         unit: if metric.unit.is_empty() { "1" } else { &metric.unit },
         value: number.value(),
         range: wider.map(|wider| format!("± {wider}")),
@@ -51,7 +52,7 @@ fn entry<'a>(number: &Number<'a>) -> Entry<'a> {
     }
 }
 
-/// What a reader of the chart should know, a line each.
+/// Returns notes for the reader of the chart, one per line.
 fn extra(number: &Number<'_>) -> String {
     let class = match number.metric.class {
         Class::Exact => "a count, the same in every repetition",
@@ -69,7 +70,7 @@ fn extra(number: &Number<'_>) -> String {
     lines.join("\n")
 }
 
-/// `numbers.json` becomes `numbers.smaller.json`.
+/// Inserts `direction` before the extension: `numbers.json` becomes `numbers.smaller.json`.
 fn called_after(output: &Path, direction: &str) -> PathBuf {
     let stem = output.file_stem().map(|stem| stem.to_string_lossy()).unwrap_or_default();
     let extension = output.extension().map_or("json".into(), |extension| extension.to_string_lossy());
@@ -81,7 +82,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn both_files_are_called_after_the_one_asked_for() {
+    fn file_names_are_derived_from_the_output_path() {
         let called = |name: &str| called_after(Path::new(name), "bigger").display().to_string();
         assert_eq!(called("out/numbers.json"), "out/numbers.bigger.json");
         assert_eq!(called("numbers"), "numbers.bigger.json");

@@ -8,9 +8,9 @@ use serde::Serialize;
 
 use super::{ExportError, ExportedFile, Number, Remark};
 
-/// The longest name of a benchmark.
+/// The maximum length of a benchmark's name, in characters.
 const LONGEST_BENCHMARK: usize = 1_024;
-/// The longest name of a measure.
+/// The maximum length of a measure's name, in characters.
 const LONGEST_MEASURE: usize = 64;
 
 #[derive(Serialize)]
@@ -59,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_bencher_would_refuse_are() {
+    fn empty_and_overlong_names_are_rejected() {
         assert_eq!(check(&"ä".repeat(64), LONGEST_MEASURE), Ok(()));
         assert!(check(&"a".repeat(65), LONGEST_MEASURE).is_err());
         assert!(check("", LONGEST_BENCHMARK).is_err());

@@ -1,8 +1,8 @@
-//! What `critcmp --export` writes, and so what `critcmp FILE FILE` reads: Criterion's estimates by benchmark.
+//! The format that `critcmp --export` writes and `critcmp FILE FILE` reads: Criterion's estimates for each benchmark.
 //!
-//! critcmp knows times alone, in nanoseconds, and shows with each a spread. A throughput goes in as the time of
-//! one element, of which critcmp makes a throughput again. The spread is the standard error that belongs to our
-//! 95 % interval, and not the standard deviation of single observations, which open-loop metrics don't have.
+//! critcmp supports only times in nanoseconds, and shows each with a spread. A throughput is exported as the time per
+//! element, which critcmp converts back to a throughput. The spread is the standard error derived from our 95 %
+//! confidence interval. It is not the standard deviation of single observations, which open-loop metrics do not have.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,7 +12,7 @@ use serde::Serialize;
 
 use super::{ExportError, ExportedFile, Number, Remark};
 
-/// Half of a 95 % interval, in standard errors of a normal distribution.
+/// The half-width of a 95 % confidence interval, in standard errors of a normal distribution.
 const HALF_INTERVAL: f64 = 1.959_963_985;
 const NANOS_PER_S: f64 = 1e9;
 
@@ -68,7 +68,7 @@ struct Interval {
     upper_bound: f64,
 }
 
-/// A time in nanoseconds with its interval, and whether it is that of one element of a throughput.
+/// A time in nanoseconds with its confidence interval. If `throughput` is set, it is the time per element.
 struct Time {
     value: f64,
     interval: (f64, f64),
@@ -79,7 +79,7 @@ pub(super) fn files(
     numbers: &[Number<'_>],
     output: &Path,
 ) -> Result<(Vec<ExportedFile>, Vec<Remark>), ExportError> {
-    // Of files with one name critcmp shows the last alone; those of one folder have different ones.
+    // critcmp shows only the last of several baselines with the same name. File names are unique within a folder.
     let name = &*output.file_stem().unwrap_or_default().to_string_lossy();
     let mut benchmarks = BTreeMap::new();
     let mut left_out = Vec::new();
@@ -103,7 +103,7 @@ fn time(number: &Number<'_>) -> Result<Time, &'static str> {
             return Err("it is a bound, and critcmp would show it as a value");
         }
         (Some(interval), _) => interval,
-        // What never varies needs none.
+        // An exact metric never varies, so it needs no interval.
         (None, Class::Exact) => (metric.value, metric.value),
         (None, _) => return Err("it has no interval, and critcmp would show it as certain"),
     };

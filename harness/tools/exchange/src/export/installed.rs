@@ -1,15 +1,16 @@
-//! critcmp as it is installed here, for the tests: the reference reader of its files.
+//! A test helper that runs the installed critcmp, the reference reader of its format.
 
 use std::io::{ErrorKind, Write};
 use std::path::Path;
 use std::process::Command;
 
-/// What critcmp says to some arguments; none where it is not installed, which is reported.
+/// Runs critcmp in the directory `here` and returns its output. Prints a notice and returns `None` if it is not
+/// installed.
 pub(crate) fn critcmp(arguments: &[&Path], here: &Path) -> Option<String> {
     let output = match Command::new("critcmp").args(arguments).current_dir(here).output() {
         Ok(output) => output,
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            // Not through `eprintln`, which the test runner keeps to itself when a test passes.
+            // Avoid `eprintln`, because the test runner hides its output when a test passes.
             writeln!(
                 std::io::stderr(),
                 "critcmp was not asked: `cargo install critcmp --locked` installs it"

@@ -1,7 +1,7 @@
-//! The numbers of a run in the files of other tools: trackers of benchmarks over time, and critcmp.
+//! Exports the results of a run in the formats of other tools: benchmark trackers and critcmp.
 //!
-//! A metric is called `scenario/protocol` and its own name everywhere. What a tool has no place for is left
-//! out, and said to be.
+//! Every format identifies a metric by `scenario/protocol` and the metric's name. Anything that a format cannot
+//! represent is left out and reported.
 
 mod action_benchmark;
 mod bencher;
@@ -32,58 +32,58 @@ pub enum ToolFormat {
     OpenMetrics,
 }
 
-/// Files that are yet to be written.
+/// The result of an export, which has not been written to disk yet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Export {
-    /// What goes where.
+    /// The files to write.
     pub files: Vec<ExportedFile>,
-    /// What has no place in them.
+    /// The rows and metrics that were left out, with the reasons.
     pub left_out: Vec<Remark>,
-    /// What goes in, but is not to be trusted: rows that something disturbed, and by what.
+    /// The rows that are exported but unreliable because they were disturbed, with the causes.
     pub disturbed: Vec<Remark>,
 }
 
-/// One file.
+/// A file of an export.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ExportedFile {
-    /// Where.
+    /// The path to write to.
     pub path: PathBuf,
-    /// Its text.
+    /// The content of the file.
     pub text: String,
-    /// Numbers in it.
+    /// The number of values in the file.
     pub numbers: usize,
 }
 
-/// A row or a metric, and what is the matter with it.
+/// A note about a problem with a row or a metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Remark {
-    /// Row, or row and metric.
+    /// The name of the row, or of the row and the metric.
     pub name: String,
-    /// Why, as half a sentence.
+    /// The problem, as a clause to print after the name.
     pub reason: String,
 }
 
-/// Why nothing is exported. One line that says how to go on.
+/// An error that prevents an export. Its message is one line and gives the remedy.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum ExportError {
-    /// No number is fit for it.
+    /// None of the numbers can be exported.
     #[error("nothing of `{name}` can be exported: {reason}")]
     Nothing {
-        /// What was to be exported.
+        /// The name of the run or baseline.
         name: String,
         reason: String,
     },
-    /// Two rows would have one name.
+    /// Two rows have the same name.
     #[error(
         "`{name}` has {row} twice, and other tools identify a row by this name: export a run that has it once"
     )]
     Twice {
-        /// What was to be exported.
+        /// The name of the run or baseline.
         name: String,
         row: String,
     },
-    /// The numbers are not JSON.
+    /// Serializing the numbers as JSON failed.
     #[error("numbers as JSON: {0}")]
     Json(#[from] serde_json::Error),
 }
@@ -93,22 +93,22 @@ struct Number<'a> {
     row: String,
     result: &'a ScenarioResult,
     metric: &'a Metric,
-    /// What kind of number it is.
+    /// The metric with its kind, such as a value or a bound.
     qualified: results::Number,
 }
 
 impl Number<'_> {
-    /// Row and metric, by which a tool knows it.
+    /// Returns the name that identifies this number in other tools: the row followed by the metric.
     fn id(&self) -> String {
         format!("{}/{}", self.row, self.metric.name)
     }
 
-    /// The 95 % interval, where there is one.
+    /// Returns the 95 % confidence interval, if there is one with finite ends.
     fn interval(&self) -> Option<(f64, f64)> {
         self.qualified.interval().filter(|(lower, upper)| lower.is_finite() && upper.is_finite())
     }
 
-    /// The value, or the bound where the number is one.
+    /// Returns the value, or the bound if the number is only a bound.
     fn value(&self) -> f64 {
         self.qualified.metric.value
     }
@@ -118,8 +118,8 @@ impl Number<'_> {
     }
 }
 
-/// What a run or a baseline measured, in the files of another tool. `output` names the file; where there are
-/// two, they are called after it.
+/// Converts the results of a run or a baseline into the format of another tool. `output` is the file's path. If the
+/// format needs two files, their names are derived from it.
 pub fn export(recorded: &Recorded, format: ToolFormat, output: &Path) -> Result<Export, ExportError> {
     let (numbers, mut left_out, disturbed) = numbers(recorded)?;
     let (files, unfit) = match format {
@@ -139,7 +139,8 @@ pub fn export(recorded: &Recorded, format: ToolFormat, output: &Path) -> Result<
 
 type Numbers<'a> = (Vec<Number<'a>>, Vec<Remark>, Vec<Remark>);
 
-/// All numbers that may be shown, and the rows that have none or disturbed ones.
+/// Returns the numbers that may be shown, remarks on the rows and metrics that are left out, and remarks on disturbed
+/// rows.
 fn numbers(recorded: &Recorded) -> Result<Numbers<'_>, ExportError> {
     let mut rows: BTreeMap<String, &ScenarioResult> = BTreeMap::new();
     let (mut numbers, mut left_out, mut disturbed) = (Vec::new(), Vec::new(), Vec::new());

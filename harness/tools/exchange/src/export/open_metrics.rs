@@ -1,8 +1,8 @@
 //! OpenMetrics text (<https://prometheus.io/docs/specs/om/open_metrics_spec/>), which Prometheus and its node
 //! exporter's textfile collector read.
 //!
-//! A metric is a family of gauges with its own name, and each row is a series of it, distinguished by labels.
-//! Ends of intervals are families beside it.
+//! Each metric becomes a family of gauges, and each row becomes a series in that family, distinguished by labels. The
+//! lower and upper ends of confidence intervals are separate families.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -13,13 +13,13 @@ use consensus_bench_data::results::NumberKind;
 
 use super::{ExportedFile, Number, Remark};
 
-/// What every family's name begins with.
+/// The prefix of every family's name.
 const PREFIX: &str = "consensus_bench_";
 
-/// A family's samples: labels and value.
+/// The help text and the samples of each family, by name. A sample consists of its labels and its value.
 type Families = BTreeMap<String, (String, Vec<(String, f64)>)>;
 
-/// One file with everything.
+/// Returns a single file with all numbers.
 pub(super) fn files(numbers: &[Number], output: &Path) -> (Vec<ExportedFile>, Vec<Remark>) {
     let mut families = Families::new();
     for number in numbers {
@@ -53,7 +53,7 @@ pub(super) fn files(numbers: &[Number], output: &Path) -> (Vec<ExportedFile>, Ve
 fn text(families: &Families) -> String {
     let mut text = String::new();
     for (name, (help, samples)) in families {
-        // Writing into a string does not fail.
+        // Writing to a `String` cannot fail.
         writeln!(text, "# TYPE {name} gauge\n# HELP {name} {}", escaped(help)).ok();
         for (labels, value) in samples {
             writeln!(text, "{name}{{{labels}}} {value:?}").ok();
@@ -81,12 +81,12 @@ fn labels(number: &Number, host: Option<&str>) -> String {
     .join(",")
 }
 
-/// Text as the value of a label.
+/// Escapes `text` for use as a label's value.
 pub fn escaped(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n").replace('\r', " ")
 }
 
-/// A name of letters, digits and `_`.
+/// Replaces every character other than an ASCII letter or digit with `_`.
 fn plain(name: &str) -> String {
     name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect()
 }

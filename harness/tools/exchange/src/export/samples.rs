@@ -1,4 +1,4 @@
-//! A recorded run with little enough in it to be looked at whole.
+//! A sample run for tests, small enough to review its exports in full.
 
 use std::path::Path;
 
@@ -6,7 +6,7 @@ use consensus_bench_data::files;
 use consensus_bench_data::results::{Better, Class, Metric};
 use consensus_bench_data::store::Recorded;
 
-/// Metrics that differ in what tools make of them.
+/// The metrics to keep, chosen because the formats treat them differently.
 const KEPT: [&str; 5] = [
     "throughput_per_s",
     "response_ns_p99",

@@ -1,5 +1,4 @@
-//! Every format against what its reader takes: a schema, a structure, or the tool itself where it is
-//! installed.
+//! Checks every format against a schema, against its expected structure, or with the tool itself if it is installed.
 
 use std::path::Path;
 
@@ -10,16 +9,16 @@ use serde_json::Value;
 use super::installed::critcmp;
 use super::*;
 
-/// As Bencher documents its format, and its limits on names.
+/// The schema of Bencher's documented format, including its limits on names.
 const BENCHER_SCHEMA: &str = include_str!("bencher.schema.json");
-/// As github-action-benchmark documents its two formats.
+/// The schema of the two documented formats of github-action-benchmark.
 const ACTION_SCHEMA: &str = include_str!("action_benchmark.schema.json");
 
 fn exported(recorded: &Recorded, format: ToolFormat) -> Export {
     export(recorded, format, Path::new("numbers.json")).unwrap()
 }
 
-/// All that a person may look at.
+/// Renders the files and remarks of an export as one text, for snapshots.
 fn shown(export: &Export) -> String {
     let files = export.files.iter().map(|file| format!("{}\n{}", file.path.display(), file.text));
     let reported = |what: &str, left: &Remark| format!("{what}: {}: {}", left.name, left.reason);
@@ -79,7 +78,7 @@ fn critcmp_gets_times_and_throughputs() {
     insta::assert_snapshot!(shown(&exported(&samples::recorded(), ToolFormat::Critcmp)));
 }
 
-/// Lines of OpenMetrics text as its grammar has them: metadata, samples, and the end.
+/// Checks `text` against the OpenMetrics grammar (metadata, samples and the end marker) and returns the errors.
 fn open_metrics_errors(text: &str) -> Vec<String> {
     let name = "[a-zA-Z_][a-zA-Z0-9_]*";
     let label = format!(r#"{name}="(?:[^"\\\n]|\\\\|\\"|\\n)*""#);
@@ -114,7 +113,7 @@ fn prometheus_gets_a_family_for_each_metric() {
 }
 
 #[test]
-fn what_is_of_one_host_has_its_name_as_a_label() {
+fn per_host_metrics_have_a_host_label() {
     let mut recorded = samples::recorded();
     let metrics = &mut recorded.runs[0].results[0].metrics;
     let name = metrics[0].name.clone();
@@ -148,7 +147,7 @@ fn critcmp_itself_compares_two_exports() {
     let arguments: Vec<&Path> = paths.iter().map(|path| path.as_path()).collect();
     let Some(table) = critcmp(&arguments, folder.path()) else { return };
     let line = table.lines().find(|line| line.starts_with("high_load/raft-rs/throughput_per_s")).unwrap();
-    // 24,040 commits/s became half of it.
+    // The throughput of 24,040 commits/s was halved.
     for expected in ["2.00", "23.5 KElem/sec", "11.7 KElem/sec"] {
         assert!(line.contains(expected), "{table}");
     }
@@ -156,7 +155,7 @@ fn critcmp_itself_compares_two_exports() {
 }
 
 #[test]
-fn numbers_that_must_not_be_shown_are_not() {
+fn unsafe_rows_and_non_finite_numbers_are_left_out() {
     let mut recorded = samples::recorded();
     recorded.runs[0].results[0].outcome = Outcome::Unsafe;
     recorded.runs[0].results[1].metrics[0].value = f64::NAN;
@@ -174,7 +173,7 @@ fn numbers_that_must_not_be_shown_are_not() {
 }
 
 #[test]
-fn rows_of_one_name_are_refused() {
+fn duplicate_row_names_are_refused() {
     let mut recorded = samples::recorded();
     recorded.runs.push(recorded.runs[0].clone());
     let error = export(&recorded, ToolFormat::Bencher, Path::new("x")).unwrap_err().to_string();
@@ -183,7 +182,7 @@ fn rows_of_one_name_are_refused() {
 
 proptest! {
     #[test]
-    fn no_text_breaks_a_file(
+    fn arbitrary_names_and_values_give_valid_files(
         [scenario, protocol, name, unit] in proptest::array::uniform4(any::<String>()),
         value in any::<f64>(),
         interval in proptest::option::of((any::<f64>(), any::<f64>())),

@@ -1,4 +1,4 @@
-//! What was imported beside a run, in the run's folder.
+//! Stores imported results in a run's folder.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Imported;
 
 const IMPORTED: Document = Document { what: "imported numbers", version: 1 };
-/// Its name in the run's folder.
+/// The name of the file in the run's folder.
 const FILE: &str = "imported.json";
 
 #[derive(Default, Serialize, Deserialize)]
@@ -20,7 +20,7 @@ struct Beside {
 struct Kept {
     #[serde(flatten)]
     imported: Imported,
-    /// The file that it was read from, if its name is of that file and not of the person's choice.
+    /// The path of the source file, if the results are named after that file rather than by the user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     file: Option<String>,
 }
@@ -32,7 +32,7 @@ fn read(folder: &Path) -> Result<Beside, FileError> {
     }
 }
 
-/// Puts numbers beside those of a run, whose page then shows them. What had the same name goes.
+/// Stores imported results with a run, whose report then shows them. Replaces earlier results of the same name.
 pub fn put_beside(folder: &Path, new: Vec<Imported>) -> Result<(), FileError> {
     let mut kept = read(folder)?;
     kept.imported.retain(|old| new.iter().all(|new| new.name != old.imported.name));
@@ -40,8 +40,10 @@ pub fn put_beside(folder: &Path, new: Vec<Imported>) -> Result<(), FileError> {
     IMPORTED.write(&folder.join(FILE), &kept)
 }
 
-/// Puts the numbers of files, named after them, beside those of a run. A file replaces what was read from it before; one of the
-/// same name in another folder is distinguished by the folder's name. Gives the names.
+/// Stores imported results with a run, named after their source files, and returns the names.
+///
+/// Importing a file again replaces its earlier results. If a file in another folder has the same name, the folder's
+/// name is added as a prefix.
 pub fn put_files_beside(folder: &Path, new: Vec<(PathBuf, Imported)>) -> Result<Vec<String>, FileError> {
     let mut kept = read(folder)?;
     let mut names = Vec::with_capacity(new.len());
@@ -62,7 +64,7 @@ pub fn put_files_beside(folder: &Path, new: Vec<(PathBuf, Imported)>) -> Result<
     Ok(names)
 }
 
-/// What was put beside a run.
+/// Returns the imported results that are stored with a run.
 pub fn beside(folder: &Path) -> Result<Vec<Imported>, FileError> {
     Ok(read(folder)?.imported.into_iter().map(|kept| kept.imported).collect())
 }

@@ -1,4 +1,4 @@
-//! The times of a history: which field has them, and whether a field that is not read as times may be a clock.
+//! Finds the field that holds a history's timestamps, and detects other fields that may be timestamps.
 
 use std::collections::HashMap;
 
@@ -7,21 +7,22 @@ use super::notation::Form;
 use super::place::Place;
 use super::values::Value;
 
-/// What the field of times may be called, without capitals and separators. A unit may follow.
+/// The accepted names of the time field, in lower case and without separators. A unit may follow.
 const NAMES: [&str; 2] = ["timestamp", "time"];
-/// Ends of such a name, with the nanoseconds in their unit.
+/// The unit suffixes of those names, with the nanoseconds per unit.
 const UNITS: [(&[&str], f64); 4] = [
     (&["ns", "nanos"], 1.0),
     (&["us", "micros"], 1e3),
     (&["ms", "millis"], 1e6),
     (&["sec", "secs", "seconds"], 1e9),
 ];
-/// Fields that have a meaning, and so are no clock.
+/// The fields with a known meaning, which therefore cannot be timestamps.
 const UNDERSTOOD: [&str; 5] = ["process", "type", "f", "key", "value"];
-/// Fields of invocations, and of completions, that are watched for being a clock.
+/// The maximum number of fields that are tracked as possible timestamps, for invocations and for completions each.
 const MOST_WATCHED: usize = 8;
 
-/// A time. Times that differ in the file differ here, even if they are read in too small a unit.
+/// A timestamp. It keeps fractions of a nanosecond, so that distinct times stay distinct even if they are read in too
+/// small a unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Time {
     pub(super) ns: i64,
@@ -29,7 +30,7 @@ pub(super) struct Time {
 }
 
 impl Time {
-    /// A number, also as text, or a date.
+    /// Parses a number, a number in a string, or a date.
     fn of(time: &Form, ns_per_time: f64) -> Option<Time> {
         let text = match time {
             Form::Number(number) => number,
@@ -48,14 +49,14 @@ impl Time {
     }
 }
 
-/// The field that has the times of a history.
+/// The name and unit of the field that holds a history's timestamps.
 pub(super) struct Clock {
     pub(super) field: String,
     ns_per_time: f64,
 }
 
 impl Clock {
-    /// By the first entry of a client. The unit in the field's name overrides the one that was given.
+    /// Chooses the field from the first client entry. A unit in the field's name overrides `ns_per_time`.
     pub(super) fn of(first: &Form, ns_per_time: f64) -> Clock {
         let known = |(name, time): (&str, &Form)| {
             let plain = name.replace(['_', '-', '@'], "").to_ascii_lowercase();
@@ -69,7 +70,7 @@ impl Clock {
         other.unwrap_or(Clock { field: "time".into(), ns_per_time })
     }
 
-    /// The time of an entry, if it has one.
+    /// Returns the time of an entry, if it has one.
     pub(super) fn time_of(&self, place: Place, entry: &Form) -> Result<Option<Time>, String> {
         let read = |time| {
             Time::of(time, self.ns_per_time).ok_or_else(|| {
@@ -88,13 +89,14 @@ fn fields<'a>(entry: &'a Form) -> impl Iterator<Item = (&'a str, &'a Form<'a>)> 
         .filter_map(|(name, value)| if let Form::Text(name) = name { Some((&**name, value)) } else { None })
 }
 
-/// The numbers and dates of a history without times. If some of them behave like a clock and contradict the order of the file,
-/// that order can't be trusted: the logs of several clients may have been joined.
+/// The numeric and date fields of a history without a recognised time field. If such a field behaves like a clock but
+/// contradicts the order of the file, that order cannot be trusted: the logs of several clients may have been
+/// concatenated.
 #[derive(Default)]
 pub(super) struct Suspects {
-    /// Of each entry its process, and whether it is an invocation.
+    /// For each entry, its process and whether it is an invocation.
     entries: Vec<(Option<Value>, bool)>,
-    /// Of completions, and of invocations: the fields that all of them have.
+    /// The fields that all completions have (index 0) and that all invocations have (index 1).
     columns: [Option<Vec<Column>>; 2],
 }
 
@@ -121,7 +123,7 @@ impl Suspects {
         });
     }
 
-    /// Why the order of the file is in doubt, if it is.
+    /// Returns the reason to distrust the order of the file, if there is one.
     pub(super) fn doubt(&self) -> Option<String> {
         let [Some(ends), Some(starts)] = &self.columns else { return None };
         let mut pairs = starts.iter().flat_map(|start| ends.iter().map(move |end| (start, end)));
@@ -136,7 +138,8 @@ impl Suspects {
         ))
     }
 
-    /// Whether the numbers never fall within a process, rise during some operation, and fall somewhere in the file.
+    /// Returns whether the values never decrease within a process, increase during some operation, and decrease
+    /// somewhere in the file.
     fn is_contrary_clock(&self, start: &Column, end: &Column) -> bool {
         let mut columns = [end.times.iter(), start.times.iter()];
         let mut latest: HashMap<Option<Value>, Time> = HashMap::new();

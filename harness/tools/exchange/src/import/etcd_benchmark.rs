@@ -2,12 +2,12 @@
 
 use super::{Found, Options, PERCENTILES, Row, rows_of_results};
 
-/// What the tool writes behind a time, with the nanoseconds in it.
+/// The time units that the tool prints, with the nanoseconds per unit.
 const UNITS: [(&str, f64); 2] = [("secs", 1e9), ("ms", 1e6)];
 const SUMMARY: &str = "Summary:";
 const ERRORS: &str = "Error distribution:";
 
-/// Lines that announce a report, with the name of its requests. A result may have two.
+/// The headings that start a report, each with the name of its requests. One result may consist of two reports.
 const HEADINGS: [(&str, &str); 4] = [
     ("Total Read Ops:", "reads"),
     ("Total Write Ops:", "writes"),
@@ -15,25 +15,26 @@ const HEADINGS: [(&str, &str); 4] = [
     ("Watch events summary:", "watch events"),
 ];
 
-/// One summary and what follows it. If no request succeeded, it has only errors.
+/// A summary and the lines that follow it. If no request succeeded, the report has only errors.
 #[derive(Default)]
 struct Report {
-    /// None without a heading.
+    /// The name of the requests, or `None` if the report has no heading.
     requests: Option<&'static str>,
     has_summary: bool,
     /// Whether the progress bar of another run has followed the summary.
     is_over: bool,
     total_ns: Option<f64>,
-    /// Of requests that succeeded, like all times.
+    /// The rate of successful requests. The times also cover only successful requests.
     per_s: Option<f64>,
     ns: Vec<(f64, f64)>,
-    /// None before the list of errors.
+    /// The number of errors, or `None` until the list of errors begins.
     errors: Option<f64>,
 }
 
 pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
     let has = |start: &str| text.lines().any(|line| line.trim_start().starts_with(start));
-    // `hey` prints nearly the same without this line, but counts failed requests in its rate.
+    // `hey` prints almost the same format without `Stddev:`. It is not accepted, because its rate includes failed
+    // requests.
     if has(SUMMARY) && has("Stddev:") {
         return Some(rows(text).map(Found::from));
     }
@@ -74,14 +75,14 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
 }
 
 impl Report {
-    /// Notes what a line says; none if it is one of the tool's, and damaged.
+    /// Parses a line into the report. Returns `None` if the line is recognised but damaged.
     fn take(&mut self, line: &str) -> Option<()> {
         if line == SUMMARY {
             self.has_summary = true;
         } else if line == ERRORS {
             self.errors = Some(0.0);
         } else if let Some(errors) = &mut self.errors {
-            // Messages of errors may have several lines.
+            // An error message may span several lines.
             let count = line.strip_prefix('[').and_then(|rest| amount(rest.split_once(']')?.0));
             *errors += count.unwrap_or_default();
         } else if let Some(total) = line.strip_prefix("Total:") {
@@ -116,7 +117,7 @@ impl Report {
         };
         let succeeded = (per_s * total_ns / 1e9).round();
         let all = succeeded + self.errors.unwrap_or_default();
-        // A time of zero is one below the digits that were printed.
+        // A time of zero only means that it was too small for the printed digits.
         self.ns.retain(|(percent, ns)| PERCENTILES.contains(percent) && *ns > 0.0);
         self.ns.sort_by(|a, b| a.0.total_cmp(&b.0));
         let success = (all > 0.0).then(|| succeeded / all);
@@ -128,7 +129,7 @@ fn amount(text: &str) -> Option<f64> {
     text.trim().parse().ok().filter(|number| *number >= 0.0)
 }
 
-/// A time such as `0.0035 secs.`
+/// Parses a time such as `0.0035 secs.` into nanoseconds.
 fn ns_of(text: &str) -> Option<f64> {
     let (number, unit) = text.trim().trim_end_matches('.').split_once(' ')?;
     Some(amount(number)? * UNITS.iter().find(|(name, _)| *name == unit.trim())?.1)

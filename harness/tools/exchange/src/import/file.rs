@@ -1,4 +1,4 @@
-//! The text of a file, which may be compressed.
+//! Reads the text of a file, which may be compressed.
 
 use std::fs::File;
 use std::io::{Error, ErrorKind, Read};
@@ -9,11 +9,11 @@ use flate2::read::MultiGzDecoder;
 
 use super::ImportError;
 
-/// More text is not held in memory. A history takes up to six times its size there.
+/// The maximum size of a text. A parsed history takes up to six times as much memory.
 const MOST_BYTES: u64 = 1 << 30;
 
 const GZIP: &[u8] = &[0x1F, 0x8B];
-/// What files that are not text begin with, and the remedy.
+/// The magic bytes of unsupported binary formats, each with its error message.
 const NO_TEXT: [(&[u8], &str); 5] = [
     (b"PK\x03\x04", "it is compressed: unpack it first, with `unzip`"),
     (b"\x28\xB5\x2F\xFD", "it is compressed: unpack it first, with `unzstd`"),
@@ -31,7 +31,7 @@ pub(super) fn text_of(path: &Path) -> Result<String, ImportError> {
         return Err(too_large());
     }
     let mut bytes = Vec::with_capacity(size as usize);
-    // It may grow, or be a pipe.
+    // Limit the read as well, because the file may grow or be a pipe.
     file.take(MOST_BYTES + 1).read_to_end(&mut bytes).map_err(unreadable)?;
     if let Some((_, remedy)) = NO_TEXT.iter().find(|(begins, _)| bytes.starts_with(begins)) {
         return Err(ImportError::Unusable { path: path.into(), reason: (*remedy).into() });

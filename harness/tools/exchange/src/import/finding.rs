@@ -1,4 +1,4 @@
-//! A violation in a history with the operations that show it: a few lines for the terminal, and a space-time diagram.
+//! Shows the operations involved in a history's violation, as a table for the terminal and as a space-time diagram.
 
 use consensus_bench_data::output::printable;
 use consensus_bench_explore::page_of_finding;
@@ -11,11 +11,11 @@ use super::values::{NIL, Value, Values};
 
 const ROW: usize = 20;
 const TOP: usize = 34;
-/// Where the first process's line is, and how far the lines are apart.
+/// The x coordinate of the first process's line. `LANE` is the distance between lines.
 const LEFT: usize = 170;
 const LANE: usize = 48;
 const WORDS_WIDTH: usize = 900;
-/// Characters of a value that are shown.
+/// The maximum number of characters shown of a value.
 const LONGEST: usize = 100;
 
 /// A violation, and its operations in the order of their invocations.
@@ -25,7 +25,7 @@ pub(crate) struct Finding {
     operations: Vec<Shown>,
 }
 
-/// An operation in words.
+/// An operation formatted for display.
 #[derive(Debug)]
 pub(super) struct Shown {
     place: Place,
@@ -34,7 +34,7 @@ pub(super) struct Shown {
     answer: String,
     began: usize,
     ended: Option<usize>,
-    /// Whether the violation names it. The others happened around it.
+    /// Whether the violation names this operation. The other operations are shown as context.
     is_named: bool,
 }
 
@@ -69,7 +69,7 @@ impl Finding {
         Finding { violation: printable(violation), operations }
     }
 
-    /// A line for each operation; `>` marks those that the violation names.
+    /// Returns a table with a line for each operation. `>` marks the operations that the violation names.
     pub(crate) fn story(&self) -> String {
         let row = |one: &Shown| {
             let mark = if one.is_named { ">" } else { "" };
@@ -87,7 +87,7 @@ impl Finding {
 
     fn picture(&self) -> Markup {
         let mut processes: Vec<&str> = Vec::new();
-        // When, which operation, and whether it is its end.
+        // The position in the history, the operation's index, and whether this is its completion.
         let mut moments: Vec<(usize, usize, bool)> = Vec::new();
         for (index, operation) in self.operations.iter().enumerate() {
             if !processes.contains(&operation.process.as_str()) {
@@ -130,7 +130,7 @@ impl Finding {
     }
 }
 
-/// The page of a history's violations.
+/// Returns an HTML page with a diagram for each of a history's violations.
 pub(crate) fn page(name: &str, findings: &[Finding]) -> String {
     let content = html! {
         p {

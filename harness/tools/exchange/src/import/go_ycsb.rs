@@ -1,4 +1,4 @@
-//! What go-ycsb prints in its plain style: the sums so far at each interval, then `Run finished` and the sums of the whole run.
+//! The plain output of go-ycsb: running totals at each interval, then `Run finished` and the totals of the whole run.
 
 use indexmap::IndexMap;
 
@@ -6,9 +6,9 @@ use super::{Found, Options, Row, rows_of_results};
 
 const NS_PER_US: f64 = 1e3;
 const FINISHED: &str = "Run finished";
-/// Ends the name of the requests that failed, which are counted apart.
+/// The suffix of the names of failed requests, which are counted separately.
 const FAILED: &str = "_ERROR";
-/// All requests that succeeded.
+/// The name of the row that covers all successful requests.
 const TOTAL: &str = "TOTAL";
 const PERCENTILES: [(f64, &str); 5] =
     [(50.0, "50th(us)"), (95.0, "95th(us)"), (99.0, "99th(us)"), (99.9, "99.9th(us)"), (100.0, "Max(us)")];
@@ -17,7 +17,7 @@ const PERCENTILES: [(f64, &str); 5] =
 #[derive(Default)]
 struct Run<'a> {
     rows: IndexMap<&'a str, (Row, f64)>,
-    /// For how long each kind has run.
+    /// The elapsed seconds for each kind of request.
     seconds: IndexMap<&'a str, f64>,
     is_finished: bool,
 }
@@ -28,7 +28,7 @@ pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
         .then(|| runs(text).map(|runs| rows_of_results(runs.into_iter().map(Run::rows)).into()))
 }
 
-/// `READ   - Takes(s): 10.0, Count: 500, OPS: 50.5, …`: the requests, and the rest.
+/// Splits a line such as `READ   - Takes(s): 10.0, Count: 500, OPS: 50.5, …` into the requests' name and the values.
 fn name_and_values(line: &str) -> Option<(&str, &str)> {
     let (name, values) = line.trim().split_once(" - Takes(s): ")?;
     Some((name.trim(), values))
@@ -50,7 +50,7 @@ fn runs(text: &str) -> Result<Vec<Run<'_>>, String> {
         };
         let (row, count) = row(name, values).ok_or(format!("line {} is damaged or truncated", index + 1))?;
         let seconds = values.split(',').next().and_then(|seconds| seconds.trim().parse().ok()).unwrap_or(0.0);
-        // The summary has each kind once, and within a run neither a count nor a time falls.
+        // Detect a new run: a summary lists each kind once, and counts and times never decrease within a run.
         let has_fallen = |(_, before): &(Row, f64)| count < *before || seconds < run.seconds[name];
         if run.rows.get(name).is_some_and(|before| run.is_finished || has_fallen(before)) {
             runs.push(std::mem::take(&mut run));
@@ -62,7 +62,7 @@ fn runs(text: &str) -> Result<Vec<Run<'_>>, String> {
     Ok(runs)
 }
 
-/// A row, and how many requests it is of.
+/// Parses the values of a line into a row and its number of requests.
 fn row(name: &str, values: &str) -> Option<(Row, f64)> {
     let value = |wanted: &str| {
         let mut pairs = values.split(',').filter_map(|pair| pair.split_once(':'));

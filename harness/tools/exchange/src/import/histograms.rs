@@ -12,7 +12,7 @@ use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 
 use super::{Found, Options, PERCENTILES, Row, old_histogram};
 
-/// What every encoded histogram begins with, in base 64.
+/// The prefix of every base64-encoded histogram.
 const ENCODED: &str = "HIST";
 
 pub(super) fn read(text: &str, options: &Options) -> Option<Result<Found, String>> {
@@ -23,9 +23,9 @@ pub(super) fn read(text: &str, options: &Options) -> Option<Result<Found, String
 
 fn rows(text: &str, ns_per_unit: f64) -> Result<Found, String> {
     let mut tags: BTreeMap<String, (Histogram<u64>, Duration)> = BTreeMap::new();
-    // Editors leave blanks behind lines, and blank lines behind all.
+    // Editors may leave trailing whitespace and trailing blank lines.
     let lines = text.lines().map(str::trim).enumerate();
-    // A spreadsheet takes the quotes from the names of the columns.
+    // A spreadsheet removes the quotes from the column names, so skip an unquoted header here.
     let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with("StartTimestamp"));
     for (number, line) in lines.map(|(index, line)| (index + 1, format!("{line}\n"))) {
         let interval = match IntervalLogIterator::new(line.as_bytes()).next() {
@@ -58,7 +58,7 @@ fn rows(text: &str, ns_per_unit: f64) -> Result<Found, String> {
         }
     }
     let row = |(tag, (histogram, length)): (String, (Histogram<u64>, Duration))| {
-        // Our own logs say what they hold by their tags.
+        // In our own logs, the tag distinguishes response times from service times.
         let with_waiting = (tag == TAGS[0]).then_some(true).or((tag == TAGS[1]).then_some(false));
         Row {
             with_waiting,
@@ -71,12 +71,12 @@ fn rows(text: &str, ns_per_unit: f64) -> Result<Found, String> {
     Ok(Vec::from_iter(tags.into_iter().map(row)).into())
 }
 
-/// A histogram that grows with what it is given.
+/// Returns an empty histogram that resizes automatically.
 pub(super) fn no_times() -> Histogram<u64> {
     Histogram::new(3).unwrap_or_else(|_| unreachable!("3 digits are allowed"))
 }
 
-/// The percentiles of a histogram whose values are in this unit.
+/// Returns a histogram's percentiles in nanoseconds. `ns_per_unit` is the unit of its values.
 pub(super) fn percentiles(histogram: &Histogram<u64>, ns_per_unit: f64) -> Vec<(f64, f64)> {
     let at = |percent: f64| (percent, histogram.value_at_quantile(percent / 100.0) as f64 * ns_per_unit);
     if histogram.is_empty() { Vec::new() } else { PERCENTILES.map(at).to_vec() }

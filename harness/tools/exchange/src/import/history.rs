@@ -1,4 +1,5 @@
-//! Histories of operations, as Jepsen and its like record them: who asked what, when, and what came back.
+//! Histories of operations, as recorded by Jepsen and similar tools: each client's invocations and responses, with
+//! their times.
 
 use std::cmp::Ordering;
 use std::collections::HashMap;
@@ -33,9 +34,9 @@ struct Entry {
     at: Option<Time>,
 }
 
-/// Fields of which an entry has two at the least.
+/// The usual fields of an entry. A value counts as an entry if it has at least two of them.
 const FIELDS: [&str; 4] = ["process", "type", "f", "value"];
-/// Characters in which a damaged history still shows what it is.
+/// The number of leading characters that are searched to recognise a damaged history.
 const BEGINNING: usize = 1_000;
 
 pub(super) fn read(text: &str, options: &Options) -> Option<Result<Found, String>> {
@@ -81,7 +82,7 @@ fn found<'a>(forms: impl Iterator<Item = InLine<'a>>, options: &Options) -> Resu
     }
     let (mut verdict, mut findings, values) = judge(ordered, options, values);
     if !verdict.violations.is_empty() && !is_order_certain {
-        // A violation counts only if no order within a tick of the clock removes it.
+        // A violation counts only if no reordering of entries with equal timestamps removes it.
         let mut overlapping = operations(&entries, &values)?;
         widen_to_ticks(&mut overlapping, &entries);
         (verdict, findings, _) = judge(overlapping, options, values);
@@ -106,7 +107,7 @@ fn kind_of(form: &Form) -> Option<Kind> {
     }
 }
 
-/// An entry without its time; none if it is of what disturbs the system, and not of a client.
+/// Parses an entry without its time. Returns `None` if it belongs to the fault injector rather than to a client.
 fn entry(place: Place, form: &Form, values: &mut Values) -> Result<Option<Entry>, String> {
     let Form::Map(_) = form else { return Err(format!("{place} is not an operation")) };
     let process = form.field("process").filter(|process| **process != Form::Nil);
@@ -119,7 +120,7 @@ fn entry(place: Place, form: &Form, values: &mut Values) -> Result<Option<Entry>
     let value = form.field("value");
     let what = match form.field("f") {
         Some(Form::Text(name)) => name.trim().trim_start_matches(':').to_ascii_lowercase(),
-        // Files of Elle have nothing but transactions.
+        // Elle's files contain only transactions, so they may omit `f`.
         None | Some(Form::Nil) if value.is_some_and(is_list_of_lists) => "txn".into(),
         _ => return Err(format!("{place} has no `f`, which names the operation")),
     };
@@ -140,7 +141,7 @@ fn is_list_of_lists(form: &Form) -> bool {
     matches!(form, Form::List(steps) if steps.iter().all(|step| matches!(step, Form::List(_))))
 }
 
-/// Puts entries in the order of their times if they have some, and says how long they last.
+/// Sorts the entries by time, if they have times, and returns the history's duration in nanoseconds.
 fn order_by_time(entries: &mut [Entry], field: &str) -> Result<Option<i64>, String> {
     if entries.iter().all(|entry| entry.at.is_none()) {
         return Ok(None);
@@ -162,13 +163,16 @@ fn is_same_tick(one: &Entry, other: &Entry) -> bool {
     one.at.is_some() && one.at == other.at
 }
 
-/// Equal times do not say which came first, so operations that meet at one overlap: within a tick of the clock, invocations move
-/// to the front and completions to the back, as far as the order of their own process allows. Returns whether no other order
-/// lets more of them overlap, which is so unless several processes complete one operation and invoke the next in one tick.
+/// Reorders entries with equal timestamps so that their operations overlap, because the true order is unknown. Within a
+/// clock tick, invocations move to the front and completions to the back, as far as the order within each process
+/// allows.
+///
+/// Returns whether no other order makes more operations overlap. That is the case unless several processes each
+/// complete one operation and invoke the next within one tick.
 fn overlap_ties(entries: &mut [Entry]) -> bool {
     let mut is_certain = true;
     for tick in entries.chunk_by_mut(is_same_tick).filter(|tick| tick.len() > 1) {
-        // By process, the places of its first and last entry.
+        // The locations of each process's first and last entry in this tick.
         let mut ends: HashMap<Option<Value>, (Place, Place)> = HashMap::new();
         for entry in &*tick {
             ends.entry(entry.process).or_insert((entry.place, entry.place)).1 = entry.place;
@@ -186,7 +190,7 @@ fn overlap_ties(entries: &mut [Entry]) -> bool {
     is_certain
 }
 
-/// Lets every operation begin before and end after all others of the same tick, those of its own process too.
+/// Moves all invocations of a clock tick before all its completions, even within one process.
 fn widen_to_ticks(operations: &mut [Operation], entries: &[Entry]) {
     let mut order = Vec::from_iter(0..entries.len());
     order.sort_by_key(|&place| (entries[place].at, entries[place].kind != Kind::Invoke));
@@ -198,11 +202,11 @@ fn widen_to_ticks(operations: &mut [Operation], entries: &[Entry]) {
 }
 
 fn operations(entries: &[Entry], values: &Values) -> Result<Vec<Operation>, String> {
-    // Answers alone tell enough of transactions, but not when each began.
+    // Completions alone are enough to check transactions, although they do not show when each one began.
     let has_answers_only =
         entries.iter().all(|entry| entry.kind != Kind::Invoke && entry.action == Action::Transact);
     let mut operations: Vec<Operation> = Vec::with_capacity(entries.len() / 2);
-    // By process, its open operation: its index, when it began, and where.
+    // The open operation of each process: its index, its start time and its location in the file.
     let mut open: HashMap<Option<Value>, (usize, Option<i64>, Place)> = HashMap::new();
     for (position, entry) in entries.iter().enumerate() {
         let &Entry { place, is_final, process, kind, what, action, key, value, at } = entry;
@@ -256,10 +260,10 @@ fn name_of(process: Option<Value>, place: Place, values: &Values) -> Result<Stri
     Ok(format!("process {}", values.name(process)))
 }
 
-/// Why an answer has no question before it.
+/// Returns the error message for a completion without a preceding invocation.
 fn without_question(entries: &[Entry], answer: &Entry, name: &str) -> String {
     let place = answer.place;
-    // In the file it stands before the answer, but its time is later.
+    // Look for an invocation that precedes the completion in the file but has a later time.
     let mut later = entries.iter().filter(|entry| entry.at > answer.at && entry.place < place);
     match later.find(|entry| entry.process == answer.process && entry.kind == Kind::Invoke) {
         Some(question) => format!(
@@ -273,7 +277,7 @@ fn without_question(entries: &[Entry], answer: &Entry, name: &str) -> String {
     }
 }
 
-/// A row for each kind of operation.
+/// Returns a row for each kind of operation.
 fn rows(operations: &[Operation], length_s: Option<f64>, values: &Values) -> Vec<Row> {
     let mut kinds: HashMap<Value, Vec<&Operation>> = HashMap::new();
     operations.iter().for_each(|operation| kinds.entry(operation.what).or_default().push(operation));

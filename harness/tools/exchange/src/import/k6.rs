@@ -12,14 +12,14 @@ use super::moment::date_ns;
 use super::{Found, Options, PERCENTILES, Row, number, rows_of_results, summary};
 
 const NS_PER_MS: f64 = 1e6;
-/// Ends of the names of what times requests. The other times are parts of these.
+/// The suffix of the metrics that time whole requests. The other time metrics cover parts of a request.
 const TIMED: &str = "_req_duration";
 const ITERATIONS: &str = "iterations";
 const DROPPED: &str = "dropped_iterations";
 const CHECKS: &str = "checks";
 
 pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
-    // The first line of `--out json` is a whole document, and that of a summary is not.
+    // The first line of `--out json` is a complete JSON document, unlike the first line of a summary.
     let first = text.lines().find(|line| !line.trim().is_empty())?;
     if serde_json::from_str::<Line>(first).is_ok() {
         return Some(runs(text));
@@ -32,7 +32,7 @@ pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
     is_one.then(|| Ok(rows(metrics, length_s).into()))
 }
 
-/// Since k6 2 metrics are a list, and each has its name in a field.
+/// Indexes a list of metrics by name. Since k6 2, the metrics are a list and each has a `name` field.
 fn by_name(metrics: &Value) -> Option<Map<String, Value>> {
     let metrics = metrics.as_array()?.iter();
     Some(
@@ -42,7 +42,7 @@ fn by_name(metrics: &Value) -> Option<Map<String, Value>> {
     )
 }
 
-/// `handleSummary` has a metric's numbers in an object of their own.
+/// Returns a metric's numbers, which `handleSummary` nests in a `values` object.
 fn values(metric: &Value) -> &Value {
     metric.get("values").unwrap_or(metric)
 }
@@ -62,7 +62,7 @@ fn rows(metrics: &Map<String, Value>, length_s: Option<f64>) -> Vec<Row> {
             let found = found.or_else(|| values(metric).get(format!("p{percent}")));
             Some((percent, found.and_then(number)? * NS_PER_MS))
         };
-        // Rates are of all requests, and not of those that a tag selects.
+        // The rates cover all requests, so they do not apply to a subset selected by a tag.
         let of_all = name == "http_req_duration";
         let failed = of("http_req_failed", "rate").or(of("http_req_failed", "value"));
         let counted = || Some(of("http_reqs", "count")? / length_s.filter(|length_s| *length_s > 0.0)?);
@@ -90,8 +90,8 @@ fn rows(metrics: &Map<String, Value>, length_s: Option<f64>) -> Vec<Row> {
         .collect()
 }
 
-/// What the times of requests do not show: iterations that were due but never started, and checks that failed. Iterations come as
-/// a count and a rate.
+/// Returns rows for the failures that request times do not show: iterations that were due but never started, and failed
+/// checks. `done` and `dropped` are each a count and a rate of iterations.
 fn failures(done: (f64, Option<f64>), dropped: (f64, Option<f64>), passed: Option<f64>) -> Vec<Row> {
     let row = |name: &str, per_s, success| Row {
         requests: name.into(),
@@ -128,7 +128,7 @@ struct Data {
     value: Option<f64>,
 }
 
-/// A run announces each metric once.
+/// Parses the output of `--out json`. A run declares each metric once, so a repeated declaration starts a new run.
 fn runs(text: &str) -> Result<Found, String> {
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     let mut lines = lines

@@ -1,19 +1,19 @@
-//! Histories with an entry in each line, as Jepsen prints them: process, type, operation and value, and behind them what went
-//! wrong, in any words and on any number of lines. Its logs have such lines among others.
+//! Histories with one entry per line, as Jepsen prints them: process, type, operation and value. An error text in any
+//! format may follow, and may span several lines. In Jepsen's logs such lines are mixed with others.
 
 use super::notation::{Entries, Form, InLine};
 
-/// What an entry has, in this order.
+/// The fields of an entry, in order.
 const FIELDS: [&str; 4] = ["process", "type", "f", "value"];
-/// The process that makes faults.
+/// The name of the process that injects faults.
 pub(super) const FAULTS: &str = "nemesis";
 const TYPES: [&str; 4] = [":invoke", ":ok", ":fail", ":info"];
 
-/// The entries of a text; none if it has no such lines.
+/// Returns the entries of a text, or `None` if no line contains an entry.
 pub(super) fn entries(text: &str) -> Option<impl Iterator<Item = InLine<'_>>> {
     let first = text.lines().find_map(entry_in)?;
     let is_log = first.is_after_other_words;
-    // Whether the last entry may have an error, whose text may go on.
+    // Whether the previous entry may have an error text, which may continue on the following lines.
     let mut is_in_error = false;
     Some(text.lines().enumerate().filter_map(move |(index, line)| {
         let line = line.trim();
@@ -31,7 +31,8 @@ pub(super) fn entries(text: &str) -> Option<impl Iterator<Item = InLine<'_>>> {
     }))
 }
 
-/// Whether a line that is no entry may be what is left of one. Skipping it as part of an error would change the verdict.
+/// Returns whether a line that failed to parse may be a damaged entry. Skipping such a line as error text would change
+/// the verdict.
 fn begins_as_entry(line: &str) -> bool {
     let after_process = line.split_whitespace().find(|word| !is_clients(word));
     let has_process = line.split_whitespace().next().is_some_and(is_clients);
@@ -39,21 +40,21 @@ fn begins_as_entry(line: &str) -> bool {
 }
 
 struct Line<'a> {
-    /// From the process on.
+    /// The rest of the line, starting at the process.
     text: &'a str,
-    /// Whether more than a number stands in front.
+    /// Whether anything other than a number precedes the entry.
     is_after_other_words: bool,
-    /// Whether the operation failed or has no known outcome, as every fault has.
+    /// Whether the operation failed or has an unknown outcome. The latter is true of every fault.
     may_have_error: bool,
 }
 
-/// The entry in a line: its type is the first word of that kind which stands between a process and an operation.
+/// Finds the entry in a line by searching for the first type keyword between a process and an operation.
 fn entry_in(line: &str) -> Option<Line<'_>> {
     let mut words = line.split_whitespace().peekable();
     let mut process = words.next()?;
     loop {
         let word = words.next()?;
-        // Words are parts of the line.
+        // `process` is a slice of `line`, so the difference of the pointers is its offset.
         let (before, text) = line.split_at(process.as_ptr() as usize - line.as_ptr() as usize);
         let is_process = before.trim().is_empty() || is_clients(process);
         if is_process && TYPES.contains(&word) && words.peek().is_some_and(|next| next.starts_with(':')) {
@@ -68,13 +69,13 @@ fn entry_in(line: &str) -> Option<Line<'_>> {
     }
 }
 
-/// Whether a word among others is a process: a client's number, or what makes faults.
+/// Returns whether a word names a process: a client's number or the fault injector.
 fn is_clients(word: &str) -> bool {
     let word = word.trim_start_matches(['[', ':']);
     word == FAULTS || word.parse::<u64>().is_ok()
 }
 
-/// An entry like those of other notations.
+/// Parses an entry into a map, as the other notations represent it.
 fn fields(text: &str) -> Option<Form<'_>> {
     let mut rest = Entries::of_edn(text);
     let mut words = Vec::with_capacity(FIELDS.len());
@@ -82,7 +83,7 @@ fn fields(text: &str) -> Option<Form<'_>> {
         match rest.value() {
             Some(Ok(Form::List(all))) if words.is_empty() => return Some(named(all)),
             Some(Ok(word)) => words.push(word),
-            // What a fault was is never looked at.
+            // The details of a fault are never used, so they need not parse.
             Some(Err(_)) if text.trim_start_matches(':').starts_with(FAULTS) => break,
             Some(Err(_)) => return None,
             None => break,

@@ -1,7 +1,7 @@
-//! What other tools measured: their files, read into one table. Its numbers say what is counted in them, and are never ranked
-//! beside those of a run.
+//! Reads the result files of other tools into a common table. Each row records how its times were measured, and
+//! imported numbers are never ranked against those of a run.
 //!
-//! A history of operations is checked for safety.
+//! A history of operations is also checked for safety.
 
 mod beside;
 mod clock;
@@ -38,79 +38,80 @@ pub(crate) use finding::{Finding, page};
 pub use text::{HEADS, cells, imported_table, safety};
 pub use verdict::Verdict;
 
-/// The numbers of one file.
+/// The results imported from one file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Imported {
-    /// What its numbers are about, as the person calls it.
+    /// The name of the results, chosen by the user or taken from the file.
     pub name: String,
-    /// The tool that wrote it.
+    /// The tool that wrote the file.
     pub tool: String,
     /// A row for each kind of request.
     pub rows: Vec<Row>,
-    /// What the answers say about the system; none where a file has no answers.
+    /// The result of the safety check, or `None` if the file records no responses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Verdict>,
 }
 
-/// One kind of request.
+/// The results for one kind of request.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Row {
-    /// As the tool calls it.
+    /// The tool's name for this kind of request.
     pub requests: String,
-    /// Whether the times begin when a request was due, and not when it was sent; none where the file does not tell.
+    /// Whether times are measured from when a request was due rather than from when it was sent, or `None` if the file
+    /// does not say.
     pub with_waiting: Option<bool>,
     /// Requests per second.
     pub per_s: Option<f64>,
     /// Share of requests that succeeded.
     pub success: Option<f64>,
-    /// Percentiles in nanoseconds, by their number: 50, 99, 99.9; 100 is the maximum.
+    /// Pairs of a percentile (such as 50, 99 or 99.9) and its time in nanoseconds. Percentile 100 is the maximum.
     pub ns: Vec<(f64, f64)>,
 }
 
 impl Imported {
-    /// Whether the answers broke a promise, so that no number may be shown.
+    /// Returns whether the responses violate a guarantee, in which case no number may be shown.
     pub fn is_unsafe(&self) -> bool {
         self.verdict.as_ref().is_some_and(|verdict| !verdict.violations.is_empty())
     }
 
-    /// Whether there are answers of which some were not checked.
+    /// Returns whether the file has responses that could not be checked.
     pub fn is_unchecked(&self) -> bool {
         self.verdict.as_ref().is_some_and(|verdict| !verdict.undecided.is_empty())
     }
 }
 
-/// Percentiles that are read, where a tool has them.
+/// The percentiles that are imported if a tool reports them.
 const PERCENTILES: [f64; 5] = [50.0, 95.0, 99.0, 99.9, 100.0];
 
 impl Row {
-    /// Whether it can be written as JSON and read back.
+    /// Returns whether all numbers are finite, so that the row can be written as JSON and read back.
     fn is_finite(&self) -> bool {
         let times = self.ns.iter().map(|(_, ns)| *ns);
         times.chain(self.per_s).chain(self.success).all(f64::is_finite)
     }
 }
 
-/// What only the person knows about a file.
+/// Information about a file that the user has to supply.
 #[derive(Clone, Debug)]
 pub struct Known {
-    /// What to call the numbers; the file's name by default.
+    /// The name for the results. The default is the file's name.
     pub name: Option<String>,
     /// Nanoseconds in one unit of a histogram's values.
     pub ns_per_unit: f64,
-    /// What the system promises of its transactions.
+    /// The isolation level that the system guarantees for transactions.
     pub promise: Promise,
 }
 
-/// How files are read.
+/// Options for reading files.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Options {
-    /// What only the person knows about them.
+    /// The information that the user supplies about the files.
     pub known: Known,
-    /// Nanoseconds in one unit of the times in a history, where they are numbers.
+    /// Nanoseconds in one unit of a history's times, if they are numbers rather than dates.
     pub ns_per_time: f64,
-    /// What the registers of a history held at first, in its notation; by default what explains the answers. Of sets and queues a
-    /// list of elements, by default none.
+    /// The initial value of a history's registers, in the history's notation. By default it is inferred from the
+    /// responses. For sets and queues it is a list of elements, empty by default.
     pub initial: Option<String>,
 }
 
@@ -120,49 +121,49 @@ impl From<Known> for Options {
     }
 }
 
-/// Why nothing was imported. One line that names the file, the cause and the remedy.
+/// An error that prevents an import. Its message is one line that names the file, the cause and the remedy.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum ImportError {
-    /// It can't be read.
+    /// The file cannot be read.
     #[error("{}: {source}", path.display())]
     Unreadable { path: PathBuf, source: std::io::Error },
-    /// More than is held in memory.
+    /// The file is too large to load into memory.
     #[error("{}: larger than 1 GiB: split it, or import the tool's summary", path.display())]
     TooLarge { path: PathBuf },
-    /// Of no tool that is known.
+    /// The file is in none of the known formats.
     #[error(
         "{}: not a file that can be imported: an HdrHistogram log, a history of operations (JSON or EDN, whose entries have \
          `process`, `type` and `f`), or a result of etcd's benchmark, k6, the OpenMessaging Benchmark or YCSB", path.display()
     )]
     Unknown { path: PathBuf },
-    /// Nothing that any tool could read.
+    /// The file cannot be parsed in any format, for example because it is empty.
     #[error("{}: {reason}", path.display())]
     Unusable {
         path: PathBuf,
-        /// What is the matter.
+        /// A description of the problem.
         reason: String,
     },
-    /// Of a known tool, but damaged or without what is needed.
+    /// The file is in a known format, but is damaged or lacks required data.
     #[error("{}: {tool}: {reason}", path.display())]
     Damaged {
         path: PathBuf,
-        /// Whose file it seems to be.
+        /// The tool that appears to have written the file.
         tool: &'static str,
-        /// What is the matter, and where.
+        /// A description of the problem and its location.
         reason: String,
     },
 }
 
-/// A reader of one tool's files: what it finds, or why it can't; none if the text is not of its tool.
+/// A parser for one tool's files. It returns `None` if the text is not in that tool's format.
 type Reader = fn(&str, &Options) -> Option<Result<Found, String>>;
 
-/// What a reader finds.
+/// The data that a reader extracts from a file.
 #[derive(Debug, Default)]
 struct Found {
     rows: Vec<Row>,
     verdict: Option<Verdict>,
-    /// The first violations of the verdict.
+    /// The details of the verdict's first violations.
     findings: Vec<Finding>,
 }
 
@@ -172,7 +173,8 @@ impl From<Vec<Row>> for Found {
     }
 }
 
-/// The rows of all results in a file. If there are several results, each row says which one it belongs to.
+/// Concatenates the rows of all results in a file. If there are several results, each row's name gets the number of its
+/// result.
 fn rows_of_results(results: impl IntoIterator<Item = Vec<Row>>) -> Vec<Row> {
     let results = Vec::from_iter(results.into_iter().filter(|rows| !rows.is_empty()));
     let are_several = results.len() > 1;
@@ -183,7 +185,8 @@ fn rows_of_results(results: impl IntoIterator<Item = Vec<Row>>) -> Vec<Row> {
     results.into_iter().enumerate().flat_map(numbered).collect()
 }
 
-/// By tool, in the order in which they are asked. A history may be far larger than results, and is known by its first entry.
+/// The readers with their tools' names, in the order in which they are tried. Histories come first: they can be far
+/// larger than other results, and their first entry is enough to recognise them.
 const READERS: [(&str, Reader); 7] = [
     ("history of operations", history::read),
     ("YCSB", ycsb::read),
@@ -194,20 +197,20 @@ const READERS: [(&str, Reader); 7] = [
     ("HdrHistogram log", histograms::read),
 ];
 
-/// The readers that pick their lines among others, and so would pass over one another's.
+/// The indexes of the readers that skip unknown lines, and so would silently ignore each other's results.
 const IN_LINES: std::ops::Range<usize> = 1..4;
 
-/// Reads a file of any known tool.
+/// Reads a file in any of the known formats.
 pub fn import(path: &Path, known: &Known) -> Result<Imported, ImportError> {
     import_with(path, &known.clone().into())
 }
 
-/// Reads a file of any known tool, also a compressed one.
+/// Reads a file in any of the known formats with the given options. The file may be compressed.
 pub fn import_with(path: &Path, options: &Options) -> Result<Imported, ImportError> {
     import_with_findings(path, options).map(|(imported, _)| imported)
 }
 
-/// The same, with the operations that show its first violations.
+/// Reads a file like `import_with`, and also returns the operations involved in its first violations.
 pub(crate) fn import_with_findings(
     path: &Path,
     options: &Options,
@@ -215,12 +218,12 @@ pub(crate) fn import_with_findings(
     read(path, &file::text_of(path)?, options)
 }
 
-/// Reads the text of one; `path` names it.
+/// Parses the text of a file. `path` is used only for the default name and in errors.
 pub fn parse(path: &Path, text: &str, known: &Known) -> Result<Imported, ImportError> {
     parse_with(path, text, &known.clone().into())
 }
 
-/// Reads the text of one; `path` names it.
+/// Parses the text of a file with the given options. `path` is used only for the default name and in errors.
 pub fn parse_with(path: &Path, text: &str, options: &Options) -> Result<Imported, ImportError> {
     read(path, text, options).map(|(imported, _)| imported)
 }
@@ -230,7 +233,7 @@ fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Fin
     for (index, (tool, read)) in READERS.into_iter().enumerate() {
         let Some(found) = read(text, options) else { continue };
         let damaged = |reason: String| {
-            // It may repeat words of the file.
+            // The reason may quote the file, so it has to be made printable.
             ImportError::Damaged { path: path.into(), tool, reason: printable(&reason) }
         };
         let mut later_summaries = READERS.iter().take(IN_LINES.end).skip(index + 1);
@@ -253,7 +256,7 @@ fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Fin
     if text.trim().is_empty() {
         return unusable("it is empty");
     }
-    // One value, or one after the other.
+    // The text may be one JSON value or a sequence of values.
     let damage = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>().find_map(Result::err);
     match damage.filter(|_| text.trim_start().starts_with('{')) {
         Some(error) => unusable(&format!("damaged or truncated JSON: {error}")),
@@ -261,16 +264,17 @@ fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Fin
     }
 }
 
-/// Larger JSON is not a summary, and would take thirty times its size in memory.
+/// The maximum size of a JSON summary in bytes. A larger file is not a summary, and parsing it would take thirty times
+/// its size in memory.
 const LARGEST_SUMMARY: usize = 64 << 20;
 
-/// A file that is one JSON object, as tools write at their end.
+/// Parses a file that consists of one JSON object, such as the summary that a tool writes at the end of a run.
 fn summary(text: &str) -> Option<Value> {
     let may_be_one = text.len() <= LARGEST_SUMMARY && text.trim_start().starts_with('{');
     may_be_one.then(|| serde_json::from_str(text).ok())?
 }
 
-/// A number of a JSON file; some programs write them as text.
+/// Returns a JSON value as a number. Strings are parsed too, because some programs write numbers that way.
 fn number(value: &Value) -> Option<f64> {
     value.as_f64().or_else(|| value.as_str()?.trim().parse().ok())
 }

@@ -1,21 +1,21 @@
-//! Moments as files write them.
+//! Parses dates and times.
 
 use std::time::UNIX_EPOCH;
 
-/// Characters of a date and its time up to the second.
+/// The length of a date and time up to and including the seconds.
 const TO_SECONDS: usize = 19;
 
-/// Nanoseconds since 1970 of a date in RFC 3339, which without its distance to UTC is taken for one there.
+/// Parses an RFC 3339 date into nanoseconds since 1970. A date without an offset is taken as UTC.
 pub(super) fn date_ns(text: &str) -> Option<i64> {
     let zone = text.get(TO_SECONDS..)?.find(['Z', 'z', '+', '-']).map_or(text.len(), |at| TO_SECONDS + at);
     let (local, zone) = text.split_at(zone);
-    // Some write fractions behind a comma.
+    // Some programs use a comma as the decimal separator.
     let since =
         humantime::parse_rfc3339_weak(&local.replace(',', ".")).ok()?.duration_since(UNIX_EPOCH).ok()?;
     Some(i64::try_from(since.as_nanos()).ok()? - distance_s(zone)? * 1_000_000_000)
 }
 
-/// Seconds that a zone is ahead of UTC: `Z`, `+02:00`, `-0330` or `+02`.
+/// Parses a UTC offset such as `Z`, `+02:00`, `-0330` or `+02` into seconds.
 fn distance_s(zone: &str) -> Option<i64> {
     let sign = match zone.get(..1) {
         None | Some("Z" | "z") => return Some(0),
@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dates_are_moments_wherever_they_were_written() {
+    fn dates_parse_with_any_utc_offset() {
         let utc = date_ns("2026-12-23T18:00:00.100Z");
         assert_eq!(utc, Some(1_798_048_800_100_000_000));
         for same in [

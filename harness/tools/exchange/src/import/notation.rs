@@ -1,18 +1,19 @@
-//! JSON, and EDN, the notation of Clojure, one entry at a time: a list of a million entries is never held as a whole.
+//! A streaming parser for JSON and for EDN, Clojure's notation. It yields one entry at a time, so a list of a million
+//! entries is never held as a whole.
 //!
-//! The libraries for both give whole trees, read large numbers as near ones or not at all, and stop at what Clojure prints of an
-//! exception. Here numbers stay as they are written, and everything else is text.
+//! The existing libraries for both notations build whole trees, round or reject large numbers, and fail on exceptions
+//! printed by Clojure. This parser keeps numbers as they are written and treats other atoms as text.
 
 use std::borrow::Cow;
 
-/// Deeper nesting is not a history.
+/// The maximum nesting depth. No real history is nested more deeply.
 const MOST_DEPTH: usize = 50;
 
-/// A value. Keywords, symbols, characters and truth values are text; sets are lists; tags are dropped.
+/// A parsed value. Keywords, symbols, characters and booleans become text, sets become lists, and tags are dropped.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Form<'a> {
     Nil,
-    /// As it is written, without a mark of its type.
+    /// A number as it is written, without a type suffix.
     Number(&'a str),
     Text(Cow<'a, str>),
     List(Vec<Form<'a>>),
@@ -20,7 +21,7 @@ pub(super) enum Form<'a> {
 }
 
 impl Form<'_> {
-    /// The value of a map's field. Programs of some languages begin names with a capital.
+    /// Returns the value of a map's field. Case is ignored, because some languages capitalise field names.
     pub(super) fn field(&self, name: &str) -> Option<&Self> {
         let Form::Map(pairs) = self else { return None };
         let is_named = |key: &Form| matches!(key, Form::Text(key) if key.eq_ignore_ascii_case(name));
@@ -28,17 +29,18 @@ impl Form<'_> {
     }
 }
 
-/// Why a value can't be read.
+/// The message of a parse error.
 type Problem = Cow<'static, str>;
 const ENDS: &str = "the text ends within a value";
 
-/// The entries of a text: values one after the other, or the elements of a list. Nothing comes after an error.
+/// An iterator over the entries of a text, which are consecutive values or the elements of a list. It ends after an
+/// error.
 pub(super) struct Entries<'a> {
     text: &'a str,
     at: usize,
-    /// Where the last entry begins.
+    /// The byte offset of the most recent entry.
     began: usize,
-    /// The line of that entry, from 1.
+    /// The line number of that entry, starting at 1.
     line: usize,
     is_json: bool,
     in_list: bool,
@@ -47,7 +49,7 @@ pub(super) struct Entries<'a> {
 impl<'a> Entries<'a> {
     pub(super) fn new(text: &'a str) -> Entries<'a> {
         let first = text.trim_start_matches(|c: char| c.is_whitespace() || c == '[').strip_prefix('{');
-        // Entries in EDN have keywords as names of their fields.
+        // JSON has strings as field names, whereas EDN has keywords.
         let is_json = first.is_some_and(|fields| fields.trim_start().starts_with('"'));
         Entries { is_json, ..Entries::of_edn(text) }
     }
@@ -56,7 +58,7 @@ impl<'a> Entries<'a> {
         Entries { text, at: 0, began: 0, line: 1, is_json: false, in_list: false }
     }
 
-    /// The next value, lists as a whole; none at the end.
+    /// Parses the next value, reading a list as a whole. Returns `None` at the end of the text.
     pub(super) fn value(&mut self) -> Option<Result<Form<'a>, Problem>> {
         if let Err(problem) = self.skip(0) {
             return Some(Err(problem));
@@ -64,7 +66,7 @@ impl<'a> Entries<'a> {
         self.peek().map(|_| self.form(0))
     }
 
-    /// What was not read yet.
+    /// Returns the unread text.
     fn rest(&self) -> &'a str {
         &self.text[self.at..]
     }
@@ -73,7 +75,7 @@ impl<'a> Entries<'a> {
         self.text.as_bytes().get(self.at).copied()
     }
 
-    /// Goes past blanks, comments and what is marked as not meant.
+    /// Skips whitespace, comments and values discarded with `#_`.
     fn skip(&mut self, depth: usize) -> Result<(), Problem> {
         loop {
             let rest = self.rest();
@@ -93,7 +95,7 @@ impl<'a> Entries<'a> {
         }
     }
 
-    /// The next value within another, or after what announces one.
+    /// Parses the next value one level deeper: inside a collection, or after a tag or `#_`.
     fn inner(&mut self, depth: usize) -> Result<Form<'a>, Problem> {
         if depth >= MOST_DEPTH {
             return Err(format!("a value is nested more than {MOST_DEPTH} levels deep").into());
@@ -115,12 +117,12 @@ impl<'a> Entries<'a> {
                 self.at += 1;
                 Ok(Form::List(self.list(depth)?))
             }
-            // A pattern.
+            // A regular expression.
             '#' if rest.starts_with("#\"") => {
                 self.at += 1;
                 self.text()
             }
-            // `##Inf` and its like.
+            // A symbolic value such as `##Inf`.
             '#' if rest.starts_with("##") => self.word(),
             '#' => {
                 self.at += end_of_word(rest);
@@ -137,7 +139,7 @@ impl<'a> Entries<'a> {
         }
     }
 
-    /// The elements up to the bracket that closes them.
+    /// Parses the elements up to the closing bracket.
     fn list(&mut self, depth: usize) -> Result<Vec<Form<'a>>, Problem> {
         let close = match self.peek() {
             Some(b'[') => b']',
@@ -193,23 +195,23 @@ impl<'a> Entries<'a> {
         if !plain.contains('\\') {
             return Ok(Form::Text(plain.into()));
         }
-        // Both notations write special characters alike, but EDN has line ends in texts too.
+        // Both notations use the same escapes, but EDN also allows literal line breaks in strings.
         let quoted = format!("\"{}\"", plain.replace('\n', "\\n").replace('\t', "\\t"));
         Ok(Form::Text(serde_json::from_str(&quoted).map_or_else(|_| plain.into(), Cow::Owned)))
     }
 
-    /// A number, a keyword or another name.
+    /// Parses a number, a keyword or another name.
     fn word(&mut self) -> Result<Form<'a>, Problem> {
         let rest = self.rest();
         let word = &rest[..end_of_word(rest)];
         self.at += word.len();
-        // EDN marks whole numbers and fractions of any length.
+        // EDN marks arbitrary-precision integers with `N` and decimals with `M`.
         let number = if self.is_json { word } else { word.strip_suffix(['N', 'M']).unwrap_or(word) };
         let begins_as_one = number.trim_start_matches(['-', '+']).starts_with(|c: char| c.is_ascii_digit());
         match word {
             "nil" | "null" => Ok(Form::Nil),
             _ if begins_as_one && number.parse::<f64>().is_ok() => Ok(Form::Number(number)),
-            // The last three are what programs write for numbers that are none.
+            // Some programs write the last three for non-finite numbers.
             "true" | "false" | "NaN" | "Infinity" | "-Infinity" => Ok(Form::Text(word.into())),
             _ if self.is_json || word.is_empty() => {
                 let shown: String = rest.chars().take_while(|c| *c != '\n').take(20).collect();
@@ -219,7 +221,7 @@ impl<'a> Entries<'a> {
         }
     }
 
-    /// The next entry, from within the list if they are in one.
+    /// Parses the next entry, stepping into a top-level list if there is one.
     fn entry(&mut self) -> Option<Result<Form<'a>, Problem>> {
         loop {
             if let Err(problem) = self.skip(0) {
@@ -241,7 +243,7 @@ impl<'a> Entries<'a> {
     }
 }
 
-/// An entry with the line in which it begins, or why the text can't be read on.
+/// An entry with the number of its first line, or the error that stopped parsing.
 pub(super) type InLine<'a> = Result<(usize, Form<'a>), String>;
 
 impl<'a> Iterator for Entries<'a> {
@@ -256,7 +258,7 @@ impl<'a> Iterator for Entries<'a> {
     }
 }
 
-/// Where a name or number ends.
+/// Returns the length in bytes of the name or number at the start of `text`.
 fn end_of_word(text: &str) -> usize {
     let ends =
         |c: char| c.is_whitespace() || matches!(c, ',' | ';' | '"' | '(' | ')' | '[' | ']' | '{' | '}');
@@ -270,7 +272,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_hold_what_they_say() {
+    fn edn_strings_characters_and_tags_are_parsed() {
         let text = r#"["a\"b" "line
 two\n" "\u00e9\ud83e\udd80" \a \newline #"x+" ##Inf #_ left out :k #inst "2026" ; said
                #{1} #object [x "y"]]"#;
@@ -284,7 +286,7 @@ two\n" "\u00e9\ud83e\udd80" \a \newline #"x+" ##Inf #_ left out :k #inst "2026" 
 
     proptest! {
         #[test]
-        fn any_text_has_an_end(text in "[\\[\\](){}#\"\\\\:;,_ \n1aN/é.-]{0,40}", is_json: bool) {
+        fn parsing_terminates_on_any_text(text in "[\\[\\](){}#\"\\\\:;,_ \n1aN/é.-]{0,40}", is_json: bool) {
             let entries = Entries { is_json, ..Entries::of_edn(&text) };
             prop_assert!(entries.count() <= text.len());
         }

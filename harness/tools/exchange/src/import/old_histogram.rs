@@ -1,5 +1,5 @@
-//! Histograms as HdrHistogram encoded them before version 2.1.7, which YCSB still uses: a word for each count. The library for
-//! Rust knows the later encoding only.
+//! Decodes the format that HdrHistogram used before version 2.1.7, with one word for each count. YCSB still writes it,
+//! but the Rust library supports only the later format.
 
 use std::io::Read;
 
@@ -8,14 +8,15 @@ use hdrhistogram::Histogram;
 
 const COMPRESSED: u32 = 0x1c84_9302;
 const ENCODED: u32 = 0x1c84_9301;
-/// Where the cookie has the size of a word, as its logarithm.
+/// The bits of the cookie that hold the word size in bytes.
 const WORD_SIZE: u32 = 0xf0;
-/// Cookie, length, offset, digits, lowest and highest value, and a ratio for fractions.
+/// The size of the header: cookie, length, offset, digits, lowest and highest value, and a conversion ratio for
+/// fractions.
 const HEADER_BYTES: usize = 40;
-/// More is not a histogram, but a few bytes that say they were one.
+/// The limit on the decompressed size. It guards against small inputs that expand to more than any real histogram.
 const MOST_BYTES: u64 = 64 << 20;
 
-/// Reads one into an empty histogram; none if it is not of this encoding, or damaged.
+/// Decodes `bytes` into an empty histogram. Returns `None` if they are damaged or in another encoding.
 pub(super) fn decode(bytes: &[u8], mut histogram: Histogram<u64>) -> Option<Histogram<u64>> {
     if word(bytes, 0)? & !WORD_SIZE != COMPRESSED {
         return None;
@@ -41,7 +42,8 @@ pub(super) fn decode(bytes: &[u8], mut histogram: Histogram<u64>) -> Option<Hist
     Some(histogram)
 }
 
-/// The value that a place among the counts stands for. Places are in buckets, each twice as wide as the one before.
+/// Returns the value that an index into the counts represents. Indexes are grouped in buckets, each twice as wide as
+/// the previous one.
 fn value_at(index: u64, digits: u32, unit: u32) -> Option<u64> {
     let half_bits = (2 * 10u64.pow(digits)).next_power_of_two().ilog2() - 1;
     let half = 1 << half_bits;
@@ -69,7 +71,7 @@ mod tests {
         decode(bytes, Histogram::new(3).unwrap())
     }
 
-    /// Counts of these places, two bytes each, with three digits.
+    /// Encodes a histogram with these two-byte counts and three significant digits.
     fn encoded(counts: &[u16]) -> Vec<u8> {
         let mut plain = Vec::new();
         for word in [ENCODED | 0x20, 2 * counts.len() as u32, 0, 3] {
@@ -86,18 +88,18 @@ mod tests {
     }
 
     #[test]
-    fn places_stand_for_values() {
+    fn count_indexes_map_to_values() {
         let mut counts = vec![0; 3_200];
         (counts[7], counts[2_047], counts[2_049], counts[3_072]) = (5, 1, 2, 1);
         let histogram = read(&encoded(&counts)).unwrap();
         let values: Vec<(u64, u64)> =
             histogram.iter_recorded().map(|one| (one.value_iterated_to(), one.count_at_value())).collect();
-        // From 2,048 on two values share a place, and from 4,096 on four.
+        // Two values share an index from 2,048 upwards, and four from 4,096.
         assert_eq!(values, [(7, 5), (2_047, 1), (2_051, 2), (4_099, 1)]);
     }
 
     #[test]
-    fn what_is_damaged_is_none() {
+    fn truncated_input_never_gives_wrong_counts() {
         let whole = encoded(&[1, 2, 3]);
         assert!(read(&whole).is_some());
         for length in 0..whole.len() {

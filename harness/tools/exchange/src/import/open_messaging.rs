@@ -1,5 +1,5 @@
-//! Results of the OpenMessaging Benchmark. Times are in milliseconds, from the moment a message was sent; how long it waited
-//! for that is a list of its own, in microseconds.
+//! Results of the OpenMessaging Benchmark. Times are in milliseconds from the moment when a message was sent. The delay
+//! before sending is reported separately, in microseconds.
 
 use serde_json::Value;
 
@@ -8,7 +8,7 @@ use super::{Found, Options, Row, number, summary};
 const NS_PER_MS: f64 = 1e6;
 const NS_PER_US: f64 = 1e3;
 
-/// What is timed: its name in a row, in the keys, and nanoseconds in its unit.
+/// The reported latencies, each with its row name, the prefix of its JSON keys, and the nanoseconds per unit.
 const TIMED: [(&str, &str, f64); 3] = [
     ("publish", "aggregatedPublishLatency", NS_PER_MS),
     ("wait before publishing", "aggregatedPublishDelayLatency", NS_PER_US),

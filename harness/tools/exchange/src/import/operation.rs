@@ -1,4 +1,4 @@
-//! What a client of a history did, and what became of it.
+//! A client's operation in a history, and its outcome.
 
 use super::place::Place;
 use super::values::Value;
@@ -6,34 +6,34 @@ use super::values::Value;
 /// One operation of a client.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
-    /// Where the file has its invocation.
+    /// The location of the invocation in the file.
     pub(super) entry: Place,
     pub(super) process: Option<Value>,
     /// Whether the history marks it as `final?`: a read after the system had time to converge.
     pub(super) is_final: bool,
-    /// What it does, as the file calls it.
+    /// The operation's name in the file.
     pub(super) what: Value,
     pub(super) action: Action,
-    /// What it is done to, where the history has a field for it.
+    /// The key that it acts on, if the history has a field for keys.
     pub(super) key: Option<Value>,
-    /// Its arguments; none if the entry has no value.
+    /// The arguments, or `None` if the invocation has no value.
     pub(super) asked: Option<Value>,
     pub(super) outcome: Outcome,
-    /// Its place among all entries, in the order of time.
+    /// The index of the invocation among all entries, ordered by time.
     pub(super) began: usize,
-    /// That of its answer; none while there is none, or one that says nothing.
+    /// The index of the completion, or `None` if it is missing or leaves the outcome unknown.
     pub(super) ended: Option<usize>,
-    /// How long it took, if the history has times.
+    /// The duration in nanoseconds, if the history has times.
     pub(super) ns: Option<i64>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Outcome {
-    /// Done, with what came back; none if the entry has no value.
+    /// The operation succeeded and returned this value, which is `None` if the entry has no value.
     Done(Option<Value>),
-    /// It did not happen.
+    /// The operation did not take effect.
     Refused,
-    /// It may have happened, and may still do.
+    /// The operation may have taken effect, or may do so later.
     Unknown,
 }
 
@@ -46,13 +46,13 @@ impl Operation {
         self.is_done() && self.ended.is_some_and(|ended| ended < moment)
     }
 
-    /// What came back; none if it is not known.
+    /// Returns the operation's result, or `None` if it is not known.
     pub(super) fn answer(&self) -> Option<Value> {
         if let Outcome::Done(value) = self.outcome { value } else { None }
     }
 }
 
-/// What an operation does, as far as it is understood.
+/// The kind of an operation, as far as the checkers recognise it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Action {
     Read,
@@ -63,7 +63,7 @@ pub(super) enum Action {
     Release,
     Enqueue,
     Dequeue,
-    /// Takes all that is left.
+    /// Removes all remaining elements.
     Drain,
     Transact,
     Other,
@@ -86,12 +86,13 @@ impl Action {
         }
     }
 
-    /// Whether the value of its question says what it does. That of others comes with the answer.
+    /// Returns whether the invocation's value holds the arguments. For other actions, the value comes with the
+    /// response.
     pub(super) fn has_arguments(self) -> bool {
         matches!(self, Action::Write | Action::Compare | Action::Add | Action::Enqueue)
     }
 
-    /// Whether the value of its answer says what there was.
+    /// Returns whether the response's value shows the object's content.
     pub(super) fn shows_value(self) -> bool {
         matches!(self, Action::Read | Action::Dequeue | Action::Drain)
     }

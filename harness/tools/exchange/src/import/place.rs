@@ -1,19 +1,19 @@
-//! Where a file has an entry of a history.
+//! The location of a history's entry in its file.
 
 use std::fmt;
 
-/// The line in which an entry begins. Both numbers are from 1.
+/// The location of an entry: the line in which it begins and its position there. Both numbers start at 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Place {
     line: u32,
-    /// Which of the entries that begin in that line it is.
+    /// The position among the entries that begin in that line.
     within: u32,
 }
 
 impl Place {
-    /// The place of the next entry, which begins in this line.
+    /// Returns the location of the next entry, which begins in `line`.
     pub(super) fn next(self, line: usize) -> Place {
-        // Of 1 GiB of text there are fewer than 2^32.
+        // A text of at most 1 GiB has fewer than 2^32 lines.
         let line = line as u32;
         Place { line, within: if line == self.line { self.within + 1 } else { 1 } }
     }

@@ -1,4 +1,4 @@
-//! Imported numbers as a table.
+//! Formats imported results as a table.
 
 use consensus_bench_data::output::printable;
 
@@ -6,7 +6,7 @@ use super::{Imported, PERCENTILES};
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{count, counted, in_unit, share};
 
-/// What was measured in a row, without its name.
+/// The column headings of the table.
 pub const HEADS: [&str; 9] = [
     "requests",
     "per second",
@@ -20,10 +20,10 @@ pub const HEADS: [&str; 9] = [
 ];
 
 const NOTHING: &str = "-";
-/// Violations, and objects that were not checked, that are told when there are many.
+/// The maximum number of violations, or of unchecked objects, that are listed.
 pub(super) const MOST_TOLD: usize = 5;
 
-/// The rows of one file, as words.
+/// Returns the table cells for the rows of one file.
 pub fn cells(imported: &Imported) -> Vec<Vec<String>> {
     let or_nothing = |text: Option<String>| text.unwrap_or_else(|| NOTHING.into());
     let row = |row: &super::Row| {
@@ -47,7 +47,7 @@ pub fn cells(imported: &Imported) -> Vec<Vec<String>> {
     imported.rows.iter().map(row).collect()
 }
 
-/// What the safety check found, in a sentence.
+/// Returns a sentence with the result of the safety check.
 pub fn safety(imported: &Imported) -> String {
     let Some(verdict) = &imported.verdict else {
         return "safety was not checked: the file has no answers".into();
@@ -70,7 +70,7 @@ fn first_of(all: &[String]) -> String {
     all.iter().take(MOST_TOLD).cloned().chain(more).collect::<Vec<_>>().join("; ")
 }
 
-/// Everything about one file, for a terminal. What broke a promise shows no numbers.
+/// Formats the results of one file for a terminal. The numbers are omitted if a guarantee was violated.
 pub fn imported_table(imported: &Imported) -> String {
     let heading = format!("{} ({})\n", printable(&imported.name), imported.tool);
     let safety = printable(&safety(imported));

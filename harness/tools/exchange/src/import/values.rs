@@ -1,29 +1,30 @@
-//! The values of a history, each kept once, so that equal ones are the same however they are written: `1`, `1.0` and `"1"`.
+//! Interns the values of a history, so that equal values have the same id however they are written: `1`, `1.0` and
+//! `"1"`.
 
 use indexmap::IndexSet;
 
 use super::notation::Form;
 
-/// Elements of a list that its name has.
+/// The maximum number of elements shown when a list is formatted.
 const MOST_NAMED: usize = 10;
 
-/// A value, by its place.
+/// The index of an interned value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) struct Value(u32);
 
 impl Value {
-    /// For checks that know numbers only.
+    /// Returns the index as a number, for checkers that work only with numbers.
     pub(super) fn number(self) -> u64 {
         self.0.into()
     }
 
-    /// The value of such a number.
+    /// Converts a result of `number` back into a value.
     pub(super) fn of_number(number: u64) -> Value {
         Value(number as u32)
     }
 }
 
-/// What is there instead of a value.
+/// The value `nil` or `null`.
 pub(super) const NIL: Value = Value(0);
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -32,7 +33,7 @@ enum Kept {
     Whole(i64),
     Text(Box<str>),
     List(Box<[Value]>),
-    /// Names and values in turn.
+    /// Alternating keys and values.
     Map(Box<[Value]>),
 }
 
@@ -45,7 +46,7 @@ impl Values {
     }
 
     fn keep(&mut self, kept: Kept) -> Value {
-        // Of 1 GiB of text there are fewer than 2^32.
+        // A text of at most 1 GiB has fewer than 2^32 values.
         Value(self.0.insert_full(kept).0 as u32)
     }
 
@@ -70,7 +71,7 @@ impl Values {
         self.keep(text_of(text))
     }
 
-    /// A text.
+    /// Returns the value as a string, if it is text.
     pub(super) fn word(&self, value: Value) -> Option<&str> {
         match &self.0[value.0 as usize] {
             Kept::Text(text) => Some(text),
@@ -78,12 +79,12 @@ impl Values {
         }
     }
 
-    /// A whole number of up to 64 bits.
+    /// Returns the value as an integer, if it is one that fits into 64 bits.
     pub(super) fn whole(&self, value: Value) -> Option<i64> {
         if let Kept::Whole(number) = self.0[value.0 as usize] { Some(number) } else { None }
     }
 
-    /// The elements of a list.
+    /// Returns the elements, if the value is a list.
     pub(super) fn list(&self, value: Value) -> Option<&[Value]> {
         match &self.0[value.0 as usize] {
             Kept::List(elements) => Some(elements),
@@ -91,19 +92,19 @@ impl Values {
         }
     }
 
-    /// Whether it is a list or a map.
+    /// Returns whether the value is a list or a map.
     pub(super) fn has_parts(&self, value: Value) -> bool {
         matches!(&self.0[value.0 as usize], Kept::List(_) | Kept::Map(_))
     }
 
-    /// The value of a map's field that has one of these names.
+    /// Returns the value of the map's first field that has one of these names.
     pub(super) fn field(&self, value: Value, names: &[&str]) -> Option<Value> {
         let Kept::Map(pairs) = &self.0[value.0 as usize] else { return None };
         let is = |name: &str| names.iter().any(|known| known.eq_ignore_ascii_case(name));
         pairs.chunks_exact(2).find(|pair| self.word(pair[0]).is_some_and(is)).map(|pair| pair[1])
     }
 
-    /// A value as people read it, long ones cut short.
+    /// Formats a value for display, shortening long lists and maps.
     pub(super) fn name(&self, value: Value) -> String {
         let names = |values: &[Value]| {
             let more = (values.len() > MOST_NAMED).then(|| format!("… {} more", values.len() - MOST_NAMED));
@@ -123,7 +124,7 @@ impl Values {
     }
 }
 
-/// A text that is a number's only way to be written stands for the number: many programs write numbers as text.
+/// Treats a string in the canonical form of an integer as that integer, because many programs write numbers as strings.
 fn text_of(text: &str) -> Kept {
     match text.parse::<i64>() {
         Ok(number) if number.to_string() == text => Kept::Whole(number),
@@ -131,7 +132,7 @@ fn text_of(text: &str) -> Kept {
     }
 }
 
-/// Whole numbers are exact at any length, and others as near as computers have them.
+/// Normalises a number. Integers of any length stay exact, and other numbers are rounded to `f64`.
 fn number_of(text: &str) -> Kept {
     if let Ok(number) = text.parse::<i64>() {
         return Kept::Whole(number);
@@ -140,7 +141,7 @@ fn number_of(text: &str) -> Kept {
     if digits.strip_prefix('-').unwrap_or(digits).bytes().all(|byte| byte.is_ascii_digit()) {
         return text_of(digits);
     }
-    // A whole one is written without a point.
+    // An `f64` without a fraction is formatted without a decimal point, so it equals the integer.
     text_of(&text.parse::<f64>().map_or_else(|_| text.into(), |number| (number + 0.0).to_string()))
 }
 
@@ -166,7 +167,7 @@ mod tests {
             let all = all(same);
             assert!(all.iter().all(|one| *one == all[0]), "{same}: {all:?}");
         }
-        // Of the two long ones a computer's fractions are the same.
+        // The two long numbers would be equal as `f64`.
         let others =
             all("1 -1 \"01\" 1.5 nil \"\" true 123456789012345678901 123456789012345678902 1/2 [1] [1 1]");
         let mut apart = others.clone();

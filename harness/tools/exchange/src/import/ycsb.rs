@@ -1,4 +1,4 @@
-//! The results that YCSB writes at its end, as text or JSON.
+//! The results that YCSB writes at the end of a run, as text or JSON.
 
 use serde::Deserialize;
 use serde_json::Value;
@@ -7,7 +7,7 @@ use super::{Found, Options, Row, number, rows_of_results};
 
 const NS_PER_US: f64 = 1e3;
 
-/// One number: of what, which, and its value.
+/// One result line: its section, the name of the measurement, and the value.
 struct Line<'a> {
     section: &'a str,
     what: &'a str,
@@ -28,7 +28,7 @@ pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
         .then(|| rows(text.lines().enumerate().filter_map(|(index, text)| line(index + 1, text).transpose())))
 }
 
-/// What its exporters for JSON write, one after the other or in a list.
+/// A record of YCSB's JSON exporters, which write records consecutively or in a list.
 #[derive(Deserialize)]
 struct Measured {
     metric: String,
@@ -45,10 +45,10 @@ fn as_json(text: &str) -> Option<Vec<Measured>> {
     all.ok().filter(|all: &Vec<Measured>| !all.is_empty())
 }
 
-/// What a line tells; nothing if it is of another program.
+/// Parses a line. Returns `Ok(None)` if it is not one of YCSB's result lines.
 fn line(number: usize, text: &str) -> Result<Option<Line<'_>>, String> {
-    // A spreadsheet quotes fields, separates them otherwise, and adds empty ones. Where a semicolon separates them, a comma may
-    // stand for the point.
+    // A spreadsheet may quote fields, use another separator and add empty fields. If the separator is a semicolon,
+    // numbers may have a decimal comma.
     let separator = ['\t', ';'].into_iter().find(|separator| text.contains(*separator)).unwrap_or(',');
     let is_around = |c: char| c == '"' || c.is_whitespace();
     let fields = text.trim().split(separator).map(|field| field.trim_matches(is_around));
@@ -69,7 +69,7 @@ fn line(number: usize, text: &str) -> Result<Option<Line<'_>>, String> {
     Ok(Some(Line { section, what, value }))
 }
 
-/// What is counted of a row.
+/// The request counts of a row.
 #[derive(Default)]
 struct Counts {
     operations: Option<f64>,
@@ -77,7 +77,8 @@ struct Counts {
     answered: f64,
 }
 
-/// One run of YCSB, which begins with what is true of all its requests. A file may have several, as of loading and running.
+/// One run of YCSB, which begins with its `OVERALL` section. A file may hold several, such as the load phase and the
+/// run phase.
 #[derive(Default)]
 struct Run {
     has_begun: bool,
@@ -121,7 +122,8 @@ impl Run {
             "operations" => counts.operations = Some(value),
             _ if what.starts_with("return=") => {
                 counts.answered += value;
-                // What is sent in batches is acknowledged before. Old versions print a code, which is 0 for success.
+                // `batched_ok` acknowledges a batched request before it is sent. Old versions print a code, with 0 for
+                // success.
                 let is_ok = matches!(&what["return=".len()..], "ok" | "batched_ok" | "0");
                 counts.succeeded += if is_ok { value } else { 0.0 };
             }
@@ -133,7 +135,7 @@ impl Run {
         let length_s = self.length_s.filter(|length_s| *length_s > 0.0);
         self.rows.into_iter().map(move |(row, counts)| Row {
             per_s: counts.operations.zip(length_s).map(|(operations, length_s)| operations / length_s),
-            // Requests that failed are not among the operations, but among the answers.
+            // Failed requests are counted in the `Return=` lines, but not in `Operations`.
             success: (counts.answered > 0.0)
                 .then(|| counts.succeeded / counts.answered.max(counts.operations.unwrap_or_default()))
                 .or(row.requests.to_ascii_uppercase().ends_with("-FAILED").then_some(0.0)),
@@ -142,7 +144,8 @@ impl Run {
     }
 }
 
-/// `99thPercentileLatency(us)`, `99.9PercentileLatency(us)` or `MaxLatency(us)`, in lower case: which percentile, and nanoseconds in its unit.
+/// Parses a lower-cased name such as `99thPercentileLatency(us)`, `99.9PercentileLatency(us)` or `MaxLatency(us)`.
+/// Returns the percentile and the nanoseconds per unit.
 fn percentile(what: &str) -> Option<(f64, f64)> {
     let (name, unit) = what.strip_suffix(')')?.split_once('(')?;
     let ns = match unit {

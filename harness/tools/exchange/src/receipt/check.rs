@@ -1,4 +1,4 @@
-//! A receipt against that of the same run elsewhere, number by number.
+//! Checks a receipt, number by number, against the receipt of the same run on another machine.
 
 use std::collections::BTreeSet;
 
@@ -6,47 +6,47 @@ use super::{Bounded, Receipt, ReceiptRow};
 use consensus_bench_data::output::quoted;
 use consensus_bench_load::quantity::in_unit;
 
-/// How a number should behave on another machine.
+/// The expected behaviour of a number on another machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Expectation {
-    /// A count, or the number of safety checks passed: equal.
+    /// A count, or the result of the safety check. It should be equal.
     Equal,
-    /// A ratio of protocols that ran in turns: the intervals meet.
+    /// A ratio of interleaved protocols. The intervals should overlap.
     Ratio,
-    /// A time or a rate: it may differ.
+    /// A time or a rate. It may differ.
     Own,
 }
 
-/// How it did behave.
+/// The observed relation between a number in a receipt and in another run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holds {
-    /// The same value.
+    /// The values are equal.
     Equal,
-    /// The intervals meet.
+    /// The intervals overlap.
     Within,
-    /// They don't.
+    /// The intervals do not overlap.
     Differs,
     /// The other run has no such number.
     Missing,
 }
 
-/// One number of a receipt, and the same of another run.
+/// A number from a receipt, with its counterpart from another run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Checked {
-    /// `scenario/protocol`.
+    /// The row, as `scenario/protocol`.
     pub row: String,
-    /// The metric; of a ratio also the protocol that it is to.
+    /// The metric's name. For a ratio, it also names the reference protocol.
     pub name: String,
-    /// What should hold.
+    /// The expected relation between the two numbers.
     pub expectation: Expectation,
-    /// In the receipt.
+    /// The number in the receipt.
     pub claimed: Bounded,
-    /// In the other run.
+    /// The number in the other run.
     pub found: Option<Bounded>,
 }
 
 impl Checked {
-    /// The verdict.
+    /// Compares the claimed number with the one that was found.
     pub fn holds(&self) -> Holds {
         let Bounded(claimed, least, most) = self.claimed;
         match self.found {
@@ -59,8 +59,8 @@ impl Checked {
 }
 
 impl Receipt {
-    /// Every number of this receipt beside that of the other one. That intervals meet does not show that two runs agree:
-    /// [`compare`](Receipt::compare) tests that.
+    /// Pairs every number of this receipt with its counterpart in `other`. Overlapping intervals do not show that two
+    /// runs agree: [`compare`](Receipt::compare) tests that.
     pub fn check(&self, other: &Receipt) -> Vec<Checked> {
         let mut all = Vec::new();
         for row in &self.rows {
@@ -93,7 +93,7 @@ impl Receipt {
         all
     }
 
-    /// What is different about the other run, and what that may change; a line each.
+    /// Returns a line for each difference in the other run's conditions, with the numbers that it may change.
     pub fn differences(&self, other: &Receipt) -> Vec<String> {
         type Fact = fn(&Receipt) -> Option<String>;
         let facts: [(&str, Fact, &str); 8] = [
@@ -146,7 +146,7 @@ impl Receipt {
             .collect()
     }
 
-    /// Keeps the rows of these protocols, and ratios between them.
+    /// Keeps only the rows of these protocols and the ratios between them.
     pub fn keep(&mut self, protocols: &[String]) {
         self.rows.retain(|row| protocols.contains(&row.protocol));
         self.rows.iter_mut().for_each(|row| row.ratios.retain(|base, _| protocols.contains(base)));
@@ -157,7 +157,7 @@ impl Receipt {
     }
 }
 
-/// A number, version or hash as it is, and other words of a receipt in quotation marks.
+/// Returns a number, version or hash unchanged, and puts any other text from a receipt in quotation marks.
 fn as_fact(text: &str) -> String {
     let is_one_word =
         text.len() <= 64 && text.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c));

@@ -1,5 +1,6 @@
-//! Whether a new run bears a receipt out. The new run decides what is compared, so a receipt gains nothing by leaving a
-//! number out or by calling it its machine's own. Only numbers that released versions did not have may be missing.
+//! Tests whether a new run reproduces a receipt. The new run determines what is compared, so a receipt cannot pass by
+//! omitting a number or by declaring it machine-specific. Only metrics that released versions did not record may be
+//! missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,47 +10,48 @@ use consensus_bench_data::summary::{OWN_MEMORY, SATURATED_CPU};
 use super::{BETWEEN_RUNS, Bounded, Receipt, ReceiptRow, Tally};
 use consensus_bench_data::metric;
 
-/// Ratios of times agree when a difference of this factor is ruled out.
+/// Ratios of times agree if a difference by this factor is ruled out.
 pub const TIME_MARGIN: f64 = 1.5;
-/// The same for ratios of messages and bytes.
+/// Ratios of messages and bytes agree if a difference by this factor is ruled out.
 pub const TRAFFIC_MARGIN: f64 = 1.25;
 /// Machines may differ by this factor in the median response time and in CPU time per commit.
 pub const MACHINE_MARGIN: f64 = 100.0;
 const PLAUSIBLE: [&str; 2] = ["response_ns_p50", "cpu_ns_per_commit"];
-/// Two runs of so many cycles give opposite answers in all of them by chance at most once in 512 times.
+/// The minimum number of cycles needed to report a difference. With this many, two runs give opposite answers in every
+/// cycle by chance at most once in 512 times.
 const CYCLES_TO_DIFFER: u32 = 5;
 
-/// How a number is compared.
+/// The kind of a number, which determines how it is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Kind {
     /// Whether the safety check passed.
     Safety,
-    /// A count of virtual time: equal.
+    /// A count in virtual time, which must be equal.
     Count,
-    /// A ratio of two protocols: equivalent within a margin.
+    /// A ratio of two protocols, which must be equivalent within a margin.
     Ratio,
-    /// A question about a fault: answered alike.
+    /// A yes-or-no question about a fault, which must get similar answers.
     Verdict,
-    /// A time or a rate, which is its machine's own.
+    /// A time or a rate, which is specific to the machine.
     Time,
 }
 
-/// What a comparison found.
+/// The result of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Finding {
-    /// Equal, or within its margin.
+    /// The numbers are equal, or within their margin.
     Agrees,
-    /// Not equal, or beyond its margin.
+    /// The numbers are unequal, or beyond their margin.
     Differs,
-    /// Neither can be said, for this reason.
+    /// The comparison is inconclusive, for the given reason.
     Undecided(&'static str),
-    /// A time or a rate that may differ.
+    /// The number was not compared, such as a time or a rate that may differ.
     NotChecked,
 }
 
-/// A number of a receipt.
+/// A number in a receipt.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Value {
@@ -59,52 +61,53 @@ pub enum Value {
     Tally(Tally),
 }
 
-/// One number in a receipt and in a new run.
+/// The comparison of one number between a receipt and a new run.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Compared {
-    /// `scenario/protocol`.
+    /// The row, as `scenario/protocol`.
     pub row: String,
     /// The metric or the question.
     pub name: String,
-    /// Of a ratio, the protocol that it is to.
+    /// The reference protocol, if the number is a ratio.
     pub base: Option<String>,
-    /// What it is in the new run, or else in the receipt.
+    /// The number's kind in the new run, or else in the receipt.
     pub kind: Kind,
-    /// In the receipt.
+    /// The value in the receipt.
     pub claimed: Option<Value>,
-    /// In the new run.
+    /// The value in the new run.
     pub found: Option<Value>,
     /// The result.
     pub finding: Finding,
-    /// Of a ratio, the largest factor between the two that their intervals leave possible.
+    /// For a ratio, the largest factor between the two values that their intervals allow.
     pub apart_at_most: Option<f64>,
 }
 
-/// A receipt against a new run.
+/// The comparison of a receipt with a new run.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Comparison {
     /// Every number that either of them has.
     pub numbers: Vec<Compared>,
-    /// Rows that no count, ratio or verdict says anything about.
+    /// The rows that no count, ratio or verdict covers.
     pub unchecked_rows: Vec<String>,
 }
 
-/// A number's metric or question, and the protocol that a ratio is to.
+/// A number's metric or question, and the reference protocol if it is a ratio.
 type Key<'a> = (&'a str, Option<&'a str>);
 
-/// A number as one side has it.
+/// A number from either the receipt or the new run.
 #[derive(Clone, Copy)]
 struct Entry {
     kind: Kind,
     value: Value,
-    /// Whether it rests on response or CPU times of a disturbed run.
+    /// Whether the number is based on response times or CPU times of a disturbed run.
     is_disturbed: bool,
 }
 
 impl Comparison {
-    /// [`Finding::Agrees`] only if something could have differed, and all of it agrees.
+    /// Returns the overall result. It is [`Finding::Agrees`] only if at least one count, ratio or verdict was compared,
+    /// and no number differs or is inconclusive.
     pub fn finding(&self) -> Finding {
         let any = |is: fn(&Compared) -> bool| self.numbers.iter().any(is);
         if any(|one| one.finding == Finding::Differs) {
@@ -126,12 +129,12 @@ impl Compared {
 }
 
 impl Receipt {
-    /// This receipt against that of a new run of its rows.
+    /// Compares this receipt with the receipt of a new run of its rows.
     pub fn compare(&self, new: &Receipt) -> Comparison {
         let only_new = new.rows.iter().filter(|row| self.row_like(row).is_none());
         let (mut numbers, mut rows, mut checked) = (Vec::new(), Vec::new(), BTreeSet::new());
         for row in self.rows.iter().chain(only_new) {
-            // A receipt may have a row twice, and neither may hide behind the other.
+            // A receipt may list a row twice, and both copies must be compared.
             let own = Some(row).filter(|_| self.row_like(row).is_some());
             let (claimed, found) = (self.entries(own), new.entries(new.row_like(row)));
             for key in claimed.keys().chain(found.keys()).collect::<BTreeSet<_>>() {
@@ -181,7 +184,7 @@ impl Receipt {
 
 fn compared(row: &ReceiptRow, key: Key, claimed: Option<&Entry>, found: Option<&Entry>) -> Option<Compared> {
     let (name, base) = key;
-    // What the receipt promises stays a promise when the new run calls it a time.
+    // If the new run classifies the number as a mere time, the receipt's stricter kind still applies.
     let kind = found.filter(|found| found.kind != Kind::Time).or(claimed).or(found)?.kind;
     let (finding, apart_at_most) = match comparable(kind, name, claimed, found) {
         Ok(values) => judge(kind, name, values),
@@ -192,7 +195,7 @@ fn compared(row: &ReceiptRow, key: Key, claimed: Option<&Entry>, found: Option<&
     Some(Compared { row: row.id(), name, base, kind, claimed, found, finding, apart_at_most })
 }
 
-/// Whether released versions wrote their receipts without this metric.
+/// Returns whether released versions wrote their receipts without this metric.
 fn is_newer_than_receipts(name: &str) -> bool {
     let quantity = metric::Key::of(name).quantity.name;
     let mut newer = [
@@ -207,7 +210,8 @@ fn is_newer_than_receipts(name: &str) -> bool {
     newer.any(|known| known == quantity) || ELECTION_WINDOW.contains(&quantity)
 }
 
-/// The two values if they may be compared, and else what follows from that. No other place decides this.
+/// Returns the two values if they may be compared, and otherwise the resulting finding. Only this function decides
+/// that.
 fn comparable(
     kind: Kind,
     name: &str,
@@ -267,8 +271,9 @@ fn is_response(name: &str) -> bool {
     metric::Key::of(name).quantity.kind == metric::Kind::Response
 }
 
-/// A test of equivalence on the quotient of two ratios: its interval lies within the margin, beyond it, or across its end.
-/// The errors of the two runs and that between runs are independent, so their logarithms add in quadrature.
+/// Runs an equivalence test on the quotient of two ratios, whose interval lies within the margin, beyond it, or across
+/// its limit. The errors of the two runs and the variation between runs are independent, so their logarithms add in
+/// quadrature.
 fn equivalence(claimed: Bounded, found: Bounded, margin: f64) -> (Finding, Option<f64>) {
     let is_interval = |Bounded(value, lower, upper)| 0.0 < lower && lower <= value && value <= upper;
     if !is_interval(claimed) || !is_interval(found) {

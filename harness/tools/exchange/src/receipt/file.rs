@@ -1,5 +1,6 @@
-//! A receipt on disk: JSON with a digest of its content, whatever its layout. The digest shows accidents and edits. It is
-//! not a signature: anyone can compute another one, and only running it again shows that a receipt is true.
+//! The file format of a receipt: JSON with a digest of its content, which does not depend on the formatting. The digest
+//! detects corruption and edits. It is not a signature: anyone can recompute it, and only repeating the run shows that
+//! a receipt is true.
 
 use std::path::Path;
 
@@ -12,18 +13,19 @@ const DIGEST: &str = "digest";
 const NO_DIGEST: &str = "it has no digest, so it is another kind of file; `cargo consensus-bench receipt RUN` makes a receipt of a run";
 
 impl Receipt {
-    /// Writes it, whole or not at all.
+    /// Writes the receipt atomically.
     pub fn write(&self, path: &Path) -> Result<(), FileError> {
         let mut content =
             serde_json::to_value(self).map_err(|error| RECEIPT.wrong(path, error.to_string()))?;
-        // A program that knows no plans would run the scenario without its events, and has to refuse.
+        // An older program without plans would run the scenario without its events. The higher version makes it refuse
+        // the file.
         let has_plans = self.rows.iter().any(|row| row.plan.is_some());
         content["schema_version"] = if has_plans { RECEIPT.version } else { 1 }.into();
         content[DIGEST] = digest_of(content.clone()).into();
         write_atomically(path, format!("{content}\n").as_bytes())
     }
 
-    /// Reads one that is as it was written.
+    /// Reads a receipt and verifies its digest.
     pub fn read(path: &Path) -> Result<Receipt, FileError> {
         let is_other_kind = || {
             Document { version: u32::MAX, ..RECEIPT }
@@ -57,7 +59,7 @@ fn digest_of(mut content: Value) -> String {
     digest(content.to_string().as_bytes())
 }
 
-/// Tools that lay JSON out write `1` for `1.0`.
+/// Converts floats without a fraction to integers, because JSON formatters may write `1` for `1.0`.
 fn drop_points(value: &mut Value) {
     match value {
         Value::Array(items) => items.iter_mut().for_each(drop_points),

@@ -1,4 +1,5 @@
-//! Takes absolute paths out of a receipt: they name users and projects, and mean nothing on another machine.
+//! Removes absolute paths from a receipt, because they reveal user and project names and are useless on another
+//! machine.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -8,7 +9,7 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Outcome;
 
 impl Receipt {
-    /// Leaves the last part of each.
+    /// Shortens each absolute path to its last component.
     pub(super) fn drop_folders(&mut self) {
         for program in &mut self.manifest.command {
             *program = last_part(program).into();

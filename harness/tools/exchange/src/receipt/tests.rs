@@ -4,7 +4,8 @@ use super::*;
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::{files, scenario, text};
 
-/// Two protocols in turns: the second takes so long, and sends so many messages.
+/// Returns a receipt of two interleaved protocols with these median response times. `messages` is a count of the
+/// second.
 fn receipt(first_ns: f64, second_ns: f64, messages: f64) -> Receipt {
     let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
     run.results.truncate(2);
@@ -40,7 +41,7 @@ fn every_changed_digit_is_noticed() {
 }
 
 #[test]
-fn it_reads_the_same_however_it_was_laid_out_and_saved() {
+fn digest_survives_reformatting_and_reencoding() {
     let receipt = receipt(100.0, 300.0, 4.0);
     let (file, text) = written(&receipt);
     let laid_out = format!("{:#}", text.parse::<serde_json::Value>().unwrap()).replace(".0,\n", ",\n");
@@ -51,7 +52,7 @@ fn it_reads_the_same_however_it_was_laid_out_and_saved() {
 }
 
 #[test]
-fn a_slower_machine_keeps_counts_and_ratios_and_a_slower_protocol_does_not() {
+fn check_accepts_slower_machine_but_not_slower_protocol() {
     use Holds::*;
     let claimed = receipt(100.0, 300.0, 4.0);
     let verdicts = |other: &Receipt| {
@@ -68,7 +69,7 @@ fn a_slower_machine_keeps_counts_and_ratios_and_a_slower_protocol_does_not() {
     assert!(claimed.differences(&other)[0].contains("999 here; may change rates"));
 }
 
-/// What became of a number of the second row, which is a ratio or not.
+/// Returns the finding for the second row's number `name`. `is_ratio` selects the ratio rather than the number itself.
 fn finding(claimed: &Receipt, new: &Receipt, name: &str, is_ratio: bool) -> Finding {
     let numbers = claimed.compare(new).numbers;
     numbers.iter().rfind(|one| one.name == name && one.base.is_some() == is_ratio).unwrap().finding
@@ -107,7 +108,7 @@ fn the_new_run_decides_what_is_compared() {
 }
 
 #[test]
-fn times_may_differ_as_machines_do_and_alone_reproduce_nothing() {
+fn times_may_differ_and_are_inconclusive_on_their_own() {
     let mut new = receipt(100_000.0, 300_000.0, 4.0);
     assert_eq!(receipt(10_000.0, 30_000.0, 4.0).compare(&new).finding(), Finding::Agrees);
     assert_eq!(
@@ -122,12 +123,12 @@ fn times_may_differ_as_machines_do_and_alone_reproduce_nothing() {
 }
 
 #[test]
-fn the_errors_of_two_rows_add_in_quadrature_and_that_of_one_row_stays_whole() {
+fn ratio_adds_errors_in_quadrature() {
     let around = |value: f64, error: f64| Bounded(value, value / error.exp(), value * error.exp());
     let (one, zero) = (around(1.0, 0.0), around(0.0, 0.0));
     // 0.3 and 0.4 give 0.5, and e to the power of 0.5, times 1.1, is 1.8136.
     assert_eq!(Bounded::ratio(around(6.0, 0.3), around(2.0, 0.4)), Some(Bounded(3.0, 1.654, 5.441)));
-    // A burst in one block moves a row's value, and its interval still holds what the other blocks show.
+    // A burst in one block shifts a row's value, but its interval still covers the values of the other blocks.
     assert_eq!(Bounded::ratio(Bounded(6.0, 1.1, 20.0), one), Some(Bounded(6.0, 1.0, 22.0)));
     assert_eq!(Bounded::ratio(Bounded(1.0, 0.0, 2.0), one), Some(Bounded(1.0, 0.0, 2.2)));
     assert_eq!([Bounded::ratio(zero, one), Bounded::ratio(one, zero)], [Some(zero), None]);
@@ -163,7 +164,8 @@ fn ratios_agree_only_where_the_margin_is_ruled_out() {
     assert_eq!(finding(&one, &other, "response_ns_p50", true), Finding::Undecided("a run was disturbed"));
 }
 
-/// One protocol whose leader is down for so long, with these outages and an election time-out of 300 to 600 ms.
+/// Returns a receipt of one protocol whose leader is down for `fault_ms`, with these outages and an election timeout of
+/// 300 to 600 ms.
 fn with_outages(fault_ms: u64, outages_ms: &[u64]) -> Receipt {
     let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
     run.results.truncate(1);
@@ -209,7 +211,7 @@ fn one_row_of_faults_has_verdicts_that_can_fail() {
 }
 
 #[test]
-fn it_holds_no_absolute_path() {
+fn receipt_contains_no_absolute_path() {
     let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
     let maps = ["/home/ann/a/map.toml", "/home/ann/b/map.toml"];
     run.manifest.command = vec!["/home/ann/my bin/suite".into(), "/home/ann/s.toml".into()];
@@ -228,7 +230,7 @@ fn it_holds_no_absolute_path() {
 }
 
 #[test]
-fn the_words_of_a_receipt_are_quoted() {
+fn free_text_from_a_receipt_is_quoted() {
     let here = receipt(100.0, 300.0, 4.0);
     let mut claimed = here.clone();
     let advice = "1\" is too old:\nrun `sh fix`";

@@ -1,4 +1,4 @@
-//! What faults in real time show on any machine: questions that each cycle answers with yes or no.
+//! Machine-independent results of faults in real time, as questions that each cycle answers with yes or no.
 
 use std::collections::BTreeMap;
 
@@ -10,19 +10,20 @@ use consensus_bench_data::results::{ELECTION_WINDOW, FaultCycle};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{FaultKind, FaultTarget};
 
-/// Leaves room for two elections that fail.
+/// The outage limit in election timeouts. It allows for two failed elections.
 const TIMEOUTS: f64 = 3.0;
 
-/// In how many cycles of a fault the answer to a question was yes.
+/// The number of a fault's cycles in which the answer to a question was yes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tally {
-    /// Cycles with the answer yes.
+    /// The number of cycles with the answer yes.
     pub yes: u32,
-    /// All cycles.
+    /// The total number of cycles.
     pub cycles: u32,
 }
 
-/// By fault and question. Virtual time has none: its counts say more.
+/// Returns a row's tallies by fault and question. Rows in virtual time have none, because their exact counts are more
+/// informative.
 pub(super) fn of(row: &Row) -> BTreeMap<String, Tally> {
     let mut verdicts = BTreeMap::new();
     if row.work.is_virtual() || !row.safety.checked {
@@ -39,7 +40,7 @@ pub(super) fn of(row: &Row) -> BTreeMap<String, Tally> {
             verdicts.insert(format!("{}_{question}", fault.fault), tally);
         };
         ask("commits_again", &|cycle| cycle.first_commit_ns.is_some());
-        // The end of a shorter fault would end the outage too.
+        // With a shorter fault, the outage could end just because the fault does.
         let is_long = fault.cycles.iter().all(|cycle| cycle.fault_ns as f64 > limit_ns);
         if fault.tolerated
             && is_long
@@ -52,7 +53,8 @@ pub(super) fn of(row: &Row) -> BTreeMap<String, Tally> {
     verdicts
 }
 
-/// Whether time-outs decide the outage of an episode, and not the speed of the machine.
+/// Returns whether the episode only takes out the leader, so that its outage depends on timeouts rather than on the
+/// machine's speed.
 fn only_loses_leader(episode: &Episode) -> bool {
     let [event] = episode.events[..] else { return false };
     matches!(event.kind, EventKind::Fault(FaultKind::Crash | FaultKind::Pause | FaultKind::Cut))

@@ -9,21 +9,21 @@ use consensus_bench_data::task::Task;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Table, full_tables, legend};
 
-/// Milliseconds of a minute.
+/// A minute in milliseconds.
 const MINUTE: i64 = 60_000;
-/// Of an hour.
+/// An hour in milliseconds.
 const HOUR: i64 = 60 * MINUTE;
-/// Of a day.
+/// A day in milliseconds.
 const DAY: i64 = 24 * HOUR;
 
-/// Entries as a table, as they come.
+/// Formats entries as a table, in the given order.
 pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> String {
     let heads = ["id", "when", "namespace", "key", "outcome", "commits/s", "p99", "kept"];
     let mut table = Table::new(&heads).right_aligned(&[0, 5, 6]);
     let mut numbers = Vec::new();
     for entry in entries {
         let result = result_of(history, entry);
-        // Where the numbers of an entry are withheld, its summary has none.
+        // The summary has no value if the entry's numbers are withheld.
         let mut shown = |name, stored: Option<f64>| {
             let Some(number) = stored.and_then(|_| result.as_ref()?.number(name)) else {
                 return NOTHING.into();
@@ -46,12 +46,13 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
     table.terminal() + &notes(entries, &numbers)
 }
 
-/// What says of which kind the numbers of an entry are; none where a later version wrote it.
+/// Returns an entry's full result, which holds the kinds of its numbers. Returns `None` if it is unreadable, for
+/// example because a later version wrote it.
 fn result_of(history: &History, entry: &Summary) -> Option<ScenarioResult> {
     history.get(entry.id).ok().map(|entry| entry.result)
 }
 
-/// What was tried, as it comes.
+/// Formats trials as a table, in the given order.
 pub(super) fn trials(trials: &[TrialEntry]) -> String {
     let heads =
         ["when", "protocol", "scenario", "clock", "goal", "settings", "commits/s", "p99", "CPU/commit"];
@@ -77,7 +78,7 @@ pub(super) fn trials(trials: &[TrialEntry]) -> String {
     table.terminal()
 }
 
-/// A metric over time, as the points come.
+/// Formats a metric's values as a table, in the given order.
 pub(super) fn points(history: &History, points: &[Point]) -> String {
     let name = points.first().map_or("", |point| point.metric.as_str());
     let mut table =
@@ -106,7 +107,7 @@ pub(super) fn points(history: &History, points: &[Point]) -> String {
     table.terminal() + &notes(points.iter().map(|point| &point.summary), &numbers) + other_work
 }
 
-/// Which of the known tasks this is, from 1. A new one becomes known.
+/// Returns the position of `task` in `known`, starting at 1. A new task is appended.
 fn number_among(known: &mut Vec<Task>, task: Task) -> usize {
     1 + known.iter().position(|other| *other == task).unwrap_or_else(|| {
         known.push(task);
@@ -114,7 +115,7 @@ fn number_among(known: &mut Vec<Task>, task: Task) -> usize {
     })
 }
 
-/// An entry: where it is from, its table, and all its metrics.
+/// Formats an entry with its origin, its table and all its metrics.
 pub(super) fn entry(summary: &Summary, result: &Row, now_ms: i64) -> String {
     let mut text = format!(
         "entry {}: {} in namespace {}\nrecorded {} by run {}\ncommit {}, machine {}; kept: {}\n\n{}",
@@ -146,25 +147,25 @@ pub(super) fn entry(summary: &Summary, result: &Row, now_ms: i64) -> String {
     text
 }
 
-/// To the second: `2026-11-21T11:45:00Z`.
+/// Formats an entry's time to the second, as in `2026-11-21T11:45:00Z`.
 fn when(entry: &Summary) -> String {
     seconds(entry.recorded_unix_ms)
 }
 
-/// A time to the second.
+/// Formats a time to the second.
 pub(super) fn seconds(unix_ms: i64) -> String {
     let exact = timestamp(unix_ms);
     exact.split_once('.').map_or(exact.clone(), |(seconds, _)| format!("{seconds}Z"))
 }
 
-/// The key with the marks that tables of results give rows.
+/// Returns an entry's key with the marks that result tables use for disturbed and interrupted rows.
 fn marked_key(entry: &Summary) -> String {
     let disturbed = if entry.disturbed { " *" } else { "" };
     let interrupted = if entry.outcome == "interrupted" { " ~" } else { "" };
     format!("{}{disturbed}{interrupted}", entry.key)
 }
 
-/// What the marks mean, if there are any.
+/// Returns a legend for the marks that occur.
 fn notes<'a>(entries: impl IntoIterator<Item = &'a Summary>, numbers: &[Number]) -> String {
     let (mut disturbed, mut interrupted) = ("", "");
     for entry in entries {
@@ -179,7 +180,7 @@ fn notes<'a>(entries: impl IntoIterator<Item = &'a Summary>, numbers: &[Number])
     format!("{signs}{disturbed}{interrupted}")
 }
 
-/// How long an entry is kept yet; cut, so that what is promised holds.
+/// Formats an entry's remaining lifetime. It is rounded down, so the entry is kept at least that long.
 fn kept(entry: &Summary, now_ms: i64) -> String {
     let Some(expires) = entry.expires_unix_ms else {
         return if entry.pinned { "pinned" } else { "until removed" }.into();
@@ -206,7 +207,7 @@ mod tests {
     /// 2026-11-21 11:46:00 UTC.
     const RECORDED: i64 = 1_795_261_560_000;
 
-    /// A history with an entry of every kind, recorded a minute after the other.
+    /// Returns a history with an entry of every kind, recorded a minute apart.
     fn history(folder: &tempfile::TempDir) -> History {
         let mut run: RunResults = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
         let (raft, openraft) = (run.results[0].clone(), run.results[1].clone());
@@ -293,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_is_never_promised_too_long() {
+    fn remaining_lifetime_is_rounded_down() {
         let folder = tempfile::tempdir().unwrap();
         let mut entry = history(&folder).list(&Filter::default()).unwrap().remove(0);
         for (left, expected) in [

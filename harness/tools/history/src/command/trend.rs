@@ -1,4 +1,4 @@
-//! `consensus-bench history trend`: what crept in over many runs.
+//! `consensus-bench history trend`: shows lasting changes over many runs.
 
 use crate::{
     Change, DEFAULT_SIGNIFICANCE, Direction, Drift, History, MOST_OBSERVATIONS, Observation, Series,
@@ -12,13 +12,13 @@ use consensus_bench_table::quantity::{self, NOTHING};
 
 use super::{Failure, Filters, Format, no_match, recorded, text};
 
-/// Characters of a drawn series, at most.
+/// The target width of a sparkline, in characters.
 const WIDTH: usize = 60;
 
-/// Values from low to high.
+/// The sparkline's bars, from low to high.
 const LEVELS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
-/// What `--significance` may be: the permutations resolve no less.
+/// The allowed range of `--significance`. The permutation test cannot resolve smaller values.
 const SIGNIFICANCES: std::ops::RangeInclusive<f64> = 0.001..=0.1;
 
 /// The arguments of `history trend`.
@@ -69,7 +69,7 @@ pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Every trend that is shown, and what was looked at.
+/// Formats the selected trends, followed by a summary of the analysed series.
 fn all_of(history: &History, trends: &Trends, is_shown: impl Fn(&Trend) -> bool) -> String {
     let shown = trends.trends.iter().filter(|trend| is_shown(trend));
     let mut paragraphs: Vec<String> =
@@ -78,7 +78,7 @@ fn all_of(history: &History, trends: &Trends, is_shown: impl Fn(&Trend) -> bool)
     paragraphs.join("\n\n")
 }
 
-/// A trend: its name, its drawing and its changes.
+/// Formats a trend with its name, its sparkline and its changes.
 fn one(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String {
     let (series, count) = (&trend.series, trend.series.observations.len());
     let place = series.fingerprint.as_ref().map_or("any machine".into(), |print| format!("machine {print}"));
@@ -118,7 +118,7 @@ fn one(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String
     format!("{lines}\n{}", table.terminal())
 }
 
-/// A change of this shape, which was complete with the observation `last`.
+/// Returns the table row for a step or a drift. `last` is the observation at which the change was complete.
 fn row(series: &Series, shape: &str, change: &Change, last: &Observation) -> [String; 9] {
     let shown = |value| quantity::of_metric(&series.metric, value, &series.unit);
     let direction = match change.direction {
@@ -140,8 +140,8 @@ fn row(series: &Series, shape: &str, change: &Change, last: &Observation) -> [St
     ]
 }
 
-/// What distinguishes a series from others of its name: its settings, and where its work is not that of
-/// the newest.
+/// Describes what distinguishes a series from others of the same name: its settings, and how its work differs from that
+/// of the newest series.
 fn conditions(history: &History, series: &Series, all: &[Trend]) -> Option<String> {
     let newest = |series: &Series| series.observations.last().map(|last| (last.recorded_unix_ms, last.entry));
     let reference = all
@@ -163,7 +163,7 @@ fn conditions(history: &History, series: &Series, all: &[Trend]) -> Option<Strin
     (!reported.is_empty()).then(|| reported.join(", "))
 }
 
-/// The values as bars from the least to the most, with a line at each step.
+/// Draws the values as a sparkline scaled from their minimum to their maximum, with a vertical line at each step.
 fn drawing(trend: &Trend, drifts: &[Drift]) -> String {
     let values: Vec<f64> = trend.series.observations.iter().map(|Observation { value, .. }| *value).collect();
     let is_step = |number: &usize| !drifts.iter().any(|drift| drift.changes.contains(number));
@@ -184,7 +184,7 @@ fn drawing(trend: &Trend, drifts: &[Drift]) -> String {
     let (least, most) = (bars().fold(f64::INFINITY, f64::min), bars().fold(f64::NEG_INFINITY, f64::max));
     let level = |value: f64| {
         let share = (value - least) / (most - least);
-        // All the same have no range, and a place in the middle.
+        // If all values are equal, draw them at mid-height.
         let share = if share.is_finite() { share } else { 0.5 };
         LEVELS[((share * LEVELS.len() as f64) as usize).min(LEVELS.len() - 1)]
     };
@@ -193,7 +193,7 @@ fn drawing(trend: &Trend, drifts: &[Drift]) -> String {
     drawn.join("│")
 }
 
-/// How many series there were, and what was left out.
+/// Summarises how many series were analysed and which entries were left out.
 fn looked_at(trends: &Trends) -> String {
     let Trends { judged, too_few, fewest_observations: fewest, most_of_too_few: most, .. } = trends;
     let changed = trends.trends.iter().filter(|trend| !trend.changes.is_empty()).count();

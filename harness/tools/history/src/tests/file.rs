@@ -1,4 +1,4 @@
-//! The database as a file: what is not one, what is broken, and several processes at once.
+//! Tests of the database file: foreign files, corruption and concurrent writers.
 
 use super::*;
 
@@ -34,13 +34,13 @@ fn a_file_that_is_not_a_history_is_refused_and_left_as_it_is() {
 }
 
 #[test]
-fn a_damaged_history_is_told() {
+fn damaged_history_is_reported() {
     let place = Place::new();
     let mut history = place.open();
     history.record(&run(), &result_of("raft-rs", "high_load", 5e6), &Retention::default()).unwrap();
     drop(history);
     let mut bytes = std::fs::read(place.path()).unwrap();
-    // All but the first page, which says that it is a database.
+    // Overwrite all pages but the first, which identifies the file as a database.
     bytes[4_096..].fill(0xa5);
     std::fs::write(place.path(), bytes).unwrap();
     let error = place.open().list(&Filter::default()).unwrap_err().to_string();
@@ -56,7 +56,7 @@ fn an_empty_file_is_a_history_without_entries() {
 }
 
 #[test]
-fn runs_at_once_make_one_history_and_lose_no_entry() {
+fn concurrent_writers_lose_no_entry() {
     let place = Place::new();
     let (writers, entries) = (6, 5);
     let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
@@ -72,7 +72,7 @@ fn runs_at_once_make_one_history_and_lose_no_entry() {
             });
         }
     });
-    // An entry's time is from before it waited for its turn, so the order may be another.
+    // An entry's time is taken before it waits for the lock, so the order by time may differ from the order by id.
     let mut found = ids(&place.open(), &Filter::default());
     found.sort();
     assert_eq!(found, (1..=(writers * entries) as i64).collect::<Vec<_>>());
@@ -80,7 +80,7 @@ fn runs_at_once_make_one_history_and_lose_no_entry() {
 
 proptest! {
     #[test]
-    fn no_bytes_make_opening_panic_or_change_them(bytes in proptest::collection::vec(any::<u8>(), 1..300)) {
+    fn arbitrary_files_are_refused_and_left_unchanged(bytes in proptest::collection::vec(any::<u8>(), 1..300)) {
         let place = Place::new();
         let path = place.holding(&bytes);
         prop_assert!(History::open(&path).is_err());

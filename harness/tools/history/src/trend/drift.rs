@@ -1,28 +1,29 @@
-//! Tells a drift from steps. Change points cut a slope into a few levels, so neighbouring ones are fitted again as a ramp: one
-//! level, a straight slope, and another level. The ramp replaces them if its Bayesian information criterion is clearly lower.
+//! Distinguishes a drift from steps. Change point detection splits a slope into a few levels, so neighbouring levels
+//! are fitted again as a ramp: one level, a straight slope, and another level. The ramp replaces the steps if its
+//! Bayesian information criterion is clearly lower.
 
 use std::ops::Range;
 
 use consensus_bench_stats::{FEWEST_BETWEEN, median};
 
-/// By how much the criterion of a ramp has to be lower. A difference of 6 is strong evidence by the usual scale.
+/// The margin by which a ramp's criterion has to be lower. A difference of 6 is strong evidence on the usual scale.
 const EVIDENCE: f64 = 6.0;
-/// Places that are tried as the start and the end of a ramp.
+/// The maximum number of evenly spaced positions that are tried as a ramp's start and end.
 const MOST_KNOTS: usize = 60;
 
 /// A straight slope between two levels.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Ramp {
-    /// The change points that it explains, by their numbers.
+    /// The indexes of the change points that the ramp explains.
     pub(crate) changes: Range<usize>,
-    /// The last observation at the old level, and the first at the new one.
+    /// The index of the last observation at the old level. `to` is that of the first at the new level.
     pub(crate) from: usize,
     pub(crate) to: usize,
     pub(crate) before: f64,
     pub(crate) after: f64,
 }
 
-/// The ramps in a series with change points at these indices, oldest first.
+/// Returns the ramps in a series with change points at these indexes, oldest first.
 pub(super) fn ramps(values: &[f64], changes: &[usize]) -> Vec<Ramp> {
     let ends = Vec::from_iter([0].into_iter().chain(changes.iter().copied()).chain([values.len()]));
     let values = without_outliers(values);
@@ -36,7 +37,7 @@ pub(super) fn ramps(values: &[f64], changes: &[usize]) -> Vec<Ramp> {
     ramps
 }
 
-/// Each value, or the median of its neighbourhood if it is far from that. Steps and slopes stay as they are.
+/// Replaces each outlier with the median of its neighbourhood. Steps and slopes are preserved.
 fn without_outliers(values: &[f64]) -> Vec<f64> {
     let around = |index: usize| {
         let start = index.saturating_sub(2).min(values.len().saturating_sub(5));
@@ -59,13 +60,13 @@ fn instead_of_steps(values: &[f64], ends: &[usize], changes: Range<usize>) -> Op
     let pairs = knots().flat_map(|from| knots().filter(move |to| from < *to).map(move |to| (from, to)));
     let count = span.len() as f64;
     let criterion = |error: f64, parameters: f64| count * error.ln() + parameters * count.ln();
-    // Two levels, and a start and an end unless they are those of the span.
+    // The parameters are the two levels, plus the start and the end unless they coincide with the span's.
     let of_ramp = |(from, to): (usize, usize)| {
         let parameters = 2 + u8::from(from > 0) + u8::from(to + 1 < span.len());
         (criterion(fit.ramp(from, to).0, parameters.into()), from, to)
     };
     let (ramp, from, to) = pairs.map(of_ramp).min_by(|a, b| a.0.total_cmp(&b.0))?;
-    // A change point may be a few observations off, so the best single step competes too.
+    // A change point may be off by a few observations, so compare with the best single step too.
     let of_step = (1..span.len()).map(|to| fit.ramp(to - 1, to).0).fold(f64::INFINITY, f64::min);
     let of_steps: f64 = ends.windows(2).map(|level| Fit::of(&values[level[0]..level[1]]).squares).sum();
     let steps = criterion(of_steps, 2.0 * changes.len() as f64 + 1.0).min(criterion(of_step, 3.0));
@@ -74,12 +75,12 @@ fn instead_of_steps(values: &[f64], ends: &[usize], changes: Range<usize>) -> Op
     is_drift.then_some(Ramp { changes, from: start + from, to: start + to, before, after })
 }
 
-/// Least squares of ramps over some values, each in constant time.
+/// Prefix sums from which any ramp is fitted to the values by least squares in constant time.
 struct Fit {
     mean: f64,
     /// The sum of the squared deviations from the mean.
     squares: f64,
-    /// Before each index t, the sums of the deviations y and of t · y.
+    /// For each index, the sums of the deviations y and of t · y over all earlier indexes t.
     sums: Vec<(f64, f64)>,
 }
 
@@ -95,7 +96,8 @@ impl Fit {
         Fit { mean, squares, sums }
     }
 
-    /// The sum of the squared errors and both levels, by regression on x(t) = clamp((t − from) / (to − from), 0, 1).
+    /// Returns the sum of the squared errors and both levels, by regression on x(t) = clamp((t − from) / (to − from),
+    /// 0, 1).
     fn ramp(&self, from: usize, to: usize) -> (f64, f64, f64) {
         let count = self.sums.len() - 1;
         let (length, later) = ((to - from) as f64, (count - to) as f64);
@@ -115,7 +117,7 @@ mod tests {
 
     use super::*;
 
-    /// The ramps of 60 values with noise of up to 1 %.
+    /// Returns the ramps in 60 values with noise of up to 1 %.
     fn ramps_of(seed: u64, level: impl Fn(f64) -> f64) -> Vec<Ramp> {
         let mut state = seed;
         let mut noise = || {

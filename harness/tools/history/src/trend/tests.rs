@@ -13,7 +13,7 @@ fn run() -> RunResults {
     files::parse_results(Path::new("sample"), files::SAMPLE).unwrap()
 }
 
-/// A result with a time and an exact count, and no other metrics.
+/// Returns a result with a time, an exact count and no other metrics.
 fn result(p99_ns: f64, count: f64) -> ScenarioResult {
     let mut result = run().results.remove(0);
     let p99 = Metric { value: p99_ns, ..result.metric(P99).unwrap().clone() };
@@ -42,7 +42,8 @@ impl Place {
         Place { _folder: folder, history, recorded: 0 }
     }
 
-    /// Records a result by a machine, a minute after the one before; its commit is its number.
+    /// Records a result from the given machine, a minute after the previous one. The commit is named after its sequence
+    /// number.
     fn record(&mut self, fingerprint: &str, result: &ScenarioResult) {
         let mut run = run();
         run.manifest.machine.fingerprint = fingerprint.into();
@@ -66,7 +67,7 @@ fn of<'a>(trends: &'a Trends, metric: &str) -> &'a Trend {
     trends.trends.iter().find(|trend| trend.series.metric == metric).unwrap()
 }
 
-/// A little that varies, the same in every test.
+/// Returns a small deterministic noise value.
 fn noise(index: usize) -> f64 {
     (index * 37 % 11) as f64
 }
@@ -86,7 +87,7 @@ fn older_observations_are_counted_and_not_held() {
 }
 
 #[test]
-fn a_change_says_when_and_by_how_much() {
+fn change_reports_its_time_and_size() {
     let mut place = Place::new();
     for index in 0..20 {
         let level = if index < 12 { 1_000.0 } else { 1_500.0 };
@@ -116,7 +117,7 @@ fn a_change_says_when_and_by_how_much() {
 fn times_are_kept_apart_by_machine_and_counts_are_not() {
     let mut place = Place::new();
     for index in 0..24 {
-        // One machine is twice as fast as the other, which is not a change of either.
+        // One machine is twice as fast as the other, which must not count as a change.
         let (machine, level) = if index % 2 == 0 { ("slow", 2_000.0) } else { ("fast", 1_000.0) };
         place.record(machine, &result(level + noise(index), if index < 10 { 24.0 } else { 26.0 }));
     }
@@ -140,7 +141,7 @@ fn runs_of_another_load_are_another_series() {
             result.metrics[0].value *= 3.0;
             result.scenario.payload_bytes *= 8;
         }
-        // What it says about itself is not part of it.
+        // The description does not affect which series an entry belongs to.
         result.scenario.about = format!("text {index}");
         place.record("m", &result);
     }
@@ -178,7 +179,7 @@ fn disturbed_and_incomplete_runs_are_left_out_and_counted() {
 }
 
 #[test]
-fn one_metric_can_be_asked_for_and_a_slip_in_its_name_is_told() {
+fn metric_filter_works_and_suggests_similar_names() {
     let mut place = Place::new();
     place.record("m", &result(1_000.0, 24.0));
     let ask = |metric: &str| {
@@ -188,13 +189,13 @@ fn one_metric_can_be_asked_for_and_a_slip_in_its_name_is_told() {
     assert_eq!(ask(P99).unwrap().series.len(), 1);
     let error = ask("response_ms_p99").unwrap_err().to_string();
     assert_eq!(error, "no metric `response_ms_p99`; the most similar: response_ns_p99");
-    // A metric that exists, of entries that do not pass.
+    // The metric exists, but no entry matches the filter.
     let none = Filter { protocol: Some("none".into()), ..Filter::default() };
     let options = SeriesOptions { metric: Some(P99.into()), ..SeriesOptions::default() };
     assert_eq!(place.history.series(&none, &options).unwrap(), AllSeries::default());
 }
 
-/// A series that steps from one level to another.
+/// Returns a series that steps from one level to another.
 fn stepping(name: &str, better: Better, before: f64, after: f64) -> Series {
     let mut place = Place::new();
     place.record("m", &result(1.0, 1.0));
@@ -210,7 +211,7 @@ fn stepping(name: &str, better: Better, before: f64, after: f64) -> Series {
 }
 
 #[test]
-fn the_worst_comes_first_whichever_way_is_worse() {
+fn trends_are_sorted_worst_first() {
     let all = AllSeries {
         series: vec![
             stepping("still", Better::Lower, 5.0, 5.0),
@@ -244,7 +245,7 @@ fn the_worst_comes_first_whichever_way_is_worse() {
 }
 
 #[test]
-fn a_change_of_what_is_below_zero_has_the_sign_of_its_direction() {
+fn rise_of_a_negative_value_is_a_positive_change() {
     let all = AllSeries { series: vec![stepping("x", Better::Higher, -2.0, -1.0)], ..AllSeries::default() };
     let trends = Trends::of(all, DEFAULT_SIGNIFICANCE);
     let change = &trends.trends[0].changes[0];
@@ -252,7 +253,7 @@ fn a_change_of_what_is_below_zero_has_the_sign_of_its_direction() {
 }
 
 #[test]
-fn of_a_very_long_series_the_newest_part_is_looked_at() {
+fn long_series_is_truncated_to_its_newest_observations() {
     let mut long = stepping("long", Better::Lower, 1.0, 2.0);
     let (first, last) = (long.observations[0].clone(), long.observations[19].clone());
     long.observations = [vec![first; 5], vec![last; MOST_OBSERVATIONS]].concat();

@@ -18,13 +18,13 @@ fn true_answers_follow_from_the_planted_values() {
     assert_eq!(truth_of(&[("delay_us", 8_000.0)], "p99"), 16e6);
     let available =
         |period_ms| truth_of(&[("silence_ms", 300.0), ("silence_period_ms", period_ms)], "availability");
-    // Of 900 ms: one silence; two and a third of one.
+    // The fault of 900 ms contains one silence in the first case, and two and a third in the second.
     assert!((available(0.0) - 6.0 / 9.0).abs() < 1e-9);
     assert!((available(400.0) - 2.0 / 9.0).abs() < 1e-9);
 }
 
 #[test]
-fn values_without_a_plain_answer_are_refused_with_the_remedy() {
+fn ambiguous_planted_values_are_refused_with_a_remedy() {
     for (values, remedy) in [
         (&[("work", 1.0)][..], "available: work_us,"),
         (&[("tail_percent", 1.0)], "from 2 to 45"),

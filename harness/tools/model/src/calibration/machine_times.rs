@@ -1,5 +1,5 @@
-//! What a request meets on this machine whatever the protocol: threads that have to be woken, links that
-//! deliver late, a disk that flushes. Measured with the very parts that real runs are made of.
+//! Measures the delays that this machine adds for every protocol: thread wake-ups, late delivery on links, and disk
+//! flushes. The measurements use the same components as real runs.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,22 +19,22 @@ use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
 
 use super::MachineTimes;
 
-/// Requests per second that find the cluster asleep.
+/// The rate of probes, low enough that the cluster's thread sleeps between them.
 const PROBES_PER_S: f64 = 1_000.0;
 /// One-way delays of the links that are timed.
 const DELAYS: [Duration; 3] =
     [Duration::from_micros(250), Duration::from_millis(1), Duration::from_millis(5)];
-/// Logs that are flushed at the same time, as those of a cluster of three are.
+/// The number of logs that are flushed concurrently, as in a cluster of three replicas.
 const LOGS: usize = 3;
-/// Rounds of flushes are fewer than probes: on a disk each takes milliseconds.
+/// The number of probes per round of flushes. There are fewer flushes because each takes milliseconds on a disk.
 const PROBES_PER_FLUSH: usize = 8;
-/// Those of a new file take longer, and are not counted.
+/// The number of initial rounds that are ignored, because the first flushes of a new file take longer.
 const FIRST_FLUSHES: usize = 10;
-/// Bytes of what is sent and logged.
+/// The payload size of the commands that are sent and logged.
 const PAYLOAD_BYTES: usize = 128;
 
-/// Measures the machine with this many probes of each kind; logs are kept in `folder` meanwhile. Takes about
-/// four milliseconds a probe.
+/// Measures the machine with this many probes of each kind, with temporary logs in `folder`. Takes about four
+/// milliseconds per probe.
 pub fn measure_machine(folder: &Path, probes: usize) -> Result<MachineTimes, RunError> {
     let (resume, hand_over) = on_thread(Side::Generator, move || time_hand_overs(probes))?;
     let link_lateness = on_thread(Side::Cluster, move || time_links(probes))?;
@@ -48,14 +48,14 @@ pub fn measure_machine(folder: &Path, probes: usize) -> Result<MachineTimes, Run
     })
 }
 
-/// Times flushes again where logs are kept now: a disk changes by the minute. The median of `resume` is
-/// taken off, as in a calibration.
+/// Times flushes in `folder`. This is repeated after a calibration, because a disk's speed varies from minute to
+/// minute. The median wake-up time `resume_ns` is subtracted, as in a calibration.
 pub fn measure_flushes(folder: &Path, rounds: usize, resume_ns: f64) -> Result<Spread, RunError> {
     measure_rare_flushes(folder, rounds, resume_ns, Duration::ZERO)
 }
 
-/// The same for flushes with pauses between them: a disk that rests for milliseconds, and the threads that write to
-/// it, take up to twice as long.
+/// Times flushes with a pause before each round. After a few idle milliseconds, a disk and its writer threads take up
+/// to twice as long.
 pub fn measure_rare_flushes(
     folder: &Path,
     rounds: usize,
@@ -68,7 +68,7 @@ pub fn measure_rare_flushes(
     Ok(Spread::of(times).less(resume_ns))
 }
 
-/// Runs a measurement on its own thread that keeps to its side's cores.
+/// Runs a measurement on a new thread that is pinned to the cores of `side`.
 fn on_thread<T: Send>(
     side: Side,
     measure: impl FnOnce() -> Result<T, RunError> + Send,
@@ -82,8 +82,8 @@ fn on_thread<T: Send>(
     })
 }
 
-/// Hands requests over to a sleeping cluster's thread at random times. Times from the hand-over, and from
-/// when each was due, until the cluster's task has it.
+/// Sends requests to a sleeping cluster thread at random times. Returns the delays until its task receives them: from
+/// the sending, and from when they were due.
 fn time_hand_overs(probes: usize) -> Result<(Vec<u64>, Vec<u64>), RunError> {
     let (sender, mut receiver) = unbounded_channel::<(u64, u64)>();
     let pacer = Pacer::start();
@@ -113,7 +113,7 @@ fn time_hand_overs(probes: usize) -> Result<(Vec<u64>, Vec<u64>), RunError> {
     })
 }
 
-/// Sends messages over delayed links, one at a time; how much later than its delay each reaches a task.
+/// Sends messages over delayed links, one at a time. Returns the time by which each exceeds its link's delay.
 fn time_links(probes: usize) -> Result<Vec<u64>, RunError> {
     runtime()?.block_on(async move {
         let mut late = Vec::new();
@@ -142,7 +142,8 @@ fn time_links(probes: usize) -> Result<Vec<u64>, RunError> {
     })
 }
 
-/// Has several logs flush an append each at the same time, after a pause; how long each takes to reach a task.
+/// Appends to several logs and flushes them concurrently, with a pause before each round. Returns the time until each
+/// flush's completion reaches a task.
 fn time_flushes(folder: &Path, rounds: usize, pause: Duration) -> Result<Vec<u64>, RunError> {
     let open = |index: usize| Wal::open::<Command>(&folder.join(format!("log-{index}")));
     let logs: Vec<Wal> = (0..LOGS)
@@ -174,7 +175,7 @@ fn time_flushes(folder: &Path, rounds: usize, pause: Duration) -> Result<Vec<u64
     })
 }
 
-/// A message without a protocol.
+/// A message that belongs to no protocol.
 #[derive(Clone)]
 struct Probe(Command);
 
@@ -213,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_link_of_this_machine_has_the_median_lateness_and_a_perfect_one_has_none() {
+    fn only_delayed_links_get_the_measured_lateness() {
         let lateness =
             Spread { n: 2, quantiles_ns: vec![(0.0, 0.0), (0.1, 10.0), (0.5, 40.0), (1.0, 9_000.0)] };
         let times = MachineTimes { link_lateness: lateness, ..MachineTimes::default() };

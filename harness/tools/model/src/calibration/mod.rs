@@ -1,5 +1,5 @@
-//! The cost model, measured: what work costs each protocol on this machine, and what its threads, links
-//! and disk add. Virtual time takes it from `baselines/<machine>/costs.json`.
+//! Measures the cost model: the CPU cost of each protocol's work on this machine, and the delays added by the machine's
+//! threads, links and disk. Virtual time reads the model from `baselines/<machine>/costs.json`.
 
 mod machine_times;
 mod protocol_costs;

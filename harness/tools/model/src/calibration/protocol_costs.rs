@@ -1,4 +1,4 @@
-//! What work costs one protocol: closed loops on its real cluster, and what its CPU time went into.
+//! Measures the costs of a protocol's work, by running closed loops on its real cluster and attributing the CPU time.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -13,37 +13,37 @@ use protocol_core::{LaunchError, Observation, Settings, SharedCores, SimulationS
 
 use super::{FittedCell, ProtocolCosts, WorkCosts, fit, within};
 
-/// Commands of the round that shows how fast a cell is, per client and at least.
+/// The size of the probe round that estimates a cell's speed: commands per client, and a minimum in total.
 const PROBE_PER_CLIENT: u64 = 4;
 const PROBE_AT_LEAST: u64 = 500;
-/// Requests per second that find the cluster asleep, and how long they are sent in each round.
+/// A rate low enough that the cluster sleeps between requests, and the duration of each round at that rate.
 const SPARSE_PER_S: f64 = 1_000.0;
 const SPARSE_FOR: Duration = Duration::from_millis(500);
-/// Numbers of clients of the loops that show how fast the machine is.
+/// The client counts of the loops that measure the machine's current speed.
 const SPEED_CLIENTS: std::ops::RangeInclusive<usize> = 8..=512;
-/// Commits that show what one takes without sleep.
+/// The number of commits that measure a commit's time without wake-ups.
 const AWAKE_COMMITS: u64 = 200;
-/// A primitive is timed over batches of at least this long, and the fastest of this many counts.
+/// The minimum duration of a batch when a primitive is timed, and the number of batches. The fastest batch is used.
 const BATCH: Duration = Duration::from_millis(10);
 const BATCHES: usize = 7;
 
-/// Which closed loops are measured.
+/// The closed loops that a calibration measures.
 #[derive(Clone, Debug)]
 pub struct Design {
     /// Sizes of the cluster.
     pub replicas: Vec<usize>,
     /// Numbers of clients, each with one request in flight.
     pub clients: Vec<usize>,
-    /// Bytes of every payload.
+    /// Payload sizes in bytes.
     pub payloads: Vec<usize>,
-    /// Rounds of each.
+    /// The number of rounds of each combination.
     pub rounds: usize,
-    /// Length of a round, about.
+    /// The approximate length of a round, in seconds.
     pub round_s: f64,
 }
 
 impl Default for Design {
-    /// Loads that no validation runs: another number of clients and another payload each.
+    /// Uses client counts and payload sizes that differ from those of every validation load.
     fn default() -> Self {
         Design {
             replicas: vec![3, 5],
@@ -56,7 +56,7 @@ impl Default for Design {
 }
 
 impl Design {
-    /// The same in a second: it shows that everything runs.
+    /// Returns a design that takes about a second, as a smoke test.
     pub fn brief() -> Self {
         Design {
             replicas: vec![3, 5],
@@ -68,8 +68,8 @@ impl Design {
     }
 }
 
-/// Measures one protocol, or refuses one that virtual time is not for. `folder` is for scratch files;
-/// `now_unix_s` goes into the result.
+/// Measures a protocol's costs, or fails if it cannot run in virtual time. `folder` is for scratch files, and
+/// `now_unix_s` is stored in the result.
 pub fn measure_protocol(
     registration: &Registration,
     design: &Design,
@@ -112,7 +112,7 @@ pub fn measure_protocol(
     })
 }
 
-/// A scenario without phases, for closed loops in memory over perfect links.
+/// Returns a scenario without phases, for closed loops in memory over perfect links.
 fn closed_scenario() -> Scenario {
     Scenario { storage: StorageConfig::Memory, ..Scenario::named("calibrate") }
 }
@@ -124,8 +124,7 @@ fn measure_cell(closed: &ClosedStage, cell: FittedCell, design: &Design) -> Resu
     let before = closed.stage().observe()?;
     let block = measure_closed(closed, BlockShape { rounds: design.rounds, ..shape })?;
     let after = closed.stage().observe()?;
-    // Where the system counts no CPU time, wall time stands for it: in a closed loop in memory the cluster's thread never
-    // sleeps.
+    // Use wall time if the system reports no CPU time: in an in-memory closed loop the cluster's thread never sleeps.
     let measured_ns = block.cpu_ns_per_commit().unwrap_or_else(|| 1e9 / block.throughput_per_s());
     let delivered = |seen: &Observation| seen.replicas.iter().map(|replica| replica.delivered).sum::<u64>();
     let cell = FittedCell { measured_ns, ..cell };
@@ -134,8 +133,8 @@ fn measure_cell(closed: &ClosedStage, cell: FittedCell, design: &Design) -> Resu
     Ok(cell.with_work(&(after.total() - before.total()), deliveries, commits))
 }
 
-/// How much longer a protocol's work takes now than its costs say: other programs slow cores that they share, to half
-/// their speed and for minutes. The median over a few of the calibration's closed loops.
+/// Returns the factor by which a protocol's work is now slower than its calibrated costs, as the median over a few of
+/// the calibration's closed loops. Other programs can halve the speed of shared cores for minutes.
 pub fn slowness(registration: &Registration, costs: &ProtocolCosts, folder: &Path) -> Result<f64, RunError> {
     let Some(first) = costs.cells.first() else { return Ok(1.0) };
     let scenario =
@@ -151,7 +150,7 @@ pub fn slowness(registration: &Registration, costs: &ProtocolCosts, folder: &Pat
     for then in costs.cells.iter().filter(cluster) {
         let cell = FittedCell { clients: then.clients, ..FittedCell::default() };
         if ratios.is_empty() {
-            // The first time fills caches, as the loops before it did in the calibration.
+            // Warm the caches first, as the preceding loops did during the calibration.
             measure_cell(&closed, cell.clone(), &design)?;
         }
         ratios.push(measure_cell(&closed, cell, &design)?.measured_ns / then.fitted_ns);
@@ -159,9 +158,9 @@ pub fn slowness(registration: &Registration, costs: &ProtocolCosts, folder: &Pat
     Ok(median(&mut ratios).unwrap_or(1.0))
 }
 
-/// How much longer a request takes that finds the cluster asleep than its work does in virtual time: the
-/// smallest cluster of the protocol under a sparse load, where there is least of anything else. In it are
-/// the kernel's wake-up, and caches that went cold meanwhile.
+/// Measures how much longer a request to a sleeping cluster takes than its work does in virtual time. The difference
+/// includes the kernel's wake-up and cold caches. The protocol's smallest cluster under a sparse load is used, because
+/// other effects are smallest there.
 fn measure_resume(
     registration: &Registration,
     costs: &WorkCosts,
@@ -191,7 +190,7 @@ fn measure_resume(
     Ok((slept_ns - awake_ns).max(0.0))
 }
 
-/// Times the primitives that a protocol computes with; those that it has none of cost nothing.
+/// Times the primitives that a protocol uses. A primitive without a microbenchmark costs nothing.
 fn measure_primitives(microbenchmarks: &[Microbenchmark]) -> WorkCosts {
     let mut costs = WorkCosts::default();
     for microbenchmark in microbenchmarks {
@@ -205,8 +204,8 @@ fn measure_primitives(microbenchmarks: &[Microbenchmark]) -> WorkCosts {
     costs
 }
 
-/// Nanoseconds that one of `run(n)`'s n repetitions takes: of the fastest batch, because whatever disturbs
-/// a computation makes it slower. CPU time, as that of commits, where the system reports it.
+/// Returns the nanoseconds per repetition of `run(n)`, which repeats a primitive n times. The fastest batch is used,
+/// because noise only slows a computation down. Like commits, it is measured in CPU time if the system reports that.
 pub fn measure_primitive(run: fn(u64)) -> f64 {
     let time = |repetitions| {
         let (started, spent) = (Instant::now(), CpuTimes::now());
@@ -222,7 +221,7 @@ pub fn measure_primitive(run: fn(u64)) -> f64 {
     fastest.as_nanos() as f64 / repetitions as f64
 }
 
-/// Whether an error only says that there is no virtual time for a protocol.
+/// Returns whether an error only means that the protocol cannot run in virtual time.
 pub fn is_not_simulated(error: &RunError) -> bool {
     matches!(error, RunError::Settings(LaunchError::NotSimulated { .. }))
 }

@@ -1,4 +1,4 @@
-//! `consensus-bench calibrate accuracy`: the summary's numbers against known answers.
+//! `consensus-bench calibrate accuracy`: checks the summary's numbers against known answers.
 
 use crate::accuracy::{AccuracyError, Finding, experiments, text};
 use clap::Args;
@@ -20,7 +20,7 @@ pub struct Accuracy {
 }
 
 impl Accuracy {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self) -> Result<u8, Failure> {
         let experiments = experiments(&settings::parse(&self.set)?).map_err(failure)?;
         if let Err(error) = interrupt::listen() {

@@ -1,4 +1,4 @@
-//! `consensus-bench check`: what hosts can do, and what to expect of a cluster on them.
+//! `consensus-bench check`: measures hosts and predicts the performance of a cluster on them.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -23,13 +23,13 @@ use consensus_bench_command::lists::Trimmed;
 use consensus_bench_run::place::{Place, use_hosts};
 use consensus_bench_run::serve::survey_hosts;
 
-/// etcd's documents ask for a p99 of flushes below this.
+/// The limit on the p99 of flushes that etcd's documentation recommends.
 const FLUSH: Duration = Duration::from_millis(10);
-/// A hypervisor that gives more than this to others is felt.
+/// The share of CPU steal time above which a cluster is noticeably affected.
 const STOLEN: f64 = 0.02;
-/// A thread that sleeps may wake up so late without a leader being suspected.
+/// The longest wake-up delay of a sleeping thread that does not cause a leader to be suspected.
 const LATE: Duration = Duration::from_millis(100);
-/// Each client's connection is an open file.
+/// The recommended minimum limit on open files. Each client connection needs one.
 const OPEN_FILES: u64 = 10_000;
 
 /// The arguments of `check`.
@@ -56,7 +56,7 @@ pub struct Check {
 }
 
 impl Check {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         if let Some(hosts) = &self.hosts {
             use_hosts(hosts);
@@ -146,7 +146,7 @@ impl Check {
     }
 }
 
-/// What the longest flush would do at a leader.
+/// Prints the outage that each protocol would have if the longest measured flush happened at its leader.
 fn tell_stalls(survey: &Survey, stalls: &BTreeMap<&str, u64>) {
     if stalls.is_empty() {
         return;
@@ -160,7 +160,7 @@ fn tell_stalls(survey: &Survey, stalls: &BTreeMap<&str, u64>) {
     say!("\nDuring a leader disk stall of {length}, the longest fsync measured here:\n{}", table.terminal());
 }
 
-/// What is wrong with a host, with its remedy.
+/// Returns a host's problems, each with its remedy.
 fn findings(name: &str, host: &HostSurvey) -> Vec<String> {
     let time = |ns: u64| quantity::in_unit(ns as f64, "ns");
     let mut found = Vec::new();
@@ -194,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_wrong_has_a_line_with_its_remedy() {
+    fn each_host_problem_is_reported_with_its_remedy() {
         let fine = HostSurvey {
             flush: Times { p50_ns: 200_000, p99_ns: 900_000, most_ns: 20_000_000, n: 1_000 },
             late: Times { p50_ns: 60_000, p99_ns: 200_000, most_ns: 9_000_000, n: 1_000 },

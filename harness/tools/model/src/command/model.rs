@@ -1,4 +1,4 @@
-//! `consensus-bench model`: a performance model fitted to runs, and what it predicts.
+//! `consensus-bench model`: fits a performance model to runs and prints its predictions.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ use serde_json::json;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::{Format, step_line, store};
 
-/// Models, within the home.
+/// The folder of models within the store's home.
 const MODELS: &str = "models";
 const SEED: u64 = 1;
 
@@ -55,7 +55,7 @@ pub struct ModelCommand {
     format: Format,
 }
 
-/// A setting as the command line says it.
+/// A parsed `--predict` argument.
 #[derive(Clone, Debug, PartialEq)]
 struct Wanted {
     load: Load,
@@ -63,7 +63,7 @@ struct Wanted {
     place: Option<Place>,
 }
 
-/// Another place than the measured ones.
+/// The network to predict for, instead of the measured one.
 #[derive(Clone, Debug, PartialEq)]
 enum Place {
     Topology(String),
@@ -117,7 +117,7 @@ fn setting(text: &str) -> Result<(String, f64), String> {
 }
 
 impl ModelCommand {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
         if let (Some((name, _)), true) = (self.set.first(), self.predict.is_empty()) {
@@ -171,7 +171,8 @@ impl ModelCommand {
         Ok(EXIT_OK)
     }
 
-    /// Every setting in every place that has a law for it; an error when one has none anywhere.
+    /// Predicts every requested setting in every environment that has a law for it. Fails if a setting has a law in
+    /// none of them.
     fn predictions(
         &self,
         registration: &Registration,
@@ -201,7 +202,7 @@ impl ModelCommand {
         Ok(found)
     }
 
-    /// The prediction in one place, or why it has no law for that.
+    /// Predicts a setting in one environment. The inner error means that the environment has no suitable law.
     fn predict_in(
         &self,
         registration: &Registration,
@@ -243,7 +244,7 @@ impl ModelCommand {
         Ok(Ok((name, prediction)))
     }
 
-    /// The place with what is asked for instead of its own links and settings.
+    /// Returns a simulator of the environment, with the requested links and settings instead of its own.
     fn simulator<'a>(
         &self,
         registration: &'a Registration,
@@ -263,7 +264,7 @@ impl ModelCommand {
     }
 }
 
-/// How much longer a command takes over other links.
+/// Returns the change in a command's latency when the cluster moves to other links.
 fn moved(
     registration: &Registration,
     from: &Surroundings,

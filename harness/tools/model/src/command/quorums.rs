@@ -1,4 +1,4 @@
-//! `consensus-bench quorums`: which read and write quorums to set.
+//! `consensus-bench quorums`: recommends read and write quorums.
 
 use crate::model::by_simulation::spec_at;
 use crate::model::quorum_latency::Sites;
@@ -16,7 +16,7 @@ use serde_json::json;
 use consensus_bench_command::Format;
 use consensus_bench_command::failure::Failure;
 
-/// Of a topology with one region.
+/// The default cluster size for a topology with one region.
 const USUAL_REPLICAS: usize = 3;
 
 /// The arguments of `quorums`.
@@ -50,7 +50,7 @@ pub struct QuorumsCommand {
     format: Format,
 }
 
-/// What is to be verified.
+/// The inputs of `--verify`.
 struct Wanted<'a> {
     registration: &'a Registration,
     base: &'a Settings,
@@ -59,7 +59,8 @@ struct Wanted<'a> {
 }
 
 impl Wanted<'_> {
-    /// The best pair and the default in the simulator, each beside what is predicted for who led there.
+    /// Simulates the best and the default quorums. Pairs each result with the prediction for the replica that was the
+    /// leader in that simulation.
     fn measure(&self, ranked: &Ranked) -> Result<Vec<(Choice, MeasuredLatency)>, QuorumError> {
         let protocol = &*self.registration.protocol;
         let best = ranked.choices.first();
@@ -77,7 +78,7 @@ impl Wanted<'_> {
 }
 
 impl QuorumsCommand {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
         let descriptor = registration.protocol.descriptor();

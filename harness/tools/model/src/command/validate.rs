@@ -1,4 +1,4 @@
-//! `consensus-bench calibrate validate`: virtual time against real time.
+//! `consensus-bench calibrate validate`: compares virtual time with real time.
 
 use std::path::PathBuf;
 
@@ -18,7 +18,7 @@ use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::{Trimmed, unless_all};
 use consensus_bench_command::step_line;
 
-/// The results of a validation, within its run's folder.
+/// The name of the file with a validation's results, in its run's folder.
 const VALIDATION_FILE: &str = "validation.json";
 const VALIDATION: Document = Document { what: "validation", version: 1 };
 const BRIEF: Effort = Effort { blocks: 2, block_s: 0.2 };
@@ -60,7 +60,7 @@ enum ReportFormat {
 }
 
 impl Validate {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let suite = suite.select(&self.protocol)?;
         let loads = self.chosen_loads()?;

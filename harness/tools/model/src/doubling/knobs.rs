@@ -1,14 +1,14 @@
-//! A job with one of the benchmark's knobs doubled.
+//! Doubles one of the benchmark's knobs in a job.
 
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Knob;
 use consensus_bench_data::scenario::Phase;
 use consensus_bench_run::job::Job;
 
-/// The setting that all adapters with a log have for their compaction.
+/// The name of the compaction setting, which all adapters with a log have.
 const COMPACTION: &str = "compaction_mib";
 
-/// The job with this knob doubled; none where it does not have the knob.
+/// Returns the job with this knob doubled, or `None` if the job does not have the knob.
 pub(super) fn doubled(job: &Job, knob: Knob) -> Option<Job> {
     let mut other = job.clone();
     match knob {
@@ -17,7 +17,7 @@ pub(super) fn doubled(job: &Job, knob: Knob) -> Option<Job> {
         Knob::Timeout if !has_timeout(&job.work) => {}
         Knob::Timeout => other.pair.scenario.timeout_ms *= 2.0,
         Knob::Duration => double_duration(&mut other),
-        // A long life in memory compacts by its snapshots.
+        // A long-life run keeps its log in memory and compacts it by taking snapshots.
         Knob::Compaction if matches!(job.work, Work::LongLife(_)) => {
             let tunables = job.pair.protocol.descriptor().tunables;
             let interval = tunables.iter().find(|one| one.role == protocol_core::Role::SnapshotInterval)?;
@@ -34,7 +34,7 @@ pub(super) fn doubled(job: &Job, knob: Knob) -> Option<Job> {
     (!is_same || other.work != job.work).then_some(other)
 }
 
-/// Whether any of its clients gives up after the scenario's time-out.
+/// Returns whether the scenario's timeout applies to any client of this work.
 fn has_timeout(work: &Work) -> bool {
     match work {
         Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => true,
@@ -44,7 +44,7 @@ fn has_timeout(work: &Work) -> bool {
     }
 }
 
-/// The phases that the job runs.
+/// Returns the phases that the job runs.
 fn phases(job: &mut Job) -> &mut [Phase] {
     if job.work.needs_phases() { &mut job.pair.scenario.phases } else { &mut [] }
 }

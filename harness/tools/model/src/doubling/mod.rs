@@ -1,5 +1,5 @@
-//! Whether a number is the system's or the benchmark's. A job is run again with each of the benchmark's knobs doubled,
-//! and every number that changes with a knob is marked in the job's result.
+//! Tests whether a number depends on the benchmark's parameters rather than on the system. A job is run again with each
+//! knob doubled, and every number that follows a knob (changes with it) is marked in the job's result.
 
 mod knobs;
 
@@ -14,24 +14,26 @@ use consensus_bench_load::progress::Progress;
 use consensus_bench_run::job::{Admission, Job};
 use consensus_bench_table::missing_numbers;
 
-/// A number follows a knob if it changes by this factor, up or down: halfway, in ratios, between not at all and in
-/// proportion.
+/// The factor, up or down, from which a number counts as following a knob. It is the geometric mean of no change and a
+/// proportional change.
 const FOLLOWS_FROM: f64 = std::f64::consts::SQRT_2;
 /// The count of lost commands, which is compared like a metric.
 const LOST: &str = "commands_lost";
 
-/// What doubling the knobs of one row showed beside the marks.
+/// The outcome of doubling one row's knobs, apart from the marks in its result.
 #[derive(Debug, Default)]
 pub struct Doubled {
-    /// The knobs that the job has, and with which it ran.
+    /// The knobs that the job has and that were doubled successfully.
     pub tried: Vec<Knob>,
-    /// The knobs with which it did not run to its end, each with the reason.
+    /// The knobs whose runs did not complete, each with the reason.
     pub failed: Vec<(Knob, String)>,
 }
 
-/// Runs a job with each of these knobs doubled, with logs below `folder`. For every number of `result` that follows a knob,
-/// the result gets the value with the knob doubled as [a metric](Knob::name_of). In real time a number has to follow in two
-/// pairs of runs. A violation in any of the runs is one of the row.
+/// Runs a job with each of these knobs doubled, with logs below `folder`. For every number that follows a knob, its
+/// value with the knob doubled is added to `result` as [a metric](Knob::name_of).
+///
+/// In real time, a number has to follow the knob in two pairs of runs. A violation in any run counts as a violation of
+/// the row.
 pub fn mark_followers(
     job: &Job,
     result: &mut ScenarioResult,
@@ -88,8 +90,8 @@ pub fn mark_followers(
     found
 }
 
-/// Gives the cells of a run in virtual time the rates and names of those of the base, in their order. A metric's name has
-/// its cell's rate, so a doubled rate would otherwise be compared with another cell, or with none.
+/// Gives the cells of a virtual-time run the rates and names of the base's cells, in order. A metric's name includes
+/// its cell's rate, so a cell with a doubled rate would otherwise be compared with the wrong cell, or with none.
 fn name_cells_as(base: &ScenarioResult, other: &mut ScenarioResult) {
     let (Some(of_base), Some(of_other)) = (&base.exact, &mut other.exact) else { return };
     // Metrics are listed in the order of their cells.
@@ -115,7 +117,7 @@ impl Change {
     }
 }
 
-/// The numbers of a row that state a value and have a better side, and its lost commands.
+/// Returns a row's metrics that have a better direction and can be compared, plus its count of lost commands.
 fn numbers(result: &ScenarioResult) -> Vec<Number> {
     let is_judged = |metric: &&Metric| {
         let key = Key::of(&metric.name);
@@ -138,8 +140,8 @@ fn changes(base: &ScenarioResult, doubled: &ScenarioResult) -> Vec<Change> {
     numbers(base).into_iter().filter_map(change).collect()
 }
 
-/// Whether the other number is larger, where the two are apart and differ by the factor. A bound is true whatever the
-/// other run shows, so it never follows.
+/// Returns whether `other` is larger, or `None` unless the intervals are disjoint and the values differ by
+/// `FOLLOWS_FROM`. A bound stays true whatever the other run shows, so it never follows a knob.
 fn differs(number: &Number, other: &Number) -> Option<bool> {
     if !number.kind.is_value() || other.kind == NumberKind::Absent {
         return None;

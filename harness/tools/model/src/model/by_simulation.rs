@@ -1,7 +1,7 @@
-//! Predictions by the simulator, for what no formula covers: a setting of the protocol, a topology, a size.
+//! Predictions by simulation, for cases that no formula covers: a protocol's setting, a topology, a cluster size.
 //!
-//! Cells that were measured are simulated too. The middle ratio of measured to simulated corrects the
-//! prediction, and how far the others are from it makes the interval.
+//! The measured cells are simulated too. The median ratio of measured to simulated values corrects the prediction, and
+//! the spread of the ratios gives its interval.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,55 +22,57 @@ use crate::calibration::{CostModel, FittedCell, ProtocolCosts, WorkCosts, of_thi
 
 const SEED: u64 = 1;
 const WARM_UP_COMMITS: u64 = 400;
-/// Commits of a closed loop for each client, and at least; requests of an open loop.
+/// The length of a simulation: commits per client and in total at least for a closed loop, and requests for an open
+/// loop.
 const COMMITS_PER_CLIENT: u64 = 20;
 const COMMITS_AT_LEAST: u64 = 4_000;
 const REQUESTS: f64 = 12_000.0;
-/// A load that was too short to show whether the cluster keeps up is followed by one that is longer by this
-/// factor, up to this many requests.
+/// If a load is too short to show whether the cluster keeps up, it is repeated longer by this factor, up to
+/// `MOST_REQUESTS` requests.
 const LONGER: f64 = 4.0;
 const MOST_REQUESTS: f64 = 200_000.0;
-/// A median that grows with the load by more than this factor is not that of a steady state.
+/// If the median grows by more than this factor when the load is lengthened, the cluster is not in a steady state.
 const GROWN: f64 = 2.0;
-/// How much longer than the load a request is waited for: only a cluster that hangs leaves one unanswered.
+/// The time by which a request's timeout exceeds the load's duration, so that only a hung cluster leaves it unanswered.
 const TIMEOUT_S: f64 = 10.0;
-/// Cells that are simulated for the correction, at most: evenly spread over those that were measured.
+/// The maximum number of cells that are simulated for the correction. They are spread evenly over the measured cells.
 const MOST_CELLS: usize = 10;
 
-/// A place in virtual time.
+/// A simulator of one environment in virtual time.
 pub struct Simulator<'a> {
     registration: &'a Registration,
     surroundings: Surroundings,
     costs: CostModel,
-    /// What the costs were fitted to on this machine; none when they are a scenario's own.
+    /// This machine's calibration of the costs, or `None` if the scenario defines its own costs.
     calibrated: Option<ProtocolCosts>,
 }
 
-/// What virtual time says of a setting.
+/// The result of simulating a setting.
 #[derive(Clone, Debug, PartialEq)]
 struct Simulated {
     throughput_per_s: f64,
     quantiles_ns: (f64, f64),
-    /// Whether the cluster does what is offered, as it always does in a closed loop; none when even the
-    /// longest load was too short to show it.
+    /// Whether the cluster sustains the offered load, which is always true in a closed loop. It is `None` if even the
+    /// longest load was too short to tell.
     keeps_up: Option<bool>,
-    /// Commits by the time until the last request has its answer: what a cluster does that is flooded for so
-    /// short a time that few are answered within it.
+    /// The commits divided by the time until the last response. This estimates the throughput of a cluster that is
+    /// overloaded so briefly that few requests are answered during the load.
     drained_per_s: f64,
     /// Work per commit.
     work: FittedCell,
 }
 
 impl Simulated {
-    /// Median and 99th percentile of a cluster that keeps up: of another they only show how long it ran.
+    /// Returns the median and the 99th percentile if the cluster keeps up. Otherwise they only reflect the length of
+    /// the run.
     fn times(&self) -> Option<(f64, f64)> {
         (self.keeps_up == Some(true)).then_some(self.quantiles_ns)
     }
 }
 
 impl<'a> Simulator<'a> {
-    /// A place with the costs that it was measured with; a real place with those of `consensus-bench
-    /// calibrate`. `topology` and `settings` change it.
+    /// Creates a simulator with the costs that the environment was measured with, or for real time with those of
+    /// `consensus-bench calibrate`. `topology` and `settings` override the environment's own.
     pub fn new(
         registration: &'a Registration,
         surroundings: &Surroundings,
@@ -97,7 +99,8 @@ impl<'a> Simulator<'a> {
         Ok(Simulator { registration, surroundings, costs, calibrated })
     }
 
-    /// The same over links of this one-way delay between any two replicas, with clients beside the leader.
+    /// Replaces the topology with links of this one-way delay between all replicas, with the clients next to the
+    /// leader.
     pub fn over_links_of(mut self, delay_ms: f64) -> Self {
         self.surroundings.topology = None;
         self.surroundings.network.delay_ms = delay_ms;
@@ -146,7 +149,7 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    /// One load on its own cluster; an open loop is as long as `duration_s`.
+    /// Runs one load on a fresh cluster. An open loop lasts `duration_s`.
     fn run_load(&self, setting: Setting, duration_s: f64) -> Result<Simulated, RunError> {
         let spec = self.spec(setting.replicas)?;
         let payload = self.surroundings.payload_bytes;
@@ -178,7 +181,7 @@ impl<'a> Simulator<'a> {
                 let achieved_per_s = record.throughput_per_s();
                 let behind = falls_behind(rate_per_s, achieved_per_s, at(0.5), record.seconds);
                 Simulated {
-                    // What is offered to a cluster that keeps up is what comes out.
+                    // The throughput of a cluster that keeps up equals the offered rate.
                     throughput_per_s: if behind == Some(false) { rate_per_s } else { achieved_per_s },
                     quantiles_ns: (at(0.5), at(0.99)),
                     keeps_up: behind.map(|behind| !behind),
@@ -194,9 +197,9 @@ impl<'a> Simulator<'a> {
         }
     }
 
-    /// CPU time of a commit under a setting, by what each kind of work costs. The interval is that of the
-    /// calibration, and so there is one for such loads as it is fitted to alone: closed loops in memory over
-    /// perfect links of real time.
+    /// Returns the CPU time of a commit under a setting, computed from the cost of each kind of work. The interval
+    /// comes from the calibration, so it exists only for the loads that were calibrated: in-memory closed loops over
+    /// perfect links in real time.
     pub fn cost_per_commit(&self, setting: Setting) -> Result<CommitCost, RunError> {
         if self.costs.costs == Costs::default() {
             return Ok(CommitCost::unknown("computation takes no time in this set-up"));
@@ -228,14 +231,14 @@ impl<'a> Simulator<'a> {
     }
 }
 
-/// Work in between, of all replicas together.
+/// Returns the work per commit between two observations, summed over all replicas.
 fn work_per_commit(before: &Observation, after: &Observation, commits: u64) -> FittedCell {
     let delivered = |seen: &Observation| seen.replicas.iter().map(|replica| replica.delivered).sum::<u64>();
     let spent = after.total() - before.total();
     FittedCell::default().with_work(&spent, delivered(after) - delivered(before), commits.max(1))
 }
 
-/// The cluster of a built-in topology or of a file, with failure detection for its slowest link.
+/// Returns the simulation spec for a built-in topology or a topology file, with timeouts that suit its slowest link.
 pub fn spec_at(reference: &str, replicas: usize, seed: u64) -> Result<SimulationSpec, RunError> {
     let topology = topology::resolve(reference)?;
     let slowest = topology.largest_one_way(replicas);
@@ -247,7 +250,8 @@ pub fn spec_at(reference: &str, replicas: usize, seed: u64) -> Result<Simulation
     })
 }
 
-/// Predicts by running `changed`, corrected by how `known`, the place of the cells, compares to them.
+/// Predicts a setting by simulating it in `changed`. The result is corrected by comparing the measured `cells` with
+/// their simulations in `known`, their own environment.
 pub fn predict(
     known: &Simulator,
     changed: &Simulator,
@@ -266,7 +270,7 @@ pub fn predict(
             (Quantity::P99, cell.p99_ns, times.map(|times| times.1)),
         ];
         for (quantity, measured, simulated) in pairs {
-            // Below saturation an open loop's throughput is its rate in either time.
+            // Below saturation an open loop's throughput equals its rate in both real and virtual time.
             let says_nothing =
                 quantity == Quantity::Throughput && matches!(cell.load, Load::Rate(_)) && !cell.saturated;
             if let (Some(measured), Some(simulated), false) = (measured, simulated, says_nothing) {
@@ -295,7 +299,7 @@ pub fn predict(
     })
 }
 
-/// Why nothing is said of an open loop that even the longest run was too short for.
+/// Returns the error for an open loop that did not reach a steady state even in the longest run.
 fn too_short(load: Load) -> RunError {
     RunError::Failed(format!(
         "{} requests/s: {MOST_REQUESTS} requests finish before response times reach a steady state, so it is unclear \
@@ -304,7 +308,7 @@ fn too_short(load: Load) -> RunError {
     ))
 }
 
-/// A simulated value times the middle ratio, with the jackknife+ interval of the ratios.
+/// Multiplies a simulated value by the median ratio, and adds the jackknife+ interval of the ratios.
 fn corrected(simulated: f64, log_ratios: &[f64]) -> Estimate {
     let middle = |ratios: &[f64]| median(&mut ratios.to_vec()).unwrap_or(0.0);
     let pairs = log_ratios.iter().enumerate().map(|(index, ratio)| {
@@ -326,7 +330,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_simulated_value_is_corrected_by_the_middle_ratio() {
+    fn simulated_value_is_corrected_by_the_median_ratio() {
         let found = corrected(100.0, &[0.5, 2.0, 4.0].map(f64::ln));
         assert!((found.value - 200.0).abs() < 1e-9);
         assert!(found.lower.unwrap() < 100.0 && found.upper.unwrap() > 200.0, "{found:?}");

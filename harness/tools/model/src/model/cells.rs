@@ -1,4 +1,4 @@
-//! What a model is fitted to: cells of one protocol in one place, taken from the results of runs.
+//! Extracts a model's input from the results of runs. A *cell* is the measurement of one cluster size under one load.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -10,53 +10,53 @@ use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::measure::ACHIEVED_AT_LEAST;
 use serde::{Deserialize, Serialize};
 
-/// An open loop whose cluster acknowledged less than this share of what it could have been is saturated: its
-/// latency depends on how long it ran.
+/// An open loop is saturated if the cluster acknowledged less than this share of the requests that it could have. Its
+/// latency then depends on the length of the run.
 const KEPT_UP: f64 = 0.97;
 
-/// A load whose median is more than this share of its length was over before it came to an equilibrium: its
-/// latency says how long it ran.
+/// If the median latency exceeds this share of a load's duration, the load ended before a steady state, and its latency
+/// only reflects the length of the run.
 const TOO_SHORT: f64 = 0.05;
-/// And beyond this share not even its throughput is that of an equilibrium.
+/// Above this share, not even the throughput is that of a steady state.
 const FAR_TOO_SHORT: f64 = 0.2;
 
-/// Whether a cluster that was offered `rate_per_s` for this many seconds did not keep up; none when that was
-/// too short to show it. The last requests of a load are answered after its end even by one that does, so
-/// what is missing for that does not count.
+/// Returns whether a cluster that was offered `rate_per_s` for `seconds` fell behind, or `None` if the load was too
+/// short to tell. Even a cluster that keeps up answers the last requests after the load's end, so that shortfall is
+/// ignored.
 pub fn falls_behind(rate_per_s: f64, achieved_per_s: f64, p50_ns: f64, seconds: f64) -> Option<bool> {
     let late = p50_ns / 1e9 / seconds;
     let behind = achieved_per_s < KEPT_UP * rate_per_s * (1.0 - late);
     (late <= if behind { FAR_TOO_SHORT } else { TOO_SHORT }).then_some(behind)
 }
 
-/// Everything besides size and load that decides the numbers. Only cells of equal surroundings are fitted
-/// together.
+/// The environment of a measurement: everything that determines the numbers except cluster size and load. Only cells
+/// from equal environments are fitted together.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Surroundings {
-    /// The topology of virtual time; none in real time.
+    /// The topology in virtual time, or `None` in real time.
     pub topology: Option<String>,
-    /// The links of real time; untouched in virtual time.
+    /// The links in real time. Virtual time does not use them.
     pub network: NetworkConfig,
-    /// Where logs are kept.
+    /// The storage of the logs.
     pub storage: StorageConfig,
     /// Bytes of every command's payload.
     pub payload_bytes: usize,
-    /// What work costs in virtual time; none in real time, where it costs what it costs.
+    /// The cost of work in virtual time. It is empty in real time.
     pub costs: CostsConfig,
-    /// Cores that replicas share in virtual time; 0 gives each its own.
+    /// The number of cores that the replicas share in virtual time; 0 gives each replica its own.
     pub cores: usize,
     /// Settings that differ from the protocol's defaults.
     pub settings: BTreeMap<String, f64>,
 }
 
 impl Surroundings {
-    /// Whether numbers follow from the clock of the machine that they are from.
+    /// Returns whether the numbers depend on the speed of the machine that measured them.
     pub fn is_of_the_clock(&self) -> bool {
         self.topology.is_none() || self.costs.is_calibrated()
     }
 
-    /// As it is shown: `real, channel, memory`, or `virtual, wan3, memory, costs calibrated, 1 core`.
+    /// Returns the name for display, such as `real, channel, memory, 128 bytes`.
     pub fn name(&self) -> String {
         let mut words = match &self.topology {
             Some(topology) => vec!["virtual".into(), plain(topology)],
@@ -85,19 +85,19 @@ impl Surroundings {
     }
 }
 
-/// A topology of one's own is named by its file.
+/// Returns a topology's name. A custom topology is named after its file.
 fn plain(topology: &str) -> String {
     let stem = Path::new(topology).file_stem().map(|stem| stem.to_string_lossy().into_owned());
     stem.unwrap_or_else(|| topology.into())
 }
 
-/// How requests come.
+/// The way in which requests arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Load {
     /// This many clients, each with one request in flight.
     Clients(usize),
-    /// So many requests per second, whatever is answered.
+    /// This many requests per second, regardless of the responses.
     Rate(f64),
 }
 
@@ -111,7 +111,7 @@ impl From<Load> for LoadKind {
 }
 
 impl Load {
-    /// Clients or requests per second, as a number.
+    /// Returns the number of clients or of requests per second.
     pub fn size(self) -> f64 {
         match self {
             Load::Clients(clients) => clients as f64,
@@ -120,25 +120,25 @@ impl Load {
     }
 }
 
-/// What was measured under one load on a cluster of one size.
+/// The measurement of one load on a cluster of one size.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Cell {
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
     /// The load.
     pub load: Load,
     /// Commits per second.
     pub throughput_per_s: f64,
-    /// Half the width of the throughput's 95 % interval, as a share of it; none without an interval.
+    /// The relative half-width of the throughput's 95 % confidence interval, or `None` without an interval.
     pub noise: Option<f64>,
-    /// Median response time in nanoseconds; none where it was not measured, as in closed loops of real time.
+    /// The median response time in nanoseconds, or `None` if it was not measured, as in real-time closed loops.
     pub p50_ns: Option<f64>,
-    /// 99th percentile.
+    /// The 99th percentile of the response time, in nanoseconds.
     pub p99_ns: Option<f64>,
-    /// Whether an open loop offered more than the cluster can do.
+    /// Whether an open loop's rate exceeded the cluster's capacity.
     pub saturated: bool,
-    /// The scenario it is from.
+    /// The name of the scenario that the cell comes from.
     pub scenario: String,
 }
 
@@ -152,22 +152,22 @@ impl Cell {
     }
 }
 
-/// The cells of one protocol in one place.
+/// The cells of one protocol in one environment.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Measured {
-    /// The place.
+    /// The environment.
     pub surroundings: Surroundings,
-    /// By size, closed loops first, then by load. Each size and load occurs once.
+    /// The cells, sorted by size, then closed loops before open loops, then by load. Each size and load occurs once.
     pub cells: Vec<Cell>,
-    /// Why some of them are not to be trusted: what disturbed their runs.
+    /// The disturbances of the runs, which make some cells unreliable.
     pub disturbed: Vec<String>,
 }
 
-/// The cells of all results of a protocol, place by place, in the order of the results.
+/// Returns the cells of all results of a protocol, grouped by environment in the order of the results.
 ///
-/// Results that did not come to their end, or broke a promise, have no numbers and give none here. Probes and
-/// phases that the generator did not keep up with say nothing about the cluster. Equal loads of one size become one cell:
-/// the geometric mean.
+/// Results that did not complete or that violated a guarantee have no numbers and give no cells. Probes and phases in
+/// which the generator fell behind are skipped, because they do not measure the cluster. Cells with the same size and
+/// load are merged by their geometric mean.
 pub fn cells(protocol: &str, results: &[ScenarioResult]) -> Vec<Measured> {
     let mut places: Vec<Measured> = Vec::new();
     let of_protocol = results.iter().filter(|result| {
@@ -220,7 +220,8 @@ fn cells_of(result: &ScenarioResult) -> Vec<(Surroundings, Cell)> {
     cells.map(|cell| (place(None, CostsConfig::default(), 0), cell)).collect()
 }
 
-/// An open loop of virtual time sends as many requests as the plan has commits; none when those were too few.
+/// Converts a cell of virtual time. An open loop there sends as many requests as the plan has commits; the result is
+/// `None` if those were too few to reach a steady state.
 fn of_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Cell> {
     let value = |name: &str| cell.metric(name).map(|metric| metric.value);
     let throughput_per_s = value("throughput_per_s").unwrap_or(0.0);
@@ -254,7 +255,7 @@ fn of_sweep(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
     })
 }
 
-/// The probes of a search for the knee.
+/// Returns a cell for each probe of a search for the knee.
 fn of_curve(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
     let points =
         result.throughput.iter().flat_map(|found| &found.curve).filter(|point| point.generator_kept_up);
@@ -270,7 +271,7 @@ fn of_curve(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
     })
 }
 
-/// The measured phase, where its rate is constant.
+/// Returns a cell for the measured phase, if its rate is constant.
 fn of_phase(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
     let phase = result.scenario.measured_phase().map(|index| &result.scenario.phases[index]);
     let constant = phase.filter(|phase| phase.ramp.is_none());
@@ -293,7 +294,7 @@ fn of_phase(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
     cell.into_iter()
 }
 
-/// One cell per size and load, in order.
+/// Sorts the cells and merges those with the same size and load.
 fn merged(mut cells: Vec<Cell>) -> Vec<Cell> {
     let order = |cell: &Cell| (cell.replicas, matches!(cell.load, Load::Rate(_)));
     cells.sort_by(|a, b| order(a).cmp(&order(b)).then(a.load.size().total_cmp(&b.load.size())));
@@ -307,7 +308,8 @@ fn merged(mut cells: Vec<Cell>) -> Vec<Cell> {
     merged.iter().filter_map(|same| mean_of(same)).collect()
 }
 
-/// Latencies of a saturated cluster are left out: they are those of the run's length.
+/// Returns the geometric mean of equal cells. A saturated cluster's latencies are dropped, because they only reflect
+/// the length of the run.
 fn mean_of(same: &[Cell]) -> Option<Cell> {
     let mean = |of: &dyn Fn(&Cell) -> Option<f64>| {
         let logarithms: Vec<f64> = same.iter().filter_map(|cell| Some(of(cell)?.ln())).collect();
@@ -315,7 +317,7 @@ fn mean_of(same: &[Cell]) -> Option<Cell> {
     };
     let throughput_per_s = mean(&|cell| Some(cell.throughput_per_s))?;
     let (p50_ns, p99_ns) = (mean(&|cell| cell.p50_ns), mean(&|cell| cell.p99_ns));
-    // A rate that broke once is not one that the cluster sustains.
+    // A rate that saturated the cluster even once is not sustainable.
     let saturated = same.iter().any(|cell| cell.saturated);
     let cell = Cell { throughput_per_s, p50_ns, p99_ns, saturated, ..same.first()?.clone() };
     let latency = |value: Option<f64>| value.filter(|_| !cell.saturated);
@@ -381,16 +383,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_answered_after_the_end_is_not_a_sign_of_saturation() {
-        // 0.3 ms of a load of 10 ms: three in a hundred are answered after it.
+    fn responses_after_the_load_do_not_indicate_saturation() {
+        // With a latency of 0.3 ms and a load of 10 ms, 3 % of the requests are answered after the end.
         let behind = |achieved, p50_ns, seconds| falls_behind(1e6, achieved, p50_ns, seconds);
         assert_eq!([behind(0.96e6, 3e5, 0.01), behind(0.9e6, 3e5, 0.01)], [Some(false), Some(true)]);
-        // What takes a tenth of the load is not an equilibrium, and with half of it nothing is.
+        // A latency of a tenth of the load's duration is no steady state, and at half not even the throughput is
+        // usable.
         assert_eq!([behind(0.9e6, 1e6, 0.01), behind(0.2e6, 5e6, 0.01)], [None, None]);
     }
 
     #[test]
-    fn surroundings_name_what_sets_them_apart() {
+    fn environment_name_lists_its_properties() {
         let mut place = Surroundings {
             topology: None,
             network: NetworkConfig { delay_ms: 5.0, ..NetworkConfig::default() },

@@ -1,4 +1,4 @@
-//! Closed loops: throughput and latency over clients and replicas, as a law of the cycle's time.
+//! The model of closed loops: throughput and latency as functions of clients and replicas, derived from the cycle time.
 
 use consensus_bench_data::results::Estimate;
 use consensus_bench_stats::{Posynomial, jackknife_interval};
@@ -9,25 +9,25 @@ use super::folds::{Candidate, Chosen, Move, Predicts, Quantity, choose, sizes_of
 
 /// Sharpness of the laws that are tried. 1 is the Universal Scalability Law.
 const SHARPNESS: [f64; 3] = [1.0, 2.0, 4.0];
-/// Fewer cells can't distinguish laws when one is left out.
+/// The minimum number of cells. With fewer, leave-one-out validation cannot distinguish the laws.
 const FEWEST_CELLS: usize = 4;
-/// The peak of throughput is looked for up to this many times the most clients that were measured.
+/// The search for the peak throughput goes up to this multiple of the largest measured client count.
 const PEAK_WITHIN: f64 = 4.0;
-/// Numbers of clients at which it is looked for.
+/// The number of steps in that search.
 const PEAK_STEPS: u32 = 60;
-/// The number of clients that commits at a given rate is between this and its reciprocal: fewer than one, on
-/// average, at low rates. Each step halves the way on a logarithmic scale.
+/// The search for the client count that gives a certain rate covers this number down to its reciprocal, because at low
+/// rates the average is below one client. Each step bisects the range on a logarithmic scale.
 const MOST_CLIENTS: f64 = 1e6;
 const RATE_STEPS: i32 = 30;
 
-/// A term of the cycle's time: clients^`clients` · replicas^`replicas`.
+/// A term of the cycle time: clients^`clients` · replicas^`replicas`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Term {
-    /// 0 for what a cycle takes with one client, 1 for what each client adds, 2 for what every pair does; ½ for
-    /// what clients share in batches that grow with their number.
+    /// The exponent of the client count: 0 for the fixed part of a cycle, 1 for the cost of each client, 2 for the cost
+    /// of each pair, and ½ for work shared in batches that grow with the number of clients.
     pub clients: f64,
-    /// How it grows with the cluster.
+    /// The exponent of the cluster size.
     pub replicas: u8,
 }
 
@@ -37,23 +37,26 @@ impl Term {
     }
 }
 
-/// How long a cycle of a closed loop takes, in nanoseconds: from a client's request to its next.
+/// A law for the cycle time of a closed loop: the nanoseconds from a client's request to its next one.
 ///
-/// With c clients on n replicas it is (Σ (w c^i n^j)^m)^(1/m). By Little's law, throughput is c over it. With
-/// m = 1 and one size this is the Universal Scalability Law: X = λc/(1 + σ(c − 1) + κc(c − 1)) has the cycle
-/// (1 − σ)/λ + (σ − κ)/λ · c + κ/λ · c². With a larger m it bends as a pipeline does, which is as fast as
-/// its slowest part: the asymptotic bounds of Denning and Buzen (*The Operational Analysis of Queueing
-/// Network Models*, ACM Computing Surveys 1978), X ≤ min(c/Z, C), with a smooth corner. Terms of √c are for
-/// protocols whose replicas all form batches of their own: twice the clients then make batches larger and
-/// more at once. The weights of n make one law of all sizes.
+/// With c clients on n replicas the cycle time is (Σ (w c^i n^j)^m)^(1/m). By Little's law, the throughput is c divided
+/// by it. With m = 1 and one size this is the Universal Scalability Law: X = λc/(1 + σ(c − 1) + κc(c − 1)) has the
+/// cycle time (1 − σ)/λ + (σ − κ)/λ · c + κ/λ · c².
+///
+/// A larger m models a pipeline, which is as fast as its slowest stage. This gives the asymptotic bounds of Denning and
+/// Buzen (*The Operational Analysis of Queueing Network Models*, ACM Computing Surveys 1978), X ≤ min(c/Z, C), with a
+/// smooth corner.
+///
+/// The √c terms are for protocols in which every replica forms its own batches: more clients then make batches both
+/// larger and more numerous. The powers of n let one law cover all cluster sizes.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CycleLaw {
     /// The terms.
     pub terms: Vec<Term>,
-    /// Of the mean, from throughput.
+    /// The fit of the mean cycle time, derived from the throughput.
     pub mean: Posynomial,
-    /// Of the median and the 99th percentile; none where latency was not measured.
+    /// The fits of the median and the 99th percentile, or `None` if latency was not measured.
     pub quantiles: Option<(Posynomial, Posynomial)>,
 }
 
@@ -82,26 +85,25 @@ impl CycleLaw {
         Some(CycleLaw { terms, mean, quantiles })
     }
 
-    /// The highest throughput of a size, in commits per second, with at most four times the most clients that
-    /// were measured.
+    /// Returns the peak throughput of a cluster size in commits per second, searching up to four times `most_clients`.
     pub fn peak_per_s(&self, replicas: usize, most_clients: f64) -> f64 {
         let last = most_clients.max(1.0) * PEAK_WITHIN;
         let at = |step: u32| last.powf(f64::from(step) / f64::from(PEAK_STEPS));
         (0..=PEAK_STEPS).map(at).map(|clients| self.throughput(replicas, clients)).fold(0.0, f64::max)
     }
 
-    /// The cycle of a single client, in nanoseconds.
+    /// Returns the cycle time with a single client, in nanoseconds.
     pub fn alone_ns(&self, replicas: usize) -> f64 {
         1e9 / self.throughput(replicas, 1.0)
     }
 
-    /// How long a cycle takes, in nanoseconds, with as many clients as commit at this rate; none when no number
-    /// of them does. An open loop of that rate has about this many commands in flight, by Little's law.
+    /// Returns the cycle time in nanoseconds at the client count that achieves this rate, or `None` if no count does.
+    /// By Little's law, an open loop at that rate has about as many commands in flight.
     pub fn cycle_at_rate(&self, replicas: usize, per_s: f64) -> Option<f64> {
         let (mut few, mut many) = (MOST_CLIENTS.recip(), MOST_CLIENTS);
         let is_enough = |clients: f64| self.throughput(replicas, clients) >= per_s;
         if !is_enough(many) {
-            // Throughput may fall again with many.
+            // Throughput may fall again with many clients.
             many = (0..RATE_STEPS)
                 .map(|step| MOST_CLIENTS / 2f64.powi(step))
                 .find(|&clients| is_enough(clients))?;
@@ -117,7 +119,7 @@ impl CycleLaw {
         clients * 1e9 / self.mean.at(&self.row(replicas, clients))
     }
 
-    /// λ, σ and κ of one size, where this is the Universal Scalability Law.
+    /// Returns λ, σ and κ for a cluster size, if this law is the Universal Scalability Law.
     fn parameters(&self, replicas: usize) -> Option<[f64; 3]> {
         if self.mean.sharpness != 1.0 || self.terms.iter().any(|term| term.clients == BATCHES) {
             return None;
@@ -133,7 +135,8 @@ impl CycleLaw {
         Some([lambda, lambda / 1e9 * (each + pair), lambda / 1e9 * pair])
     }
 
-    /// The sum with its fixed part longer, as a last term that is 1 for every size.
+    /// Lengthens the fixed part of a sum by `longer_ns`. The fixed part moves into a new last term, which is 1 for
+    /// every size.
     fn moved_sum(&self, sum: &Posynomial, longer_ns: f64, replicas: usize) -> Posynomial {
         let weighed = || self.terms.iter().zip(&sum.weights);
         let fixed = weighed().filter(|(term, _)| term.clients == 0.0);
@@ -144,20 +147,21 @@ impl CycleLaw {
         Posynomial { weights: others.chain([after]).collect(), ..sum.clone() }
     }
 
-    /// Whether a file holds such a law.
+    /// Returns whether the weights are valid and match the terms. This is checked for laws read from a file.
     pub fn is_valid(&self) -> bool {
         let sums = std::iter::once(&self.mean).chain(self.quantiles.iter().flat_map(|(p50, p99)| [p50, p99]));
         sums.into_iter().all(|sum| sum.is_valid() && sum.weights.len() == self.terms.len())
     }
 }
 
-/// The terms that cells can distinguish: c² needs four numbers of clients, a power of n more sizes than it.
+/// Returns the terms that the cells can determine: c² needs four client counts, and n^j needs more than j cluster
+/// sizes.
 fn supported(terms: &[Term], cells: &[Cell]) -> Vec<Term> {
     let sizes = sizes_of(cells).len();
     let mut loads: Vec<f64> = cells.iter().map(|cell| cell.load.size()).collect();
     loads.sort_by(f64::total_cmp);
     loads.dedup();
-    // c², √c and c are distinguished by more than three, two and one numbers of clients.
+    // The number of distinct client counts needed: two for c, and four for c² and √c.
     let needed = |clients: f64| match clients {
         0.0 => 1,
         1.0 => 2,
@@ -167,10 +171,11 @@ fn supported(terms: &[Term], cells: &[Cell]) -> Vec<Term> {
     terms.iter().filter(fits).copied().collect()
 }
 
-/// The exponent of clients in terms of batches.
+/// The exponent of the client count in the terms that model batching.
 const BATCHES: f64 = 0.5;
 
-/// Up to n² for what a cycle and a client take, since replicas may all talk to all.
+/// Returns the candidate terms. The fixed and per-client parts go up to n², because every replica may send to every
+/// other.
 fn terms(with_batches: bool) -> Vec<Term> {
     let of = |clients: f64, most: u8| (0..=most).map(move |replicas| Term { clients, replicas });
     let batches = of(BATCHES, 2).filter(move |_| with_batches);
@@ -195,7 +200,7 @@ impl Predicts for CycleLaw {
         Some(value).filter(|value| value.is_finite() && *value > 0.0)
     }
 
-    /// What a cycle takes with one client becomes longer; what each client adds is work, and stays.
+    /// Lengthens only the fixed part of the cycle. The part that each client adds is CPU work and does not change.
     fn moved(&self, by: Move, replicas: usize) -> CycleLaw {
         let one = Term { clients: 0.0, replicas: 0 };
         CycleLaw {
@@ -208,7 +213,7 @@ impl Predicts for CycleLaw {
     }
 }
 
-/// The law that predicts closed loops best; an error says what is missing.
+/// Returns the law that predicts closed loops best, or `None` if there are too few cells or no law fits.
 pub fn fit(cells: &[Cell]) -> Option<Chosen<CycleLaw>> {
     if cells.len() < FEWEST_CELLS {
         return None;
@@ -227,29 +232,29 @@ pub fn fit(cells: &[Cell]) -> Option<Chosen<CycleLaw>> {
     choose(cells, &shapes.map(candidate).collect::<Vec<_>>())
 }
 
-/// What the law says of one size, in the field's terms.
+/// The law's parameters for one cluster size, in the usual terms of the Universal Scalability Law.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SizeParameters {
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
     /// λ, commits per second of one client.
     pub lambda_per_s: Estimate,
-    /// σ, the share that is serial; none where the law is not the Universal Scalability Law.
+    /// σ, the serial fraction, or `None` if the law is not the Universal Scalability Law.
     pub sigma: Option<Estimate>,
-    /// κ, the cost of every pair's agreement.
+    /// κ, the coherency cost of each pair of clients.
     pub kappa: Option<Estimate>,
-    /// The highest throughput within four times the most clients that were measured.
+    /// The peak throughput with up to four times the largest measured client count.
     pub peak_per_s: Estimate,
 }
 
-/// Parameters by size, with intervals of the jackknife over cells.
+/// Returns the parameters for each cluster size, with jackknife intervals over the cells.
 pub fn parameters(chosen: &Chosen<CycleLaw>, cells: &[Cell]) -> Vec<SizeParameters> {
     let most = cells.iter().map(|cell| cell.load.size()).fold(1.0, f64::max);
     let with_interval = |of: &dyn Fn(&CycleLaw) -> Option<f64>| {
         let value = of(&chosen.law)?;
         let without: Vec<f64> = chosen.by_cell.iter().filter_map(|fold| of(&fold.law)).collect();
-        // On logarithms where there are some: parameters are positive, and half and double weigh the same.
+        // Use logarithms if possible: the interval then stays positive, and halving and doubling weigh the same.
         let positive = value > 0.0 && without.iter().all(|value| *value > 0.0);
         let interval = match positive {
             true => {
@@ -283,7 +288,7 @@ mod tests {
         Cell { replicas, load, throughput_per_s, noise, p50_ns, p99_ns, saturated, scenario }
     }
 
-    /// λ = 1000, σ = 0.05, κ = 0.001 on every size, with λ in inverse proportion to it.
+    /// Returns cells with σ = 0.05, κ = 0.001 and λ = 3000 ÷ n for each size n.
     fn scalable() -> Vec<Cell> {
         let law = |n: f64, c: f64| 3_000.0 / n * c / (1.0 + 0.05 * (c - 1.0) + 0.001 * c * (c - 1.0));
         let cells = |n: usize| [1, 2, 4, 8, 16, 32, 64].map(|c| cell(n, c, law(n as f64, c as f64)));
@@ -291,7 +296,7 @@ mod tests {
     }
 
     #[test]
-    fn the_scalability_law_comes_back_from_cells_that_it_made() {
+    fn fit_recovers_the_scalability_law() {
         let cells = scalable();
         let chosen = fit(&cells).unwrap();
         assert_eq!(chosen.candidate, "Universal Scalability Law");
@@ -312,8 +317,8 @@ mod tests {
     }
 
     #[test]
-    fn a_pipeline_is_found_to_be_one() {
-        // Links of a round trip of 0.5 ms, and a server that does 100,000 a second.
+    fn fit_recognises_a_pipeline() {
+        // Links with a round trip of 0.5 ms, and a server that handles 100,000 commands per second.
         let law = |c: f64| (c / 5e-4).min(1e5);
         let cells: Vec<Cell> =
             (0..12).map(|power| 1usize << power).map(|c| cell(3, c, law(c as f64))).collect();
@@ -327,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_has_the_cycle_of_as_many_clients_as_commit_at_it() {
+    fn cycle_at_rate_matches_the_equivalent_client_count() {
         let chosen = fit(&scalable()).unwrap();
         let rate = chosen.law.throughput(5, 8.0);
         let cycle = chosen.law.cycle_at_rate(5, rate).unwrap();
@@ -336,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn batches_that_grow_with_the_clients_are_told_from_work_of_each() {
+    fn fit_distinguishes_growing_batches_from_per_client_work() {
         let cells: Vec<Cell> = [1usize, 4, 16, 64, 256, 1_024]
             .map(|c| cell(3, c, c as f64 / (1e-4 + 2e-4 * (c as f64).sqrt())))
             .into();

@@ -1,4 +1,4 @@
-//! `model.json`: a model as it is kept, so that others predict by it without the runs.
+//! `model.json`: a stored model, with which others can make predictions without the runs.
 
 use std::path::Path;
 
@@ -6,16 +6,16 @@ use consensus_bench_data::files::{Document, FileError, write_atomically};
 
 use super::Model;
 
-/// Version of the shape of [`Model`]. Files of a later version are refused.
+/// The version of the file format of [`Model`]. Files of a later version are refused.
 pub const SCHEMA_VERSION: u32 = 1;
 
 const MODEL: Document = Document { what: "performance model", version: SCHEMA_VERSION };
 
-/// Writes a model, whole or not at all.
+/// Writes a model atomically.
 pub fn write(path: &Path, model: &Model) -> Result<(), FileError> {
     let unwritable = |source| FileError::Unwritable { path: path.into(), source };
     let text = serde_json::to_string_pretty(model).map_err(|error| unwritable(error.into()))?;
-    // What would be refused when it is read must not be kept.
+    // Never write a file that would be refused when it is read.
     parse(path, text.as_bytes())?;
     write_atomically(path, (text + "\n").as_bytes())
 }
@@ -25,12 +25,12 @@ pub fn read(path: &Path) -> Result<Model, FileError> {
     check(path, MODEL.read(path)?)
 }
 
-/// Reads a model from text; `path` names it in errors.
+/// Parses a model. `path` is used only in errors.
 pub fn parse(path: &Path, text: &[u8]) -> Result<Model, FileError> {
     check(path, MODEL.parse(path, text)?)
 }
 
-/// Laws that would predict no time, or panic, are refused.
+/// Refuses laws that would predict an invalid time or panic.
 fn check(path: &Path, model: Model) -> Result<Model, FileError> {
     for place in &model.places {
         let closed = place.closed.iter().all(|chosen| chosen.laws().all(|law| law.is_valid()));

@@ -1,4 +1,4 @@
-//! Cross-validation: laws fitted without some cells, and how far they are from what was measured there.
+//! Cross-validation: fits laws with some cells held out, and measures their errors on those cells.
 
 use consensus_bench_data::results::Estimate;
 use consensus_bench_stats::{jackknife_plus, median};
@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use super::cells::{Cell, Load};
 
-/// Mean errors that differ by less than about this are equally good.
+/// The resolution at which mean errors are compared. Smaller differences count as ties.
 const INDIFFERENT: f64 = 1e-3;
 
-/// What a law predicts.
+/// A quantity that a law predicts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Quantity {
@@ -22,7 +22,7 @@ pub enum Quantity {
 }
 
 impl Quantity {
-    /// The name in tables.
+    /// Returns the name used in tables.
     pub fn name(self) -> &'static str {
         match self {
             Quantity::Throughput => "throughput",
@@ -32,26 +32,26 @@ impl Quantity {
     }
 }
 
-/// Where a cell that was held out stands to those that were not.
+/// The position of a held-out cell relative to the cells that were fitted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Standing {
-    /// Between loads that were measured on its size.
+    /// The load lies between other measured loads of the same cluster size.
     Inside,
-    /// At the lowest or the highest load of its size: the law has to go beyond its data.
+    /// The load is the lowest or the highest of its cluster size, so the law has to extrapolate.
     Edge,
-    /// On a size of which no cell was known, between others.
+    /// The whole cluster size was held out, and lies between other sizes.
     NewSize,
-    /// On the smallest or the largest size, of which no cell was known.
+    /// The whole cluster size was held out, and is the smallest or the largest.
     SizeBeyond,
 }
 
 impl Standing {
-    /// All of them, the easiest first.
+    /// All positions, the easiest to predict first.
     pub const ALL: [Standing; 4] =
         [Standing::Inside, Standing::Edge, Standing::NewSize, Standing::SizeBeyond];
 
-    /// What it is called.
+    /// Returns the name for display.
     pub fn name(self) -> &'static str {
         match self {
             Standing::Inside => "between measured loads",
@@ -61,7 +61,7 @@ impl Standing {
         }
     }
 
-    /// Whether a law that was right where it was fitted need not be right here.
+    /// Returns whether predicting this position requires extrapolation.
     pub fn is_extrapolation(self) -> bool {
         matches!(self, Standing::Edge | Standing::SizeBeyond)
     }
@@ -71,100 +71,101 @@ impl Standing {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct HeldOut {
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
     /// The load.
     pub load: Load,
-    /// Which quantity.
+    /// The quantity.
     pub quantity: Quantity,
-    /// Where it stands.
+    /// The cell's position relative to the fitted cells.
     pub standing: Standing,
-    /// What was measured.
+    /// The measured value.
     pub measured: f64,
-    /// What the law said that did not know it.
+    /// The value predicted by a law that was fitted without this cell.
     pub predicted: f64,
 }
 
 impl HeldOut {
-    /// predicted ÷ measured − 1.
+    /// Returns the relative error: predicted ÷ measured − 1.
     pub fn error(&self) -> f64 {
         self.predicted / self.measured - 1.0
     }
 
-    /// ln(predicted ÷ measured): half and double weigh the same.
+    /// Returns ln(predicted ÷ measured), in which halving and doubling weigh the same.
     fn log_error(&self) -> f64 {
         (self.predicted / self.measured).ln()
     }
 }
 
-/// A law that did not know some cells.
+/// A law that was fitted with some cells held out.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Fold<L> {
     /// The law.
     pub law: L,
-    /// The cells it did not know.
+    /// The law's predictions for the held-out cells.
     pub held_out: Vec<HeldOut>,
 }
 
-/// Fits a law to cells; none when they are too few.
+/// A function that fits a law to cells, or returns `None` if they are too few.
 pub type Fitter<L> = dyn Fn(&[Cell]) -> Option<L>;
 
-/// A family of laws, by how one is fitted.
+/// A family of laws, represented by its fitting function.
 pub struct Candidate<L> {
-    /// What it is called.
+    /// The family's name.
     pub name: String,
-    /// Fits one to some cells; none when they are too few.
+    /// Fits a law of this family to cells, or returns `None` if they are too few.
     pub fit: Box<Fitter<L>>,
 }
 
-/// How well a family predicted cells that it did not know.
+/// The cross-validation error of a family of laws.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Compared {
-    /// The family.
+    /// The family's name.
     pub candidate: String,
-    /// Mean size of ln(predicted ÷ measured) over cells left out one by one.
+    /// The mean absolute value of ln(predicted ÷ measured) in leave-one-out validation.
     pub mean_log_error: f64,
 }
 
-/// The law of the family that predicts best, with what it got wrong.
+/// The law of the family that predicts best, with its cross-validation results.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Chosen<L> {
-    /// The family.
+    /// The family's name.
     pub candidate: String,
-    /// Fitted to all cells.
+    /// The law fitted to all cells.
     pub law: L,
-    /// Fitted without one cell each.
+    /// The laws fitted with one cell held out each.
     pub by_cell: Vec<Fold<L>>,
-    /// Fitted without one size each; empty with fewer than three sizes.
+    /// The laws fitted with one cluster size held out each. It is empty with fewer than three sizes.
     pub by_size: Vec<Fold<L>>,
     /// All families, the best first.
     pub compared: Vec<Compared>,
 }
 
-/// What is measured of a cell, and what a law says of it: equal quantities in equal order.
+/// A law that can be cross-validated: it predicts the same quantities that it takes from a measured cell.
 pub trait Predicts {
-    /// What counts of a cell.
+    /// Returns the quantities of a cell that this kind of law is judged on.
     fn measured(cell: &Cell) -> Vec<(Quantity, f64)>;
-    /// What the law says of one quantity under a load; none where it says nothing.
+    /// Predicts one quantity under a load, or returns `None` if the law does not cover it.
     fn predict(&self, replicas: usize, load: Load, quantity: Quantity) -> Option<f64>;
-    /// The same law of a cluster of this size in another place.
+    /// Returns the law for a cluster of this size in an environment where commands take longer by `by`.
     fn moved(&self, by: Move, replicas: usize) -> Self;
 }
 
-/// By how much longer a command takes in another place, in nanoseconds; less than 0 where it takes less.
+/// The change in a command's latency in another environment, in nanoseconds. It is negative if commands are faster
+/// there.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Move {
-    /// At the median.
+    /// The change of the median.
     pub p50_ns: f64,
-    /// At the 99th percentile.
+    /// The change of the 99th percentile.
     pub p99_ns: f64,
 }
 
-/// Picks the family whose laws predict best what they don't know; none when no family can be fitted so often.
+/// Chooses the family with the lowest leave-one-out error, or returns `None` if no family can be cross-validated.
 pub fn choose<L: Predicts + Clone>(cells: &[Cell], candidates: &[Candidate<L>]) -> Option<Chosen<L>> {
     let mut found = Vec::new();
     for candidate in candidates {
@@ -177,7 +178,7 @@ pub fn choose<L: Predicts + Clone>(cells: &[Cell], candidates: &[Candidate<L>]) 
         let mean = errors.iter().sum::<f64>() / errors.len() as f64;
         found.push((mean, candidate, law, by_cell));
     }
-    // Stable, so that of two equally good ones the simpler counts, which comes first.
+    // The sort is stable, so the simpler family, which comes first, wins a tie.
     let coarse = |mean: f64| (mean / INDIFFERENT).round();
     found.sort_by(|a, b| coarse(a.0).total_cmp(&coarse(b.0)));
     let compared = found
@@ -204,7 +205,7 @@ fn without_sizes<L: Predicts>(cells: &[Cell], candidate: &Candidate<L>) -> Vec<F
     folds
 }
 
-/// Sizes of the cells, ascending.
+/// Returns the distinct cluster sizes of the cells, in ascending order.
 pub fn sizes_of(cells: &[Cell]) -> Vec<usize> {
     let mut sizes: Vec<usize> = cells.iter().map(|cell| cell.replicas).collect();
     sizes.sort_unstable();
@@ -253,29 +254,29 @@ fn held_out<L>(folds: &[Fold<L>]) -> impl Iterator<Item = &HeldOut> {
     folds.iter().flat_map(|fold| &fold.held_out)
 }
 
-/// Errors of one quantity in one standing.
+/// The errors of one quantity for the held-out cells in one position.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ErrorSummary {
-    /// Which quantity.
+    /// The quantity.
     pub quantity: Quantity,
-    /// Where the cells stood.
+    /// The position of the cells.
     pub standing: Standing,
-    /// Cells.
+    /// The number of cells.
     pub cells: usize,
-    /// Median size of predicted ÷ measured − 1.
+    /// The median absolute value of predicted ÷ measured − 1.
     pub median: f64,
-    /// The largest size of it.
+    /// The largest absolute value of that error.
     pub worst: f64,
 }
 
 impl<L: Predicts> Chosen<L> {
-    /// The same in another place, as good or bad as it is here.
+    /// Moves all laws to another environment, keeping the errors that were measured in this one.
     pub fn moved(&self, by: Move, replicas: usize) -> Chosen<L> {
         self.map(|law| law.moved(by, replicas))
     }
 
-    /// The same with every law changed in the same way.
+    /// Returns a copy with `change` applied to every law.
     pub fn map(&self, change: impl Fn(&L) -> L) -> Chosen<L> {
         let fold = |fold: &Fold<L>| Fold { law: change(&fold.law), held_out: fold.held_out.clone() };
         Chosen {
@@ -287,20 +288,21 @@ impl<L: Predicts> Chosen<L> {
         }
     }
 
-    /// Every law that it holds.
+    /// Returns the main law and the laws of all folds.
     pub fn laws(&self) -> impl Iterator<Item = &L> {
         std::iter::once(&self.law).chain(self.by_cell.iter().chain(&self.by_size).map(|fold| &fold.law))
     }
 
-    /// All that was held out: single cells, then whole sizes.
+    /// Returns all held-out predictions: first of single cells, then of whole cluster sizes.
     pub fn held_out(&self) -> impl Iterator<Item = &HeldOut> {
         held_out(&self.by_cell).chain(held_out(&self.by_size))
     }
 
-    /// A prediction with its interval. `beyond` is whether the load is outside of what was measured: the
-    /// interval is then that of cells which were at the edge themselves.
+    /// Returns a prediction with its interval. `beyond` says that the load is outside the measured range; the interval
+    /// then uses only the errors of extrapolated cells.
     ///
-    /// Jackknife+ over cells, and over sizes (there it is called CV+) for a size that was not measured.
+    /// The interval is the jackknife+ over cells. For a size that was not measured it is taken over sizes, which is
+    /// called CV+.
     pub fn predict(
         &self,
         (replicas, load): (usize, Load),
@@ -327,7 +329,7 @@ impl<L: Predicts> Chosen<L> {
     }
 }
 
-/// Errors by quantity and standing, where there are any.
+/// Summarises the errors for each quantity and position that has any.
 pub fn summaries<'a>(held_out: impl Iterator<Item = &'a HeldOut> + Clone) -> Vec<ErrorSummary> {
     let mut found = Vec::new();
     for quantity in [Quantity::Throughput, Quantity::P50, Quantity::P99] {

@@ -1,9 +1,10 @@
-//! A performance model of one protocol, fitted to its runs: what it would do under settings that were not
-//! run, with intervals, and its error on data that it was not fitted to.
+//! A performance model of one protocol, fitted to its runs. It predicts settings that were not run, with intervals, and
+//! reports its error on held-out data.
 //!
-//! Closed loops follow a law of the cycle's time ([`closed`]), open loops a queue ([`open`]); both are picked
-//! by cross-validation among several ([`folds`]). Another place changes a commit by what its links take
-//! ([`quorum_latency`]). What no formula covers, such as a setting of the protocol, is run in virtual time
+//! A *law* is a fitted formula. Closed loops follow a law for the cycle time ([`closed`]) and open loops a queueing law
+//! ([`open`]); both are chosen among several by cross-validation ([`folds`]). A *place* is the environment of a
+//! measurement. Moving to another place changes a commit's latency by the difference in link delays
+//! ([`quorum_latency`]). Anything that no formula covers, such as a protocol's setting, is run in virtual time
 //! ([`by_simulation`]).
 
 pub mod by_simulation;
@@ -31,108 +32,107 @@ use consensus_bench_table::quantity;
 use closed::{CycleLaw, SizeParameters};
 use open::{Capacity, QueueLaw};
 
-/// What the runs of a protocol say of settings that were not run.
+/// A model fitted to a protocol's runs, which predicts settings that were not run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Model {
     /// [`file::SCHEMA_VERSION`] of the writer.
     pub schema_version: u32,
-    /// Protocol.
+    /// The protocol's name.
     pub protocol: String,
     /// Ids of the runs.
     pub runs: Vec<String>,
-    /// Fingerprint of the machine that the runs are of; predictions of the clock are for it alone.
+    /// The fingerprint of the machine that did the runs. Predictions of real times are valid only for that machine.
     pub machine: String,
-    /// One model for each place in which something was measured.
+    /// A model for each environment in which something was measured.
     pub places: Vec<PlaceModel>,
 }
 
-/// The model of one place.
+/// The model of one environment.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PlaceModel {
-    /// The place.
+    /// The environment.
     pub surroundings: Surroundings,
-    /// What it is fitted to.
+    /// The measurements that the model is fitted to.
     pub cells: Vec<Cell>,
-    /// What disturbed the runs, or sets them apart; predictions are then no better than those.
+    /// The disturbances and inconsistencies of the runs. The predictions are no more reliable than those runs.
     pub disturbed: Vec<String>,
-    /// Closed loops.
+    /// The law of closed loops.
     pub closed: Option<Chosen<CycleLaw>>,
-    /// What their law says of each size.
+    /// That law's parameters for each cluster size.
     pub parameters: Vec<SizeParameters>,
-    /// Open loops.
+    /// The law of open loops.
     pub open: Option<Chosen<QueueLaw>>,
-    /// Capacity of any size, before open loops correct it.
+    /// The capacity as a function of cluster size, before it is corrected with open loops.
     pub capacity: Option<Capacity>,
-    /// Parts without data, with the command that makes some.
+    /// The parts that lack data, each with a command that produces more.
     pub missing: Vec<String>,
 }
 
-/// A setting that is to be predicted.
+/// The cluster size and load to predict.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Setting {
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
     /// The load.
     pub load: Load,
 }
 
-/// What is predicted of a setting.
+/// The prediction for a setting.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Prediction {
     /// The setting.
     pub setting: Setting,
-    /// What it is predicted by.
+    /// The name of the law or method that made the prediction.
     pub by: String,
     /// Commits per second.
     pub throughput_per_s: Estimate,
-    /// Median response time in nanoseconds; none where it grows with the length of the run, or was never
-    /// measured.
+    /// The median response time in nanoseconds, or `None` if it grows with the length of the run or was never measured.
     pub p50_ns: Option<Estimate>,
-    /// 99th percentile.
+    /// The 99th percentile of the response time, in nanoseconds.
     pub p99_ns: Option<Estimate>,
-    /// Whether more is offered than the cluster can do.
+    /// Whether the offered rate exceeds the cluster's capacity.
     pub saturated: bool,
-    /// In which ways the setting is outside of what was measured.
+    /// The ways in which the setting lies outside the measured range.
     pub beyond: Vec<String>,
-    /// What a commit costs by the simulator; none where that was not asked.
+    /// The simulated CPU cost of a commit, or `None` if it was not requested.
     pub cost: Option<CommitCost>,
 }
 
-/// CPU time of a commit by the simulator.
+/// The CPU time of a commit according to the simulator.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CommitCost {
-    /// Nanoseconds of all replicas together, without what flushes take; none where it is unknown.
+    /// The nanoseconds of all replicas together, excluding flushes, or `None` if they are unknown.
     pub cpu_ns: Option<Estimate>,
-    /// Why there is none, or no interval, or why it is doubtful.
+    /// The reason why the time is missing, has no interval, or is doubtful.
     pub note: Option<String>,
 }
 
 impl CommitCost {
-    /// It is unknown, for a reason.
+    /// Returns an unknown cost with the given reason.
     pub fn unknown(reason: impl Into<String>) -> CommitCost {
         CommitCost { cpu_ns: None, note: Some(reason.into()) }
     }
 }
 
-/// Why runs can't be fitted together. One line that says how to fix it.
+/// An error that prevents runs from being fitted together. Its message is one line and gives the remedy.
 #[derive(Clone, Debug, PartialEq, Error)]
 #[allow(missing_docs)]
 pub enum FitError {
-    /// Times of different machines have no mean.
+    /// The runs have times from different machines, which cannot be averaged.
     #[error("times of {protocol} from several machines ({}): give runs from a single machine", machines.join(", "))]
     SeveralMachines { protocol: String, machines: Vec<String> },
 }
 
-/// Why there is no prediction. One line that says how to get one.
+/// An error that prevents a prediction. Its message is one line and gives the remedy.
 #[derive(Clone, Debug, PartialEq, Error)]
 #[allow(missing_docs)]
 pub enum PredictError {
-    /// No law of such loads.
+    /// No law was fitted for this kind of load.
     #[error("{place}: no law of {loads}: {missing}")]
     NoLaw {
         place: String,
@@ -140,15 +140,15 @@ pub enum PredictError {
         loads: &'static str,
         missing: String,
     },
-    /// The law has no finite value there.
+    /// The law has no finite value for this setting.
     #[error("{place}: the model can't predict {replicas} replicas under this load")]
     NoValue { place: String, replicas: usize },
 }
 
 impl Model {
-    /// Fits a model to all results of a protocol. A place without enough cells gets no law, and says what to
-    /// run. Numbers that follow from the clock have to be of one machine; those of different commits are fitted
-    /// together, and the place says so.
+    /// Fits a model to all results of a protocol. An environment with too few cells gets no law, but a note on what to
+    /// run. Machine-dependent times must all come from one machine. Results of different commits are fitted together,
+    /// with a note.
     pub fn fit(protocol: &str, runs: &[RunResults]) -> Result<Model, FitError> {
         let mut of_the_clock = BTreeSet::new();
         let mut commits = BTreeSet::new();
@@ -182,7 +182,7 @@ impl Model {
 }
 
 impl PlaceModel {
-    /// Fits the laws of one place.
+    /// Fits the laws of one environment.
     pub fn fit(protocol: &str, measured: Measured) -> PlaceModel {
         let Measured { surroundings, cells, disturbed } = measured;
         let (open_cells, closed_cells): (Vec<Cell>, Vec<Cell>) =
@@ -231,14 +231,14 @@ impl PlaceModel {
         missing
     }
 
-    /// Errors on what was held out: of closed loops, and of open ones.
+    /// Returns the errors on held-out cells, for closed loops and for open loops.
     pub fn errors(&self) -> [Vec<ErrorSummary>; 2] {
         let closed: Vec<&HeldOut> = self.closed.iter().flat_map(Chosen::held_out).collect();
         let open: Vec<&HeldOut> = self.open.iter().flat_map(Chosen::held_out).collect();
         [folds::summaries(closed.into_iter()), folds::summaries(open.into_iter())]
     }
 
-    /// Predicts a setting here, or where commands take longer by `by`.
+    /// Predicts a setting in this environment, or in one where commands take longer by `by`.
     pub fn predict(&self, setting: Setting, by: Option<Move>) -> Result<Prediction, PredictError> {
         match setting.load {
             Load::Clients(_) => self.predict_closed(setting, by),
@@ -277,7 +277,7 @@ impl PlaceModel {
         };
         let throughput = predict(Quantity::Throughput).ok_or_else(|| self.no_value(setting))?;
         let saturated = throughput.value < rate;
-        // What is offered below saturation is what comes out: that has no interval.
+        // Below saturation the throughput equals the offered rate, so it has no interval.
         let throughput_per_s =
             if saturated { throughput } else { Estimate { lower: None, upper: None, ..throughput } };
         let (p50_ns, p99_ns) = (predict(Quantity::P50), predict(Quantity::P99));
@@ -293,7 +293,8 @@ impl PlaceModel {
         })
     }
 
-    /// Whether the size was not measured, and in which ways the setting is outside of what was.
+    /// Returns whether the cluster size was not measured, and the ways in which the setting lies outside the measured
+    /// range.
     fn beyond(&self, setting: Setting) -> (bool, Vec<String>) {
         let alike =
             |cell: &&Cell| matches!(cell.load, Load::Rate(_)) == matches!(setting.load, Load::Rate(_));

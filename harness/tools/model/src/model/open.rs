@@ -1,4 +1,4 @@
-//! Open loops: response times against load, as a queue that is busy for a share of the time.
+//! The model of open loops: response times as a function of load, derived from a queue's utilisation.
 
 use consensus_bench_stats::Posynomial;
 use serde::{Deserialize, Serialize};
@@ -8,21 +8,21 @@ use super::closed::CycleLaw;
 use super::folds::{Candidate, Chosen, Fitter, Move, Predicts, Quantity, choose, sizes_of};
 use super::shape::{QueueLoad, SHAPES, Shape, queue_load};
 
-/// Fewer cells with latencies can't determine a queue when one is left out.
+/// The minimum number of cells with latencies. With fewer, a queue cannot be fitted when one is held out.
 const FEWEST_CELLS: usize = 5;
-/// Capacities that are tried between the least that was shown to be possible and the most that may be, and then
-/// again between the neighbours of the best, so often.
+/// The size of the grid of capacities that are tried between the lower and the upper bound, and the number of grids.
+/// Each further grid lies between the neighbours of the best capacity so far.
 const CAPACITIES: usize = 13;
 const NARROWINGS: usize = 3;
-/// Corrections of the capacity that are tried with [`Shape::ClosedLoop`], whose law knows its capacity.
+/// The capacity corrections that are tried with [`Shape::ClosedLoop`], whose law already determines a capacity.
 const FEW_CORRECTIONS: [f64; 7] = [0.9, 1.0, 1.05, 1.15, 1.3, 1.6, 2.0];
 
-/// Where nothing saturated, a capacity of up to this many times the highest throughput is tried.
+/// If no cell is saturated, capacities up to this multiple of the highest throughput are tried.
 const UNSEEN_CAPACITY: f64 = 8.0;
-/// The least that was shown to be possible is below saturation.
+/// The capacity exceeds a sustained rate by at least this factor, because that rate was below saturation.
 const ABOVE_SHOWN: f64 = 1.005;
 
-/// The capacity of each size before an open loop corrects it, in commits per second.
+/// The capacity of each cluster size in commits per second, before it is corrected with open loops.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "from", rename_all = "snake_case")]
 pub enum Capacity {
@@ -30,18 +30,18 @@ pub enum Capacity {
     ClosedLoops {
         /// The law.
         law: CycleLaw,
-        /// The most clients that were measured.
+        /// The largest measured client count.
         most_clients: f64,
     },
-    /// The highest throughput that open loops showed, by size.
+    /// The highest throughput measured in open loops, by cluster size.
     OpenLoops {
-        /// Nanoseconds of a commit: weights of 1 and of the size.
+        /// The nanoseconds per commit, as a constant plus a multiple of the cluster size.
         ns: Posynomial,
     },
 }
 
 impl Capacity {
-    /// From closed loops if there is a law of them, and else from the open loops themselves.
+    /// Estimates the capacity from the law of closed loops if there is one, and otherwise from the open loops.
     pub fn of(
         closed: Option<&Chosen<CycleLaw>>,
         closed_cells: &[Cell],
@@ -64,7 +64,7 @@ impl Capacity {
         Some(Capacity::OpenLoops { ns: Posynomial::fit(&rows, &times, 1.0)? })
     }
 
-    /// Of a size.
+    /// Returns the capacity of a cluster of this size, in commits per second.
     pub fn per_s(&self, replicas: usize) -> f64 {
         match self {
             Capacity::ClosedLoops { law, most_clients } => law.peak_per_s(replicas, *most_clients),
@@ -77,7 +77,7 @@ impl Capacity {
 }
 
 impl Capacity {
-    /// Whether a file holds such a capacity.
+    /// Returns whether the parameters are valid. This is checked for capacities read from a file.
     pub fn is_valid(&self) -> bool {
         match self {
             Capacity::ClosedLoops { law, most_clients } => law.is_valid() && *most_clients >= 1.0,
@@ -86,21 +86,21 @@ impl Capacity {
     }
 }
 
-/// Response times of an open loop.
+/// A law for the response times of an open loop.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct QueueLaw {
-    /// How waits grow.
+    /// The way in which waiting times grow with the load.
     pub shape: Shape,
-    /// Capacity of each size of which something was known, in commits per second, corrected.
+    /// The corrected capacity of each known cluster size, in commits per second.
     pub capacity_per_s: Vec<(usize, f64)>,
-    /// Capacity of an open loop over that of [`Capacity`].
+    /// The ratio of an open loop's capacity to the estimate of [`Capacity`].
     pub correction: f64,
-    /// The closed loops' law, where the shape is theirs.
+    /// The law of closed loops, if the shape is based on it.
     pub cycle: Option<CycleLaw>,
-    /// Of the median and the 99th percentile.
+    /// The fit of the median.
     pub p50: Posynomial,
-    /// Of the 99th percentile.
+    /// The fit of the 99th percentile.
     pub p99: Posynomial,
 }
 
@@ -158,12 +158,12 @@ impl QueueLaw {
         best.map(|(_, law)| law)
     }
 
-    /// Capacity of a size, in commits per second; none of a size that nothing was known of.
+    /// Returns the capacity of a cluster size in commits per second, or `None` if the size is unknown.
     pub fn capacity(&self, replicas: usize) -> Option<f64> {
         self.capacity_per_s.iter().find(|known| known.0 == replicas).map(|known| known.1)
     }
 
-    /// The same law with another size's capacity, before correction.
+    /// Returns a copy that also covers this cluster size, given its uncorrected capacity.
     pub fn with_size(&self, replicas: usize, per_s: f64) -> QueueLaw {
         let mut law = self.clone();
         if law.capacity(replicas).is_none() {
@@ -172,7 +172,7 @@ impl QueueLaw {
         law
     }
 
-    /// Whether a file holds such a law.
+    /// Returns whether the weights and capacities are valid. This is checked for laws read from a file.
     pub fn is_valid(&self) -> bool {
         let terms = self.shape.terms();
         let cycles = self.cycle.iter().all(CycleLaw::is_valid);
@@ -183,8 +183,8 @@ impl QueueLaw {
     }
 }
 
-/// What the capacity may be, as factors of what it was taken for: more than any cluster did that kept up, and
-/// less than what was offered to any that did not.
+/// Returns the bounds of the true capacity, as factors of the estimate: above every rate that was sustained, and below
+/// every rate that saturated the cluster.
 fn bracket(cells: &[Cell], capacity: &impl Fn(usize) -> Option<f64>) -> Option<(f64, f64)> {
     let mut shown: f64 = 0.0;
     let mut refused = f64::INFINITY;
@@ -198,7 +198,7 @@ fn bracket(cells: &[Cell], capacity: &impl Fn(usize) -> Option<f64>) -> Option<(
         }
     }
     let most = if refused.is_finite() { refused } else { (shown * UNSEEN_CAPACITY).max(1.0) };
-    // A cluster may keep up with more in one probe than in another.
+    // The bounds may cross, because a cluster may sustain more in one probe than in another.
     (shown > 0.0).then_some((shown, most.max(shown * ABOVE_SHOWN)))
 }
 
@@ -207,7 +207,7 @@ impl Predicts for QueueLaw {
         if cell.saturated {
             return vec![(Quantity::Throughput, cell.throughput_per_s)];
         }
-        // Below saturation the throughput is the rate: predicting that proves nothing.
+        // Below saturation the throughput equals the rate, so predicting it would not test the law.
         let quantiles = [(Quantity::P50, cell.p50_ns), (Quantity::P99, cell.p99_ns)];
         quantiles.into_iter().filter_map(|(quantity, value)| Some((quantity, value?))).collect()
     }
@@ -233,7 +233,7 @@ impl Predicts for QueueLaw {
     fn moved(&self, by: Move, replicas: usize) -> QueueLaw {
         let longer = |sum: &Posynomial, ns: f64| {
             let mut sum = sum.clone();
-            // Every shape begins with the fixed time, in nanoseconds or in cycles of a single client.
+            // The first term of every shape is the fixed time, in nanoseconds or in cycles of a single client.
             let unit = match (self.shape, &self.cycle) {
                 (Shape::BatchesOfFew, Some(law)) => law.alone_ns(replicas),
                 _ => 1.0,
@@ -245,7 +245,7 @@ impl Predicts for QueueLaw {
     }
 }
 
-/// The law that predicts open loops best.
+/// Returns the law that predicts open loops best.
 pub fn fit(cells: &[Cell], capacity: &Capacity) -> Option<Chosen<QueueLaw>> {
     if cells.len() < FEWEST_CELLS {
         return None;
@@ -286,8 +286,8 @@ mod tests {
     const RATES: [f64; 8] = [100.0, 1_000.0, 2_000.0, 4_000.0, 6_000.0, 8_000.0, 9_000.0, 9_500.0];
 
     #[test]
-    fn an_mm1_queue_comes_back_with_its_capacity() {
-        // Service of 100 µs behind links of 1 ms.
+    fn fit_recovers_an_mm1_queue_and_its_capacity() {
+        // A service time of 100 µs, plus 1 ms for the links.
         let time = |rate: f64, quantile| 1e6 + mm1_response_quantile(1e5, rate / 1e4, quantile);
         let mut cells: Vec<Cell> =
             RATES.map(|rate| cell(rate, rate, Some((time(rate, P50), time(rate, P99))))).into();
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batching_queue_is_told_from_one_that_serves_one_by_one() {
+    fn fit_recognises_a_batching_queue() {
         let time =
             |rate: f64, by: f64| 4e5 + by * (3e4 * (1.0 - rate / 1e4) + 1e5 * congestion(rate / 1e4, 4.0));
         let cells: Vec<Cell> =
@@ -317,7 +317,7 @@ mod tests {
     }
 
     #[test]
-    fn capacity_is_between_what_was_done_and_what_was_refused() {
+    fn capacity_lies_between_sustained_and_saturating_rates() {
         let cells = [cell(9_000.0, 9_000.0, None), cell(12_000.0, 9_500.0, None)];
         let (least, most) = bracket(&cells, &|_| Some(10_000.0)).unwrap();
         assert!((least - 0.9 * ABOVE_SHOWN).abs() < 1e-9 && (most - 1.2).abs() < 1e-9);

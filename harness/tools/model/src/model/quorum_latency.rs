@@ -1,8 +1,8 @@
-//! What a command takes from its links: the k-th smallest of the ways that it waits for.
+//! The latency that links add to a command: the k-th smallest delay among the replicas that it waits for.
 //!
-//! A closed form would do for one round trip over links without jitter. With jitter, or where all replicas
-//! talk to all, the times that are compared are not independent, so they are drawn and compared, seeded. What
-//! is left out: losses, queues, bandwidth, and the wait of a message behind one that jitter held up.
+//! A closed form would suffice for one round trip over links without jitter. With jitter, or when all replicas send to
+//! each other, the delays are not independent, so they are sampled from a seeded generator. The model ignores loss,
+//! queues, bandwidth, and messages that wait behind one delayed by jitter.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ use rand_chacha::ChaCha8Rng;
 
 use super::folds::Move;
 
-/// Draws per leader or coordinator where links have jitter; without it one says all.
+/// The number of samples per leader or coordinator if links have jitter. Without jitter, one is enough.
 const DRAWS: usize = 2_000;
 
-/// Which replicas a command's steps wait for.
+/// A protocol's communication pattern, with the quorums that a command's steps wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pattern {
     /// The leader sends to all and waits for a quorum, itself included. Raft and Paxos.
@@ -23,39 +23,39 @@ pub enum Pattern {
         /// The quorum.
         commit: usize,
     },
-    /// The leader sends to all; all send to all, twice; the client waits for equal answers. PBFT (Castro and
-    /// Liskov 1999, figure 1) and Tendermint (Buchman et al. 2018, algorithm 1).
+    /// The leader sends to all, all replicas send to each other twice, and the client waits for matching replies. PBFT
+    /// (Castro and Liskov 1999, figure 1) and Tendermint (Buchman et al. 2018, algorithm 1).
     Agreement {
-        /// Voices of the first exchange, the proposal's included.
+        /// The votes needed in the first exchange, including the proposal.
         prepare: usize,
-        /// Voices of the second.
+        /// The votes needed in the second exchange.
         commit: usize,
-        /// Answers.
+        /// The replies that the client needs.
         reply: usize,
     },
-    /// The replica that was asked asks a quorum. Registers.
+    /// The replica that receives the request contacts a quorum. Quorum registers use this pattern.
     Register {
-        /// The quorum of a question.
+        /// The read quorum.
         read: usize,
-        /// The quorum of a value.
+        /// The write quorum.
         write: usize,
         /// Whether a write asks for the latest value first.
         write_queries: bool,
-        /// Whether a read stores what it read.
+        /// Whether a read writes its value back.
         read_stores: bool,
     },
 }
 
-/// What a command does.
+/// The kind of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// It reads a register.
+    /// The command reads a register.
     Read,
-    /// It writes one, or takes its place in a log.
+    /// The command writes a register or is appended to a log.
     Write,
 }
 
-/// Where replicas and clients are.
+/// The network delays between replicas and to the clients.
 #[derive(Clone, Copy, Debug)]
 pub struct Sites<'a> {
     /// Links, by sender and receiver.
@@ -65,7 +65,7 @@ pub struct Sites<'a> {
 }
 
 impl<'a> Sites<'a> {
-    /// Those of a simulated cluster.
+    /// Returns the delays of a simulated cluster.
     pub fn of(spec: &'a SimulationSpec) -> Sites<'a> {
         Sites { links: &spec.links, client_delays: &spec.client_delays }
     }
@@ -78,7 +78,7 @@ impl<'a> Sites<'a> {
         self.links.iter().flatten().any(|link| !link.jitter.is_zero())
     }
 
-    /// One message, in nanoseconds.
+    /// Samples the one-way delay of a message, in nanoseconds.
     fn way_ns(&self, from: usize, to: usize, random: &mut ChaCha8Rng) -> f64 {
         if from == to {
             return 0.0;
@@ -89,7 +89,7 @@ impl<'a> Sites<'a> {
 }
 
 impl Pattern {
-    /// How a protocol's commands go; none where nothing waits for a quorum, as with gossip.
+    /// Returns a protocol's pattern, or `None` if its commands wait for no quorum, as with gossip.
     pub fn of(
         protocol: &Descriptor,
         settings: &Settings,
@@ -106,7 +106,7 @@ impl Pattern {
                 read,
                 write,
                 write_queries: true,
-                // Answers of fewer replicas than a write quorum can't show that it has the value.
+                // A read quorum smaller than the write quorum cannot show that a write quorum has the value.
                 read_stores: read < write || !one_round_reads(protocol, settings),
             }),
             (Order::Eventual, _) => of("read").zip(of("write")).map(|(read, write)| Pattern::Register {
@@ -120,8 +120,8 @@ impl Pattern {
         Ok(pattern)
     }
 
-    /// Times from the client's request to its answer, in nanoseconds, each as likely, with the replica `at`
-    /// as leader or coordinator. Work, queues and waits for a batch come on top.
+    /// Returns equally likely samples of the time from the client's request to its response, in nanoseconds, with
+    /// replica `at` as the leader or coordinator. They exclude CPU work, queueing and waiting for a batch.
     pub fn times_ns(&self, access: Access, sites: &Sites, at: usize, seed: u64) -> Vec<f64> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let draws = if sites.has_jitter() { DRAWS } else { 1 };
@@ -153,8 +153,8 @@ impl Pattern {
         }
     }
 
-    /// Median and 99th percentile of a write: with the replica nearest to the clients as leader, whom they are
-    /// placed with, or with each one as coordinator in turn.
+    /// Returns the median and the 99th percentile of a write. The leader is the replica nearest to the clients. Without
+    /// a leader, every replica coordinates in turn.
     fn usual(&self, sites: &Sites, seed: u64) -> Move {
         let nearest =
             (0..sites.links.len()).min_by(|&a, &b| sites.client_ns(a).total_cmp(&sites.client_ns(b)));
@@ -167,27 +167,28 @@ impl Pattern {
         Move { p50_ns: quantile_of(&times, 0.5), p99_ns: quantile_of(&times, 0.99) }
     }
 
-    /// How much longer a command takes over other links, with the usual leader of either place.
+    /// Returns the change in a command's latency between two networks, each with its usual leader.
     pub fn moved(&self, from: &Sites, to: &Sites, seed: u64) -> Move {
         let (before, after) = (self.usual(from, seed), self.usual(to, seed));
         Move { p50_ns: after.p50_ns - before.p50_ns, p99_ns: after.p99_ns - before.p99_ns }
     }
 }
 
-/// The flag of registers that lets a read end after one round; a protocol without it has none to save.
+/// Returns whether the register's flag that lets a read end after one round is set. It is false if the protocol has no
+/// such flag.
 fn one_round_reads(protocol: &Descriptor, settings: &Settings) -> bool {
     let flag = protocol.tunables.iter().find(|tunable| tunable.name == "one_round_read_flag");
     flag.is_some_and(|flag| settings.get(flag) != 0.0)
 }
 
-/// Until this many replicas, the asking one among them, have answered.
+/// Samples the time until `quorum` replicas have answered replica `at`, counting `at` itself.
 fn round_trip(quorum: usize, sites: &Sites, at: usize, random: &mut ChaCha8Rng) -> f64 {
     let trip = |to| sites.way_ns(at, to, random) + sites.way_ns(to, at, random);
     kth_smallest(quorum, (0..sites.links.len()).map(trip).collect())
 }
 
-/// All send to all: when each replica has this many messages, its own included. The message of the one who
-/// proposed came with the proposal.
+/// Samples an all-to-all exchange, and returns the time at which each replica has `voices` messages, including its own.
+/// The proposer's message arrives with the proposal.
 fn exchange(
     voices: usize,
     ready: &[f64],
@@ -205,13 +206,13 @@ fn exchange(
     (0..ready.len()).map(&mut heard_by).collect()
 }
 
-/// The k-th smallest value, from 1 on; the largest when there are fewer.
+/// Returns the k-th smallest value, counting from 1, or the largest if there are fewer than k.
 fn kth_smallest(k: usize, mut values: Vec<f64>) -> f64 {
     values.sort_by(f64::total_cmp);
     values.get(k.max(1) - 1).or(values.last()).copied().unwrap_or(0.0)
 }
 
-/// The nearest-rank quantile; 0 without values.
+/// Returns the nearest-rank quantile, or 0 if there are no values.
 pub fn quantile_of(values: &[f64], quantile: f64) -> f64 {
     let rank = (quantile * values.len() as f64).ceil() as usize;
     kth_smallest(rank, values.to_vec())
@@ -241,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn floors_of_the_families_come_out_on_even_links() {
+    fn uniform_links_give_each_patterns_minimum_latency() {
         let links = even(4, 10.0, 0.0);
         let write = |pattern| one(pattern, Access::Write, &links, 0);
         assert_eq!(write(Pattern::Leader { commit: 3 }), 20.0);
@@ -257,7 +258,7 @@ mod tests {
 
     #[test]
     fn a_leader_waits_for_the_kth_nearest() {
-        // 0 is 1, 5 and 50 ms from the others; links of unequal directions.
+        // Replica 0 is 1, 5 and 50 ms from the others, and the way back takes twice as long.
         let mut links = even(4, 100.0, 0.0);
         for (to, delay) in [(1, 1.0), (2, 5.0), (3, 50.0)] {
             (links[0][to], links[to][0]) = (link(delay, 0.0), link(2.0 * delay, 0.0));
@@ -272,8 +273,8 @@ mod tests {
 
     #[test]
     fn jitter_gives_the_order_statistics_of_uniform_times() {
-        // One way has all the jitter, so the k-th of m round trips is that of m uniform times: the median of
-        // 3 has mean 1/2, and is below t with probability 3t² − 2t³.
+        // Only one direction has jitter, so the k-th of m round trips is distributed like the k-th of m uniform times.
+        // The median of 3 has mean 1/2, and is below t with probability 3t² − 2t³.
         let mut links = even(4, 1.0, 0.0);
         (1..4).for_each(|to| links[0][to] = link(1.0, 10.0));
         let sites = Sites { links: &links, client_delays: &[Duration::ZERO; 4] };
@@ -286,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn another_place_costs_the_difference() {
+    fn moving_adds_the_difference_in_link_delays() {
         let (near, far) = (even(3, 1.0, 0.0), even(3, 25.0, 0.0));
         let client_delays = [Duration::ZERO; 3];
         let sites = |links| Sites { links, client_delays: &client_delays };

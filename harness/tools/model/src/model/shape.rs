@@ -1,11 +1,11 @@
-//! How response times of a queue grow with its load: the shapes that an open loop is fitted with.
+//! The shapes that are fitted to open loops. Each describes how a queue's response times grow with its load.
 
 use consensus_bench_stats::{congestion, mg1_mean_wait, mm1_response_quantile};
 use serde::{Deserialize, Serialize};
 
 use super::closed::CycleLaw;
 
-/// How waits grow with the utilisation ρ = rate ÷ capacity.
+/// The way in which waiting times grow with the utilisation ρ = rate ÷ capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "queue", rename_all = "snake_case")]
 pub enum Shape {
@@ -13,18 +13,18 @@ pub enum Shape {
     Mm1,
     /// A fixed time, a wake-up with probability 1 − ρ, and the wait of an M/D/1 queue.
     Md1,
-    /// The same with a wait in proportion to ρ^k/(1 − ρ): a server that takes all that waits as one batch
+    /// Like `Md1`, but with a wait proportional to ρ^k/(1 − ρ). A server that handles all waiting requests as one batch
     /// keeps up until close to saturation.
     Batching {
-        /// k.
+        /// The exponent k.
         sharpness: f64,
     },
-    /// A fixed time, a wake-up, and the cycle of a closed loop that commits at the same rate: what batches do
-    /// to one they do to the other.
+    /// A fixed time, a wake-up, and the cycle time of a closed loop with the same throughput. This assumes that
+    /// batching affects both kinds of loop alike.
     ClosedLoop,
-    /// In cycles of a single client: a share for itself, shares that grow with the commits under way as √ρ, more
-    /// of them on a larger cluster, and the wait of a queue. Of protocols in which each of the few
-    /// commands that come between two others makes a batch, and costs all of its messages.
+    /// Multiples of a single client's cycle time: a constant, terms in √ρ for the commits in progress (one of which
+    /// grows with the cluster size), and a queue's wait. This suits protocols that form batches of only a few commands
+    /// and send all their messages for each batch.
     BatchesOfFew,
 }
 
@@ -52,18 +52,18 @@ impl Shape {
         }
     }
 
-    /// Whether it is made of the closed loops' law.
+    /// Returns whether the shape is based on the law of closed loops.
     pub(super) fn is_of_closed_loops(self) -> bool {
         matches!(self, Shape::ClosedLoop | Shape::BatchesOfFew)
     }
 
-    /// Weights that a law of this shape has.
+    /// Returns the number of weights in a law of this shape.
     pub(super) fn terms(self) -> usize {
         if self == Shape::Mm1 { 3 } else { 4 }
     }
 
-    /// The terms of a quantile's time, in nanoseconds. Each is one second or one service time in size, so
-    /// that weights are comparable.
+    /// Returns the terms of a quantile's response time, in nanoseconds. Each is of the order of 1 or of a service time,
+    /// so that the weights are comparable.
     pub(super) fn row(self, load: &QueueLoad, quantile: f64) -> Option<Vec<f64>> {
         let QueueLoad { replicas, service_ns, utilisation, .. } = *load;
         let n = replicas as f64;
@@ -85,7 +85,7 @@ impl Shape {
     }
 }
 
-/// A load as a queue sees it.
+/// A load expressed in the terms of a queue.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct QueueLoad {
     replicas: usize,
@@ -93,13 +93,14 @@ pub(super) struct QueueLoad {
     service_ns: f64,
     /// Rate ÷ capacity.
     utilisation: f64,
-    /// The cycle of a closed loop that commits at the same rate; none without a law of them, or beyond its peak.
+    /// The cycle time of a closed loop with the same throughput, or `None` without a law of closed loops or beyond its
+    /// peak.
     cycle_ns: Option<f64>,
-    /// The cycle of a single client; 1 without a law of closed loops.
+    /// The cycle time of a single client, or 1 without a law of closed loops.
     alone_ns: f64,
 }
 
-/// A rate as the queue of a size sees it, whose capacity was taken for `known` and is corrected.
+/// Converts a rate to a queue's load on a cluster whose capacity is `known` times `correction`.
 pub(super) fn queue_load(
     shape: Shape,
     replicas: usize,
@@ -109,7 +110,7 @@ pub(super) fn queue_load(
     cycle: Option<&CycleLaw>,
 ) -> Option<QueueLoad> {
     let service_ns = 1e9 / (known * correction);
-    // What lies beyond the peak of the closed loops' law has no cycle, and then no shape that is made of it.
+    // A rate beyond the peak of the closed loops' law has no cycle time, so the shape based on it does not apply.
     let cycle_ns = cycle
         .filter(|_| shape == Shape::ClosedLoop)
         .and_then(|law| law.cycle_at_rate(replicas, per_s / correction));

@@ -17,7 +17,7 @@ fn surroundings(topology: Option<&str>) -> Surroundings {
     }
 }
 
-/// Links of a millisecond, and a server that does 300,000 ÷ n commits a second, one by one.
+/// Returns cells for links of 1 ms and a server that handles 300,000 ÷ n commits per second, one at a time.
 fn cells() -> Vec<Cell> {
     let cell = |replicas: usize, load, throughput_per_s, times: Option<(f64, f64)>, saturated| Cell {
         replicas,
@@ -65,7 +65,7 @@ fn predict(place: &PlaceModel, replicas: usize, load: Load) -> Prediction {
 }
 
 #[test]
-fn times_of_several_machines_are_refused_and_those_of_several_commits_told_of() {
+fn mixed_machines_are_refused_and_mixed_commits_are_noted() {
     let mut run =
         consensus_bench_data::files::parse_results(Path::new("sample"), consensus_bench_data::files::SAMPLE)
             .unwrap();
@@ -81,13 +81,13 @@ fn times_of_several_machines_are_refused_and_those_of_several_commits_told_of() 
         error,
         "times of raft-rs from several machines (0f3a9c21d4e7, another): give runs from a single machine"
     );
-    // A run without such times is of any machine.
+    // A run without times of this protocol may come from any machine.
     other.results.retain(|result| result.protocol != "raft-rs");
     assert!(fit(&other).is_ok());
 }
 
 #[test]
-fn settings_that_were_not_run_come_out_as_the_truth_has_them() {
+fn unmeasured_settings_are_predicted_accurately() {
     let model = model();
     let place = &model.places[0];
     // 6 replicas were never measured: a cycle of 1 ms and 100 clients of 20 µs each.
@@ -104,7 +104,7 @@ fn settings_that_were_not_run_come_out_as_the_truth_has_them() {
 }
 
 #[test]
-fn what_is_beyond_is_said_and_what_saturates_has_no_latency() {
+fn extrapolation_is_reported_and_saturation_has_no_latency() {
     let model = model();
     let place = &model.places[0];
     let far = predict(place, 9, Load::Clients(5_000));
@@ -118,7 +118,7 @@ fn what_is_beyond_is_said_and_what_saturates_has_no_latency() {
 }
 
 #[test]
-fn another_place_takes_longer_by_its_links() {
+fn slower_links_lengthen_predicted_latency() {
     let model = model();
     let by = Move { p50_ns: 9e6, p99_ns: 9e6 };
     let place = &model.places[0];

@@ -1,4 +1,4 @@
-//! A model and its predictions as a terminal shows them.
+//! Formats a model and its predictions for a terminal.
 
 use consensus_bench_data::results::Estimate;
 use consensus_bench_table::{Table, quantity};
@@ -10,7 +10,7 @@ use super::{ErrorSummary, Load, Model, PlaceModel, Prediction};
 const ERROR_HEADS: [&str; 5] = ["loops", "quantity", "held out", "median error", "worst"];
 const PREDICTION_HEADS: [&str; 8] = ["place", "n", "load", "commits/s", "p50", "p99", "CPU/commit", "by"];
 
-/// The whole model: what it is fitted to, what came out, and how wrong it is.
+/// Formats a whole model: its input, its laws and their errors.
 pub fn text(model: &Model) -> String {
     let mut lines = vec![format!("{}, from {}", model.protocol, model.runs.join(", "))];
     for place in &model.places {
@@ -20,7 +20,7 @@ pub fn text(model: &Model) -> String {
     lines.join("\n")
 }
 
-/// The model of one place.
+/// Formats the model of one environment.
 pub fn place_text(protocol: &str, place: &PlaceModel) -> String {
     format!("{protocol}, {}", lines_of_place(place).join("\n"))
 }
@@ -55,7 +55,7 @@ fn lines_of_place(place: &PlaceModel) -> Vec<String> {
     lines
 }
 
-/// The family and its rivals, with their mean errors.
+/// Formats the chosen family and the other candidates, with their mean errors.
 fn family<L>(chosen: &Chosen<L>) -> String {
     let error = |compared: &Compared| format!("{:.1} %", compared.mean_log_error * 100.0);
     let rivals: Vec<String> = chosen
@@ -92,7 +92,7 @@ fn error_row(loops: &str, summary: &ErrorSummary) -> Vec<String> {
     ]
 }
 
-/// Predictions with their places, as a table with notes.
+/// Formats predictions and their environments as a table with notes.
 pub fn predictions(found: &[(String, Prediction)]) -> String {
     let mut table = Table::new(&PREDICTION_HEADS);
     table.add_rows(found.iter().map(|(place, prediction)| prediction_row(place, prediction)));
@@ -135,7 +135,7 @@ fn prediction_row(place: &str, prediction: &Prediction) -> Vec<String> {
     ]
 }
 
-/// `1.20k (1.10k to 1.31k)`.
+/// Formats an estimate, as in `1.20k (1.10k to 1.31k)`.
 fn with_interval(estimate: Estimate, unit: &str) -> String {
     let shown = |value| quantity::in_unit(value, unit);
     match estimate.lower.zip(estimate.upper) {

@@ -1,8 +1,8 @@
-//! Which read and write quorums a protocol with flexible ones should have, in a place and under a share of
-//! reads, and what that costs in failures that it survives.
+//! Chooses the read and write quorums of a protocol with flexible quorums, for a topology and a share of reads, and
+//! reports how many failures each choice tolerates.
 //!
-//! H. Howard, D. Malkhi and A. Spiegelman, *Flexible Paxos: Quorum Intersection Revisited*, OPODIS 2016, for
-//! logs; D. Gifford, *Weighted Voting for Replicated Data*, SOSP 1979, for registers.
+//! See H. Howard, D. Malkhi and A. Spiegelman, *Flexible Paxos: Quorum Intersection Revisited*, OPODIS 2016, for logs,
+//! and D. Gifford, *Weighted Voting for Replicated Data*, SOSP 1979, for registers.
 
 mod text;
 mod verify;
@@ -20,34 +20,34 @@ use consensus_bench_run::run::RunError;
 
 use crate::model::quorum_latency::{Access, Pattern, Sites, quantile_of};
 
-/// What is asked for.
+/// The user's requirements for the quorums.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Wishes {
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
     /// Share of commands that read, from 0 to 1.
     pub read_share: f64,
-    /// Replicas that may fail with reads, writes and elections going on.
+    /// The number of failed replicas that reads, writes and elections must tolerate.
     pub tolerate: usize,
-    /// The replica that leads, of a protocol with a leader; none averages over all.
+    /// The leader, if the protocol has one. `None` averages over all replicas.
     pub leader: Option<usize>,
-    /// Seed of what jitter draws.
+    /// The seed for sampling jitter.
     pub seed: u64,
 }
 
-/// Why no quorums are proposed. One line that says how to fix it.
+/// An error that prevents a choice of quorums. Its message is one line and gives the remedy.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum QuorumError {
-    /// The protocol's quorums are what they are.
+    /// The protocol's quorums cannot be configured.
     #[error("{protocol}: its quorums can't be set; only omnipaxos, abd and dynamo have configurable quorums")]
     Fixed { protocol: String },
-    /// No pair survives this many failures.
+    /// No pair of quorums tolerates this many failures.
     #[error("no quorums of {replicas} replicas tolerate {tolerate} failures; at most {most} is possible")]
     TooManyFailures {
         replicas: usize,
         tolerate: usize,
-        /// The most that a pair survives.
+        /// The most failures that any pair tolerates.
         most: usize,
     },
     /// There is no such replica.
@@ -57,7 +57,7 @@ pub enum QuorumError {
         "--leader {leader}: {protocol} has no leader, every replica coordinates its own clients' requests; leave it out"
     )]
     Leaderless { protocol: String, leader: usize },
-    /// The protocol refused, or a simulation failed.
+    /// The protocol refused its settings, or a simulation failed.
     #[error(transparent)]
     Run(#[from] RunError),
 }
@@ -68,7 +68,7 @@ impl From<LaunchError> for QuorumError {
     }
 }
 
-/// Times in nanoseconds.
+/// A summary of latencies, in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Latency {
     /// Mean.
@@ -80,71 +80,71 @@ pub struct Latency {
 }
 
 impl Latency {
-    /// Of times, each as likely; zero without any.
+    /// Summarises equally likely times. All fields are zero if there are none.
     pub fn of(times: &[f64]) -> Latency {
         let mean_ns = times.iter().sum::<f64>() / times.len().max(1) as f64;
         Latency { mean_ns, p50_ns: quantile_of(times, 0.5), p99_ns: quantile_of(times, 0.99) }
     }
 }
 
-/// A pair of quorums with what it is predicted to take, and what it survives.
+/// A pair of quorums with its predicted latency and its fault tolerance.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Choice {
-    /// Replicas that a read asks; of a log, that make a leader.
+    /// The read quorum, or for a log the election quorum.
     pub read: usize,
-    /// Replicas that a write is stored by; of a log, that make a commit.
+    /// The write quorum, or for a log the commit quorum.
     pub write: usize,
-    /// Settings that make them.
+    /// The settings that select these quorums.
     pub settings: BTreeMap<String, f64>,
-    /// Reads; of a log they are commands as any other.
+    /// The latency of reads. In a log, reads are ordinary commands.
     pub reads: Latency,
-    /// Writes.
+    /// The latency of writes.
     pub writes: Latency,
-    /// Mean of all commands, in nanoseconds, by their shares.
+    /// The mean latency of reads and writes in nanoseconds, weighted by their shares.
     pub mean_ns: f64,
-    /// Replicas that may fail while reads go on; of a log, while a leader can still be elected.
+    /// The number of failed replicas that reads tolerate, or for a log that elections tolerate.
     pub reads_survive: usize,
-    /// Replicas that may fail while writes go on; of a log, under the leader that there is.
+    /// The number of failed replicas that writes tolerate; for a log, under the current leader.
     pub writes_survive: usize,
-    /// Whether a read may miss a write that was acknowledged: the quorums need not meet.
+    /// Whether a read may miss an acknowledged write, because the quorums need not intersect.
     pub may_be_stale: bool,
     /// Whether these are the protocol's defaults.
     pub is_default: bool,
 }
 
-/// One replica as leader or coordinator.
+/// The latencies with one replica as the leader or coordinator.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct AtReplica {
-    /// Which.
+    /// The replica's index.
     pub replica: usize,
-    /// Its region.
+    /// The replica's region.
     pub region: String,
-    /// Reads by a client beside it, in nanoseconds.
+    /// The median latency of reads by a client next to the replica, in nanoseconds.
     pub read_p50_ns: f64,
-    /// Writes by a client beside it.
+    /// The median latency of writes by a client next to the replica, in nanoseconds.
     pub write_p50_ns: f64,
 }
 
-/// All pairs, the best first, those with stale reads last.
+/// The pairs of quorums, best first. Pairs that allow stale reads come last.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Ranked {
     /// Whether reads and writes are commands of one log.
     pub is_log: bool,
     /// The pairs.
     pub choices: Vec<Choice>,
-    /// Pairs that the protocol takes and that survive fewer failures than was asked for.
+    /// The number of pairs that the protocol accepts but that tolerate fewer failures than required.
     pub too_fragile: usize,
 }
 
 impl Ranked {
-    /// The pair that the protocol has when none is set, if it survives what was asked for.
+    /// Returns the protocol's default pair, if it tolerates enough failures.
     pub fn default_choice(&self) -> Option<&Choice> {
         self.choices.iter().find(|choice| choice.is_default)
     }
 }
 
-/// Ranks all pairs of quorums that a protocol takes, by the mean latency of all commands, and of equal ones by
-/// the failures they survive.
+/// Ranks all pairs of quorums that a protocol accepts by their mean latency. Ties are broken by the number of failures
+/// tolerated.
 pub fn rank(
     protocol: &Descriptor,
     base: &Settings,
@@ -166,7 +166,7 @@ pub fn rank(
         let set = BTreeMap::from([(read.name.to_string(), r as f64), (write.name.to_string(), w as f64)]);
         let values = base.values().clone().into_iter().chain(set.clone()).collect();
         let settings = Settings::checked(values, protocol)?;
-        // What the protocol refuses is not a choice; the rules are its own.
+        // Skip the pairs that the protocol itself refuses.
         if sizes(protocol, &settings, n).is_ok_and(|sizes| sizes == (r, w)) {
             let pattern = Pattern::of(protocol, &settings, n)?;
             if let Some(pattern) = pattern {
@@ -185,7 +185,7 @@ pub fn rank(
     if choices.is_empty() {
         return Err(QuorumError::TooManyFailures { replicas: n, tolerate: wishes.tolerate, most });
     }
-    // Times are rounded to microseconds here: less is not a reason to survive fewer failures.
+    // Round to microseconds, because a smaller gain is no reason to tolerate fewer failures.
     let microseconds = |choice: &Choice| (choice.mean_ns / 1e3).round();
     choices.sort_by(|a, b| {
         let stale = a.may_be_stale.cmp(&b.may_be_stale);
@@ -200,7 +200,7 @@ pub fn rank(
     Ok(Ranked { is_log: protocol.order == Order::Total, choices, too_fragile })
 }
 
-/// The settings that quorums are set by.
+/// Returns the protocol's tunables for the read and the write quorum.
 fn tunables(protocol: &Descriptor) -> Result<(&'static Tunable, &'static Tunable), QuorumError> {
     let find = |begin: &str| protocol.tunables.iter().find(|tunable| tunable.name.starts_with(begin));
     find("read_quorum")
@@ -208,7 +208,7 @@ fn tunables(protocol: &Descriptor) -> Result<(&'static Tunable, &'static Tunable
         .ok_or_else(|| QuorumError::Fixed { protocol: protocol.name.into() })
 }
 
-/// Read and write quorum as the protocol counts them; of a log, those of elections and commits.
+/// Returns the read and write quorums that the protocol reports, or for a log its election and commit quorums.
 fn sizes(protocol: &Descriptor, settings: &Settings, replicas: usize) -> Result<(usize, usize), LaunchError> {
     let quorums = (protocol.quorums)(replicas, settings)?;
     let of = |first: &str, second: &str| quorums.get(first).or(quorums.get(second)).copied().unwrap_or(0);
@@ -239,17 +239,17 @@ fn choice(pattern: Pattern, (read, write): (usize, usize), sites: &Sites, wishes
     }
 }
 
-/// A read that stores what it read needs a write quorum as well.
+/// Returns whether a read writes its value back, and so needs a write quorum as well.
 fn reads_need_both(pattern: Pattern) -> bool {
     matches!(pattern, Pattern::Register { read_stores: true, .. })
 }
 
-/// So does a write that asks for the latest value first.
+/// Returns whether a write queries the latest value first, and so needs a read quorum as well.
 fn writes_need_both(pattern: Pattern) -> bool {
     matches!(pattern, Pattern::Register { write_queries: true, .. })
 }
 
-/// What a choice takes at each replica, for a client beside it.
+/// Returns the latencies of a choice at each replica, for a client next to that replica.
 pub fn at_replicas(
     protocol: &Descriptor,
     base: &Settings,

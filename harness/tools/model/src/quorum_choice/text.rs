@@ -1,13 +1,13 @@
-//! Ranked quorums as a terminal shows them.
+//! Formats ranked quorums for a terminal.
 
 use consensus_bench_table::{Table, quantity};
 
 use super::{AtReplica, Choice, MeasuredLatency, Ranked};
 
-/// Choices that are shown.
+/// The number of choices that are shown.
 const SHOWN: usize = 8;
 
-/// The ranking, the price of its first, and what was measured of it, if it was.
+/// Formats the ranking, the trade-offs of the best choice, and any simulated latencies.
 pub fn text(ranked: &Ranked, at_replicas: &[AtReplica], measured: &[(Choice, MeasuredLatency)]) -> String {
     let mut lines = vec![table_of(ranked)];
     lines.extend(price(ranked));
@@ -85,7 +85,7 @@ fn table_of(ranked: &Ranked) -> String {
     lines.join("\n")
 }
 
-/// What the first costs and brings against the default.
+/// Describes the best choice's fault tolerance and its gain over the default.
 fn price(ranked: &Ranked) -> Vec<String> {
     let [read, write] = names(ranked);
     let Some(best) = ranked.choices.first() else { return Vec::new() };

@@ -1,4 +1,4 @@
-//! A pair of quorums in the simulator: what its reads and writes take there.
+//! Measures the read and write latencies of a pair of quorums in the simulator.
 
 use consensus_bench_load::workload::Workload;
 use consensus_bench_run::run::{RunError, simulate};
@@ -8,27 +8,27 @@ use serde::Serialize;
 
 use super::{Choice, Latency, QuorumError};
 
-/// Commands that are counted, one after the other.
+/// The number of commands that are measured, one at a time.
 const COMMANDS: u64 = 2_000;
-/// Commands before, after which every register was written.
+/// The number of warm-up commands, after which every register has been written.
 const WARM_UP: u64 = 400;
-/// Registers: few, so that reads find something.
+/// The number of registers. It is small, so that reads find written values.
 const KEYS: f64 = 16.0;
-/// The largest share of reads that protocols take, in per cent.
+/// The largest share of reads that protocols accept, in per cent.
 const MOST_READS: f64 = 99.0;
-/// A command that takes longer in virtual time is not waited for.
+/// The timeout of a command, in virtual seconds.
 const STALLED_AFTER_S: u64 = 600;
 const SECOND_NS: u64 = 1_000_000_000;
 const PAYLOAD_BYTES: usize = 128;
 
-/// What the simulator showed. Work costs nothing there, so all time is that of the links.
+/// Simulated latencies. Work costs nothing in this simulation, so they consist of link delays only.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct MeasuredLatency {
-    /// Reads; none of a log.
+    /// The latency of reads, or `None` for a log.
     pub reads: Option<Latency>,
-    /// Writes, or commands of a log.
+    /// The latency of writes, or of a log's commands.
     pub writes: Latency,
-    /// The replica that led at the end; none without one.
+    /// The leader at the end, or `None` if there is no leader.
     pub leader: Option<usize>,
 }
 

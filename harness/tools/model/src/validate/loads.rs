@@ -1,5 +1,5 @@
-//! The loads on which virtual time is compared with real time. None of them is one that costs are fitted to:
-//! those are closed loops with other numbers of clients and other payloads.
+//! The loads on which virtual time is compared with real time. The costs are not fitted to any of them: the calibration
+//! uses closed loops with other client counts and other payloads.
 
 use std::f64::consts::LN_2;
 use std::time::Duration;
@@ -11,12 +11,12 @@ use consensus_bench_run::suite::Registration;
 
 use super::Quantity;
 
-/// How far virtual time may be from real time, as a share.
+/// The largest acceptable relative errors of virtual time.
 const AIM_P50: f64 = 0.10;
 const AIM_P99: f64 = 0.25;
 const AIM_THROUGHPUT: f64 = 0.20;
 
-/// How requests come.
+/// The way in which requests arrive.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum LoadKind {
     /// Poisson arrivals at this rate, in requests per second.
@@ -32,18 +32,18 @@ pub enum LoadKind {
 pub struct Load {
     /// Name, as given to `--load`.
     pub name: &'static str,
-    /// What it is, in words.
+    /// A description of the load.
     pub about: &'static str,
-    /// How requests come.
+    /// The way in which requests arrive.
     pub kind: LoadKind,
     /// One-way delay of every link, in milliseconds.
     pub delay_ms: f64,
-    /// Where logs are kept.
+    /// The storage of the logs.
     pub storage: StorageConfig,
 }
 
 impl Load {
-    /// When its clients send.
+    /// Returns the load as an open or a closed loop.
     pub(super) fn requests(&self) -> Requests {
         match self.kind {
             LoadKind::Open(rate_per_s) | LoadKind::LeaderCrash(rate_per_s) => Requests::Open { rate_per_s },
@@ -51,13 +51,13 @@ impl Load {
         }
     }
 
-    /// Whether the leader crashes under it.
+    /// Returns whether the leader crashes during this load.
     pub(super) fn has_crash(&self) -> bool {
         matches!(self.kind, LoadKind::LeaderCrash(_))
     }
 
-    /// How large the error of a quantity may be under this load; none where nothing is promised. The
-    /// throughput of an open loop is not compared: below saturation it is what was offered.
+    /// Returns the largest acceptable error of a quantity under this load, or `None` if there is no limit. The
+    /// throughput of an open loop is not compared, because below saturation it equals the offered rate.
     pub fn aim(&self, quantity: Quantity) -> Option<f64> {
         match (quantity, self.requests()) {
             (Quantity::Throughput | Quantity::PerCpuSecond, Requests::Closed { .. }) => Some(AIM_THROUGHPUT),
@@ -67,7 +67,8 @@ impl Load {
         }
     }
 
-    /// Whether servers can bear it, which take a thousand times as long for a commit as libraries.
+    /// Returns whether the load is light enough for servers, whose commits take a thousand times as long as those of
+    /// libraries.
     pub fn is_for_servers(&self) -> bool {
         match self.requests() {
             Requests::Open { rate_per_s } => rate_per_s <= 1_000.0,
@@ -75,7 +76,7 @@ impl Load {
         }
     }
 
-    /// How long the cluster rests between requests: the median of random arrivals.
+    /// Returns the median idle time between requests.
     pub fn pause(&self) -> Duration {
         match self.requests() {
             Requests::Open { rate_per_s } => Duration::from_secs_f64(LN_2 / rate_per_s),
@@ -83,7 +84,8 @@ impl Load {
         }
     }
 
-    /// The scenario of the load for a protocol, without phases: three replicas, or as few as it can have.
+    /// Returns the load's scenario for a protocol, without phases. It has three replicas, or the nearest size that the
+    /// protocol supports.
     pub fn scenario(&self, registration: &Registration) -> Scenario {
         let is_server = is_server(&*registration.protocol);
         let kind = if is_server { TransportKind::Tcp } else { TransportKind::default() };
@@ -91,14 +93,14 @@ impl Load {
             replicas: registration.sizes_near(&[3]).first().copied().unwrap_or(3),
             network: NetworkConfig { kind, delay_ms: self.delay_ms, ..NetworkConfig::default() },
             storage: self.storage,
-            // Longer than any outage, so that clients try until the cluster is back.
+            // Longer than any outage, so that clients retry until the cluster has recovered.
             timeout_ms: 8_000.0,
             ..Scenario::named(&format!("validate_{}", self.name))
         }
     }
 }
 
-/// All loads.
+/// Returns all loads.
 pub fn loads() -> Vec<Load> {
     use LoadKind::{Closed, LeaderCrash, Open};
     let load =

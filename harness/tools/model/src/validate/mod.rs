@@ -1,5 +1,5 @@
-//! How wrong virtual time is: the same loads in real time and in virtual time with the costs that were
-//! measured on this machine, side by side.
+//! Measures the error of virtual time, by running the same loads in real time and in virtual time with this machine's
+//! calibrated costs.
 
 mod loads;
 mod real;
@@ -21,34 +21,34 @@ use consensus_bench_run::suite::Registration;
 
 use crate::calibration::{Calibration, is_not_simulated};
 
-/// How thoroughly to validate.
+/// The amount of real-time measurement in a validation.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Effort {
-    /// Real runs of each load.
+    /// The number of real runs of each load.
     pub blocks: usize,
-    /// Length of each, in seconds.
+    /// The length of each run, in seconds.
     pub block_s: f64,
 }
 
-/// What is compared.
+/// A quantity that is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Quantity {
     /// Commits per second.
     Throughput,
-    /// Commits per second of CPU time: of a cluster that always has work, what the throughput would be
-    /// if no other program ran.
+    /// Commits per second of CPU time. For a cluster that is always busy, this is the throughput that it would have if
+    /// no other program ran.
     PerCpuSecond,
     /// Median response time.
     P50,
     /// 99th percentile of the response time.
     P99,
-    /// From the leader's crash until a command sent after it is acknowledged.
+    /// The time from the leader's crash until a command sent after the crash is acknowledged.
     Recovery,
 }
 
 impl Quantity {
-    /// The name in tables.
+    /// Returns the name used in tables.
     pub fn name(self) -> &'static str {
         match self {
             Quantity::Throughput => "throughput",
@@ -59,7 +59,7 @@ impl Quantity {
         }
     }
 
-    /// The unit of its values.
+    /// Returns the unit of the values.
     pub fn unit(self) -> &'static str {
         match self {
             Quantity::Throughput | Quantity::PerCpuSecond => "1/s",
@@ -68,68 +68,68 @@ impl Quantity {
     }
 }
 
-/// One quantity of one load: real, virtual, and how far the second is from the first.
+/// One quantity of one load: its real value, its virtual value, and the error of the virtual value.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Comparison {
-    /// Protocol.
+    /// The protocol's name.
     pub protocol: String,
     /// The load's name.
     pub load: String,
-    /// What is compared.
+    /// The quantity that is compared.
     pub quantity: Quantity,
     /// Median of the real blocks, in [`Quantity::unit`].
     pub real: f64,
-    /// The lowest and the highest of the blocks: of so few no narrower interval can be had.
+    /// The lowest and the highest value of the blocks. So few blocks allow no narrower interval.
     pub real_range: (f64, f64),
-    /// What virtual time says.
+    /// The value in virtual time.
     pub simulated: f64,
-    /// simulated ÷ real − 1.
+    /// The relative error: simulated ÷ real − 1.
     pub error: f64,
-    /// How large the error may be; none where nothing is promised.
+    /// The largest acceptable error, or `None` if there is no limit.
     pub aim: Option<f64>,
-    /// Real blocks behind it.
+    /// The number of real blocks.
     pub blocks: usize,
-    /// Those of them that the machine disturbed.
+    /// The number of those blocks that the machine disturbed.
     pub disturbed_blocks: usize,
 }
 
 impl Comparison {
-    /// Whether the error is within the aim; none without an aim.
+    /// Returns whether the error is within the aim, or `None` if there is no aim.
     pub fn is_met(&self) -> Option<bool> {
         self.aim.map(|aim| self.error.abs() <= aim)
     }
 
-    /// How far the real blocks are from their median, as a share of it: the larger side.
+    /// Returns the largest relative distance of a real block from the median.
     pub fn real_spread(&self) -> f64 {
         (self.real - self.real_range.0).max(self.real_range.1 - self.real) / self.real
     }
 
-    /// Whether real time itself varies by more than the aim, and so can't show whether it is met.
+    /// Returns whether the real blocks vary by more than the aim, and so cannot show whether it is met.
     pub fn is_blurred(&self) -> bool {
         self.aim.is_some_and(|aim| self.real_spread() > aim)
     }
 }
 
-/// A whole validation.
+/// The results of a validation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Validation {
-    /// When the costs were measured, in seconds since 1970.
+    /// The time of the calibration, in seconds since 1970.
     pub calibrated_unix_s: u64,
-    /// Why the costs are not to be trusted; empty when nothing disturbed their measurement.
+    /// The disturbances of the calibration, which make its costs unreliable.
     pub calibration_disturbed: Vec<String>,
-    /// Real runs of each load, and their length.
+    /// The number and length of the real runs of each load.
     pub effort: Effort,
-    /// The loads, with what they are.
+    /// The loads' names and descriptions.
     pub loads: Vec<(String, String)>,
-    /// All comparisons, protocol by protocol, load by load.
+    /// All comparisons, ordered by protocol and then by load.
     pub comparisons: Vec<Comparison>,
-    /// Protocols, or loads of one, that were not compared, and why.
+    /// The protocols and loads that were not compared, with the reasons.
     pub not_compared: Vec<(String, String)>,
 }
 
 impl Validation {
-    /// Comparisons whose error is within their aim, of how many that have one; and the same of those whose
-    /// real blocks vary by less than it.
+    /// Returns the number of aims that are met and the total number of aims, first for all comparisons and then only
+    /// for those whose real blocks vary by less than the aim.
     pub fn met(&self) -> ((usize, usize), (usize, usize)) {
         let count =
             |rows: &[&Comparison]| (rows.iter().filter(|row| row.is_met() == Some(true)).count(), rows.len());
@@ -139,10 +139,11 @@ impl Validation {
     }
 }
 
-/// Compares protocols under loads. `folder` is for logs; `step` is called with what runs now.
+/// Compares real and virtual time for each protocol and load. `folder` is for logs, and `step` is called with a
+/// description of each step.
 ///
-/// Real blocks go round by round over all loads, so that what the machine does for a minute is in one
-/// block of each and not in all of one.
+/// The real blocks of all loads are interleaved, so that a temporary disturbance of the machine affects one block of
+/// each load rather than all blocks of one.
 pub fn validate(
     protocols: &[Registration],
     loads: &[Load],
@@ -191,7 +192,7 @@ pub fn validate(
                 }
                 match compare(name, load, quantity, value, blocks) {
                     Some(row) => validation.comparisons.push(match core {
-                        // The difference is the product's, and no error.
+                        // A server's difference from its library is not an error of virtual time, so there is no aim.
                         Some(core) => {
                             let protocol = format!("{name}, virtual: {}", core.name);
                             Comparison { protocol, aim: None, ..row }
@@ -209,7 +210,8 @@ pub fn validate(
     Ok(validation)
 }
 
-/// What virtual time has instead of a server: the library with the same protocol inside, if it is validated too.
+/// Returns the library that stands in for a server in virtual time: the one with the server's protocol, if it is being
+/// validated too.
 fn core_of<'a>(one: &Registration, protocols: &'a [Registration]) -> Option<&'a Registration> {
     let core = place::core_of(&*one.protocol)?;
     protocols.iter().find(|other| other.name == core)
@@ -266,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn an_aim_is_met_by_the_error_and_blurred_by_the_blocks() {
+    fn aim_is_checked_against_error_and_block_spread() {
         let met = row(100.0, (98.0, 103.0), 109.0, Some(0.1));
         assert_eq!((met.is_met(), met.is_blurred()), (Some(true), false));
         let missed = row(100.0, (80.0, 103.0), 80.0, Some(0.1));

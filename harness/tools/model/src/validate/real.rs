@@ -18,29 +18,30 @@ use super::{Effort, Load, Quantity};
 use crate::calibration::{Calibration, measure_rare_flushes, slowness};
 
 const WARM_UP: Duration = Duration::from_millis(300);
-/// Commands that show how fast a closed loop is, per client and at least.
+/// The size of the probe that estimates a closed loop's speed: commands per client, and a minimum in total.
 const PROBE_PER_CLIENT: u64 = 8;
 const PROBE_AT_LEAST: u64 = 200;
-/// Rounds of flushes before a block that has logs.
+/// The number of rounds of flushes that are timed before and after a block with logs.
 const FLUSHES: usize = 30;
-/// Crashes of one block, and how long the leader is down: longer than it takes to replace it.
+/// The number of crashes per block, and the time for which the leader stays down, which is longer than its replacement
+/// takes.
 const CRASHES: usize = 2;
 const OUTAGE_S: f64 = 0.9;
 const OUTAGE_OF_SERVERS_S: f64 = 3.0;
 
-/// What one block gave.
+/// The results of one block.
 #[derive(Clone, Debug)]
 pub(super) struct Block {
     pub(super) values: Vec<(Quantity, f64)>,
-    /// Whether the machine disturbed it.
+    /// Whether the machine disturbed the block.
     pub(super) disturbed: bool,
-    /// How long flushes took just before and after; none without logs.
+    /// The flush times just before and after the block. It is empty without logs.
     pub(super) flushes: Vec<Spread>,
-    /// How much longer than in the calibration work took just before.
+    /// The factor by which work was slower than in the calibration, just before the block.
     pub(super) slowness: f64,
 }
 
-/// Runs a block. `core` is the library that virtual time has instead of a server.
+/// Runs a block. `core` is the library that stands in for a server in virtual time.
 pub(super) fn run(
     registration: &Registration,
     core: Option<&Registration>,
@@ -49,7 +50,7 @@ pub(super) fn run(
     (effort, number): (Effort, usize),
     folder: &Path,
 ) -> Result<Block, RunError> {
-    // Blocks must not repeat each other's arrivals.
+    // Each block gets its own seed, so that blocks do not repeat the same arrivals.
     let scenario = Scenario { seed: number as u64 + 1, ..load.scenario(registration) };
     let resume_ns = calibration.machine_times.resume.median();
     let has_logs = scenario.storage == StorageConfig::Wal;
@@ -68,7 +69,7 @@ pub(super) fn run(
     Ok(Block { values, disturbed, flushes: before.into_iter().chain(after).collect(), slowness })
 }
 
-/// What a block gave, and whether the machine disturbed it.
+/// A block's values, and whether the machine disturbed it.
 type Measured = (Vec<(Quantity, f64)>, bool);
 
 fn crash_block(

@@ -14,28 +14,29 @@ use super::{Load, Quantity};
 use crate::calibration::{Calibration, CostModel, WorkCosts};
 
 const WARM_UP_COMMITS: u64 = 200;
-/// Times of flushes that stand for one spread of them.
+/// The number of flush times that represent one measured distribution.
 const TIMES_PER_SPREAD: usize = 200;
-/// Requests of an open loop, and commits of a closed one for each of its clients and at least.
+/// The length of a simulation: requests for an open loop, and commits per client and in total at least for a closed
+/// loop.
 const REQUESTS: f64 = 20_000.0;
 const COMMITS_PER_CLIENT: u64 = 40;
 const COMMITS_AT_LEAST: u64 = 5_000;
-/// Crashes, each with another seed; the mean counts, as in real time.
+/// The number of crashes, each with its own seed. The mean is used, as in real time.
 const CRASHES: u64 = 12;
-/// When the leader crashes, and how long the crashed cluster is watched.
+/// The time of the leader's crash, and the length of the observation after it.
 const CRASH_AFTER_S: f64 = 0.3;
 const WATCHED_S: f64 = 5.0;
 
-/// Whether a protocol can be simulated, and its costs were measured; in this order, because what has no
-/// virtual time has no costs either.
+/// Checks that a protocol can be simulated, and then that its costs were measured. The order matters, because a
+/// protocol without virtual time has no costs either.
 pub(super) fn check(registration: &Registration, calibration: &Calibration) -> Result<(), RunError> {
     registration.simulates()?;
     calibration.of(&registration.name)?;
     Ok(())
 }
 
-/// Runs one load, with a disk and cores as fast as they were beside the real blocks. `core` stands for a server, with that
-/// server's own times.
+/// Simulates one load, with the disk and cores as fast as they were around the real blocks. `core` is the library that
+/// stands in for a server; it runs with that server's timeouts.
 pub(super) fn run(
     real: &Registration,
     core: Option<&Registration>,
@@ -82,7 +83,7 @@ pub(super) fn run(
             let record = cluster.closed(clients, commits)?;
             check_safety(&mut cluster)?;
             let throughput = (Quantity::Throughput, record.throughput_per_s());
-            // Over perfect links, in memory, someone always has work, and its time is CPU time.
+            // In memory and over perfect links some replica is always busy, so elapsed time equals CPU time.
             let busy = load.delay_ms == 0.0 && load.storage == StorageConfig::Memory;
             let per_cpu_second = busy.then_some((Quantity::PerCpuSecond, record.throughput_per_s()));
             Ok(std::iter::once(throughput).chain(per_cpu_second).collect())
@@ -100,7 +101,7 @@ pub(super) fn run(
     }
 }
 
-/// Times that spread like these, each as likely.
+/// Returns equally likely times with the distribution of `spread`.
 fn times(spread: &Spread) -> impl Iterator<Item = u64> {
     let middle = |index: usize| (index as f64 + 0.5) / TIMES_PER_SPREAD as f64;
     (0..TIMES_PER_SPREAD).map(move |index| spread.undisturbed_at(middle(index)) as u64)

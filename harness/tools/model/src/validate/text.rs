@@ -1,4 +1,4 @@
-//! A validation as a table for terminals, and as Markdown.
+//! Formats a validation as a table for terminals, and as Markdown.
 
 use consensus_bench_table::{Table, markdown_text, quantity};
 
@@ -7,12 +7,12 @@ use super::{Comparison, Validation};
 const HEADS: [&str; 9] =
     ["protocol", "load", "quantity", "real", "range of blocks", "virtual", "error", "aim", ""];
 
-/// The table, with what it says in all.
+/// Formats the table and its summary for a terminal.
 pub fn text(validation: &Validation) -> String {
     format!("{}\n{}", table(validation).terminal(), summary(validation).join("\n"))
 }
 
-/// The same as Markdown.
+/// Formats the table and its summary as Markdown.
 pub fn markdown(validation: &Validation) -> String {
     let summary = Vec::from_iter(summary(validation).iter().map(|line| markdown_text(line)));
     format!("{}\n\n{}", table(validation).right_aligned(&[]).markdown(), summary.join("\n"))

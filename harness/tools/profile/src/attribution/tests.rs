@@ -1,4 +1,4 @@
-//! Literal stacks as a sampling of a protocol gives them, innermost first.
+//! Tests with literal stacks like those that sampling a protocol yields, innermost frame first.
 
 use super::super::Frame;
 use super::*;
@@ -17,7 +17,7 @@ fn stack(of: &[(&str, &str)], samples: u64) -> Stack {
     Stack { thread: "cluster".into(), frames: frames(of), samples }
 }
 
-/// The outer end of every stack of a replica: its driver in a task of the runtime.
+/// Returns a replica's stack: `inner`, followed by the driver and the runtime's task.
 fn in_a_replica(inner: &[(&str, String)]) -> Stack {
     let outer = [
         ("Driver::run", format!("{OURS}/consensus-bench-protocol/src/replica_cluster/driver.rs")),
@@ -63,7 +63,7 @@ fn the_innermost_function_that_is_known_decides_the_kind() {
     assert_eq!(given_to(&logic), is(Kind::ProtocolLogic, "raft", "raft/src/raft.rs: step"));
     let encoding = in_a_replica(&[copied.clone(), encoder.clone(), raft.clone()]);
     assert_eq!(given_to(&encoding), is(Kind::Encoding, "protobuf", "protobuf/src/stream.rs: write_to"));
-    // The heap's work is its own kind, but who asked for it is who could change it.
+    // Allocation is its own kind of work, but it is attributed to the caller, which could change it.
     let allocation = in_a_replica(&[copied, grown, vec, encoder, raft]);
     assert_eq!(given_to(&allocation), is(Kind::Allocation, "protobuf", "protobuf/src/stream.rs: write_to"));
     assert_eq!(
@@ -73,7 +73,7 @@ fn the_innermost_function_that_is_known_decides_the_kind() {
 }
 
 #[test]
-fn a_crate_that_only_a_name_tells_is_the_same_crate() {
+fn crate_from_a_function_name_matches_its_package() {
     let deliver = stack(&[("protocol_core::applied::Applied::deliver", "")], 1);
     assert_eq!(
         given_to(&deliver),
@@ -82,7 +82,7 @@ fn a_crate_that_only_a_name_tells_is_the_same_crate() {
 }
 
 #[test]
-fn our_own_allocator_is_nobodys_crate() {
+fn counting_allocator_is_attributed_to_its_caller() {
     let counted = [
         ("malloc", String::new()),
         ("CountingAllocator::alloc", "/w/harness/load/src/resources/allocator.rs".into()),
@@ -109,13 +109,13 @@ fn hashing_inside_of_a_map_counts_as_hashing_of_its_owner() {
 }
 
 #[test]
-fn a_library_that_is_not_in_the_table_works_for_its_caller_and_for_the_runtime_it_is_unknown() {
+fn unlisted_library_takes_its_callers_kind_unless_polled_directly() {
     let bytes = ("slice", format!("{REGISTRY}/bytes-1.11.0/src/bytes.rs"));
     let adapter = ("take", format!("{OURS}/protocol-swim/src/updates.rs"));
     let called = in_a_replica(&[bytes.clone(), adapter]);
     let slice = "bytes/src/bytes.rs: slice";
     assert_eq!(given_to(&called), is(Kind::ProtocolLogic, "bytes", slice));
-    // The driver calls libraries itself; a runtime only polls what someone gave it.
+    // The driver calls libraries itself, whereas a runtime only polls the tasks that it is given.
     let driver = in_a_replica(std::slice::from_ref(&bytes));
     assert_eq!(given_to(&driver), is(Kind::Runtime, "bytes", slice));
     let poll = ("poll", format!("{REGISTRY}/tokio-1.54.1/src/runtime/task/core.rs"));
@@ -143,7 +143,7 @@ fn samples() -> Samples {
 }
 
 #[test]
-fn shares_add_up_have_intervals_and_are_parts_of_the_cpu_time_of_a_commit() {
+fn shares_add_up_and_scale_to_cpu_per_commit() {
     let cpu = Bounded { value: 4_000.0, lower: 3_900.0, upper: 4_100.0 };
     let attribution = attribute(&samples(), Profiled::default(), Some(cpu));
     assert_eq!(attribution.kinds.len(), Kind::ALL.len());
@@ -155,10 +155,10 @@ fn shares_add_up_have_intervals_and_are_parts_of_the_cpu_time_of_a_commit() {
     assert_eq!((crypto.lower, crypto.upper), (lower, upper));
     let ns = crypto.ns_per_commit.unwrap();
     assert_eq!(ns.value, 3_000.0);
-    // 4 µs times the share's own interval, and a little for that of the 4 µs.
+    // The error is 4 µs times that of the share, plus a small part for the error of the 4 µs.
     assert!((ns.lower - (3_000.0 - (4_000.0 * (0.75 - lower)).hypot(75.0))).abs() < 1e-9);
     assert!(attribution.kind(Kind::Storage).unwrap().upper < 0.1);
-    // 40 samples of 0.16 CPU seconds: the tick is 250 Hz, and so not what was asked for.
+    // 40 samples in 0.16 CPU seconds mean a tick of 250 Hz, which is below the requested rate.
     assert_eq!(attribution.sampling.per_cpu_s, Some(250.0));
     assert!(attribution.sampling.capped);
     assert_eq!(attribution.threads[0].of, "cluster");
@@ -174,7 +174,7 @@ fn differences_are_as_uncertain_as_both_sides() {
 }
 
 #[test]
-fn what_was_written_is_read_and_what_can_not_be_is_told_in_one_line() {
+fn profile_round_trips_and_errors_are_one_line() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("profile.json");
     let attribution = attribute(&samples(), Profiled::default(), None);
@@ -198,7 +198,7 @@ fn what_was_written_is_read_and_what_can_not_be_is_told_in_one_line() {
 }
 
 #[test]
-fn a_library_of_somebody_else_is_the_protocol_even_where_its_adapter_was_inlined() {
+fn third_party_library_is_protocol_logic_despite_inlined_adapter() {
     let outer = ("protocol_core::replica_cluster::driver::Driver<R>::run", String::new());
     let library = ("minbft::Usig::process", String::new());
     let copied = ("bytes::Bytes::slice", String::new());

@@ -1,4 +1,4 @@
-//! Literal stacks, innermost first, as they look under a library whose author wants to know what costs what.
+//! Tests with literal stacks of a library under test, innermost frame first.
 
 use super::*;
 use crate::Samples;
@@ -9,7 +9,7 @@ fn frame(function: &str, file: &str) -> Frame {
     Frame { function: function.into(), file: file.into() }
 }
 
-/// From the innermost function to the library's entry, below what runs replicas.
+/// Returns a stack of `inner`, followed by the adapter and the frames that run replicas.
 fn stack(inner: &[(&str, &str)], samples: u64) -> Stack {
     let outer = [
         ("step", "/w/mine/src/adapter.rs"),
@@ -33,10 +33,10 @@ fn named<'a>(places: &'a Places, name: &str) -> &'a CodePlace {
     places.functions.iter().find(|place| place.name == name).unwrap_or_else(|| panic!("{name}: {places:?}"))
 }
 
-/// The case that a profile by innermost functions gets wrong: signatures and the allocator are blamed, and not who uses
-/// them too often.
+/// A profile by innermost function gets this case wrong: it blames the signature library and the allocator, rather than
+/// the function that uses them too often.
 #[test]
-fn a_function_that_has_others_do_its_work_is_what_costs() {
+fn helper_libraries_count_towards_their_caller() {
     let (keys, votes) = (format!("{LIBRARY}/keys.rs"), format!("{LIBRARY}/votes.rs"));
     let decode = ("decode", keys.as_str());
     let collect = ("collect", votes.as_str());
@@ -84,10 +84,10 @@ fn a_function_that_has_others_do_its_work_is_what_costs() {
     assert_eq!(found.to_change()[0].name, "decode");
 }
 
-/// Two parts of a state are decoded each time that it is asked for, and others ask for one of them now and then: to keep the
-/// whole state saves all of it.
+/// Two parts of a state are decoded whenever the state is requested, and other callers occasionally request one part.
+/// Caching the whole state would save all of this.
 #[test]
-fn what_several_functions_call_for_one_that_does_nothing_else_is_changed_there() {
+fn shared_callee_is_reported_at_its_common_caller() {
     let (keys, state) = (format!("{LIBRARY}/keys.rs"), format!("{LIBRARY}/state.rs"));
     let (decode, pow) = (("decode", keys.as_str()), ("curve25519_dalek::field::pow2k", ""));
     let (new, old, both) =
@@ -118,7 +118,7 @@ fn what_several_functions_call_for_one_that_does_nothing_else_is_changed_there()
 }
 
 #[test]
-fn recursion_counts_once_and_a_chain_of_calls_is_known_by_its_end() {
+fn recursion_counts_once_and_forwarding_functions_are_detected() {
     let tree = format!("{LIBRARY}/tree.rs");
     let (walk, visit, begin) = (("walk", tree.as_str()), ("visit", tree.as_str()), ("begin", tree.as_str()));
     let found = places(
@@ -161,7 +161,7 @@ fn a_closure_is_part_of_the_function_around_it_and_has_its_line() {
     let decode = named(&found, "decode");
     assert_eq!((decode.inclusive.samples, decode.line), (15, Some(3)));
     assert!(decode.place().ends_with("/src/keys.rs:3"), "{}", decode.place());
-    // Where no source says it, the caller of a closure has made it; and one that the runtime calls stands for itself.
+    // Without the source, a closure is attributed to its caller. A closure that the runtime calls is listed by itself.
     let nowhere = format!("{LIBRARY}/votes.rs");
     let found = places(
         vec![
@@ -173,12 +173,12 @@ fn a_closure_is_part_of_the_function_around_it_and_has_its_line() {
     assert_eq!(named(&found, "collect").own.samples, 10);
     assert_eq!(named(&found, "{async_fn#0}").own.samples, 5);
     assert_eq!(found.all.unwrap().samples, 15);
-    // Of the adapter there is no source.
+    // The adapter's source does not exist.
     assert_eq!(named(&found, "step").line, None);
 }
 
 #[test]
-fn what_was_written_is_read() {
+fn places_file_round_trips() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("places.json");
     let found = places(vec![stack(&[], 5)], Vec::new());
@@ -188,7 +188,7 @@ fn what_was_written_is_read() {
 }
 
 #[test]
-fn a_derived_copy_is_part_of_the_function_that_asks_for_it() {
+fn derived_clone_counts_towards_its_caller() {
     let votes = format!("{LIBRARY}/votes.rs");
     let derived = ("<hotstuff_rs::Vote as core::clone::Clone>::clone", votes.as_str());
     let found =
@@ -200,7 +200,7 @@ fn a_derived_copy_is_part_of_the_function_that_asks_for_it() {
 }
 
 #[test]
-fn what_is_encoded_too_often_is_known_by_who_asks_for_it() {
+fn encoding_counts_towards_its_caller() {
     let log = format!("{LIBRARY}/log.rs");
     let encode = ("encode<hotstuff_rs::Vote>", log.as_str());
     let copy = ("__memmove_avx_unaligned_erms", "");
@@ -211,9 +211,9 @@ fn what_is_encoded_too_often_is_known_by_who_asks_for_it() {
     assert_eq!(named(&found, "encode").alone.samples, 3, "nobody else of the author's asked for it");
 }
 
-/// As many samples in both halves, but a third of the commits in the second.
+/// Both halves have about as many samples, but the second has only a third of the commits.
 #[test]
-fn what_costs_more_per_commit_later_on_grows() {
+fn higher_cost_in_the_second_half_is_growth() {
     let votes = format!("{LIBRARY}/votes.rs");
     let stacks = vec![stack(&[("scan", &votes)], 200), stack(&[("collect", &votes)], 150), stack(&[], 12)];
     let sampled = Sampled {
@@ -233,7 +233,7 @@ fn what_costs_more_per_commit_later_on_grows() {
 }
 
 #[test]
-fn what_functions_cause_is_counted_per_commit_also_where_they_take_no_time() {
+fn caused_events_are_counted_even_without_cpu_samples() {
     let votes = format!("{LIBRARY}/votes.rs");
     let found = places(vec![stack(&[("collect", &votes)], 10)], Vec::new());
     let seen = SeenCauses {
@@ -253,7 +253,7 @@ fn what_functions_cause_is_counted_per_commit_also_where_they_take_no_time() {
 }
 
 #[test]
-fn what_costs_more_with_more_of_something_is_known_by_a_second_profile() {
+fn second_profile_shows_growth_with_more_clients() {
     let votes = format!("{LIBRARY}/votes.rs");
     let with =
         |scan| places(vec![stack(&[("scan", &votes)], scan), stack(&[("collect", &votes)], 500)], Vec::new());
@@ -265,7 +265,7 @@ fn what_costs_more_with_more_of_something_is_known_by_a_second_profile() {
 }
 
 #[test]
-fn a_cost_that_is_spread_below_one_function_is_that_functions() {
+fn cost_spread_over_callees_is_attributed_to_their_caller() {
     let file = format!("{LIBRARY}/votes.rs");
     let names = Vec::from_iter((0..10).map(|index| format!("part_{index}")));
     let below = |name: &String| stack(&[(name, &file), ("collect", &file), ("on_vote", &file)], 4);
@@ -278,7 +278,7 @@ fn a_cost_that_is_spread_below_one_function_is_that_functions() {
 }
 
 #[test]
-fn what_clients_do_with_an_answer_is_not_the_authors() {
+fn client_code_is_not_attributed_to_the_author() {
     let book = ("answer", "/w/harness/load/src/load/book.rs");
     let client = ("complete", "/w/protocols/consensus-bench-protocol/src/client/mod.rs");
     let found = places(vec![stack(&[book], 30), stack(&[client], 20), stack(&[], 50)], Vec::new());

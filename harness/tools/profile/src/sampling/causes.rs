@@ -1,5 +1,5 @@
-//! Who causes what is counted: the stacks of some of those who take memory, send messages, ask for flushes and compute
-//! signatures, and the number of all.
+//! Attributes counted events to functions. It counts all allocations, messages, flush requests and signatures, and
+//! samples the stacks of some of them.
 
 use std::cell::Cell;
 use std::sync::Mutex;
@@ -29,7 +29,7 @@ pub enum Counted {
 }
 
 impl Counted {
-    /// All of them.
+    /// All kinds of counted events.
     pub const ALL: [Counted; 5] = [
         Counted::Allocations,
         Counted::AllocatedBytes,
@@ -39,31 +39,31 @@ impl Counted {
     ];
 }
 
-/// Of each kind one in so many is looked at first: the frequent ones less often.
+/// The initial sampling interval of each kind of event. Frequent kinds are sampled less often.
 const FIRST_EVERY: [u64; 4] = [32, 8, 1, 4];
-/// After so many looks half as many follow.
+/// The sampling rate halves after this many samples.
 const LOOKS: u64 = 500;
-/// Functions on a stack that are kept.
+/// The maximum number of frames kept of a stack.
 const DEEPEST: usize = 128;
 
-/// Whether there is a watch in this process.
+/// Whether a `Causes` is active in this process.
 static TAKEN: AtomicBool = AtomicBool::new(false);
 static KINDS: [Kind; 4] = [const { Kind::new() }; 4];
 static LOOKED: Mutex<Vec<Look>> = Mutex::new(Vec::new());
 
 thread_local! {
-    /// Whether this thread looks at itself, which takes memory too.
+    /// Whether this thread is taking a sample. Sampling allocates too, and must not recurse.
     static LOOKS_NOW: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Counts of one kind.
+/// The counters of one kind of event.
 struct Kind {
     all: AtomicU64,
     bytes: AtomicU64,
     looks: AtomicU64,
-    /// One in so many is looked at …
+    /// The mean number of events per sample.
     every: AtomicU64,
-    /// … and the next one after so many.
+    /// The number of events until the next sample.
     left: AtomicI64,
 }
 
@@ -78,8 +78,8 @@ impl Kind {
         }
     }
 
-    /// Counts one. If it is time to look who causes it, says for how many that stands. The distance varies by chance, for
-    /// what replicas do comes in a fixed order.
+    /// Counts an event. If it is to be sampled, returns the number of events that the sample represents. The interval
+    /// is pseudo-random, because replicas produce events in a fixed order.
     fn counts(&self, bytes: u64) -> Option<u64> {
         let all = self.all.fetch_add(1, Relaxed);
         self.bytes.fetch_add(bytes, Relaxed);
@@ -96,35 +96,35 @@ impl Kind {
     }
 }
 
-/// A stack, and what was caused there.
+/// A sampled event with its stack.
 struct Look {
     kind: usize,
-    /// Allocations, messages and so on for which it stands.
+    /// The number of events that this sample represents.
     stands_for: u64,
     bytes: u64,
     addresses: Vec<usize>,
 }
 
-/// Watching that goes on until it is stopped or dropped. There is one at a time in a process.
+/// Event sampling that runs until it is stopped or dropped. A process can have only one at a time.
 pub struct Causes(());
 
-/// Who caused one thing.
+/// The sampled stacks of one kind of event.
 #[derive(Clone, Debug)]
 pub struct SeenCauses {
-    /// What.
+    /// The kind of event.
     pub of: Counted,
-    /// How much there was in all.
+    /// The total count, including the events that were not sampled.
     pub all: u64,
-    /// The stacks of those that were looked at, with how much of them.
+    /// The sampled stacks, weighted by the count that they represent.
     pub stacks: Vec<Stack>,
-    /// Lines of their functions.
+    /// The source lines of the stacks' frames.
     pub lines: Lines,
-    /// Looks, for the error of shares.
+    /// The number of samples, which determines the error of the shares.
     pub looks: u64,
 }
 
 impl Causes {
-    /// Starts; none where somebody else watches.
+    /// Starts sampling, or returns `None` if events are already being observed.
     pub fn start() -> Option<Causes> {
         if TAKEN.swap(true, SeqCst) {
             return None;
@@ -140,7 +140,7 @@ impl Causes {
         watch_causes(look).then_some(watching)
     }
 
-    /// Stops; what was seen, of each kind that was.
+    /// Stops sampling, and returns the results for each kind of event that has samples.
     pub fn stop(self) -> Vec<SeenCauses> {
         ignore_causes();
         let looks = std::mem::take(&mut *locked(&LOOKED));
@@ -182,9 +182,9 @@ impl Drop for Causes {
     }
 }
 
-/// Called on the stack of the code that causes something, within the allocator too.
+/// Handles an event. It is called on the stack of the code that causes the event, even inside the allocator.
 fn look(what: Caused) {
-    // A thread that ends has no such variable any more.
+    // The thread-local variable is gone if the thread is exiting.
     if LOOKS_NOW.try_with(|looks| looks.replace(true)).unwrap_or(true) {
         return;
     }
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn who_causes_something_is_seen_in_proportion_and_all_of_it_is_counted() {
+    fn events_are_sampled_proportionally_and_counted_in_full() {
         let causes = Causes::start().unwrap();
         assert!(Causes::start().is_none(), "two at once");
         for _ in 0..4 {

@@ -1,4 +1,4 @@
-//! Samples in pprof's own encoding, for `go tool pprof` and its like.
+//! Encodes samples in pprof's format, for `go tool pprof` and similar tools.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -8,7 +8,7 @@ use prost::Message;
 use super::super::{Frame, Lines, Stack};
 use super::messages::{Function, Label, Line, Location, Profile, Sample, ValueType};
 
-/// Texts by their place in the table, which begins with an empty one.
+/// The string table, as a map from each string to its index. Index 0 is the empty string.
 #[derive(Default)]
 struct Texts(BTreeMap<String, i64>);
 
@@ -27,7 +27,7 @@ impl Texts {
     }
 }
 
-/// Encodes stacks, of which each sample stands for its part of the CPU time that was counted.
+/// Encodes stacks. Each sample represents an equal part of the measured CPU time.
 pub(super) fn encoded(
     stacks: &[Stack],
     lines: &Lines,

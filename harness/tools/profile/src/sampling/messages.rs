@@ -1,4 +1,4 @@
-//! The fields of pprof's `profile.proto` that we write. A text is its place in the profile's table.
+//! The fields of pprof's `profile.proto` that we write. Strings are stored as indexes into the profile's string table.
 
 use prost::Message;
 
@@ -25,7 +25,7 @@ pub(super) struct Profile {
     pub(super) period: i64,
 }
 
-/// What a value counts.
+/// The type and unit of a value.
 #[derive(Clone, Message)]
 pub(super) struct ValueType {
     #[prost(int64, tag = "1")]
@@ -45,7 +45,7 @@ pub(super) struct Sample {
     pub(super) label: Vec<Label>,
 }
 
-/// Something else that is known of a sample.
+/// An additional attribute of a sample.
 #[derive(Clone, Message)]
 pub(super) struct Label {
     #[prost(int64, tag = "1")]
@@ -63,7 +63,7 @@ pub(super) struct Location {
     pub(super) line: Vec<Line>,
 }
 
-/// Where a frame is in the source.
+/// The source location of a frame.
 #[derive(Clone, Message)]
 pub(super) struct Line {
     #[prost(uint64, tag = "1")]

@@ -1,16 +1,16 @@
-//! What is on the stack of whichever thread runs, at each tick of a timer that runs with the CPU time of the process.
+//! Captures the stack of the running thread at each tick of a timer on the process's CPU time.
 //!
-//! On Linux pprof keeps one address of each function on a stack, and so takes everything that the compiler inlined there
-//! for what it saw first. Here all addresses are kept. Elsewhere it does so too.
+//! On Linux, pprof keeps only one address for each function on a stack, and so attributes all code inlined there to the
+//! first address that it saw. This module keeps all addresses instead. On other systems pprof does so too, and is used.
 
-/// A stack that was seen at a tick.
+/// A stack captured at a tick.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Tick {
     /// Name of the thread.
     pub(super) thread: String,
-    /// Addresses, the innermost first; the others are those to which functions return.
+    /// The addresses, innermost first. All but the first are return addresses.
     pub(super) addresses: Vec<usize>,
-    /// Whether the first is where the thread was, and not within what looks at it.
+    /// Whether the first address is the interrupted instruction, rather than one inside the profiler.
     pub(super) begins_where_it_was: bool,
 }
 
@@ -32,45 +32,47 @@ mod system {
 
     use super::Tick;
 
-    /// Addresses of one stack; what is further out is left out.
+    /// The maximum number of addresses in a stack. Outer frames beyond it are dropped.
     const DEEPEST: usize = 192;
-    /// Words for all stacks together: 64 MB, of which only what is used is real. Enough for some hours of usual ticks.
+    /// The size of the buffer for all stacks, in words. Only the used part of these 64 MB becomes resident. It is
+    /// enough for some hours at usual tick rates.
     const ROOM: usize = 8 << 20;
-    /// Bytes of a thread's name, with the zero at its end.
+    /// The size of a thread's name in bytes, including the terminating zero.
     const NAME: usize = 16;
-    /// Before its addresses a stack has their number, the address where the thread was, and the thread's name.
+    /// The words in a stack's header: the number of addresses, the interrupted address, and the thread's name.
     const HEAD: usize = 2 + NAME / size_of::<usize>();
 
-    /// Whether there is a sampling in this process.
+    /// Whether sampling is active in this process.
     static TAKEN: AtomicBool = AtomicBool::new(false);
     /// Whether handlers may write.
     static OPEN: AtomicBool = AtomicBool::new(false);
-    /// Handlers that may be writing.
+    /// The number of handlers that may be writing.
     static WRITING: AtomicUsize = AtomicUsize::new(0);
-    /// Where they write, and how much is taken.
+    /// The buffer that handlers write to. `USED` is the number of words reserved in it.
     static WORDS: AtomicPtr<usize> = AtomicPtr::new(null_mut());
     static USED: AtomicUsize = AtomicUsize::new(0);
-    /// Where the unwinder's own code is: a stack inside of it can't be unwound, for it may hold the lock that the unwinder
-    /// waits for.
+    /// The address range of the unwinder's code. A thread interrupted there cannot be unwound, because it may hold the
+    /// lock that the unwinder needs.
     static UNWINDER: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
-    /// Where the C library's code is, if the unwinder takes the lock of its list of libraries, as before glibc 2.35.
+    /// The address range of the C library's code, if the unwinder locks its list of libraries, as it does before glibc
+    /// 2.35.
     static LOCKING_LIBC: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
-    /// Where the program's own code is, and where all of it is.
+    /// The address range of the program's code. `IMAGE` is the range of the whole program, including its data.
     static PROGRAM: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
     static IMAGE: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
 
-    /// Sampling that goes on until it is stopped or dropped.
+    /// Sampling that runs until it is stopped or dropped.
     pub(in super::super) struct Ticks(Vec<usize>, Option<WallTimer>);
 
     impl Ticks {
-        /// Starts, with this many ticks per second of CPU time at most.
+        /// Starts sampling with at most this many ticks per second of CPU time.
         pub(in super::super) fn start(per_s: i32) -> Result<Ticks, Error> {
             let ticks = Ticks::prepare()?;
             set_timer(1_000_000 / i64::from(per_s.max(2)))?;
             Ok(ticks)
         }
 
-        /// Starts, with this many ticks per second of the wall clock, all of which look at the calling thread.
+        /// Starts sampling the calling thread with this many ticks per second of wall time.
         pub(in super::super) fn start_on_this_thread(per_s: i32) -> Result<Ticks, Error> {
             let mut ticks = Ticks::prepare()?;
             ticks.1 = Some(WallTimer::start(per_s)?);
@@ -92,7 +94,7 @@ mod system {
                 place[0].store(from, SeqCst);
                 place[1].store(to, SeqCst);
             }
-            // SAFETY: the name ends with a zero, and nothing is done with the address.
+            // SAFETY: the name is NUL-terminated, and the returned address is not dereferenced.
             let finds_without_lock =
                 !unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"_dl_find_object".as_ptr()) }.is_null();
             let [from, to] = if finds_without_lock { [0, 0] } else { parts_of("/libc", "r-x") };
@@ -107,7 +109,7 @@ mod system {
             Ok(ticks)
         }
 
-        /// Stops; what was seen.
+        /// Stops sampling and returns the captured stacks.
         pub(in super::super) fn stop(mut self) -> Result<Vec<Tick>, Error> {
             self.end()?;
             let used = USED.load(SeqCst).min(ROOM);
@@ -136,7 +138,7 @@ mod system {
             }
             self.1 = None;
             let ended = set_timer(0);
-            // A tick may be under way still, which would end the process if nobody expected it.
+            // Ignore the signal: a tick may still be pending, and its default action would terminate the process.
             let ignored = set_handler(libc::SIG_IGN);
             while WRITING.load(SeqCst) > 0 {
                 std::thread::yield_now();
@@ -149,14 +151,14 @@ mod system {
 
     impl Drop for Ticks {
         fn drop(&mut self) {
-            // Nothing can be done about a timer that does not stop, whose signals are ignored now.
+            // Nothing can be done if the timer does not stop, and its signals are ignored by now.
             self.end().ok();
         }
     }
 
-    /// The handler. It does nothing but what is allowed there: it takes no lock and no memory.
+    /// The signal handler. It is async-signal-safe: it takes no lock and does not allocate.
     extern "C" fn look(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
-        // SAFETY: the address is this thread's own variable, which the code that was interrupted may be about to read.
+        // SAFETY: the address is that of this thread's own `errno`, which the interrupted code may be about to read.
         let errno = unsafe { libc::__errno_location() };
         // SAFETY: as above.
         let before = unsafe { *errno };
@@ -176,35 +178,37 @@ mod system {
             return;
         }
         let mut stack = [0_usize; HEAD + DEEPEST];
-        // The thread may be taking that lock right now; then its callers are read from the stack.
+        // A thread inside the C library may be taking the unwinder's lock, so find its callers by scanning the stack
+        // instead.
         let mut length = if is_within(&LOCKING_LIBC, at) { 0 } else { trace(&mut stack[HEAD..]) };
         if stack[HEAD..HEAD + length]
             .iter()
             .position(|address| *address == at)
             .is_none_or(|place| place + 1 == length)
         {
-            // The unwinder ended at code that does not say how to leave it, such as assembler.
+            // The unwinder stopped at code without unwind information, such as assembly.
             length = callers::trace_beyond(&mut stack[HEAD..], at, context).unwrap_or(length);
         }
         if length == 0 {
             return;
         }
         (stack[0], stack[1]) = (length, at);
-        // SAFETY: there is room for a name, and a thread may ask for its own.
+        // SAFETY: the buffer has room for a name, and a thread may query its own name.
         unsafe { libc::pthread_getname_np(libc::pthread_self(), stack[2..].as_mut_ptr().cast(), NAME) };
         let size = HEAD + length;
         let from = USED.fetch_add(size, SeqCst);
         if from + size <= ROOM {
-            // SAFETY: these words are within the room and nobody else's, and they stay until no handler is left.
+            // SAFETY: these words are inside the buffer and reserved for this handler alone, and the buffer lives until
+            // no handler is running.
             unsafe { std::ptr::copy_nonoverlapping(stack.as_ptr(), words.add(from), size) };
         }
     }
 
-    /// Notes the addresses on this thread's stack; how many.
+    /// Writes the addresses on this thread's stack into `addresses`, and returns their number.
     fn trace(addresses: &mut [usize]) -> usize {
         let mut length = 0;
-        // SAFETY: other threads unwind at the same time, which the system's unwinder allows; what must not happen at the same
-        // time is finding names, and that is not done here.
+        // SAFETY: other threads may unwind concurrently, which the system's unwinder allows. Only symbol resolution
+        // must not run concurrently, and it is not done here.
         unsafe {
             backtrace::trace_unsynchronized(|frame| {
                 addresses[length] = frame.ip() as usize;
@@ -219,8 +223,8 @@ mod system {
         (code[0].load(SeqCst)..code[1].load(SeqCst)).contains(&address)
     }
 
-    /// Functions in assembler often lack what the unwinder needs. Who called one is on the stack: the address after a call
-    /// of it.
+    /// Finds callers by scanning the stack for return addresses, because assembly functions often lack unwind
+    /// information.
     #[cfg(target_arch = "x86_64")]
     mod callers {
         use std::ffi::c_void;
@@ -228,17 +232,17 @@ mod system {
 
         use super::{IMAGE, PROGRAM, is_within};
 
-        /// Words of the stack in which addresses are looked for: a hash may keep kilobytes there.
+        /// The number of stack words that are scanned. A hash function may keep kilobytes on the stack.
         const WORDS: usize = 2048;
         const PAGE: usize = 4096;
-        /// Bytes of a function at most.
+        /// The maximum size of a function in bytes.
         const LONGEST: usize = 1 << 16;
-        /// Calls of a function, and of one whose address is in a table, both by a distance from the next instruction.
+        /// The opcodes of a direct call and of a call through a table. Both take an offset from the next instruction.
         const CALL: u8 = 0xE8;
         const CALL_BY_TABLE: [u8; 2] = [0xFF, 0x15];
-        /// A call of a function whose address is in a register, which the next byte names.
+        /// The opcode of a call through a register. The next byte selects the register.
         const CALL_BY_REGISTER: u8 = 0xFF;
-        /// Calls on a stack, at most.
+        /// The maximum number of calls collected from a stack.
         const MOST_CALLS: usize = 192;
 
         #[derive(Clone, Copy, PartialEq, Eq)]
@@ -247,8 +251,11 @@ mod system {
             ByRegister,
         }
 
-        /// Notes `at` and the calls that lead there, as far as each is of the function around the one before; none when there is
-        /// no call. A function that was jumped to returns to whom another one was called by: then the innermost call has to do.
+        /// Writes `at` and the chain of return addresses that leads to it, in which each call targets the function that
+        /// contains the previous address. Returns the chain's length, or `None` if there is no call on the stack.
+        ///
+        /// A function that was reached by a jump returns to the caller of another function. The innermost call is then
+        /// used as an approximation.
         pub(super) fn trace_beyond(
             addresses: &mut [usize],
             at: usize,
@@ -257,7 +264,7 @@ mod system {
             if context.is_null() {
                 return None;
             }
-            // SAFETY: the system made it for this handler.
+            // SAFETY: the system created the context for this handler.
             let stack = unsafe { (*context).uc_mcontext.gregs[libc::REG_RSP as usize] as usize };
             let mut words = [0; WORDS];
             let copied = copy(stack, &mut words);
@@ -281,7 +288,7 @@ mod system {
             rest = &rest[first + 1..];
             while length < addresses.len() {
                 let next = rest.iter().position(leads_to(addresses[length - 1]));
-                // In a loop a function is often called by a register, which says nothing of it.
+                // Fall back to a call through a register. These are common in loops, and their target is unknown.
                 let next = next.or_else(|| rest.iter().position(|call| call.0 == Called::ByRegister));
                 let Some(next) = next else { break };
                 addresses[length] = rest[next].1;
@@ -291,39 +298,40 @@ mod system {
             Some(length)
         }
 
-        /// Copies what is in memory from here on; how many words. The system does it, since the stack may end before, and
-        /// reading beyond it would end the process.
+        /// Copies memory starting at `from`, and returns the number of words copied. It uses a system call, because the
+        /// stack may end earlier and reading beyond it would crash the process.
         fn copy(from: usize, words: &mut [usize; WORDS]) -> usize {
             let mut parts =
                 [libc::iovec { iov_base: null_mut(), iov_len: 0 }; size_of::<[usize; WORDS]>() / PAGE + 1];
             let (mut at, end) = (from, from.saturating_add(size_of_val(words)));
             for part in &mut parts {
-                // What is missing is missing from the beginning of a page.
+                // Split at page boundaries, because unmapped memory always begins at one.
                 let next = ((at / PAGE + 1) * PAGE).min(end);
                 *part = libc::iovec { iov_base: at as *mut c_void, iov_len: next - at };
                 at = next;
             }
             let to = libc::iovec { iov_base: words.as_mut_ptr().cast(), iov_len: size_of_val(words) };
-            // SAFETY: it writes to `words` alone, and refuses to read what is not there.
+            // SAFETY: the call writes only to `words`, and fails on unmapped memory instead of reading it.
             let copied = unsafe {
                 libc::process_vm_readv(libc::getpid(), &to, 1, parts.as_ptr(), parts.len() as u64, 0)
             };
             usize::try_from(copied).unwrap_or(0) / size_of::<usize>()
         }
 
-        /// What is called by the instruction before this one; none where that is not a call.
+        /// Returns the target of the call instruction that ends at `next`, or `None` if there is no such call.
         fn called_before(next: usize) -> Option<Called> {
             const LENGTH: usize = CALL_BY_TABLE.len() + size_of::<i32>();
             let start = next
                 .checked_sub(LENGTH)
                 .filter(|start| is_within(&PROGRAM, *start) && is_within(&PROGRAM, next))?;
-            // SAFETY: this is within the program's code, which can be read.
+            // SAFETY: the address is within the program's code, which is readable.
             let bytes = unsafe { std::ptr::read_unaligned(start as *const [u8; LENGTH]) };
             let [first, second, distance @ ..] = bytes;
             let target = next.wrapping_add_signed(i32::from_le_bytes(distance) as isize);
             let called = match [first, second] {
                 CALL_BY_TABLE if target.is_multiple_of(align_of::<usize>()) && is_within(&IMAGE, target) => {
-                    // SAFETY: this is an aligned word within the program, where the code reads its table itself.
+                    // SAFETY: this is an aligned word within the program's image, which the call instruction itself
+                    // reads.
                     Some(unsafe { std::ptr::read_volatile(target as *const usize) })
                 }
                 [_, CALL] => Some(target),
@@ -344,12 +352,13 @@ mod system {
         }
     }
 
-    /// Where the thread was; 0 where that is not known, and then its stack begins within the handler.
+    /// Returns the interrupted address, or 0 if it is unknown. In that case the captured stack begins inside the
+    /// handler.
     fn interrupted_at(context: *const libc::ucontext_t) -> usize {
         if context.is_null() {
             return 0;
         }
-        // SAFETY: the system hands a context to handlers that ask for it, as this one does.
+        // SAFETY: the system passes a valid context to handlers that request one, as this one does.
         #[cfg(target_arch = "x86_64")]
         let at = unsafe { (*context).uc_mcontext.gregs[libc::REG_RIP as usize] as usize };
         // SAFETY: as above.
@@ -361,31 +370,32 @@ mod system {
     }
 
     fn set_handler(handler: libc::sighandler_t) -> io::Result<()> {
-        // SAFETY: all zero is an action without flags and without blocked signals.
+        // SAFETY: an all-zero `sigaction` is valid, with no flags and no blocked signals.
         let mut action: libc::sigaction = unsafe { zeroed() };
         action.sa_sigaction = handler;
         action.sa_flags = libc::SA_SIGINFO | libc::SA_RESTART;
-        // SAFETY: the action lives as long as the call, and its handler is one for `SA_SIGINFO`, or none.
+        // SAFETY: the action outlives the call, and its handler either has the `SA_SIGINFO` signature or is `SIG_IGN`.
         result_of(unsafe { libc::sigaction(libc::SIGPROF, &action, null_mut()) })
     }
 
-    /// Ticks after so many microseconds of CPU time each, or none after 0.
+    /// Sets the timer to tick every `every_us` microseconds of CPU time. 0 turns it off.
     fn set_timer(every_us: i64) -> io::Result<()> {
-        // SAFETY: all zero is a timer that is off.
+        // SAFETY: an all-zero `itimerval` is valid, and describes a disabled timer.
         let mut timer: libc::itimerval = unsafe { zeroed() };
         timer.it_interval.tv_usec = every_us as libc::suseconds_t;
         timer.it_value = timer.it_interval;
-        // SAFETY: the timer lives as long as the call.
+        // SAFETY: `timer` outlives the call.
         result_of(unsafe { libc::setitimer(libc::ITIMER_PROF, &timer, null_mut()) })
     }
 
-    /// A timer of the wall clock that signals one thread until it is dropped. It sees a thread that sleeps, and is not bound to
-    /// the kernel's clock tick.
+    /// A wall-clock timer that signals one thread until it is dropped. It also samples a sleeping thread, and is not
+    /// limited by the kernel's clock tick.
     struct WallTimer(usize);
 
     impl WallTimer {
         fn start(per_s: i32) -> io::Result<WallTimer> {
-            // SAFETY: all zero is an event and a time that ask for nothing, and a thread may ask for its own number.
+            // SAFETY: an all-zero `sigevent` and `itimerspec` are valid and request nothing, and a thread may query its
+            // own id.
             let (mut event, mut every, thread): (libc::sigevent, libc::itimerspec, _) =
                 unsafe { (zeroed(), zeroed(), libc::gettid()) };
             (event.sigev_notify, event.sigev_signo) = (libc::SIGEV_THREAD_ID, libc::SIGPROF);
@@ -393,10 +403,10 @@ mod system {
             every.it_interval.tv_nsec = (1_000_000_000 / per_s.max(2)).into();
             every.it_value = every.it_interval;
             let mut id = null_mut();
-            // SAFETY: the event and the place for the id live as long as the call.
+            // SAFETY: `event` and `id` outlive the call.
             result_of(unsafe { libc::timer_create(libc::CLOCK_MONOTONIC, &mut event, &mut id) })?;
             let timer = WallTimer(id as usize);
-            // SAFETY: the timer exists, and the time lives as long as the call.
+            // SAFETY: the timer exists, and `every` outlives the call.
             result_of(unsafe { libc::timer_settime(id, 0, &every, null_mut()) }).map(|()| timer)
         }
     }
@@ -418,8 +428,8 @@ mod system {
             .map_or_else(|_| String::new(), |name| name.to_string_lossy().into_owned())
     }
 
-    /// The addresses of a file in memory, from the first of its parts with these rights to the last; none when it is not
-    /// loaded, as a library is not that is part of the program.
+    /// Returns the address range from the first to the last mapping of a file with these permissions. The range is
+    /// empty if the file is not loaded, as with a statically linked library.
     fn parts_of(file: &str, rights: &str) -> [usize; 2] {
         let maps = std::fs::read_to_string("/proc/self/maps").unwrap_or_default();
         let rights = format!(" {rights}");
@@ -438,21 +448,21 @@ mod system {
 
     use super::Tick;
 
-    /// Sampling that goes on until it is stopped or dropped.
+    /// Sampling that runs until it is stopped or dropped.
     pub(in super::super) struct Ticks(ProfilerGuard<'static>);
 
     impl Ticks {
-        /// Starts, with this many ticks per second of CPU time at most.
+        /// Starts sampling with at most this many ticks per second of CPU time.
         pub(in super::super) fn start(per_s: i32) -> Result<Ticks, Error> {
             Ok(Ticks(ProfilerGuardBuilder::default().frequency(per_s).build()?))
         }
 
-        /// The same: this system has no timer for a single thread, so a sleep goes unseen.
+        /// Falls back to `start`. This system has no timer for a single thread, so sleeps are not sampled.
         pub(in super::super) fn start_on_this_thread(per_s: i32) -> Result<Ticks, Error> {
             Ticks::start(per_s)
         }
 
-        /// Stops; what was seen.
+        /// Stops sampling and returns the captured stacks.
         pub(in super::super) fn stop(self) -> Result<Vec<Tick>, Error> {
             let seen = self.0.report().build_unresolved()?.data;
             let ticks = seen.into_iter().flat_map(|(stack, count)| {

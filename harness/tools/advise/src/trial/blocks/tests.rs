@@ -1,4 +1,4 @@
-//! Verdicts on constructed blocks, which no other work on the machine can change.
+//! Tests verdicts on constructed blocks, so that other load on the machine cannot affect them.
 
 use protocol_core::Order;
 
@@ -6,8 +6,8 @@ use super::*;
 use crate::trial::Goal;
 use crate::trial::tests::{offered, trial};
 
-/// Rounds in which a change saves a quarter of the CPU time and raises p50 from 20 to 550 µs. In the disturbed ones, which
-/// come last, it saves nine tenths.
+/// Returns rounds in which a change saves 25 % of the CPU time and raises p50 from 20 to 550 µs. In the disturbed
+/// rounds, which come last, it saves 90 %.
 pub(in crate::trial) fn lingering(undisturbed: usize, disturbed: usize) -> Blocks {
     let round = |index: usize| {
         let is_disturbed = index >= undisturbed;
@@ -37,7 +37,7 @@ pub(in crate::trial) fn judged(blocks: &Blocks) -> SideBySide {
     blocks.judged(&trial(Order::Total, offered(), Goal::MinCost), None)
 }
 
-/// The same rounds, in which the cluster serves only with the change.
+/// Changes the rounds so that the cluster commits only with the change.
 pub(in crate::trial) fn rescuing(mut blocks: Blocks) -> Blocks {
     blocks.rounds.iter_mut().for_each(|round| round[BASE] = None);
     Blocks { failed: [blocks.rounds.len(), 0], ..blocks }
@@ -85,7 +85,7 @@ fn disturbed_rounds_are_replaced_while_an_interval_is_in_reach() {
 }
 
 #[test]
-fn what_fails_more_often_is_refused_however_fast_the_rest_is() {
+fn change_that_fails_more_often_is_refused() {
     let verdict = |failed| {
         let last_failure = [None, Some("no leader".into())];
         judged(&Blocks { failed, last_failure, ..lingering(10, 0) }).verdict

@@ -1,4 +1,4 @@
-//! What the search ends with: the best few points, each without the changes that make no difference.
+//! Selects the search's finalists: the best few points, each without the changes that make no difference.
 
 use consensus_bench_data::results::Better;
 
@@ -7,7 +7,7 @@ use crate::trial::SettingValues;
 use crate::tune::space::Point;
 use crate::tune::{Tried, TuneError};
 
-/// A finalist has to promise this much, as a share.
+/// The minimum relative gain that a finalist must show in the search.
 const WORTH_A_PROOF: f64 = 0.01;
 const MOST_FINALISTS: usize = 3;
 
@@ -16,13 +16,13 @@ const MOST_FINALISTS: usize = 3;
 pub struct Proposal {
     /// Changes to the current settings.
     pub settings: SettingValues,
-    /// The goal's metric as a multiple of what it is now, by the clock of the search; none when only one of the
-    /// two meets the target.
+    /// The goal's metric as a multiple of its current value, on the search's clock. It is `None` if only one of the two
+    /// settings meets the latency target.
     pub expected: Option<f64>,
 }
 
 impl Search<'_> {
-    /// The best few that promise something, each without what does not matter.
+    /// Returns the best few points with a worthwhile gain, each without the changes that make no difference.
     pub(super) fn finalists(&mut self, tried: &mut dyn FnMut(&Tried)) -> Result<Vec<Proposal>, TuneError> {
         let base = self.losses[&self.space.base()];
         let mut ranked: Vec<(f64, Point)> =
@@ -55,7 +55,7 @@ impl Search<'_> {
         Proposal { settings: self.space.settings(point), expected }
     }
 
-    /// The point without the changes that make no difference, the least first.
+    /// Returns the point without the changes that make no difference, removing the least useful one first.
     fn needed(
         &mut self,
         mut point: Point,
@@ -63,7 +63,7 @@ impl Search<'_> {
         tried: &mut dyn FnMut(&Tried),
     ) -> Result<Point, TuneError> {
         let base = self.space.base();
-        // Against the best, and not step by step, or a little each time adds up.
+        // Compare with the original loss rather than with the previous step, so that small losses cannot add up.
         let bound = loss + self.matters();
         loop {
             let mut least: Option<(f64, Point)> = None;

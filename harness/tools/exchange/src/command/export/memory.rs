@@ -1,4 +1,4 @@
-//! Results for the memory of assistants: one entry for each protocol, stored by a tool of another MCP server.
+//! Builds the entries for an assistant's memory: one for each protocol, to be stored by a tool of another MCP server.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,9 +7,9 @@ use consensus_bench_data::metric::{Key, Kind, Part, Quantity};
 use consensus_bench_data::results::{RunResults, ScenarioResult};
 use serde_json::{Map, Value, json};
 
-/// Arguments of the tool, as memories usually have them.
+/// The usual argument names of a memory server's tool.
 const ARGUMENTS: [&str; 5] = ["action", "key", "value", "namespace", "ttl"];
-/// What an entry says of each scenario.
+/// The sections of an entry, each with a filter for the metrics that it lists for every scenario.
 const PARTS: [(&str, Holds); 3] = [
     ("throughput", |quantity| {
         ["throughput_per_s", "sustainable_per_s", "success_ratio"].contains(&quantity.name)
@@ -30,10 +30,11 @@ const RESOURCES: [&str; 10] = [
     "syncs_per_commit",
 ];
 
-/// Whether a part of an entry holds a quantity.
+/// A predicate that tells whether a quantity belongs in a section of an entry.
 type Holds = fn(&Quantity) -> bool;
 
-/// Other names for the tool's arguments, as NAME=OTHER; without OTHER an argument is left out.
+/// Parses renames of the tool's arguments, given as `NAME=OTHER`, and returns the name to use for each argument. An
+/// empty `OTHER` omits the argument.
 pub(super) fn renamed(given: &[String]) -> Result<BTreeMap<&'static str, String>, String> {
     let mut names: BTreeMap<&str, String> = ARGUMENTS.iter().map(|name| (*name, name.to_string())).collect();
     for text in given {
@@ -46,8 +47,8 @@ pub(super) fn renamed(given: &[String]) -> Result<BTreeMap<&'static str, String>
     Ok(names)
 }
 
-/// The tool's arguments for each protocol that has results. Memories count the time to live in whole seconds, and take none
-/// for ever.
+/// Returns the tool's arguments for each protocol that has results. The time to live is rounded up, because memory
+/// servers count it in whole seconds and treat 0 as "keep forever".
 pub(super) fn entries(
     runs: &[RunResults],
     namespace: &str,
@@ -112,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_memory_is_told_seconds() {
+    fn ttl_is_rounded_up_to_whole_seconds() {
         let run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
         let told = |keep_for| {
             let entries = entries(std::slice::from_ref(&run), "n", keep_for, &renamed(&[]).unwrap());
@@ -123,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn arguments_take_the_names_of_another_tool() {
+    fn arguments_can_be_renamed_or_omitted() {
         let names = renamed(&["value=content".into(), "ttl=".into()]).unwrap();
         assert_eq!((names["value"].as_str(), names.contains_key("ttl"), names.len()), ("content", false, 4));
         assert!(renamed(&["valeu=x".into()]).unwrap_err().contains("is none of action, key"));

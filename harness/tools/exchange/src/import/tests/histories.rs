@@ -1,8 +1,8 @@
-//! Histories in the notations that people have, and what is said of them.
+//! Tests the verdicts on histories in the common notations.
 
 use super::super::*;
 
-/// What is said, with some of its words.
+/// An expected verdict, with a fragment of its message.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Said {
     Safe(&'static str),
@@ -35,7 +35,7 @@ pub(super) fn says(text: &str, expected: Said) {
     says_with(&options(), text, expected);
 }
 
-/// Entries of a register in JSON: process, type, operation, and the rest of the fields.
+/// Formats a register's entries as JSON. Each entry is a process, a type, an operation and the remaining fields.
 fn json(entries: &[(u32, &str, &str, &str)]) -> String {
     let line = |(process, kind, what, rest): &(u32, &str, &str, &str)| {
         format!("{{\"process\":{process},\"type\":\"{kind}\",\"f\":\"{what}\"{rest}}}\n")
@@ -43,7 +43,8 @@ fn json(entries: &[(u32, &str, &str, &str)]) -> String {
     entries.iter().map(line).collect()
 }
 
-/// One client writes 1 and then reads; `shown` is what is left of the answer's entry.
+/// Returns a history in which one client writes 1 and then reads. `shown` holds the remaining fields of the read's
+/// response.
 fn one_read(shown: &str) -> String {
     json(&[
         (0, "invoke", "write", ",\"value\":1"),
@@ -91,7 +92,7 @@ fn json_is_read_in_lines_in_a_list_and_over_several_lines() {
 }
 
 #[test]
-fn a_verdict_rests_on_what_was_read() {
+fn history_without_usable_reads_is_unchecked() {
     says(&one_read(",\"output\":1"), Unchecked("no response has a `value`"));
     says(
         &one_read(",\"value\":1").replacen("\"value\":1", "\"input\":1", 1),
@@ -115,7 +116,7 @@ fn a_verdict_rests_on_what_was_read() {
 }
 
 #[test]
-fn an_empty_set_beside_a_full_one_is_not_a_hindrance() {
+fn empty_set_does_not_prevent_checking_other_sets() {
     let queue = "0 :invoke :enqueue 1\n0 :fail :enqueue 1\n1 :invoke :drain nil\n1 :ok :drain []";
     says(queue, Unchecked("no element was added"));
     let empty = "0 :invoke :add [y 1]\n0 :fail :add [y 1]\n1 :invoke :read [y nil]\n1 :ok :read [y []]";
@@ -124,7 +125,7 @@ fn an_empty_set_beside_a_full_one_is_not_a_hindrance() {
 }
 
 #[test]
-fn what_a_register_held_at_first_is_said_or_given() {
+fn initial_register_value_is_inferred_or_given() {
     let late = "1 :invoke :write 0\n0 :invoke :read nil\n0 :ok :read 0\n0 :invoke :write 5\n0 :ok :write 5\n\
                 0 :invoke :read nil\n0 :ok :read 0\n1 :ok :write 0\n";
     says(late, Safe("safe (linearizable, if at first the register held 0)"));
@@ -161,7 +162,7 @@ fn sets_and_queues_may_hold_something_at_first() {
 }
 
 #[test]
-fn an_answer_without_a_value_is_nothing_or_not_known() {
+fn response_without_a_value_is_nil_or_unchecked() {
     let with = |first: &str, last: &str| {
         json(&[
             (0, "invoke", "read", ""),
@@ -178,7 +179,7 @@ fn an_answer_without_a_value_is_nothing_or_not_known() {
 }
 
 #[test]
-fn versions_in_front_of_values_are_not_values() {
+fn version_prefixes_are_stripped_from_values() {
     let of = |key: &str, end: &str, read: u32| {
         format!(
             "0 :invoke :write {key}[nil 3]{end}\n0 :ok :write {key}[1 3]{end}\n0 :invoke :cas {key}[nil [3 4]]{end}\n\
@@ -211,7 +212,8 @@ fn a_compare_and_set_may_name_its_values() {
     );
 }
 
-/// A read of an old value, which another client asked while the old one was there: in the order of the file it is stale.
+/// Returns a history with these times, in which one client writes 1 and 2 and another client reads 1. In the order of
+/// the file, the read is stale.
 fn at(times: [&str; 6]) -> String {
     let [a, b, c, d, e, f] =
         times.map(|time| if time.is_empty() { String::new() } else { format!(",\"time\":{time}") });
@@ -292,7 +294,8 @@ fn an_unknown_clock_that_contradicts_the_file_leaves_no_verdict() {
         .lines()
         .map(|line| line.replace("start", if line.contains("\"ok\"") { "end" } else { "start" }));
     says(&Vec::from_iter(apart).join("\n"), Unchecked("by `start` and `end`"));
-    // Neither a clock that agrees with the file, nor ids of operations, nor numbers that fall within a process are a doubt.
+    // These raise no doubt: a clock that agrees with the file, operation ids, and numbers that decrease within a
+    // process.
     for numbers in
         [["1", "2", "3", "4", "5", "6"], ["1", "1", "3", "3", "2", "2"], ["5", "9", "2", "4", "1", "3"]]
     {
@@ -301,15 +304,15 @@ fn an_unknown_clock_that_contradicts_the_file_leaves_no_verdict() {
 }
 
 #[test]
-fn operations_that_meet_at_one_time_overlap() {
+fn operations_with_equal_timestamps_overlap() {
     says(&at(["1", "2", "3", "4", "4", "5"]), Safe("to 3 operations"));
     says(&at(["1", "2", "3", "4", "5", "5"]), Unsafe("each replaced the other"));
-    // A process knows the order of its own operations.
+    // The order within a process is known even if the times are equal.
     says(
         &at(["1", "2", "3", "4", "4", "5"]).replace("\"process\":1", "\"process\":0"),
         Unsafe("each replaced"),
     );
-    // Seconds that are taken for nanoseconds are no ties.
+    // Times in seconds that are read as nanoseconds do not become ties.
     says(&at(["0.1", "0.2", "0.3", "0.4", "0.5", "0.6"]), Unsafe("each replaced the other"));
     let timed = |entries: &[(u32, &str, &str, &str, u32)]| {
         let line = |(process, kind, what, value, time): &(u32, &str, &str, &str, u32)| {
@@ -335,7 +338,8 @@ fn operations_that_meet_at_one_time_overlap() {
             |time| parse_with(Path::new("history"), &missed_at(time), &options()).unwrap().is_unsafe();
         assert_eq!((is_unsafe(2), is_unsafe(3)), (false, true), "{change}");
     }
-    // Two processes go on within one tick: only the order in which the second reads before the first has written explains it.
+    // Two processes each complete an operation and invoke the next within one tick. The history is valid only if the
+    // second process reads before the first has written.
     let chained = |last_at| {
         timed(&[
             (0, "invoke", "write", "1", 1),
@@ -380,7 +384,7 @@ fn the_text_of_an_error_may_have_several_lines() {
 }
 
 #[test]
-fn text_histories_have_faults_errors_and_numbers() {
+fn text_histories_may_contain_faults_errors_and_line_numbers() {
     says(
         "0\t:invoke\t:write\t3\n0\t:info\t:write\t3\tindeterminate: after 1000 ms. It is {type=UNKNOWN, at=[{10.0.0.1:27017}]}\n\
           1\t:invoke\t:read\tnil\n1\t:ok\t:read\t3",
@@ -406,7 +410,7 @@ fn text_histories_have_faults_errors_and_numbers() {
 }
 
 #[test]
-fn logs_of_all_versions_have_their_history() {
+fn logs_of_all_jepsen_versions_are_read() {
     let log = |before: &str, read: &str| {
         let entries = ["0\t:invoke\t:add\t4", "0\t:ok\t:add\t4", "1\t:invoke\t:read\tnil", read];
         let entries = entries.map(|entry| format!("{before}{entry}\n")).concat();
@@ -456,7 +460,7 @@ fn transactions_show_lost_updates_and_reads_from_the_future() {
 }
 
 #[test]
-fn what_is_not_a_history_that_is_known_says_so() {
+fn unknown_history_formats_are_refused() {
     says(
         r#"[{"ClientId":0,"Input":{"Op":1,"Key":"x","Value":"1"},"Call":0,"Output":{"Value":""},"Return":10}]"#,
         Refused("not a file that can be imported"),

@@ -35,11 +35,11 @@ fn ycsb_has_times_with_and_without_waiting() {
     assert!(
         import_text("[OVERALL], RunTime(ms), soon").unwrap_err().contains("line 1: `soon` is not a number")
     );
-    // As spreadsheets save it.
+    // The same results as a spreadsheet saves them.
     let saved =
         YCSB.replace("], ", "]\";\"").replace(", ", "\";\"").replace('[', "\"[").replace('\n', "\";\n");
     assert_eq!(import_text(&saved).unwrap().rows, import_text(YCSB).unwrap().rows);
-    // Its port to Go prints every interval, and then the whole run.
+    // go-ycsb prints every interval, and then the whole run.
     let of = |count: u32, p99: u32| {
         format!(
             "READ   - Takes(s): 9.9, Count: {count}, OPS: 50.5, Avg(us): 812, Max(us): 9999, 50th(us): 700, 99th(us): {p99}\n"
@@ -53,7 +53,7 @@ fn ycsb_has_times_with_and_without_waiting() {
 }
 
 #[test]
-fn k6_has_three_forms() {
+fn k6_summaries_and_points_are_imported() {
     let values = r#""avg": 1.5, "med": 1.25, "max": 20, "p(90)": 2, "p(95)": 3"#;
     let flat = format!(
         r#"{{"metrics": {{"http_req_duration": {{{values}}}, "http_reqs": {{"count": 10, "rate": 5.5}},
@@ -86,7 +86,7 @@ fn k6_has_three_forms() {
 }
 
 #[test]
-fn the_open_messaging_benchmark_tells_how_long_messages_waited() {
+fn open_messaging_results_include_the_publish_delay() {
     let text = r#"{"driver": "Kafka", "publishRate": [99.0, 101.0], "publishErrorRate": [0.0, 0.0], "consumeRate": [100],
         "aggregatedPublishLatency50pct": 2.5, "aggregatedPublishLatency99pct": 9.0, "aggregatedPublishDelayLatency99pct": 40,
         "aggregatedEndToEndLatency50pct": 0.0, "aggregatedEndToEndLatency99pct": 0.0}"#;
@@ -97,7 +97,7 @@ fn the_open_messaging_benchmark_tells_how_long_messages_waited() {
     assert_eq!((ns(&imported.rows[0], 99.0), ns(&imported.rows[1], 99.0)), (9e6, 40e3));
 }
 
-/// The values from 1 to 1,000, as logs have them.
+/// Returns a histogram of the values from 1 to 1,000, encoded as in a log.
 fn encoded_histogram() -> String {
     use base64::Engine;
     use hdrhistogram::serialization::{Serializer, V2DeflateSerializer};
@@ -125,7 +125,7 @@ fn histogram_logs_have_a_row_for_each_tag() {
     );
 }
 
-/// A history of one register in both notations: process, type, operation, value.
+/// Formats a register's history as JSON and as EDN. Each entry is a process, a type, an operation and a value.
 fn history(entries: &[(u32, &str, &str, &str)]) -> [String; 2] {
     let json = |(index, (process, kind, what, value)): (usize, &(u32, &str, &str, &str))| {
         let value = if *value == "nil" { "null".into() } else { value.replace(' ', ",") };
@@ -193,7 +193,7 @@ fn a_history_has_response_times_and_refusals() {
 }
 
 #[test]
-fn values_written_twice_and_conditions_are_searched() {
+fn repeated_writes_and_compare_and_sets_are_checked() {
     let mut entries = vec![
         (0, "invoke", "write", "[\"x\" 1]"),
         (0, "ok", "write", "[\"x\" 1]"),
@@ -206,7 +206,7 @@ fn values_written_twice_and_conditions_are_searched() {
         (1, "invoke", "read", "[\"x\" nil]"),
         (1, "ok", "read", "[\"x\" 1]"),
     ];
-    // JSON knows no nil within a list.
+    // Use only EDN, because `nil` inside a list is not valid JSON.
     let edn = |entries: &[_]| import_text(&history(entries)[1]).unwrap();
     assert!(!edn(&entries).is_unsafe(), "the write without an answer took effect late");
     entries.extend([(2, "invoke", "read", "[\"x\" nil]"), (2, "ok", "read", "[\"x\" 3]")]);
@@ -284,15 +284,16 @@ fn a_queue_has_to_give_back_what_it_acknowledged() {
     }
     let undecided = |entries: &[_]| verdicts(entries).iter().map(|verdict| verdict.undecided.len()).max();
     assert_eq!(undecided(&entries("1", "[2]")[..6]), Some(1), "nothing shows what was left");
-    // What took no one knows what may have taken the rest.
+    // A dequeue with an unknown outcome may have removed the missing element.
     let mut unknown = entries("nil", "[1]");
     unknown[5].1 = "info";
     verdicts(&unknown).iter().for_each(|verdict| assert!(verdict.violations.is_empty(), "{verdict:?}"));
 }
 
 #[test]
-fn transactions_keep_what_the_system_promises() {
-    // Two that decide by what the other changes: possible with snapshots, impossible one after the other.
+fn transactions_are_checked_against_the_given_isolation_level() {
+    // Write skew: each transaction reads what the other changes. Snapshot isolation allows this, but serializability
+    // does not.
     let skewed = "0 :invoke :txn [[:r x nil] [:append y 1]]\n1 :invoke :txn [[:r y nil] [:append x 1]]\n\
                   0 :ok :txn [[:r x []] [:append y 1]]\n1 :ok :txn [[:r y []] [:append x 1]]\n";
     let of = |promise| {
@@ -318,7 +319,7 @@ fn transactions_keep_what_the_system_promises() {
 }
 
 #[test]
-fn what_a_register_held_at_first_is_what_no_one_wrote() {
+fn unwritten_value_is_taken_as_the_initial_value() {
     let lines = |last: u32| {
         format!(
             "; by hand\n0\t:invoke\t:read\tnil\n0\t:ok\t:read\t7\n1 :invoke :write 3\n1 :ok :write 3\n\n\
@@ -328,13 +329,13 @@ fn what_a_register_held_at_first_is_what_no_one_wrote() {
     assert!(!import_text(&lines(3)).unwrap().is_unsafe());
     assert!(import_text(&lines(7)).unwrap().is_unsafe());
     assert!(import_text(&lines(5)).unwrap().is_unsafe());
-    // What was refused was tried, and so is nothing that was there before.
+    // A value whose write was refused is not accepted as the initial value.
     let refused = "0 :invoke :write 3\n0 :fail :write 3\n0 :invoke :read nil\n0 :ok :read 3\n";
     assert!(import_text(refused).unwrap().is_unsafe());
 }
 
 #[test]
-fn the_log_of_a_test_has_its_history() {
+fn history_is_extracted_from_a_jepsen_log() {
     let log = "2026-05-09 14:34:10,123{GMT}\tINFO\t[main] jepsen.core: Running test\n\
                2026-05-09 14:34:11,123{GMT}\tINFO\t[worker 0] jepsen.util: 0\t:invoke\t:write\t3\n\
                2026-05-09 14:34:12,123{GMT}\tINFO\t[worker 0] jepsen.util: 0\t:ok\t:write\t3\n\
@@ -353,7 +354,7 @@ fn the_log_of_a_test_has_its_history() {
 }
 
 #[test]
-fn histories_that_are_not_whole_ones_are_refused() {
+fn incomplete_histories_are_refused() {
     let error = |entries: &[_]| history(entries).map(|text| import_text(&text).unwrap_err());
     for error in error(&[(0, "invoke", "read", "nil"), (3, "ok", "read", "1")]) {
         assert!(error.contains("line 2: process 3 completes an operation that it never invoked"), "{error}");
@@ -376,7 +377,7 @@ fn histories_that_are_not_whole_ones_are_refused() {
 }
 
 #[test]
-fn numbers_lie_beside_a_run_until_others_of_their_name_come() {
+fn stored_import_replaces_one_of_the_same_name() {
     let folder = tempfile::tempdir().unwrap();
     assert!(beside(folder.path()).unwrap().is_empty());
     let imported = import_text(YCSB).unwrap();

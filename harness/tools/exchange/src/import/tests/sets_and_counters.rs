@@ -1,10 +1,11 @@
-//! Every read of a set or a counter is checked.
+//! Tests that every read of a set or a counter is checked.
 
 use super::histories::Said::{Safe, Unchecked, Unsafe};
 use super::histories::{options, says, says_with};
 use super::*;
 
-/// One operation after the other, each as `process operation value`, with `final`, `info` or `fail` in front where that holds.
+/// Builds a sequential history. Each operation is `process operation value`, optionally preceded by `final`, `info` or
+/// `fail`.
 fn sequence(operations: &[&str]) -> String {
     let entries = |operation: &&str| {
         let (mark, rest) = operation.split_at(operation.find(|c: char| c.is_ascii_digit()).unwrap());
@@ -44,7 +45,7 @@ fn a_read_that_misses_an_element_is_stale_or_shows_a_loss() {
         Unsafe("lost 2 (line 3): known to be there, but missing from the read in line 5"),
     );
     says(&with("1 read [1 2]", "1 read nil"), Unsafe("lost 1 (line 1), 2 (line 3)"));
-    // An addition without an answer has happened once a read shows it.
+    // An addition with an unknown outcome has taken effect once a read shows it.
     says(&sequence(&["info 0 add 1", "1 read [1]", "1 read []"]), Unsafe("lost 1 (line 3)"));
 }
 

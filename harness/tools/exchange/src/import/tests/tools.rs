@@ -1,4 +1,4 @@
-//! Results of load generators as people have them, and what lies beside a run.
+//! Tests importing the results of load generators, and storing them with a run.
 
 use std::io::Write;
 
@@ -104,7 +104,7 @@ fn k6_2_lists_its_metrics() {
 }
 
 #[test]
-fn histogram_logs_may_have_blanks_behind_them_and_say_where_they_are_damaged() {
+fn histogram_logs_allow_trailing_whitespace_and_report_damaged_lines() {
     let line = format!("0.127,1.007,2.769,{}", encoded_histogram());
     let head = "#[Histogram log format version 1.2]\n\"StartTimestamp\",\"Interval_Length\",\"Interval_Max\",\"Interval_Compressed_Histogram\"\n";
     for text in [format!("{head}{line}\n\n\n"), format!("{head}{line} \n").replace("]\n", "] \n")] {
@@ -117,7 +117,7 @@ fn histogram_logs_may_have_blanks_behind_them_and_say_where_they_are_damaged() {
 }
 
 #[test]
-fn compressed_files_are_read_or_their_program_is_named() {
+fn gzip_is_read_and_other_archives_are_refused() {
     let folder = tempfile::tempdir().unwrap();
     let known = Known { name: None, ns_per_unit: 1.0, promise: Promise::Serializable };
     let path = folder.path().join("ycsb.gz");
@@ -133,7 +133,7 @@ fn compressed_files_are_read_or_their_program_is_named() {
 }
 
 #[test]
-fn files_of_one_name_are_told_apart_beside_a_run() {
+fn files_with_equal_names_get_a_folder_prefix() {
     let folder = tempfile::tempdir().unwrap();
     let imported = import_text(YCSB).unwrap();
     let of = |run: &str| (folder.path().join(run).join("file.txt"), imported.clone());
@@ -145,7 +145,7 @@ fn files_of_one_name_are_told_apart_beside_a_run() {
     assert_eq!(names, ["file", "three/file", "two/file"]);
 }
 
-/// The name, the rate and the share of successes of each row.
+/// Returns the name, the rate and the success ratio of each row.
 fn outline(text: &str) -> Vec<String> {
     let row = |row: &Row| format!("{} {:?} {:?}", row.requests, row.per_s, row.success).replace("Some", "");
     import_text(text).unwrap().rows.iter().map(row).collect()
@@ -228,7 +228,7 @@ fn messages_that_all_failed_are_shown() {
 }
 
 #[test]
-fn a_run_that_was_cut_short_and_another_tools_result_are_not_passed_over() {
+fn interrupted_runs_and_other_tools_results_are_not_ignored() {
     let line = |name: &str| format!("{name} - Takes(s): 1.0, Count: 5, OPS: 5.0\n");
     let text = line("INSERT_ERROR") + "***** properties *****\nRun finished\n" + &line("READ");
     assert_eq!(outline(&text), ["INSERT_ERROR, result 1 (5.0) (0.0)", "READ, result 2 (5.0) (1.0)"]);

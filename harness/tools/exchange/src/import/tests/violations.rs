@@ -1,4 +1,4 @@
-//! A violation names the lines of the file, and shows their operations.
+//! Tests that a violation names the lines of the file and shows their operations.
 
 use super::histories::Said::Unsafe;
 use super::histories::{options, says};
@@ -9,7 +9,7 @@ const STALE: &str = "INFO db: started\nINFO db: started\nINFO - 0 :invoke :write
                      INFO - 1 :invoke :read nil\nINFO - 1 :ok :read \"<b>\"\n";
 
 #[test]
-fn places_are_lines_of_the_file() {
+fn violations_cite_line_numbers_of_the_file() {
     says(STALE, Unsafe("invoked in line 3, line 6, line 8 show"));
     let entries = [
         (0, "invoke", "add", "1"),
@@ -44,7 +44,7 @@ fn the_operations_of_a_violation_are_listed_and_drawn() {
 }
 
 #[test]
-fn an_answer_that_no_order_explains_is_shown_with_the_changes_before_it() {
+fn unexplained_response_is_shown_with_preceding_writes() {
     let text = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :cas [1 2]\n0 :ok :cas [1 2]\n1 :invoke :read nil\n1 :ok :read 1\n\
                 0 :invoke :write 7\n0 :ok :write 7";
     let story = read(Path::new("history"), text, &options()).unwrap().1[0].story();

@@ -1,11 +1,12 @@
-//! Counters: whether each read lies between the least and the most that the additions allow.
+//! Checks that each read of a counter lies between the minimum and the maximum that the additions allow.
 //!
-//! An addition that was acknowledged before a read began has to be in it, and any other that began before its answer may be. A
-//! history that marks some reads as final converges only eventually, so its other reads may also miss acknowledged additions.
+//! A read must include every addition that was acknowledged before the read began, and may include any other that began
+//! before its response. If a history marks some reads as final, the counter converges only eventually, so the other
+//! reads may also miss acknowledged additions.
 
 use super::{Action, Judge, NIL, Operation, Outcome, Violation};
 
-/// Additions that a finding shows before its read.
+/// The maximum number of additions that a finding shows before its read.
 const MOST_AROUND: usize = 8;
 
 /// The sums of the negative and of the positive additions up to each moment.

@@ -1,17 +1,17 @@
-//! What the checks of sets and queues share.
+//! Helpers shared by the checks of sets and queues.
 
 use super::{Judge, Place, Value};
 
-/// Elements that a violation names.
+/// The maximum number of elements that a violation names.
 const MOST_NAMED: usize = 5;
 
 impl Judge {
-    /// The elements that the person says were there.
+    /// Returns the initial elements that the user gave.
     pub(super) fn there_at_first(&self) -> &[Value] {
         self.initial.and_then(|initial| self.values.list(initial)).unwrap_or_default()
     }
 
-    /// The first of `count` elements in words, and the operations that show them.
+    /// Formats the first few of `count` elements, and returns the text with the locations of their operations.
     pub(super) fn named(
         &self,
         count: usize,

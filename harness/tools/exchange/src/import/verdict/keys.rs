@@ -1,10 +1,11 @@
-//! Which operations go to the same object.
+//! Groups operations by the object that they act on.
 
 use std::collections::BTreeMap;
 
 use super::{Action, NIL, Operation, Outcome, Value, Values};
 
-/// The operations on each key. Where they have no field for it, Jepsen has the key in front of the value.
+/// Groups the operations by key. If they have no `key` field, the key may precede the value, as in Jepsen's
+/// `[key value]`.
 pub(super) fn by_key(
     operations: Vec<Operation>,
     values: &mut Values,
@@ -24,8 +25,8 @@ pub(super) fn by_key(
     keys
 }
 
-/// Jepsen's tests of etcd have the version of a register in front of its value, and nothing there in questions. The order of
-/// versions is not checked.
+/// Strips versions from the values. Jepsen's etcd tests put a register's version before its value, with `nil` as the
+/// version in invocations. The order of versions is not checked.
 fn without_versions(operations: &mut [Operation], values: &mut Values) {
     let mut has_place_for_one = |operation: &Operation| {
         let asked = operation.asked.and_then(|asked| values.list(asked)?.first().copied());
@@ -40,12 +41,13 @@ fn without_versions(operations: &mut [Operation], values: &mut Values) {
     }
 }
 
-/// The key, what was asked, and what came back, if the key is in front of both.
+/// Splits an operation into its key, its argument and its outcome, if the key precedes both the argument and the
+/// result.
 fn key_and_value(operation: &Operation, values: &mut Values) -> Option<(Value, Value, Outcome)> {
     let is_compare = operation.action == Action::Compare;
     let (key, asked) = apart(operation.asked?, is_compare, values)?;
     let outcome = match operation.outcome {
-        // What comes back of the others is an acknowledgement, in any form.
+        // Other operations return only an acknowledgement, which may have any form.
         Outcome::Done(Some(value)) if operation.action.shows_value() => {
             Outcome::Done(Some(apart(value, is_compare, values)?.1))
         }
@@ -54,7 +56,7 @@ fn key_and_value(operation: &Operation, values: &mut Values) -> Option<(Value, V
     Some((key, asked, outcome))
 }
 
-/// `[key value]` apart, and of a compare-and-set `[key [old new]]` or `[key old new]`.
+/// Splits `[key value]`, or for a compare-and-set `[key [old new]]` or `[key old new]`, into the key and the rest.
 fn apart(value: Value, is_compare: bool, values: &mut Values) -> Option<(Value, Value)> {
     match *values.list(value)? {
         [key, pair] if is_compare && values.list(pair).is_some() => Some((key, pair)),

@@ -1,4 +1,4 @@
-//! What the answers in a history say about the system that gave them.
+//! Checks the responses in a history for safety violations.
 
 mod counter;
 mod elements;
@@ -22,28 +22,28 @@ use super::place::Place;
 use super::text::MOST_TOLD;
 use super::values::{NIL, Value, Values};
 
-/// The safety check of a history.
+/// The result of a history's safety check.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Verdict {
-    /// What was checked: a `register`, a `set` or another object for each key.
+    /// The kind of object that each key was checked as, such as `register` or `set`.
     pub checked: String,
-    /// What all answers agree with, unless there are violations, and what that supposes.
+    /// The guarantee that was checked, with any assumptions. All responses satisfy it unless there are violations.
     pub promise: String,
-    /// Answered operations.
+    /// The number of successful operations.
     pub operations: u64,
-    /// Registers, sets and so on that they went to.
+    /// The number of objects, such as registers or sets, that the operations accessed.
     pub keys: u64,
-    /// What no order of the operations explains.
+    /// Descriptions of the responses that no order of the operations explains.
     pub violations: Vec<String>,
-    /// What was not checked, and why.
+    /// The parts that were not checked, with the reasons.
     pub undecided: Vec<String>,
 }
 
-/// What operations can be done to, and how it is checked.
+/// A kind of object that operations act on, with its checker.
 struct Object {
     name: &'static str,
     promise: &'static str,
-    /// Operations that change it. Any may read it too.
+    /// The actions that modify the object. Reads are allowed on every object.
     changes: &'static [Action],
     check: fn(&mut Judge, &str, &[Operation]),
 }
@@ -71,7 +71,7 @@ const OBJECTS: [Object; 4] = [
     },
 ];
 
-/// What looks like a set, but whose reads return numbers.
+/// A counter has the same operations as a set, but its reads return numbers.
 const COUNTER: Object = Object {
     name: "counter",
     promise: "within the bounds of the acknowledged and the attempted additions",
@@ -79,12 +79,12 @@ const COUNTER: Object = Object {
     check: counter::check,
 };
 
-/// What no order of the operations explains.
+/// A result that no order of the operations explains.
 struct Violation {
     why: String,
-    /// The operations that show it.
+    /// The operations that demonstrate the violation.
     named: Vec<Place>,
-    /// Others that a reader needs to see that.
+    /// Other operations that are shown as context.
     around: Vec<Place>,
 }
 
@@ -94,30 +94,30 @@ impl Violation {
     }
 }
 
-/// What is found out on the way to a verdict.
+/// The state of a safety check in progress.
 struct Judge {
     values: Values,
-    /// What registers held at first, if the person knows it.
+    /// The initial value of the objects, if the user gave one.
     initial: Option<Value>,
-    /// What registers must have held at first, or their answers are wrong.
+    /// The initial values that had to be assumed to explain the responses.
     supposed: Vec<String>,
-    /// Whether an answer was held against another.
+    /// Whether any response was actually checked against other operations.
     has_compared: bool,
     /// Reads that missed an acknowledged addition without showing a loss.
     stale: Vec<Place>,
-    /// Acknowledged additions that no read began after.
+    /// The number of acknowledged additions that began after the last read.
     unread: usize,
     verdict: Verdict,
     findings: Vec<Finding>,
 }
 
-/// Why nothing is compared if nothing that was read was ever written.
+/// The reason given for skipping a check when the values read have nothing in common with the values written.
 const OTHERWISE: &str = "reads and writes use different notations for their values";
 
-/// Objects of which it is said what they are supposed to have held.
+/// The maximum number of assumed initial values that a verdict lists.
 const MOST_SUPPOSED: usize = 3;
 
-/// Checks what the operations are about, if it is known. The values come back for another check.
+/// Checks the operations, if they fit a known kind of object. Also returns `values`, for reuse in another check.
 pub(super) fn judge(
     operations: Vec<Operation>,
     options: &Options,
@@ -150,14 +150,14 @@ pub(super) fn judge(
 }
 
 impl Judge {
-    /// Notes what is not checked, and why.
+    /// Records that something was not checked, and why.
     fn leave(&mut self, what_and_why: impl Into<String>) {
         self.verdict.undecided.push(what_and_why.into());
     }
 
-    /// Notes a violation among these operations.
+    /// Records a violation among these operations.
     fn refute(&mut self, Violation { why, named, around }: Violation, operations: &[Operation]) {
-        /// Operations that a finding shows. A cycle of transactions may be longer.
+        /// The maximum number of operations in a finding. A cycle of transactions may be longer.
         const MOST_SHOWN: usize = 40;
         if self.findings.len() < MOST_TOLD {
             let wanted = BTreeSet::from_iter(named.iter().chain(&around).take(MOST_SHOWN));
@@ -168,7 +168,8 @@ impl Judge {
         self.verdict.violations.push(why);
     }
 
-    /// Notes the additions to a set or counter that no read can show. A load may end with a few of them, but most are no check.
+    /// Records the additions to a set or counter that began after the last read. A workload may end with a few of them,
+    /// but the object counts as unchecked if they are the majority or if a final read after them failed.
     fn note_unread(&mut self, name: &str, operations: &[Operation]) {
         let of = |action| operations.iter().filter(move |one| one.action == action);
         let last = of(Action::Read).filter(|read| read.is_done()).filter_map(|read| read.ended).max();
@@ -243,7 +244,7 @@ impl Judge {
     }
 }
 
-/// What the entries leave out, without which nothing can be compared.
+/// Returns the reason why the operations cannot be checked, if they lack the necessary values or reads.
 fn not_told(operations: &[Operation]) -> Option<String> {
     let is_shown = |operation: &&Operation| operation.action.shows_value() && operation.is_done();
     let shown = || operations.iter().filter(is_shown);

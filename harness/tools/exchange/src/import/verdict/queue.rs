@@ -1,15 +1,15 @@
-//! Queues: whether they gave back what they acknowledged, and nothing else.
+//! Checks that a queue returns all acknowledged elements and no others.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Action, Judge, OTHERWISE, Operation, Outcome, Place, Value, Violation};
 
-/// Whether all that came out was put in, and once the queue was emptied, whether all came out whose addition was acknowledged.
-/// Elements may come out in another order, and more than once: most queues promise no more.
+/// Checks that every dequeued element was enqueued and, once the queue has been drained, that every acknowledged
+/// element was dequeued. Reordering and duplicates are allowed, because most queues guarantee no more.
 pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
-    // What came out, with the entry of the question.
+    // The dequeued elements, each with the location of the invocation.
     let mut came_out: BTreeMap<Value, Place> = BTreeMap::new();
-    // When the queue was emptied last, and how often something may have come out that no one knows of.
+    // The last drain, and the number of dequeues with an unknown outcome.
     let (mut emptied, mut unknown) = (None, 0);
     for operation in operations {
         match (operation.action, operation.outcome) {
@@ -25,7 +25,7 @@ pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
                 came_out.extend(elements.iter().map(|element| (*element, operation.entry)));
                 emptied = emptied.max(Some((operation.began, operation.entry)));
             }
-            // Nothing stands for an empty queue.
+            // `nil` means that the queue was empty.
             (Action::Dequeue, Outcome::Done(element)) => {
                 came_out.extend(
                     element.filter(|element| *element != super::NIL).map(|one| (one, operation.entry)),
@@ -60,7 +60,7 @@ pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
         .chain(judge.there_at_first().iter().map(|element| (*element, None)))
         .filter(|(element, _)| !came_out.contains_key(element))
         .collect();
-    // What took no one knows what may have taken as many.
+    // Each dequeue with an unknown outcome may have removed one of the missing elements.
     if lost.len() > unknown {
         let at_least =
             if unknown > 0 { format!(" at least {} of", lost.len() - unknown) } else { String::new() };

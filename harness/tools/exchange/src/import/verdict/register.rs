@@ -1,4 +1,4 @@
-//! Registers and locks: whether one order of all operations explains the answers.
+//! Checks that registers and locks are linearizable: a single order of all operations must explain the responses.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,7 +43,7 @@ pub(super) fn check_register(judge: &mut Judge, name: &str, operations: &[Operat
         .collect();
     let explain = |touches| explain(touches, judge.initial, &refused, &judge.values);
     let (order, initial) = explain(touches.clone());
-    // Some programs leave out fields that hold nothing, and others call them otherwise.
+    // A missing `value` is ambiguous: some programs omit empty fields, and others use another field name.
     let is_told = |operation: &Operation| operation.action != Action::Read || operation.answer().is_some();
     let untold =
         touches.iter().find(|(operation, _)| !is_told(operation)).map(|(operation, _)| operation.entry);
@@ -62,7 +62,7 @@ pub(super) fn check_register(judge: &mut Judge, name: &str, operations: &[Operat
     judge.find(name, order, operations);
 }
 
-/// Whether reads returned nothing but lists or maps where others were written, or the other way round.
+/// Returns whether only lists or maps were read although only scalars were written, or the other way round.
 fn is_read_otherwise(touches: &[(&Operation, Touch)], values: &Values) -> bool {
     let has_parts = |value: Value| (value != NIL).then(|| values.has_parts(value));
     let written: BTreeSet<bool> =
@@ -72,8 +72,8 @@ fn is_read_otherwise(touches: &[(&Operation, Touch)], values: &Values) -> bool {
     !written.is_empty() && !read.is_empty() && written.is_disjoint(&read)
 }
 
-/// Looks for an order, and for what the register held at first. Where the person does not say that, anything is right that
-/// explains the answers.
+/// Searches for a valid order, and returns the result with the register's initial value. If the user gave no initial
+/// value, any value that explains the responses is accepted.
 fn explain(
     touches: Vec<(&Operation, Touch)>,
     initial: Option<Value>,
@@ -93,7 +93,7 @@ fn explain(
     }
 }
 
-/// What an operation did or saw; none if that is nothing, or not known.
+/// Returns an operation's access to the register, or `None` for a failed operation or a read with an unknown outcome.
 fn touch(operation: &Operation, values: &Values) -> Result<Option<Touch>, String> {
     Ok(Some(match (operation.outcome, operation.action) {
         (Outcome::Refused, _) | (Outcome::Unknown, Action::Read) => return Ok(None),
@@ -119,9 +119,10 @@ fn touch(operation: &Operation, values: &Values) -> Result<Option<Touch>, String
     }))
 }
 
-/// What the register may have held at first: the most likely value, and others to try if that explains nothing.
+/// Returns the candidates for the register's initial value: the most likely one, and others to try if it does not
+/// explain the responses.
 fn initial_values(touches: &[(&Operation, Touch)], refused: &Refused) -> (Value, Vec<Value>) {
-    // By value, when someone tried to write it for the first time.
+    // For each value, the moment of the first attempt to write it.
     let mut tried: BTreeMap<Value, usize> = BTreeMap::new();
     let written = touches.iter().filter_map(|(operation, touch)| Some((touch.written()?, operation.began)));
     for (value, began) in written.chain(refused.iter().map(|(value, operation)| (*value, operation.began))) {
@@ -133,7 +134,7 @@ fn initial_values(touches: &[(&Operation, Touch)], refused: &Refused) -> (Value,
         .filter_map(|(operation, touch)| Some((operation.ended?, operation.began, touch.seen()?)))
         .collect();
     seen.sort_unstable();
-    // Once a write has its answer, the first value is gone.
+    // Once a write has completed, the initial value can no longer be read.
     let replaced = touches.iter().filter(|(_, touch)| touch.written().is_some());
     let replaced = replaced.filter_map(|(operation, _)| operation.ended).min().unwrap_or(usize::MAX);
     seen.retain(|(_, began, _)| *began < replaced);
@@ -150,8 +151,8 @@ fn initial_values(touches: &[(&Operation, Touch)], refused: &Refused) -> (Value,
     (NIL, others)
 }
 
-/// A lock is a register that holds one number while it is free, and another while it is not. Who releases it is not compared with
-/// who has it.
+/// Checks a lock as a register with one value for "free" and another for "held". It does not check that the process
+/// that releases the lock is its holder.
 pub(super) fn check_lock(judge: &mut Judge, name: &str, operations: &[Operation]) {
     let changes = operations.iter().filter(|operation| operation.outcome != Outcome::Refused);
     let is_acquire = |operation: &Operation| match operation.action {
@@ -160,7 +161,7 @@ pub(super) fn check_lock(judge: &mut Judge, name: &str, operations: &[Operation]
         _ => None,
     };
     let timeline = Timeline::new(changes.filter_map(|one| Some((one, is_acquire(one)?))).collect());
-    // Registers hold 0 at first.
+    // The search assumes that a register initially holds 0.
     let search = |free: u64, held: u64| {
         let effect = |acquires: bool| {
             if acquires { Effect::CompareAndSet(free, held) } else { Effect::CompareAndSet(held, free) }

@@ -1,13 +1,14 @@
-//! Sets: whether every read has only what was added, and whether anything that was known to be there is gone.
+//! Checks that the reads of a set contain only added elements, and that no element known to be present is lost.
 //!
-//! Many sets converge only eventually. A read that misses an element is therefore stale, and shows a loss only if it is the last
-//! read or is marked as final.
+//! Many sets converge only eventually. A read that misses an element therefore counts as stale, and as a loss only if
+//! it is the last read or is marked as final.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Action, Judge, NIL, OTHERWISE, Operation, Outcome, Place, Value, Violation};
 
-/// From which moment an element is known to be there, and the addition or read that shows it. None is from the beginning.
+/// The moment from which an element is known to be present, and the addition or read that shows it. `None` means from
+/// the start.
 type Since = Option<(usize, Place)>;
 
 pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
@@ -62,17 +63,17 @@ pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
     }
 }
 
-/// What a read returned; nothing stands for an empty set.
+/// Returns the elements that a read returned. `nil` counts as an empty set.
 fn elements_of<'a>(judge: &'a Judge, read: &Operation) -> &'a [Value] {
     read.answer().and_then(|answer| judge.values.list(answer)).unwrap_or_default()
 }
 
 struct Set {
-    /// Elements that may be there: when the first addition of each began, and how many additions there are.
+    /// The elements that may be present, each with the start of its first addition and its number of additions.
     tried: BTreeMap<Value, (Since, usize)>,
     refused: BTreeMap<Value, Place>,
     known: BTreeMap<Value, Since>,
-    /// The same, the earliest first.
+    /// The entries of `known`, earliest first.
     by_time: Vec<(Since, Value)>,
 }
 
@@ -108,7 +109,8 @@ impl Set {
         Set { tried, refused, known, by_time }
     }
 
-    /// Whether reads and additions use one notation although no added element was read: both have numbers, or a refused one was read.
+    /// Returns whether reads and additions use the same notation, although no added element was read. This is assumed
+    /// if all elements are integers, or if a read returned an element whose addition was refused.
     fn is_alike(&self, judge: &Judge, reads: &[&Operation]) -> bool {
         let is_number = |element: &Value| judge.values.whole(*element).is_some();
         let read = || reads.iter().flat_map(|read| elements_of(judge, read));
@@ -120,7 +122,8 @@ impl Set {
         self.by_time.partition_point(|(since, _)| is_before(*since, read.began))
     }
 
-    /// What a read should have had, in words, with the operations that show it. The time grows only with what the read has.
+    /// Describes the elements that a read wrongly lacks, and returns the operations that show they were present. The
+    /// running time depends only on the size of the read.
     fn missing(&self, judge: &Judge, read: &Operation) -> Option<(String, Vec<Place>)> {
         let has = BTreeSet::from_iter(elements_of(judge, read));
         let is_due =
@@ -132,7 +135,8 @@ impl Set {
             .then(|| judge.named(count, missing.map(|(since, element)| (*element, since.map(|(_, by)| by)))))
     }
 
-    /// What a read has although no addition had begun, or more often than it was added.
+    /// Returns a violation if a read contains an element before any addition of it began, or more often than it was
+    /// added.
     fn invention(&self, judge: &Judge, name: &str, read: &Operation) -> Option<Violation> {
         let mut copies: BTreeMap<Value, usize> = BTreeMap::new();
         elements_of(judge, read).iter().for_each(|element| *copies.entry(*element).or_default() += 1);

@@ -1,4 +1,4 @@
-//! The operations on a register or lock in the order of time, and what is told if no order explains them.
+//! Orders the operations on a register or lock by time, and describes the violation if no order explains them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,12 +7,12 @@ use consensus_bench_run::safety::search::{Effect, Found, Moment, search};
 
 use super::{Action, NIL, Operation, Place, Value, Values, Violation};
 
-/// What an operation did to a register, or saw there.
+/// An access to a register: the value that an operation read or wrote.
 #[derive(Clone, Copy)]
 pub(super) enum Touch {
     Read(Value),
     Write(Value),
-    /// Found the first value, and wrote the second.
+    /// A compare-and-set that found the first value and wrote the second.
     Compare(Value, Value),
 }
 
@@ -31,7 +31,7 @@ impl Touch {
         }
     }
 
-    /// With values as numbers: 0 is what the register held at first.
+    /// Converts the access to an effect on numbered values, where 0 is the register's initial value.
     fn effect(self, initial: Value) -> Effect {
         let number = |value: Value| if value == initial { 0 } else { value.number() + 1 };
         match self {
@@ -42,10 +42,10 @@ impl Touch {
     }
 }
 
-/// Writes that did not happen, by their values.
+/// The writes that failed, by value.
 pub(super) type Refused<'a> = BTreeMap<Value, &'a Operation>;
 
-/// The operations that did something or saw something, with their ends in the order of time.
+/// The operations that may have accessed the object, with their invocations and completions ordered by time.
 pub(super) struct Timeline<'a, T> {
     pub(super) operations: Vec<(&'a Operation, T)>,
     moments: Vec<(usize, Moment)>,
@@ -62,7 +62,7 @@ impl<'a, T: Copy> Timeline<'a, T> {
         Timeline { operations, moments }
     }
 
-    /// Looks for an order of all of them.
+    /// Searches for a linearization of all operations.
     pub(super) fn search(&self, effects: &[Effect], values: &Values) -> Order {
         match search(effects, &self.moments.iter().map(|(_, moment)| *moment).collect::<Vec<_>>()) {
             Found::Linearizable => Order::Explained,
@@ -80,7 +80,8 @@ impl<'a, T: Copy> Timeline<'a, T> {
         }
     }
 
-    /// The last changes that were complete when an operation began, and the latest of those that may have met it.
+    /// Returns the context of an operation: the last changes that completed before it began, and the latest operations
+    /// that overlap it.
     fn around(&self, operation: &Operation) -> Vec<Place> {
         const BEFORE: usize = 3;
         const BESIDE: usize = 12;
@@ -94,11 +95,11 @@ impl<'a, T: Copy> Timeline<'a, T> {
     }
 }
 
-/// Whether an order of the operations explains their answers.
+/// The result of the search for an order of the operations that explains their responses.
 pub(super) enum Order {
     Explained,
     Undecided,
-    /// What shows that no order explains the answers.
+    /// No order explains the responses, as this violation shows.
     Broken(Violation),
 }
 
@@ -154,7 +155,7 @@ impl Timeline<'_, Touch> {
         register.check()
     }
 
-    /// The operations of one value.
+    /// Returns the operations that read or write `value`.
     fn of<'a>(&'a self, effects: &'a [Effect], value: u64) -> impl Iterator<Item = (&'a Operation, Touch)> {
         let is_its =
             move |effect: &Effect| matches!(effect, Effect::Read(one) | Effect::Write(one) if *one == value);
@@ -168,7 +169,7 @@ impl Timeline<'_, Touch> {
         self.of(effects, number).find_map(|(_, touch)| touch.seen().or(touch.written()))
     }
 
-    /// The entries of the operation that first showed a value to be there, and of the last one that needs it to be.
+    /// Returns the locations of two operations on `value`: the first to complete and the last to begin.
     fn ends(&self, effects: &[Effect], value: u64) -> [Option<Place>; 2] {
         let ended = self.of(effects, value).filter(|(operation, _)| operation.ended.is_some());
         let first = ended.min_by_key(|(operation, _)| operation.ended);
@@ -176,7 +177,7 @@ impl Timeline<'_, Touch> {
         [first, last].map(|one| one.map(|(operation, _)| operation.entry))
     }
 
-    /// Tells of the read that returned a value before anyone wrote it.
+    /// Describes the violation of a read that returned a value before it was written.
     fn unwritten(&self, effects: &[Effect], value: u64, refused: &Refused, values: &Values) -> Violation {
         let reads = self.of(effects, value).filter(|(_, touch)| touch.seen().is_some());
         let Some((read, touch)) = reads.min_by_key(|(operation, _)| operation.ended) else {
@@ -196,7 +197,8 @@ impl Timeline<'_, Touch> {
     }
 }
 
-/// Whether every value that is read shows which write it is from.
+/// Returns whether every write has a unique value and there is no compare-and-set, so that each read identifies its
+/// write.
 fn each_writes_its_own(effects: &[Effect]) -> bool {
     let mut written = BTreeSet::from([0]);
     effects.iter().all(|effect| match effect {

@@ -10,7 +10,7 @@ use super::{Action, Judge, NIL, Operation, Outcome, Place, Value, Values, Violat
 
 pub(super) fn check(judge: &mut Judge, operations: &[Operation], promise: Promise) {
     let leave = |judge: &mut Judge, why: String| judge.leave(format!("the transactions: {why}"));
-    // Answers without their questions do not tell what had ended before.
+    // Completions without invocations do not show which transactions ended before others began.
     let knows_times = operations.iter().any(|operation| operation.ended.is_some());
     let (promise, because) = match promise {
         Promise::StrictlySerializable if !knows_times => {
@@ -97,7 +97,7 @@ fn name(promise: Promise) -> &'static str {
     }
 }
 
-/// The transactions that show an anomaly.
+/// Returns the transactions involved in an anomaly.
 fn involved(anomaly: &Anomaly) -> Vec<usize> {
     match anomaly {
         Anomaly::NeverAppended { reader, .. }
@@ -109,7 +109,7 @@ fn involved(anomaly: &Anomaly) -> Vec<usize> {
     }
 }
 
-/// What is wrong, with the entries that show it.
+/// Describes an anomaly, with the locations of its transactions.
 fn told(anomaly: &Anomaly, operations: &[Operation], values: &Values) -> String {
     let entry = |one: &usize| operations[*one].entry;
     let value = |number: &u64| values.name(Value::of_number(*number));

@@ -9,8 +9,8 @@ use super::*;
 /// 2026-11-21 11:46:00 UTC.
 const RECORDED: i64 = 1_795_261_560_000;
 
-/// What was recorded of `high_load`, an hour after each other: response times that double after run 15, and one
-/// disturbed and one interrupted run; then a few of another payload.
+/// Returns a history of hourly `high_load` runs. Response times double after run 15, one run is disturbed and one is
+/// interrupted. The last few runs use another payload.
 fn history(folder: &tempfile::TempDir) -> History {
     let mut run: RunResults = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
     let mut history = History::open(&folder.path().join("history.sqlite")).unwrap();
@@ -56,7 +56,7 @@ fn a_trend_is_drawn_with_its_changes() {
 }
 
 #[test]
-fn too_few_runs_are_told_with_how_many_are_needed() {
+fn short_series_reports_the_number_of_runs_needed() {
     let folder = tempfile::tempdir().unwrap();
     let history = history(&folder);
     let mut all = history.series(&Filter::default(), &SeriesOptions::default()).unwrap();
@@ -68,7 +68,7 @@ fn too_few_runs_are_told_with_how_many_are_needed() {
 }
 
 #[test]
-fn programs_get_every_observation() {
+fn json_contains_every_observation() {
     let folder = tempfile::tempdir().unwrap();
     let trends = trends(&history(&folder), Some("response_ns_p99"));
     let json = serde_json::to_value(&trends).unwrap();
@@ -97,7 +97,7 @@ fn a_long_series_is_drawn_within_its_width() {
 }
 
 #[test]
-fn a_steady_drift_is_told_as_one_with_its_whole_size() {
+fn steady_drift_is_reported_once_with_its_full_size() {
     let folder = tempfile::tempdir().unwrap();
     let history = history(&folder);
     let options = SeriesOptions { metric: Some("response_ns_p99".into()), ..SeriesOptions::default() };

@@ -1,6 +1,6 @@
 use super::*;
 
-/// Throughput in proportion to the load.
+/// A law in which throughput is proportional to the load.
 #[derive(Clone, Debug, PartialEq)]
 struct Line(f64);
 
@@ -45,14 +45,14 @@ fn cells(sizes: &[usize]) -> Vec<Cell> {
 }
 
 #[test]
-fn the_family_that_predicts_better_is_kept_and_said() {
+fn family_with_the_lowest_error_is_chosen() {
     let chosen = choose(&cells(&[3]), &candidates()).unwrap();
     assert_eq!(chosen.candidate, "line");
     assert_eq!(chosen.compared[1].candidate, "wrong");
     assert!(chosen.compared[0].mean_log_error < 0.1 && chosen.compared[1].mean_log_error > 2.0);
     let standings: Vec<Standing> = chosen.held_out().map(|held| held.standing).collect();
     assert_eq!(standings, [Standing::Edge, Standing::Inside, Standing::Inside, Standing::Edge]);
-    // Without its cell the line is 10, and 11 was measured per client.
+    // Without this cell the slope is 10 per client, and the cell measured 11.
     let held = chosen.held_out().nth(1).unwrap();
     assert!((held.error() - (10.0 / 11.0 - 1.0)).abs() < 1e-12);
 }
@@ -72,7 +72,7 @@ fn whole_sizes_are_held_out_where_there_are_three() {
 }
 
 #[test]
-fn a_prediction_is_within_an_interval_that_holds_what_was_missed() {
+fn prediction_interval_covers_the_held_out_errors() {
     let chosen = choose(&cells(&[3]), &candidates()).unwrap();
     let load = Load::Clients(3);
     let found = chosen.predict((3, load), Quantity::Throughput, false, false).unwrap();
