@@ -1,8 +1,8 @@
 //! Shortens function names for display.
 
 /// Returns a function's name without its module path and generics.
-/// `<raft::raft::Raft<T> as
-/// raft::Step>::step::{{closure}}` becomes `Raft::step`, and the inlined `step<protocol_raft_rs::LogStore>` becomes `step`.
+/// `<raft::raft::Raft<T> as raft::Step>::step::{{closure}}` becomes `Raft::step`, and the inlined
+/// `step<protocol_raft_rs::LogStore>` becomes `step`.
 pub(super) fn short_name(name: &str) -> String {
     let bare = without_types(name.trim_start_matches('_'));
     let mut parts: Vec<&str> = bare.split("::").filter(|part| !part.starts_with("{{")).collect();
