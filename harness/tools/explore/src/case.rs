@@ -1,4 +1,4 @@
-//! A schedule with its protocol and its settings: what a file of a finding holds, and what becomes of it when it runs.
+//! A case: a schedule with its protocol and settings, as stored in the file of a finding, and the result of running it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -21,32 +21,32 @@ use super::story::Story;
 use super::timeline::Timeline;
 use super::watch::{MOST_ENTRIES, Watch};
 
-/// The extension of the files of schedules.
+/// The extension of schedule files.
 pub const EXTENSION: &str = "schedule";
-/// The folder of the home in which findings are written.
+/// The folder for findings inside the store's home.
 pub const FINDINGS: &str = "findings";
-/// The largest file that is read: a million lines.
+/// The size limit of a schedule file, enough for a million lines.
 const LARGEST_BYTES: u64 = 32 << 20;
 
-/// One run of one protocol, complete.
+/// A schedule with its protocol and settings, which fully describe one run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Case {
-    /// The name of the protocol that it was found on.
+    /// The name of the protocol on which the case was found.
     pub protocol: String,
-    /// The settings that were given, and those that were drawn.
+    /// The given settings and the randomly drawn ones.
     pub(super) settings: BTreeMap<String, f64>,
     pub(super) timeline: Timeline,
-    /// The situations that its faults met when it violated a guarantee, in their order.
+    /// The state of the cluster before each moment with faults, in the run that violated a guarantee.
     pub(super) situations: Vec<Situation>,
 }
 
-/// What came of a case.
+/// The result of running a case, with the data that explains it.
 pub struct Explained {
-    /// The first violation of each promise; none is a pass, unless the run was cut off.
+    /// The first violation of each guarantee. An empty list is a pass, unless the run was cut off.
     pub violations: Vec<Violation>,
-    /// Whether it reached the limit of events.
+    /// Whether the run reached the event limit.
     pub is_cut_off: bool,
-    /// The first difference from the situations that the case has recorded, if it passed.
+    /// The first difference from the case's recorded situations, if the run passed.
     pub other_situation: Option<String>,
     situations: Vec<Situation>,
     history: Vec<Linked>,
@@ -55,9 +55,9 @@ pub struct Explained {
 
 /// The files that explain a violation.
 pub struct Written {
-    /// The page with the diagram.
+    /// The HTML page with the diagram.
     pub diagram: PathBuf,
-    /// Every step, as text.
+    /// The text file that lists every step.
     pub trace: PathBuf,
 }
 
@@ -68,7 +68,7 @@ impl Case {
         Case { protocol: name.into(), settings, timeline, situations: Vec::new() }
     }
 
-    /// Returns the case with the situations that its faults met in a run.
+    /// Returns the case with the situations that were observed in `run`.
     pub fn with_situations_of(self, run: &Explained) -> Case {
         Case { situations: run.situations.clone(), ..self }
     }
@@ -77,7 +77,7 @@ impl Case {
         (self.protocol, self.settings, self.timeline)
     }
 
-    /// Reads a file. An error is one line that names it.
+    /// Reads a schedule file. An error is a single line that names the file.
     pub fn read(path: &Path) -> Result<Case, String> {
         let read = || match path.metadata().is_ok_and(|file| file.len() > LARGEST_BYTES) {
             true => Err(format!("it is larger than the limit of {} MiB", LARGEST_BYTES >> 20)),
@@ -86,13 +86,13 @@ impl Case {
         read().map_err(|why| printable(&format!("{}: {why}", path.display())))
     }
 
-    /// Where its file is written, given the folder of findings.
+    /// Returns the path of the case's file in the given folder of findings.
     pub fn path_in(&self, folder: &Path) -> PathBuf {
         let name = self.protocol.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
         folder.join(format!("{name}-{}.{EXTENSION}", self.seed_in_words().replace(['_', '='], "-")))
     }
 
-    /// Returns its series and its seed, as in `wide_seed=7`.
+    /// Returns the series and the seed, as in `wide_seed=7`.
     pub fn seed_in_words(&self) -> String {
         let series = match &self.timeline.variation {
             Some(variation) if variation.is_wide => "wide_",
@@ -102,27 +102,27 @@ impl Case {
         format!("{series}seed={}", self.timeline.seed)
     }
 
-    /// Writes its file, under a comment that says what it breaks.
+    /// Writes the schedule file, with the first violation as a comment at the top.
     pub fn write(&self, path: &Path, violations: &[Violation]) -> Result<(), FileError> {
         let comment = violations.iter().take(1).map(|violation| format!("# {violation}\n"));
         write_in_new_folder(path, &String::from_iter(comment.chain([self.text()])))
     }
 
-    /// The size of its cluster, and the settings that were given or drawn.
+    /// Returns the cluster size, and the settings that were given or drawn.
     pub(super) fn cluster(&self) -> (usize, BTreeMap<String, f64>) {
         (self.timeline.replicas, self.settings.clone())
     }
 
-    /// How many faults and commands it has.
+    /// Returns the number of faults and the number of commands.
     pub fn counts(&self) -> (usize, usize) {
         (self.timeline.events.len() + self.timeline.strikes.len(), self.timeline.commands_us.len())
     }
 
-    /// Runs it once. The protocol's own settings replace those of the case.
+    /// Runs the case once. The settings of the registration override those of the case.
     pub fn run(&self, on: &Registration) -> Result<Explained, ExploreError> {
         let (ran, watch) = self.run_under(Watch::with_history(), on, None)?;
         let history = linked(watch.history.unwrap_or_default());
-        // A long run is not watched.
+        // The long run that measures memory records no history, so memory growth has no story.
         let story = ran
             .outcome
             .violations
@@ -131,13 +131,13 @@ impl Case {
             .map(|first| Story::of(&history, first.promise, &watch.blame));
         let situations = Vec::from_iter(watch.situations.iter().map(|(_, one)| *one).take(MOST_SITUATIONS));
         let (violations, is_cut_off) = (ran.outcome.violations, ran.is_cut_off);
-        // Another protocol meets other situations anyway.
+        // Situations are expected to differ on another protocol.
         let other_situation = situation::first_difference(&self.situations, &situations)
             .filter(|_| violations.is_empty() && on.name == self.protocol);
         Ok(Explained { violations, is_cut_off, other_situation, situations, history, story })
     }
 
-    /// Runs it once, and returns all inputs and effects of its replicas.
+    /// Runs the case once, and returns all inputs and effects of the replicas.
     pub(super) fn trace(&self, on: &Registration) -> Result<Trace, ExploreError> {
         let trace = Trace::default();
         self.run_under(Watch::for_violations(), on, Some(&trace)).map(|_| trace.clone())
@@ -176,17 +176,18 @@ impl Case {
 }
 
 impl Explained {
-    /// The steps that led to the first violation, a line each; none after a pass.
+    /// Returns the steps that led to the first violation, one per line. The list is empty after a pass.
     pub fn story(&self) -> Vec<String> {
         self.story.iter().flat_map(|story| story.lines(&self.history)).map(|(_, line)| line).collect()
     }
 
-    /// Returns the lines that record the first situations of this run, as many as a case has.
+    /// Returns the file lines for the first situations of this run, at most as many as `case` has.
     pub(super) fn situation_lines(&self, case: &Case) -> Vec<String> {
         self.situations.iter().take(case.situations.len()).map(Situation::line).collect()
     }
 
-    /// Writes the diagram and the trace of the first violation, under this name with their own extensions. None after a pass.
+    /// Writes the diagram and the trace of the first violation to `beside`, each with its own extension. Returns `None`
+    /// after a pass.
     pub fn write(&self, case: &Case, beside: &Path) -> Result<Option<Written>, FileError> {
         let Some((story, violation)) = self.story.as_ref().zip(self.violations.first()) else {
             return Ok(None);
@@ -208,7 +209,7 @@ impl Explained {
 }
 
 fn write_in_new_folder(path: &Path, text: &str) -> Result<(), FileError> {
-    // The write says what is wrong with a folder that can't be made.
+    // If the folder cannot be created, the write reports the error.
     path.parent().map(std::fs::create_dir_all);
     write_atomically(path, text.as_bytes())
 }

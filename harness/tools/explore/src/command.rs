@@ -1,4 +1,4 @@
-//! `consensus-bench explore`: seeded schedules of faults in virtual time.
+//! `consensus-bench explore`: runs seeded fault schedules in virtual time.
 
 mod findings;
 
@@ -28,7 +28,7 @@ use consensus_bench_command::{Format, exit_codes, help, settings};
 
 use self::findings::Files;
 
-/// Failing seeds that are named when they are not shown in full.
+/// The number of further failing seeds that are listed without details.
 const NAMED_SEEDS: usize = 10;
 
 /// The arguments of `explore`.
@@ -80,38 +80,39 @@ pub struct Explore {
 #[derive(Default, Serialize)]
 struct Explored {
     protocol: String,
-    /// Why there is no report.
+    /// The reason why there is no report.
     #[serde(skip_serializing_if = "Option::is_none")]
     not_simulated: Option<String>,
-    /// The first event that differs when a seed is run again; none when it goes the same way.
+    /// The first event that differs when a seed is run again, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     not_deterministic: Option<String>,
     #[serde(flatten)]
     report: Option<SweepReport>,
-    /// Whether the schedules were varied or wide: then `plan` says only their first seed, and `files` what was drawn.
+    /// Whether the schedules were varied or wide. If so, only the first seed of `plan` applies, and `files` has the
+    /// drawn values.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     varied: bool,
-    /// By seed, a smaller varied schedule and what it breaks.
+    /// The shrunk varied schedule and its violations, by seed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     shrunk_varied: BTreeMap<u64, (String, Vec<Violation>)>,
-    /// The command that runs each finding again, in their order.
+    /// The command that reruns each finding, in the order of the findings.
     replay: Vec<String>,
-    /// By seed, the files that explain the first finding of each kind.
+    /// The files that explain the first finding of each kind, by seed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     files: BTreeMap<u64, Files>,
-    /// Seeds that were cut off at the limit of events, and so have no verdict.
+    /// The seeds that were cut off at the event limit, and so have no verdict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     undecided: Vec<u64>,
-    /// What the schedules left out, after a pass.
+    /// The cases that the schedules did not cover. Set only after a pass.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     not_covered: Vec<String>,
-    /// Whether Ctrl-C ended it before all seeds were run and all findings were shrunk.
+    /// Whether Ctrl-C ended the command before all seeds were run and all findings were shrunk.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     interrupted: bool,
 }
 
 impl Explore {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite, stack_of: StackOf) -> Result<u8, Failure> {
         let report = |hang| findings::report_hang(&hang, self.replay.as_deref(), self.format);
         with_watchdog(stack_of, report, || self.run_schedules(suite))
@@ -166,7 +167,7 @@ impl Explore {
         let swept = search.run(self.seeds, &|| bar.inc(1));
         bar.finish_and_clear();
         let mut survey = match swept {
-            // A request for all explores those that it can, and reports the others.
+            // Without `--protocol`, a protocol that cannot be simulated is reported and skipped.
             Err(ExploreError::Launch(error @ LaunchError::NotSimulated { .. }))
                 if self.protocol.is_empty() =>
             {
@@ -179,7 +180,7 @@ impl Explore {
             }
             swept => swept.map_err(failed)?,
         };
-        // Neither Ctrl-C nor a failed repetition may take the findings with it. A replay checks determinism by itself.
+        // The findings must survive Ctrl-C and a failed repetition. A replay checks determinism by itself.
         let repeated = stoppable(None, || not_repeated(&search, registration, &survey)).unwrap_or(Ok(None));
         let is_repeatable = matches!(repeated, Ok(None));
         self.tell(&self.summary(&name, &survey, is_repeatable));
@@ -238,7 +239,7 @@ impl Explore {
         })
     }
 
-    /// The command that runs one seed again.
+    /// Returns the command that reruns one seed.
     fn command_of(&self, name: &str, plan: &Plan, seed: u64) -> String {
         let fifo = if self.fifo { " --fifo" } else { "" };
         let byzantine =
@@ -260,7 +261,7 @@ impl Explore {
         ))
     }
 
-    /// What the seeds came to, with the first finding of each kind.
+    /// Returns a summary of all seeds, with the first finding of each kind.
     fn summary(&self, name: &str, survey: &Survey, is_repeatable: bool) -> String {
         let Survey { report, undecided, .. } = survey;
         let of = if report.seeds < self.seeds { format!(" of {}", self.seeds) } else { String::new() };
@@ -296,7 +297,8 @@ impl Explore {
     }
 }
 
-/// Repeats the first finding of each kind and the first seeds that passed, and describes the first event that differs, if one does.
+/// Reruns the first finding of each kind and the first seeds that passed. Describes the first event that differs, if
+/// any.
 fn not_repeated(
     search: &Search<'_>,
     on: &Registration,
@@ -315,7 +317,8 @@ fn not_repeated(
     Ok(None)
 }
 
-/// How many seeds were unsafe, crashed, leaked and stalled. A seed counts once, by its worst violation.
+/// Returns a text that says how many seeds were unsafe, crashed, leaked or stalled. A seed counts once, by its worst
+/// violation.
 fn verdict_of(survey: &Survey, is_repeatable: bool) -> String {
     let (mut violated, mut crashed, mut leaked, mut stalled) = (0, 0, 0, 0);
     for finding in &survey.report.findings {
@@ -344,14 +347,15 @@ fn verdict_of(survey: &Survey, is_repeatable: bool) -> String {
     }
 }
 
-/// A crash is a failure of the system under test, and breaks no guarantee. None without violations.
+/// Returns the exit code for the violations, or `None` if there are none. A crash counts as a failure of the system
+/// under test, not as a violated guarantee.
 fn exit_code_of<'a>(violations: impl IntoIterator<Item = &'a Violation>) -> Option<u8> {
     let code =
         |violation: &Violation| if violation.promise == Promise::Health { EXIT_TOOL } else { EXIT_UNSAFE };
     violations.into_iter().map(code).max()
 }
 
-/// Why this many Byzantine replicas are impossible; none if they are possible.
+/// Returns the reason why the cluster cannot have this many Byzantine replicas, or `None` if it can.
 fn too_many(byzantine: usize, replicas: usize, protocol: &Descriptor, settings: &Settings) -> Option<String> {
     let (name, most) = (protocol.name, (protocol.tolerates)(replicas, settings));
     if byzantine == 0 {

@@ -13,9 +13,9 @@ use super::event::{Disk, Event, Timed};
 use super::operator::Task;
 use super::timeline::{Conditions, Plan, Timeline};
 
-/// Clocks of real machines are off by some 100 ppm; a bad one is found sooner.
+/// The largest clock skew. Real clocks are off by about 100 ppm, but a larger skew finds bugs sooner.
 const MAX_SKEW_PPM: i64 = 50_000;
-/// Chance that a crash may go beyond a minority, and how long those replicas are away at most.
+/// The probability that a crash may affect more than a minority, and the longest downtime of those replicas.
 const MAJORITY_CRASH: f64 = 0.15;
 const MAJORITY_AWAY_US: f64 = 200_000.0;
 
@@ -59,8 +59,8 @@ impl Timeline {
         }
     }
 
-    /// Draws a schedule of what a protocol tolerates: without crashes and cuts where it promises nothing
-    /// about them.
+    /// Draws a schedule that the protocol tolerates. Crashes, cuts and disk faults are left out if the protocol
+    /// guarantees nothing under them.
     pub(super) fn borne(protocol: &Descriptor, settings: &Settings, plan: &Plan, seed: u64) -> Timeline {
         let mut schedule = Timeline::draw(&Plan { seed, ..*plan });
         if !bears_faults(protocol, plan.replicas, settings) {
@@ -72,7 +72,8 @@ impl Timeline {
         schedule
     }
 
-    /// The same with the changes of members and the snapshots that the protocol supports.
+    /// Draws a schedule that the protocol tolerates, and adds the operator tasks that it supports, such as membership
+    /// changes and snapshots.
     pub(super) fn of(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Timeline {
         let mut schedule = Timeline::borne(&protocol.descriptor(), settings, plan, seed);
         let is_supported =
@@ -83,12 +84,12 @@ impl Timeline {
     }
 }
 
-/// In every other schedule an operator is at work. Drawn from its own stream, so that the faults are the same without.
+/// Draws operator tasks for half of the schedules. A separate random stream keeps the faults independent of them.
 fn operator_events(plan: &Plan) -> Vec<Timed> {
     const OPERATOR: u64 = 3;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
     random.set_stream(OPERATOR);
-    // With fewer members fewer Byzantine replicas would be tolerated.
+    // Removing members would reduce the number of Byzantine replicas that the cluster tolerates.
     let tasks = if plan.liars == 0 && random.random_bool(0.5) { random.random_range(1..=30) } else { 0 };
     let timed = |_| {
         let task = Task::ALL[random.random_range(0..Task::ALL.len())];
@@ -98,8 +99,8 @@ fn operator_events(plan: &Plan) -> Vec<Timed> {
     (0..tasks).map(timed).collect()
 }
 
-/// Each Byzantine replica starts with one behaviour and may change to others. Drawn from its own stream, so
-/// that the rest of a schedule is the same with and without Byzantine replicas.
+/// Draws the behaviours of Byzantine replicas. Each starts with one behaviour and may change to others. A separate
+/// random stream keeps the rest of a schedule the same with and without Byzantine replicas.
 fn byzantine_events(plan: &Plan) -> Vec<Timed> {
     const BYZANTINE_STREAM: u64 = 1;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
@@ -111,7 +112,7 @@ fn byzantine_events(plan: &Plan) -> Vec<Timed> {
         let turns = random.random_range(1..=4u64);
         for turn in 0..turns {
             let Some(&behaviour) = pick(plan.behaviours, &mut random) else { continue };
-            // The first one early, so that most of the run has a Byzantine replica.
+            // The first behaviour starts early, so that most of the run has a Byzantine replica.
             let latest = if turn == 0 { plan.horizon_ms * 100 } else { plan.horizon_ms * 1_000 };
             let at_us = random.random_range(0..latest.max(1));
             events.push(Timed { at_us, event: Event::Fault(Fault::Corrupt(ReplicaId(replica), behaviour)) });
@@ -120,8 +121,8 @@ fn byzantine_events(plan: &Plan) -> Vec<Timed> {
     events
 }
 
-/// In every other schedule disks stand still, are slow or refuse flushes: one, or, as with shared storage, all at once. Drawn
-/// from their own stream, as above.
+/// Draws disk faults for half of the schedules, from a separate random stream. A disk stalls, slows down or fails
+/// flushes. A fault affects one disk or, as with shared storage, all disks at once.
 fn disk_events(plan: &Plan) -> Vec<Timed> {
     const DISKS: u64 = 2;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
@@ -142,7 +143,7 @@ fn disk_events(plan: &Plan) -> Vec<Timed> {
         for replica in ReplicaId::all(plan.replicas).filter(|replica| all || replica.0 == one) {
             events.push(Timed { at_us, event: Event::Disk(replica, disk) });
             events.push(Timed { at_us: at_us + lasts_us, event: Event::Disk(replica, Disk::Healthy) });
-            // It may have stopped.
+            // The replica may have stopped because of a failed flush.
             events.push(Timed { at_us: at_us + lasts_us + 1, event: Event::Fault(Fault::Restart(replica)) });
         }
     }
@@ -154,23 +155,23 @@ fn pick<'a>(behaviours: &'a [Behaviour], random: &mut ChaCha8Rng) -> Option<&'a 
     behaviours.get(random.random_range(0..=most))
 }
 
-/// A schedule in the making.
+/// The state of a schedule that is being drawn.
 struct Draw {
     random: ChaCha8Rng,
     replicas: u32,
     horizon_us: u64,
     events: Vec<Timed>,
-    /// When each replica is back from its latest crash.
+    /// The time at which each replica restarts after its latest crash.
     back_at_us: Vec<u64>,
 }
 
 impl Draw {
-    /// As likely to lie between 1 and 10 as between 10 and 100.
+    /// Draws a value that is as likely to lie between 1 and 10 as between 10 and 100.
     fn log_uniform(&mut self, low: f64, high: f64) -> f64 {
         low * (high / low).powf(self.random.random_range(0.0..1.0))
     }
 
-    /// A share up to `most`: none for one seed in four.
+    /// Draws a value up to `most`, which is zero for one seed in four.
     fn share(&mut self, most: f64) -> f64 {
         if self.random.random_bool(0.25) { 0.0 } else { self.log_uniform(most / 100.0, most) }
     }
@@ -195,7 +196,7 @@ impl Draw {
         }
         let mut at = 0.0;
         loop {
-            // Exponential pauses: faults come together now and then.
+            // Exponentially distributed gaps let faults coincide now and then.
             at -= every_us * (1.0 - self.random.random_range(0.0..1.0f64)).ln();
             let at_us = at as u64;
             if at_us >= self.horizon_us {
@@ -227,7 +228,7 @@ impl Draw {
         at_us + self.random.random_range(0.0..=most_us) as u64
     }
 
-    /// One replica, or, as when the power fails, several at once. Beyond a minority they are soon back.
+    /// Crashes one replica or, as in a power failure, several at once. Replicas beyond a minority restart soon.
     fn crash(&mut self, at_us: u64, away_us: f64) {
         let minority = (self.replicas as usize - 1) / 2;
         let several = self.random.random_bool(0.25);
@@ -257,7 +258,7 @@ impl Draw {
         self.push(until_us, Fault::Resume(ReplicaId(replica)));
     }
 
-    /// Links one way, both ways, all of one replica, or all between two halves.
+    /// Cuts a link in one or both directions, all links of one replica, or all links between two groups.
     fn split(&mut self, at_us: u64, away_us: f64) {
         let (from, to) = (self.replica(), self.replica());
         let halves = self.random.random_range(0..1u64 << self.replicas.min(63));
@@ -280,8 +281,8 @@ impl Draw {
         self.push(until_us, Fault::Heal);
     }
 
-    /// One link, or all that leave a replica. What is on its way when this ends is overtaken, and may
-    /// arrive terms later.
+    /// Degrades one link, or all outgoing links of a replica. Messages that are in flight when the fault ends are
+    /// overtaken, and may arrive several terms later.
     fn slow_down(&mut self, at_us: u64, away_us: f64) {
         let (from, only) = (self.replica(), self.replica());
         let extra_delay = Duration::from_micros(self.log_uniform(1_000.0, 2_000_000.0) as u64);
@@ -304,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn the_same_seed_draws_the_same_schedule_and_another_seed_another() {
+    fn the_seed_determines_the_schedule() {
         assert_eq!(Timeline::draw(&plan(3)), Timeline::draw(&plan(3)));
         assert_ne!(Timeline::draw(&plan(3)), Timeline::draw(&plan(4)));
     }
@@ -339,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn byzantine_replicas_misbehave_in_ways_that_are_known_and_change_nothing_else() {
+    fn byzantine_replicas_use_listed_behaviours_and_change_nothing_else() {
         let honest = Timeline::draw(&plan(5));
         let with_byzantine =
             Plan { liars: 2, behaviours: &[Behaviour::Silent, Behaviour::Replay], ..plan(5) };

@@ -1,4 +1,4 @@
-//! What can happen to a cluster in a schedule.
+//! The events of a schedule.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use protocol_core::{DiskFault, Fault, ReplicaId};
 
 use super::operator::Task;
 
-/// Something that happens to a cluster.
+/// A fault or an operator task.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Event {
     /// A fault of a replica or a link. [`Fault::Heal`] heals all disks too.
@@ -18,7 +18,7 @@ pub(super) enum Event {
     Operator(Task, ReplicaId),
 }
 
-/// The conditions that schedules give a disk.
+/// The condition of a disk in a schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Disk {
     Stalled,
@@ -30,7 +30,7 @@ pub(super) enum Disk {
 }
 
 impl Disk {
-    /// The fault of the contract.
+    /// Converts the condition to the contract's fault type.
     pub(super) fn fault(self) -> DiskFault {
         match self {
             Disk::Stalled => DiskFault::Stall,
@@ -55,7 +55,7 @@ impl fmt::Display for Timed {
     }
 }
 
-/// The alternate form is that of files, which rounds nothing.
+/// The alternate form (`{:#}`) is used in schedule files, and does not round.
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match *self {

@@ -1,6 +1,7 @@
-//! A case as text that people read and edit: a sentence on each line. `docs/reference/schedules.md` specifies it.
+//! The text format of a case, with one sentence per line, for people to read and edit. `docs/reference/schedules.md`
+//! specifies it.
 //!
-//! A sentence is recognised by what is left of it without its numbers.
+//! The parser recognises a sentence by its text with the numbers removed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,13 +17,14 @@ use super::situation::{MOST_SITUATIONS, Situation, WITH_LEADER, WITHOUT_LEADER};
 use super::strike::{Blow, Moment, Strike};
 use super::timeline::{ASKS_ANY_REPLICA, Conditions, DOUBTS_ANSWERS, Ending, Timeline, Variation};
 
-/// Format 2 adds situations. A file without any is written as format 1, which earlier programs read too.
+/// The latest format. Format 2 adds situations. A file without any is written as format 1, which earlier programs can
+/// read too.
 const FORMAT: u64 = 2;
 const VARIED: &str = "clients are beside the replicas";
 const MOST_REPLICAS: f64 = 1_000.0;
 /// A day, as for `--horizon-ms`.
 const LATEST_MS: f64 = 86_400_000.0;
-/// Where strikes wait, the cluster is looked at once in each delay.
+/// The shortest link delay. A schedule with strikes inspects the cluster once per link delay.
 const SHORTEST_DELAY_MS: f64 = 0.1;
 const LARGEST_SKEW_PPM: f64 = 500_000.0;
 const SEE: &str = "docs/reference/schedules.md lists the sentences";
@@ -65,7 +67,7 @@ impl Case {
         lines.join("\n") + "\n"
     }
 
-    /// An error names its line.
+    /// Parses a schedule file. An error gives the line number.
     pub(super) fn parse(text: &str) -> Result<Case, String> {
         let mut reader = Reader::new();
         for (number, line) in (1..).zip(text.lines()) {
@@ -81,7 +83,7 @@ impl Case {
     }
 }
 
-/// A text with `#` in the place of each number, and the numbers.
+/// Returns the text with each number replaced by `#`, and the numbers.
 pub(super) fn without_numbers(text: &str) -> (String, Vec<f64>) {
     let (mut shape, mut numbers, mut rest) = (String::new(), Vec::new(), text);
     while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
@@ -99,7 +101,7 @@ pub(super) fn without_numbers(text: &str) -> (String, Vec<f64>) {
 
 struct Reader {
     case: Case,
-    /// What may be said only once, and was.
+    /// The sentences read so far that may appear only once.
     said: Vec<String>,
 }
 
@@ -297,7 +299,7 @@ fn event_of(shape: &str, numbers: &[f64], replicas: usize) -> Result<Event, Stri
     })
 }
 
-/// The strike whose own words these are.
+/// Parses a strike by searching for the strike that is displayed as `words`.
 fn strike_of(words: &str) -> Result<Strike, String> {
     let (shape, numbers) = without_numbers(words);
     let simple = [Blow::Isolate, Blow::Crash, Blow::Reboot, Blow::RebootAll, Blow::Pause];
@@ -384,7 +386,7 @@ mod tests {
 
     #[test]
     fn every_schedule_is_read_as_it_was_written() {
-        // A percentage is a share only to its last bit.
+        // Converting a share to a percentage and back may change its last bit.
         let rounded = |case: &Case| format!("{case:.12?}");
         for case in (0..40).chain([u64::MAX / 1_000_000_000]).map(drawn) {
             assert_eq!(rounded(&Case::parse(&case.text()).unwrap()), rounded(&case));
@@ -392,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_as_people_type_it_is_read() {
+    fn parser_accepts_irregular_whitespace_and_comments() {
         let case = Case::parse(SHORT).unwrap();
         assert_eq!((case.counts(), case.timeline.horizon_us), ((1, 1), 9_000));
         let untidy = SHORT.replace(' ', " \t\u{a0}").replace('\n', "  # why\r\n\r\n");
@@ -400,7 +402,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slip_is_named_with_its_line() {
+    fn parse_errors_give_the_cause_and_the_line() {
         for (right, wrong, said) in [
             ("crash 2", "crash 3", "line 4 (\"5 ms crash 3\"): there is no replica 3, only 0 to 2"),
             ("crash 2", "crash 1.5", "there is no replica 1.5"),

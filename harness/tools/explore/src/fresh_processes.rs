@@ -1,5 +1,5 @@
-//! Checks in new processes that a schedule is deterministic. Some differences show only there: addresses, and seeds that a
-//! library draws once in a process.
+//! Checks in new processes that a schedule is deterministic. Some differences appear only between processes: addresses,
+//! and seeds that a library draws once per process.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,19 +19,19 @@ use super::outcome::ExploreError;
 use super::repeat::{SCHEDULES, usual_plan};
 use super::timeline::Timeline;
 
-/// The new processes that repeat a schedule.
+/// The number of new processes that repeat a schedule.
 const PROCESSES: usize = 2;
 /// The time limit of a repetition. This process has already run the schedule to its end.
 const HANGS: Duration = Duration::from_secs(600);
 
-/// A request to a new process to run a schedule, and to write its trace.
+/// A request for a child process to run a schedule and write its trace.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct TraceRequest {
     /// The protocol, by its name in the suite.
     pub protocol: String,
-    /// Its settings, instead of those that it is registered with.
+    /// The settings, which replace those of the protocol's registration.
     settings: BTreeMap<String, f64>,
-    /// The text of the schedule's file.
+    /// The text of the schedule file.
     schedule: String,
     /// The file for the trace.
     trace: PathBuf,
@@ -53,10 +53,10 @@ impl TraceRequest {
 }
 
 impl Case {
-    /// Runs the case in this process and in new ones, and describes the first event that differs, if one does.
+    /// Runs the case in this process and in new ones. Describes the first event that differs, if any.
     pub fn first_difference(&self, on: &Registration) -> Result<Option<String>, ExploreError> {
         let here = self.trace(on)?;
-        // A replica program is a process of its own anyway.
+        // A replica program already runs in its own process.
         let Some(program) = own_program().filter(|_| !is_program(&*on.protocol)) else {
             return Ok(here.difference(&self.trace(on)?));
         };
@@ -89,7 +89,8 @@ impl Case {
     }
 }
 
-/// Repeats a few schedules of the smallest usual cluster in new processes, and describes the first event that differs, if one does.
+/// Repeats a few schedules in new processes, on a cluster of the default size. Describes the first event that differs,
+/// if any.
 pub fn first_difference_of(on: &Registration) -> Result<Option<String>, ExploreError> {
     let (protocol, descriptor) = (&*on.protocol, on.protocol.descriptor());
     let settings = Settings::checked(on.settings.clone(), &descriptor)?;

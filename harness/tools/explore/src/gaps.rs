@@ -1,4 +1,4 @@
-//! What schedules that passed did not cover.
+//! Lists the cases that passing schedules did not cover.
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use super::sweep::{Search, Series};
 use super::timeline::Plan;
 use super::wide::{FIRST_LONG_RUN, is_long_run};
 
-/// A new cluster has a leader after this long, and so a state to show.
+/// The time after which a new cluster has a leader, and therefore an inner state to show.
 const FIRST_ELECTION: Duration = Duration::from_secs(1);
 
-/// What no series of schedules can try with this adapter.
+/// Returns the features that no series of schedules can test with this adapter.
 pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
     let descriptor = protocol.descriptor();
     let lacking = [
@@ -51,7 +51,7 @@ fn shows_state(protocol: &dyn Protocol) -> bool {
 }
 
 impl Search<'_> {
-    /// What so many of its seeds leave out, each with the option that covers it if one does.
+    /// Returns the cases that `seeds` seeds do not cover, each with the option that would cover it, if any.
     pub(super) fn not_covered(&self, seeds: u64) -> Vec<String> {
         let (is_plain, is_wide) = (self.series == Series::Plain, matches!(self.series, Series::Wide(_)));
         let has_byzantine_behaviours = !self.plan.behaviours.is_empty();

@@ -1,5 +1,5 @@
-//! Finds a replica that never returns from a step. Nothing can end its thread, so a watchdog on another thread reports the
-//! schedule and ends the process.
+//! Detects a replica that never returns from a step. Its thread cannot be killed, so a watchdog on another thread
+//! reports the schedule and ends the process.
 
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, channel};
@@ -12,17 +12,17 @@ use super::case::Case;
 use super::outcome::{Promise, Violation};
 use super::running::{self, LOOK_EVERY, Running};
 
-/// A replica hangs if one step takes this long on an idle machine. A replica program is ended by its own limit before that.
+/// A replica hangs if one step takes this long on an idle machine. A replica program reaches its own timeout earlier.
 const LONGEST_STEP: Duration = Duration::from_secs(10);
 
-/// Returns the functions that the thread with this name is in, innermost first.
+/// A function that returns the call stack of the thread with the given name, innermost function first.
 pub type StackOf = fn(&str) -> Vec<String>;
 
 /// A schedule under which a replica hangs.
 pub struct Hang {
     /// The schedule, which is not shrunk: every attempt would hang too.
     pub case: Case,
-    /// Says which replica hangs, when, and in which functions.
+    /// The violation, which says which replica hangs, when, and in which functions.
     pub violation: Violation,
 }
 
@@ -50,7 +50,7 @@ impl Hang {
     }
 }
 
-/// Does the work under a watchdog. If a replica hangs, the process ends with the exit code that `report` returns.
+/// Runs `work` under a watchdog. If a replica hangs, the process ends with the exit code that `report` returns.
 pub fn with_watchdog<T>(
     stack_of: StackOf,
     report: impl FnOnce(Hang) -> u8 + Send,
@@ -60,7 +60,7 @@ pub fn with_watchdog<T>(
     std::thread::scope(|scope| {
         let (_is_working, ended) = channel::<()>();
         scope.spawn(move || {
-            // The load is looked up late, because it is lower before the schedules begin.
+            // The machine's load is read only now, because it is lower before the schedules begin.
             let hangs = |one: &Running| {
                 let still = one.look();
                 still >= LONGEST_STEP
@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_schedule_without_progress_stands_still() {
+    fn progress_resets_the_hang_timer() {
         let case = Case::parse("format 1\nprotocol a\nreplicas 3\n1 ms all faults end").unwrap();
         let running = Running::new(case.into_parts(), &Witness::of_decisions());
         assert_eq!([(); 3].map(|()| running.look()), [Duration::ZERO, LOOK_EVERY, 2 * LOOK_EVERY]);

@@ -1,4 +1,4 @@
-//! All that happened in a run, and for each step the one that caused it.
+//! The history of a run, in which each step is linked to its cause.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use protocol_core::{Answered, Fault, Members, MessageKind, Operation, ReplicaId,
 
 use super::event::Event;
 
-/// Something that happened, with its time.
+/// An entry of the history, with its time.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Entry {
     pub(super) at: Time,
@@ -18,48 +18,49 @@ pub(super) struct Entry {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Happened {
     Step(ReplicaId, Step),
-    /// What the schedule does at one instant.
+    /// The schedule's events at one instant.
     Events(Vec<Event>),
-    /// The schedule loses the messages that are on their way to or from a replica.
+    /// The schedule drops the messages in flight to or from a replica.
     Silenced(ReplicaId),
-    /// The leader has applied these members.
+    /// The leader has applied this membership.
     Members(Members),
     /// A command is acknowledged.
     Answer(Answered, Operation),
 }
 
-/// An entry with what the entries around it say about it.
+/// An entry with the context that is derived from other entries.
 #[derive(Debug)]
 pub(super) struct Linked {
     pub(super) at: Time,
     pub(super) what: Happened,
-    /// Whose step it is; none for the schedule's.
+    /// The replica that took the step, or `None` for an action of the schedule.
     pub(super) replica: Option<ReplicaId>,
-    /// The term that this replica had reported last.
+    /// The latest term that this replica had reported.
     pub(super) term: Option<View>,
-    /// The index of its cause: the sending of a receipt, the request of a flush, and else the input of the round.
+    /// The index of the cause: the send for a received message, the request for a completed flush, and otherwise the
+    /// input of the round.
     pub(super) cause: Option<usize>,
-    /// Whether it sends a message that its receiver did not handle, though it was due.
+    /// Whether the step sends a message that the receiver did not handle, although it was due.
     pub(super) is_lost: bool,
 }
 
-/// What is remembered of the entries so far, by their indices.
+/// The state for linking entries to their causes. Entries are identified by their indices.
 #[derive(Default)]
 struct Linker {
     all: Vec<Linked>,
     terms: BTreeMap<ReplicaId, View>,
-    /// The most telling input of each replica's latest round.
+    /// The most informative input of each replica's latest round.
     inputs: BTreeMap<ReplicaId, usize>,
-    /// By sender, receiver and digest.
+    /// The sent messages, by sender, receiver and digest.
     sendings: BTreeMap<(ReplicaId, ReplicaId, u64), Vec<usize>>,
     flushes: BTreeMap<(ReplicaId, u64), usize>,
-    /// By command, the latest step that handled or applied it.
+    /// The latest step that handled or applied each command.
     handled: BTreeMap<u64, usize>,
 }
 
-/// The entries in the order of time, each with its cause.
+/// Returns the entries in order of time, each with its cause.
 pub(super) fn linked(mut entries: Vec<Entry>) -> Vec<Linked> {
-    // Answers are noted when they reach their clients.
+    // Answers are recorded out of order, when they reach their clients.
     entries.sort_by_key(|entry| entry.at);
     let (mut linker, end) = (Linker::default(), entries.last().map_or(Time(0), |last| last.at));
     for Entry { at, what } in entries {
@@ -106,7 +107,8 @@ impl Linker {
         }
     }
 
-    /// Equal messages are indistinguishable, so a receipt takes the latest one that is due and was not received yet.
+    /// Finds the send of a received message. Equal messages are indistinguishable, so this picks the latest one that is
+    /// due and has not been received yet.
     fn sending_of(&mut self, at: Time, receiver: ReplicaId, received: &Passed) -> Option<usize> {
         const LOOKED_AT: usize = 1_000;
         let equal = self.sendings.get(&(received.peer, receiver, received.digest))?;
@@ -118,13 +120,13 @@ impl Linker {
     }
 }
 
-/// Whether a replica is given it, and does not do it.
+/// Returns whether the step is an input of a replica, rather than one of its effects.
 pub(super) fn is_input(step: &Step) -> bool {
     use Step::{Flushed, Given, Received, Requested, Started, Timer};
     matches!(step, Started | Received(_) | Requested(_) | Flushed(_) | Timer | Given(_))
 }
 
-/// Whether it also happens in a cluster that has nothing to do.
+/// Returns whether the step also occurs in an idle cluster.
 pub(super) fn is_routine(step: &Step) -> bool {
     match step {
         Step::Sent(message, _) | Step::Received(message) => message.kind == MessageKind::Heartbeat,
@@ -137,12 +139,12 @@ impl Linked {
         if let Happened::Step(_, step) = &self.what { Some(step) } else { None }
     }
 
-    /// Whether its replica says that it leads.
+    /// Returns whether the replica reports in this step that it is the leader.
     pub(super) fn is_claim_to_lead(&self) -> bool {
         matches!(self.step(), Some(Step::Entered(_, leader)) if *leader == self.replica)
     }
 
-    /// Its time and its replica, in columns.
+    /// Returns the time and the replica, formatted as columns.
     pub(super) fn head(&self) -> String {
         let who = match (self.replica, self.term) {
             (Some(replica), Some(View(term))) => format!("replica {replica}, term {term}"),
@@ -153,7 +155,7 @@ impl Linked {
         format!("{:>10.3} ms  {who:<19}", self.at.0 as f64 / 1e6)
     }
 
-    /// What happened, on one line.
+    /// Returns a one-line description of the entry.
     pub(super) fn words(&self) -> String {
         printable(&match &self.what {
             Happened::Step(_, step) => self.words_of(step),
@@ -201,7 +203,7 @@ impl Linked {
     }
 }
 
-/// A partition is many cuts, which get one word.
+/// Describes the events. Consecutive cuts, as in a partition, share one word "cut".
 fn events_in_words(events: &[Event]) -> String {
     let mut words = String::new();
     let mut follows_a_cut = false;

@@ -1,7 +1,7 @@
 //! The invariants of the inner states that replicas of Raft and Paxos show (Ongaro and Ousterhout, 2014, figure 3).
 //!
-//! A replica shows its state only at the end of a round. A follower may acknowledge an entry and lose it to a later leader within
-//! one round, so a follower that has entered a later term counts as having had every entry.
+//! A replica shows its state only at the end of a round. A follower may acknowledge an entry and lose it to a later
+//! leader within one round, so a follower that has entered a later term counts as having had every entry.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use std::sync::Arc;
 use protocol_core::simulation::Seen;
 use protocol_core::{Family, InnerState};
 
-/// A violated invariant in words, and the earlier step that the new one contradicts.
+/// The description of a violated invariant, and the earlier step that the new one contradicts.
 pub(super) type Contradiction = (String, Option<Seen>);
 
 #[derive(Clone)]
@@ -18,26 +18,26 @@ struct Shown {
     state: Arc<InnerState>,
 }
 
-/// Everything that a replica has held in any of its lives.
+/// The highest values that a replica has ever had, across all restarts.
 #[derive(Clone, Default)]
 struct Held {
     term: u64,
     commit_index: u64,
     last_index: u64,
-    /// The highest index that it has had of each term.
+    /// The highest index that the replica has had in each term.
     by_term: BTreeMap<u64, u64>,
 }
 
 pub(super) struct InnerInvariants {
     family: Family,
-    /// The latest state of each replica's latest life.
+    /// The latest state of each replica since its last restart.
     latest: Vec<Option<Shown>>,
     held: Vec<Held>,
     /// Each state that was the first to commit an index, in ascending order.
     commits: Vec<Shown>,
-    /// The place of the last of those for each term.
+    /// The position in `commits` of each term's last state.
     last_commit_of: BTreeMap<u64, usize>,
-    /// The first state that had voters as of each entry, by its index and its term.
+    /// The first state that showed the voters as of each entry, by the entry's index and term.
     voters: BTreeMap<(u64, u64), Shown>,
 }
 
@@ -75,7 +75,8 @@ impl InnerInvariants {
         Ok(())
     }
 
-    /// In Paxos, a new leader proposes the same entries under its own ballot, and quorums need not be majorities.
+    /// Checks the invariants that hold only in Raft. In Paxos, a new leader proposes the same entries under its own
+    /// ballot, and quorums need not be majorities.
     fn check_raft(
         &mut self,
         now: &Shown,
@@ -122,7 +123,8 @@ impl InnerInvariants {
         }
     }
 
-    /// Logs match, so the last entry that two replicas have both committed stands for all before it.
+    /// Checks only the last entry that two replicas have both committed. By log matching, this covers all earlier
+    /// entries.
     fn check_committed_entry(&self, now: &Shown) -> Result<(), Contradiction> {
         let place = self.commits.partition_point(|first| first.state.commit_index < now.state.commit_index);
         let Some(first) = self.commits.get(place).or(self.commits.last()) else { return Ok(()) };
@@ -166,7 +168,8 @@ impl InnerInvariants {
         Err((what, self.latest[follower as usize].clone().map(|shown| shown.seen)))
     }
 
-    /// A round in which the voters change may have committed under any of them.
+    /// Checks that a majority has had the committed entry. Rounds in which the voters change are skipped, because they
+    /// may have committed under either set of voters.
     fn check_quorum(&self, leader: &Shown, before: &InnerState) -> Result<(), Contradiction> {
         let InnerState { term, commit_index, voters, is_leader, .. } = &*leader.state;
         if !(*is_leader && before.is_leader && before.term == *term && before.voters == *voters) {
@@ -212,7 +215,8 @@ impl InnerInvariants {
     }
 }
 
-/// Two logs with the same entry have the same entry before it. That can first be violated where a term begins in one of them.
+/// Checks that two logs with the same entry also have the same entry before it. The first violation can only be where a
+/// term begins in one of the logs.
 fn check_log_matching(now: &Shown, other: &Shown) -> Result<(), Contradiction> {
     let terms = |index| now.state.term_at(index).zip(other.state.term_at(index));
     for &(index, term) in now.state.terms().iter().chain(other.state.terms()) {
@@ -266,7 +270,7 @@ mod tests {
         state
     }
 
-    /// Returns what the last state violates; the others have to hold.
+    /// Returns the violation that the last state causes. The earlier states must be valid.
     fn verdict(states: &[(u32, InnerState)]) -> String {
         verdict_in(Family::Raft, states)
     }

@@ -1,4 +1,5 @@
-//! What has to hold after every step of a replica. A step that breaks it is named at once, with the step that it contradicts.
+//! The invariants that must hold after every step of a replica. A violation is reported at once, with the earlier step
+//! that it contradicts.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,7 @@ pub(super) struct Broken {
     pub(super) culprits: Vec<Seen>,
 }
 
-/// What the steps so far demand of the next.
+/// The record of earlier steps against which each new step is checked.
 pub(super) struct Invariants {
     family: Family,
     order: Order,
@@ -27,7 +28,7 @@ pub(super) struct Invariants {
     leaders: BTreeMap<View, Seen>,
     lives: Vec<Life>,
     inner: InnerInvariants,
-    /// Nothing is demanded of a replica that was ever Byzantine.
+    /// The replicas that were ever Byzantine, which are exempt from all checks.
     byzantine: Vec<ReplicaId>,
 }
 
@@ -38,7 +39,7 @@ struct First {
     after: Option<Slot>,
 }
 
-/// What a replica did since it started.
+/// A replica's progress since it last started.
 #[derive(Clone, Default)]
 struct Life {
     last_slot: Option<Slot>,
@@ -67,7 +68,7 @@ impl Invariants {
         let life = &mut self.lives[seen.replica.index()];
         match &seen.step {
             _ if self.byzantine.contains(&seen.replica) => {}
-            // A term that was reported need not have been durable.
+            // A reported term need not have been durable, so a restart resets it.
             Step::Started => {
                 *life = Life::default();
                 self.inner.restart(seen.replica.index());
@@ -90,7 +91,8 @@ impl Invariants {
         Ok(())
     }
 
-    /// Byzantine protocols count views by rules of their own, and a Paxos may report the round of a ballot without its owner.
+    /// Checks that a replica's term never falls, and that a Raft term has one leader. Byzantine protocols count views
+    /// by their own rules, and Paxos may report the round of a ballot without its owner.
     fn check_term(&mut self, seen: &Seen, term: View, leader: Option<ReplicaId>) -> Result<(), Broken> {
         let replica = seen.replica;
         let before = self.lives[replica.index()].term.replace((term, seen.clone()));
@@ -171,7 +173,7 @@ mod tests {
         Step::Entered(View(term), Some(ReplicaId(leader)))
     }
 
-    /// What the last step breaks; the others have to hold.
+    /// Returns the violation that the last step causes. The earlier steps must be valid.
     fn verdict(family: Family, steps: &[(u32, Step)]) -> Option<String> {
         let mut invariants = Invariants::new(&Descriptor::new("p", family), &Workload::plain(4), 3);
         let seen = |(replica, step): &(u32, Step)| Seen {

@@ -1,6 +1,9 @@
-//! The released types and functions of schedules, and their conversion to and from the [`Timeline`] that is drawn, run and
-//! shrunk. [`Action`] can have no new variants, because released programs may match all of them. So a disk is written as a
-//! replica's link to itself, and a task of the operator as a link from [`OPERATOR`]. No other file knows that.
+//! The released types and functions for schedules, and their conversion to and from the [`Timeline`] that is drawn, run
+//! and shrunk.
+//!
+//! [`Action`] cannot get new variants, because released programs may match it exhaustively. A disk is therefore encoded
+//! as a replica's link to itself, and an operator task as a link from [`OPERATOR`]. No other file depends on this
+//! encoding.
 
 use std::fmt;
 use std::time::Duration;
@@ -17,27 +20,27 @@ use super::run::{Ran, run_timeline};
 use super::shrink::smallest;
 use super::timeline::{Conditions, Plan, Timeline};
 
-/// Stands for the operator in an [`Action`].
+/// The replica number that represents the operator in an [`Action`].
 const OPERATOR: u32 = u32::MAX;
 
-/// One run, complete.
+/// The complete description of one run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Schedule {
-    /// Seed of the links' and the replicas' own random numbers.
+    /// The seed for the random numbers of links and replicas.
     pub seed: u64,
     /// Size of the cluster.
     pub replicas: usize,
-    /// Links without faults.
+    /// The condition of links without faults.
     pub conditions: Conditions,
-    /// What a flush of the log takes, in microseconds: what is written meanwhile is lost in a crash.
+    /// The duration of a log flush, in microseconds. A crash during that time loses the data being written.
     pub fsync_us: u64,
-    /// How much faster than true each replica's clock runs.
+    /// The amount by which each replica's clock runs faster than true time.
     pub clock_skew_ppm: Vec<i64>,
     /// Times at which clients send a command, ascending; the first is command 0.
     pub commands_us: Vec<u64>,
     /// Faults, in order of time.
     pub steps: Vec<Step>,
-    /// When all faults end, in microseconds.
+    /// The time at which all faults end, in microseconds.
     pub horizon_us: u64,
 }
 
@@ -45,14 +48,14 @@ pub struct Schedule {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(from = "WrittenStep", into = "WrittenStep")]
 pub struct Step {
-    /// When.
+    /// The time of the action.
     pub at_us: u64,
-    /// What.
+    /// The action.
     pub action: Action,
 }
 
-/// A fault, as data. A replica's way to itself is its disk: cut, its flushes stand still; degraded, each takes longer, and
-/// some fail.
+/// A fault, as data. A replica's link to itself represents its disk: a cut stalls its flushes, and degrading the link
+/// makes them slow or fail.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "fault", rename_all = "snake_case")]
 #[allow(missing_docs, reason = "each is the fault of the same name, with its numbers")]
@@ -90,15 +93,16 @@ pub enum Action {
 /// A smaller schedule that still fails.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Shrunk {
-    /// The smallest that was found.
+    /// The smallest failing schedule that was found.
     pub schedule: Schedule,
-    /// Runs that it took.
+    /// The number of runs that shrinking took.
     pub runs: usize,
 }
 
-/// Runs a schedule, ends all faults, and checks what clients and replicas know then. An [`Outcome`] without violations is a
-/// pass, so a run that is cut off at the limit of events is reported as not live; [`survey`](super::survey) tells the two
-/// apart.
+/// Runs a schedule, ends all faults, and checks the final state of clients and replicas.
+///
+/// An [`Outcome`] without violations is a pass, so a run that is cut off at the event limit is reported as a liveness
+/// violation. [`survey`](super::survey) distinguishes the two.
 pub fn run(
     protocol: &dyn Protocol,
     settings: &Settings,
@@ -107,14 +111,13 @@ pub fn run(
     run_timeline(protocol, settings, &schedule.into(), None).map(Ran::without_open_end)
 }
 
-/// Removes what is not needed for `fails` to hold, in `budget` runs at most.
+/// Removes the parts of a schedule that are not needed for `fails` to hold, in at most `budget` runs.
 pub fn shrink(schedule: &Schedule, budget: usize, mut fails: impl FnMut(&Schedule) -> bool) -> Shrunk {
     let (timeline, runs) = smallest(schedule.into(), budget, |candidate| fails(&candidate.into()));
     Shrunk { schedule: (&timeline).into(), runs }
 }
 
-/// Runs a schedule twice. Says that the protocol is not deterministic, with the first event that differs;
-/// nothing when both runs are the same.
+/// Runs a schedule twice. Returns a message with the first event that differs, or `None` if both runs are the same.
 pub fn differs_again(
     protocol: &dyn Protocol,
     settings: &Settings,
@@ -124,37 +127,38 @@ pub fn differs_again(
 }
 
 impl Schedule {
-    /// Draws a schedule. Each kind of fault is missing in one seed of four, and how often the others
-    /// come differs by two orders of magnitude (swarm testing, Groce et al., 2012): some faults show
-    /// only when others keep quiet.
+    /// Draws a schedule. Each kind of fault is left out in one seed of four, and the frequencies of the others vary by
+    /// two orders of magnitude, because some bugs appear only when other faults are absent (swarm testing, Groce et
+    /// al., 2012).
     pub fn draw(plan: &Plan) -> Schedule {
         (&Timeline::draw(plan)).into()
     }
 
-    /// Draws a schedule of what a protocol tolerates: without crashes and cuts where it promises nothing
-    /// about them.
+    /// Draws a schedule that the protocol tolerates. Crashes, cuts and disk faults are left out if the protocol
+    /// guarantees nothing under them.
     pub fn borne(protocol: &Descriptor, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
         (&Timeline::borne(protocol, settings, plan, seed)).into()
     }
 
-    /// The same with the changes of members and the snapshots that the protocol supports.
+    /// Draws a schedule that the protocol tolerates, and adds the operator tasks that it supports, such as membership
+    /// changes and snapshots.
     pub fn of(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
         (&Timeline::of(protocol, settings, plan, seed)).into()
     }
 
-    /// The cluster that the schedule runs on.
+    /// Returns the specification of the simulated cluster.
     pub fn spec(&self, settings: &Settings) -> SimulationSpec {
         Timeline::from(self).spec(settings)
     }
 
-    /// Steps and commands together: what shrinking makes fewer.
+    /// Returns the number of steps and commands, which shrinking reduces.
     pub fn size(&self) -> usize {
         self.steps.len() + self.commands_us.len()
     }
 }
 
 impl Action {
-    /// What it does to which replica's disk; none where it is a fault of anything else.
+    /// Returns the affected replica and its disk fault, or `None` if this is not a disk fault.
     pub fn of_disk(self) -> Option<(ReplicaId, DiskFault)> {
         match Event::from(self) {
             Event::Disk(replica, disk) => Some((replica, disk.fault())),
@@ -162,7 +166,7 @@ impl Action {
         }
     }
 
-    /// The fault of the contract.
+    /// Converts the action to the contract's fault type.
     pub fn fault(self) -> Fault {
         match self {
             Action::Crash { replica } => Fault::Crash(ReplicaId(replica)),
@@ -272,7 +276,7 @@ impl From<&Timeline> for Schedule {
     }
 }
 
-/// A step as JSON has it.
+/// The JSON representation of a step.
 #[derive(Serialize, Deserialize)]
 #[serde(untagged)]
 enum WrittenStep {

@@ -1,5 +1,5 @@
-//! Safety sweeps: many seeded schedules of faults in virtual time, each followed by a check of what
-//! clients were promised. A schedule that breaks a promise is made smaller, written to a file, and explained.
+//! Safety sweeps: runs many seeded fault schedules in virtual time, and checks the protocol's guarantees after each. A
+//! schedule that violates a guarantee is shrunk, written to a file, and explained.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 

@@ -1,8 +1,8 @@
-//! Whether the memory that a cluster keeps stays bounded in a long run without faults.
+//! Checks that a cluster's memory stays bounded in a long run without faults.
 //!
-//! Logs grow and are compacted, caches expire, and collections double. So the run has parts, each as long as all before it, and
-//! memory is unbounded only if its peak rises from each part to the next. Two rises prove nothing: the two caches of iroh-gossip
-//! each double their table once, one after the other.
+//! Logs grow and are compacted, caches expire, and collections double. The run is therefore divided into parts, each as
+//! long as all earlier parts together, and memory counts as unbounded only if its peak rises from each part to the
+//! next. Two rises are not enough: the two caches of iroh-gossip each double their table once, one after the other.
 
 use std::time::Duration;
 
@@ -19,26 +19,26 @@ use super::operator::Task;
 use super::outcome::ExploreError;
 use super::timeline::Timeline;
 
-/// How the violation begins.
+/// The prefix of the violation's message.
 pub(super) const GROWS: &str = "memory grows without bound";
 
-/// The commands up to the end of each part. The first part is longer than the usual compaction of a log, and at two minutes
-/// also longer than the usual time for which gossip remembers messages.
+/// The total number of commands at the end of each part. The first part is longer than the usual interval of log
+/// compaction, and at two minutes also longer than gossip usually remembers messages.
 const PARTS: [u64; 4] = [30_000, 60_000, 120_000, 240_000];
-/// Few, so that the first part also has over a thousand batches.
+/// The number of commands in a burst. It is small, so that even the first part has over a thousand batches.
 const BURST: u64 = 25;
 const BURST_EVERY: Duration = Duration::from_millis(100);
 /// Clients wait this long for the answers to a burst.
 const PATIENCE: Duration = Duration::from_secs(30);
 const PAYLOAD_BYTES: usize = 16;
-/// The application of each replica keeps up to a bit for each command.
+/// The tolerated growth. The application of each replica keeps up to one bit per command.
 const TOLERATED_BYTES_PER_COMMAND: f64 = 2.0;
-/// A snapshot interval that is longer than this is shortened, whatever its unit.
+/// The longest snapshot interval, in whatever unit the tunable has. Longer ones are shortened to this.
 const LONGEST_INTERVAL: f64 = 1_000.0;
 /// The run ends without a finding after this many events.
 const MOST_EVENTS: u64 = 50_000_000;
 
-/// Why a long run can say nothing about a protocol's memory; none if it can.
+/// Returns the reason why a long run cannot check the protocol's memory, or `None` if it can.
 pub(super) fn why_unchecked(protocol: &dyn Protocol) -> Option<&'static str> {
     let descriptor = protocol.descriptor();
     let compacts = Task::Compact.is_supported(protocol)
@@ -53,7 +53,7 @@ pub(super) fn why_unchecked(protocol: &dyn Protocol) -> Option<&'static str> {
     }
 }
 
-/// Runs a new cluster of the schedule's size and seed, and says how its memory grew if that has no bound.
+/// Runs a new cluster with the schedule's size and seed. Describes the growth of its memory if it is unbounded.
 pub(super) fn growth(
     protocol: &dyn Protocol,
     settings: &Settings,
@@ -61,7 +61,7 @@ pub(super) fn growth(
 ) -> Result<Option<String>, ExploreError> {
     let descriptor = protocol.descriptor();
     let mut values = settings.values().clone();
-    // The application would fill with keys, and with the answers to reads.
+    // Otherwise the application would accumulate keys and the answers to reads.
     values.retain(|name, _| {
         ![Operation::KEYS.name, Operation::READ_PERCENT_OF_LOG.name].contains(&name.as_str())
     });
@@ -70,7 +70,7 @@ pub(super) fn growth(
             .insert(interval.name.into(), settings.get(interval).min(LONGEST_INTERVAL).max(interval.range.0));
     }
     let settings = Settings::checked(values, &descriptor)?;
-    // Without logs, because simulated disks are in memory too.
+    // The cluster has no durable logs, because simulated disks use memory too.
     let usual = SimulationSpec::uniform(schedule.replicas, Duration::from_millis(1), schedule.seed);
     let workload = Workload::of(&descriptor, &settings, PAYLOAD_BYTES);
     let before = kept_by_thread().unwrap_or(0);
@@ -86,7 +86,7 @@ pub(super) fn growth(
         while answered < BURST && simulation.run_until_answer(now + PATIENCE) {
             answered += simulation.take_answers().len() as u64;
         }
-        // Commands that wait would be counted, and other schedules look for stalls.
+        // Pending commands would count as memory, so give up. Other schedules detect stalls.
         if answered < BURST {
             return Ok(None);
         }
@@ -111,7 +111,7 @@ fn is_interval(tunable: &Tunable) -> bool {
     tunable.role == Role::SnapshotInterval
 }
 
-/// The smallest rise from the peak of a part to that of the next, in bytes for each command and replica.
+/// Returns the smallest rise of the peak from one part to the next, in bytes per command and replica.
 fn least_rise(peaks: &[i64], replicas: usize) -> f64 {
     let rise = |part: usize| (peaks[part] - peaks[part - 1]) as f64 / (PARTS[part] - PARTS[part - 1]) as f64;
     (1..peaks.len()).map(rise).fold(f64::INFINITY, f64::min) / replicas as f64
@@ -122,7 +122,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn two_steps_are_no_growth() {
+    fn two_rises_do_not_count_as_unbounded_growth() {
         assert_eq!(least_rise(&[19, 24, 30, 30].map(|mb| mb << 20), 3), 0.0);
         assert_eq!(least_rise(&PARTS.map(|commands| 1_000_000 + 3 * 8 * commands as i64), 3), 8.0);
     }

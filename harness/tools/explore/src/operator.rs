@@ -1,4 +1,4 @@
-//! The operator of a schedule, who changes members while faults come and go.
+//! The simulated operator, who changes the membership while faults occur.
 
 use std::fmt;
 use std::time::Duration;
@@ -6,24 +6,24 @@ use std::time::Duration;
 use protocol_core::{Change, Members, Observation, Protocol, ReplicaId, Simulation, Time};
 use serde::{Deserialize, Serialize};
 
-/// Members that do not show by then are asked for again.
+/// The interval at which a membership request is repeated.
 const ASK_AGAIN: Duration = Duration::from_millis(20);
-/// Enough for a snapshot to show that it was cut short.
+/// The size of the application state in a snapshot, large enough to reveal truncation.
 const STATE_BYTES: u64 = 100;
 
-/// What the operator does to a replica.
+/// An operator's task for one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum Task {
     Add,
-    /// Where fewer than two members would be left, all others take its place.
+    /// Removes the replica. If fewer than two members would be left, all other replicas become the members.
     Remove,
     MoveLeader,
     Compact,
 }
 
 impl Task {
-    /// In the order of their numbers.
+    /// All tasks, in the order of their discriminants.
     pub(super) const ALL: [Task; 4] = [Task::Add, Task::Remove, Task::MoveLeader, Task::Compact];
 
     pub(super) fn is_supported(self, protocol: &dyn Protocol) -> bool {
@@ -46,10 +46,10 @@ impl fmt::Display for Task {
     }
 }
 
-/// Asks for changes. One that is refused, as when replicas are down, is not a fault of the protocol.
+/// Requests changes from the cluster. A refused request, for example while replicas are down, is not a violation.
 pub(super) struct Operator {
     all: Members,
-    /// None until it asks for other members.
+    /// The desired members, or `None` until the first removal.
     wanted: Option<Members>,
     fewest: usize,
     asks_at: Time,
@@ -77,31 +77,31 @@ impl Operator {
         }
     }
 
-    /// Asks at the next look, as a new leader has not heard of the wanted members.
+    /// Makes the next follow-up repeat the request, because a new leader does not know the desired members.
     pub(super) fn hurry(&mut self) {
         self.asks_at = Time(0);
     }
 
-    /// The fewest members that it has ever asked for.
+    /// Returns the smallest number of members that the operator has ever requested.
     pub(super) fn fewest_members(&self) -> usize {
         self.fewest
     }
 
-    /// Whether all replicas have been members so far.
+    /// Returns whether all replicas have been members so far.
     pub(super) fn has_kept_all(&self) -> bool {
         self.wanted.is_none()
     }
 
-    /// Wants all replicas back, so that each is owed every command.
+    /// Requests all replicas as members again, so that each must receive every command.
     pub(super) fn add_all(&mut self) {
         self.wanted.iter_mut().for_each(|wanted| wanted.extend(&self.all));
     }
 
-    /// Asks the leader for the members that are wanted, when it is time; whether it has them.
+    /// Requests the desired members from the leader if a request is due. Returns whether the leader has these members.
     pub(super) fn follow_up(&mut self, now: &Observation, simulation: &mut dyn Simulation) -> bool {
         let Some(wanted) = &self.wanted else { return true };
         let Some(leader) = now.leader else { return false };
-        // Also when it has them: it may still work towards others.
+        // Ask even if the leader has these members, because it may still be working on another change.
         if simulation.now() >= self.asks_at {
             self.asks_at = simulation.now() + ASK_AGAIN;
             simulation.change(leader, Change::Members(wanted.clone())).ok();

@@ -1,4 +1,4 @@
-//! What can come of a schedule: promises that were kept or broken, or a reason why it did not run.
+//! The results of a schedule: violations of guarantees, or the reason why it did not run.
 
 use std::fmt;
 
@@ -7,49 +7,48 @@ use protocol_core::{FaultError, LaunchError};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-/// Why a schedule could not be run. What a protocol does wrong is a [`Violation`] instead.
+/// The reason why a schedule could not be run. A protocol's misbehaviour is a [`Violation`] instead.
 #[derive(Debug, Error)]
 pub enum ExploreError {
     /// The protocol can't be simulated, or not in this size.
     #[error(transparent)]
     Launch(#[from] LaunchError),
-    /// The simulation refuses a kind of fault.
+    /// The simulation does not support a kind of fault.
     #[error("the simulation can't follow the schedule: {0}")]
     Fault(#[from] FaultError),
 }
 
-/// What a cluster promises.
+/// A guarantee that a cluster provides.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Promise {
-    /// No replica panics, stops by itself, fails to start from its own log, or keeps ever more memory; and each does the same again under the
-    /// same seed, which is looked at before a schedule is made smaller.
+    /// No replica panics, stops by itself, fails to start from its own log, or grows its memory without bound. Each
+    /// replica is also deterministic for a given seed, which is checked before a schedule is shrunk.
     Health,
-    /// All replicas apply the same commands in the same slots, in all their lives; and a term of Raft has one leader.
+    /// All replicas apply the same commands in the same slots, also across restarts. A Raft term has one leader.
     Agreement,
-    /// Only what clients sent is applied, with the payload that they sent.
+    /// Replicas apply only commands that clients sent, with the original payload.
     Validity,
-    /// Slots ascend, terms don't fall, a command comes twice only if a client sent it twice, and the inner states that replicas
-    /// show keep their invariants.
+    /// Slots ascend, terms don't fall, a command is applied twice only if a client sent it twice, and the inner states
+    /// of replicas satisfy their invariants.
     Integrity,
-    /// What was acknowledged is applied on every replica; where replicas share no order, on every one that
-    /// did not crash.
+    /// Every acknowledged command is applied on every replica. Without a shared order, this holds only for replicas
+    /// that did not crash.
     Durability,
-    /// Reads and writes of a register take effect one after the other, each while it is under way.
+    /// Reads and writes of a register take effect one at a time, each between its request and its response.
     Linearizability,
-    /// Once all faults have ended, commands are answered and replicas catch up. Where replicas share no
-    /// order, no single command is promised to reach them all, and it is enough that some of the new ones
-    /// do.
+    /// Once all faults have ended, commands are answered and replicas catch up. Without a shared order, no single
+    /// command is guaranteed to reach all replicas, and it is enough that some of the new commands do.
     Liveness,
 }
 
 impl Promise {
-    /// Whether breaking it is a safety violation. A crash and a stall are none.
+    /// Returns whether this is a safety guarantee. Crashes and stalls are not safety violations.
     pub fn is_safety(self) -> bool {
         !matches!(self, Promise::Health | Promise::Liveness)
     }
 
-    /// The name in reports.
+    /// Returns the name used in reports.
     pub fn name(self) -> &'static str {
         match self {
             Promise::Health => "health",
@@ -63,12 +62,12 @@ impl Promise {
     }
 }
 
-/// A broken promise.
+/// A violation of a guarantee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Violation {
-    /// Which.
+    /// The violated guarantee.
     pub promise: Promise,
-    /// How it was broken.
+    /// The description of the violation.
     pub what: String,
 }
 
@@ -78,21 +77,21 @@ impl fmt::Display for Violation {
     }
 }
 
-/// What came of a schedule.
+/// The result of running a schedule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// Broken promises, the first one first; none is a pass.
+    /// The violations, in order of occurrence. An empty list is a pass.
     pub violations: Vec<Violation>,
-    /// Events that were handled; 0 after a panic, which takes the count with it.
+    /// The number of events handled, or 0 after a panic, which loses the count.
     pub events: u64,
-    /// Commands that were acknowledged to clients.
+    /// The number of commands that were acknowledged to clients.
     pub acknowledged: u64,
-    /// Digest of what the replicas applied: distinguishes two runs.
+    /// A digest of the commands that the replicas applied, to distinguish two runs.
     pub digest: u64,
 }
 
 impl Outcome {
-    /// Whether this promise was broken.
+    /// Returns whether this guarantee was violated.
     pub fn breaks(&self, promise: Promise) -> bool {
         self.violations.iter().any(|violation| violation.promise == promise)
     }

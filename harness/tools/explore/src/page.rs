@@ -1,5 +1,5 @@
-//! A history as a space-time diagram: a line for each replica, a row for each step, and an arrow for each message. The page needs
-//! nothing else, and has no script: a row links to its details.
+//! Renders a history as a space-time diagram, with a line for each replica, a row for each step, and an arrow for each
+//! message. The page is self-contained and has no script: each row links to its details.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,16 +11,16 @@ use super::event::Event;
 use super::history::{Happened, Linked, is_routine};
 use super::story::{Story, short_words};
 
-/// The rows beside those of the story: the latest ones.
+/// The number of latest steps that get a row, in addition to the steps of the story.
 const MOST_ROWS: usize = 400;
 const ROW: usize = 20;
 const TOP: usize = 34;
-/// Where the first replica's line is, and how far the lines are apart.
+/// The x position of the first replica's line, and the distance between lines.
 const LEFT: usize = 130;
 const LANE: usize = 64;
 const WORDS_WIDTH: usize = 960;
 
-/// What a replica is at some time.
+/// The state of a replica at some time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {
     Runs,
@@ -29,7 +29,7 @@ enum State {
     Down,
 }
 
-/// The page of a violation, with the text of its schedule.
+/// Returns the HTML page for a violation, including the text of its schedule.
 pub(super) fn page(
     title: &str,
     replicas: usize,
@@ -60,7 +60,7 @@ pub(super) fn page(
     page_of_finding(title, content)
 }
 
-/// A whole page around diagrams that use the classes of `page.css`.
+/// Wraps diagrams that use the classes of `page.css` in a complete HTML page.
 pub fn page_of_finding(title: &str, content: Markup) -> String {
     let page = html! {
         (DOCTYPE)
@@ -102,7 +102,7 @@ impl<'a> Diagram<'a> {
         Diagram { replicas, history, story, rows: rows.into_iter().collect() }
     }
 
-    /// A step without a row is drawn at the row before it.
+    /// Returns the y position of a step. A step without a row is drawn at the preceding row.
     fn y(&self, index: usize) -> usize {
         TOP + ROW * self.rows.partition_point(|&row| row <= index)
     }
@@ -141,7 +141,7 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    /// The dot of a step, and the arrow of its message.
+    /// Draws the dot of a step and the arrow of its message.
     fn marks(&self, index: usize) -> Markup {
         let (entry, y) = (&self.history[index], self.y(index));
         let Some(here) = entry.replica.map(x) else { return html! {} };
@@ -195,7 +195,7 @@ impl<'a> Diagram<'a> {
         }
     }
 
-    /// The whole step, its cause, and what it led to.
+    /// Renders the full text of a step, its cause and its effects.
     fn details(&self, index: usize) -> Markup {
         const MOST_EFFECTS: usize = 12;
         const LOOKED_AT: usize = 200;

@@ -1,5 +1,5 @@
-//! A protocol that panics is a finding: its message belongs into the report, and thousands of them not
-//! on standard error.
+//! Catches panics of protocols. A panic is a finding, so its message goes into the report instead of flooding standard
+//! error.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 
@@ -8,8 +8,8 @@ use protocol_core::LaunchError;
 pub(super) use protocol_core::panics::take_latest;
 use protocol_core::panics::{set_quiet, watch};
 
-/// Runs `work`. If it panicked, the error says where and with what; if a replica failed in another way, it is that replica's error.
-/// Other threads' panics are reported as usual.
+/// Runs `work` and catches its panic. The error has the panic's location and message, or the replica's own error if it
+/// failed in another way. Panics of other threads are reported as usual.
 pub(super) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, LaunchError> {
     watch();
     take_latest();
@@ -28,7 +28,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_panic_is_caught_with_its_place_and_its_message() {
+    fn a_panic_is_caught_with_its_location_and_message() {
         let message = catch(|| -> u32 { panic!("no such {}", "entry") }).unwrap_err().to_string();
         assert!(message.contains("panics.rs") && message.ends_with("no such entry"), "{message}");
         assert_eq!(catch(take_latest).unwrap(), None);

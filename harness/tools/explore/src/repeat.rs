@@ -1,5 +1,5 @@
-//! Whether a protocol does the same again under the same seed. One that does not can be neither replayed nor
-//! counted, and its author has to know that before anything else.
+//! Checks that a protocol is deterministic for a given seed. A protocol that is not can be neither replayed nor
+//! counted, so its author needs to know this first.
 
 use protocol_core::simulation::Trace;
 use protocol_core::{Descriptor, Protocol, Settings};
@@ -8,13 +8,12 @@ use super::outcome::ExploreError;
 use super::run::run_timeline;
 use super::timeline::{Plan, Timeline};
 
-/// Schedules that are run twice before counting: a few kinds of faults, in milliseconds.
+/// The number of schedules that are run twice before counting. They cover a few kinds of faults, and take milliseconds.
 pub(super) const SCHEDULES: u64 = 3;
-/// How a [`Trace`] begins to say that two runs differ.
+/// The prefix of the message with which a [`Trace`] reports that two runs differ.
 pub(super) const VARIES: &str = "this replica is not deterministic";
 
-/// Runs a schedule twice. Says that the protocol is not deterministic, with the first event that differs;
-/// nothing when both runs are the same.
+/// Runs a schedule twice. Returns a message with the first event that differs, or `None` if both runs are the same.
 pub(super) fn first_difference(
     protocol: &dyn Protocol,
     settings: &Settings,
@@ -27,7 +26,7 @@ pub(super) fn first_difference(
     Ok(traces[0].difference(&traces[1]))
 }
 
-/// As [`differs_again`](super::differs_again), for the varied schedule of the plan's seed.
+/// Runs the varied schedule of the plan's seed twice, and returns the same as [`differs_again`](super::differs_again).
 pub fn varied_differs_again(
     protocol: &dyn Protocol,
     settings: &Settings,
@@ -41,9 +40,8 @@ pub fn varied_differs_again(
     )
 }
 
-/// Runs a few schedules of the smallest usual cluster twice, and names the first event that differs.
-/// What can't be run here says so where it is
-/// counted.
+/// Runs a few schedules twice on a cluster of the default size, and describes the first event that differs. A schedule
+/// that cannot run is ignored here, because counting reports that error.
 pub fn not_deterministic(protocol: &dyn Protocol, settings: &Settings) -> Option<String> {
     let plan = usual_plan(&protocol.descriptor());
     (0..SCHEDULES).find_map(|seed| {

@@ -1,4 +1,4 @@
-//! One schedule in virtual time, and whether the cluster kept its promises.
+//! Runs one schedule in virtual time, and checks the cluster's guarantees.
 
 mod recovery;
 mod verdict;
@@ -27,32 +27,34 @@ use super::strike::Striker;
 use super::timeline::{Ending, Timeline};
 use super::watch::{Blame, Watch};
 
-/// How often replicas are compared while they run. A restart forgets what was applied before it, so
-/// looking at the end alone would miss it.
+/// The interval at which running replicas are compared. A restart forgets the commands applied before it, so a
+/// comparison at the end alone would miss them.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
-/// Events after which a run is cut off: several times what a healthy run of the usual length takes.
+/// The number of events after which a run is cut off, several times that of a healthy run of the usual length.
 pub(super) const MOST_EVENTS: u64 = 2_000_000;
-/// A longer run gets as many events anew for every stretch of faults of this length.
+/// A longer run gets a new event budget after each period of this length.
 const STRETCH: Duration = Duration::from_secs(5);
-/// Registers, unless the settings say how many: few, so that operations meet.
+/// The default number of registers. It is small, so that operations conflict.
 const REGISTERS: f64 = 2.0;
-/// Reads among the commands of a log, in percent, unless the settings say how many.
+/// The default percentage of reads among the commands of a log.
 const READS_OF_LOG: f64 = 40.0;
-/// Of so many reads, and in a wide schedule of so many commands, one goes to a replica that need not lead.
+/// One in this many reads goes to a replica that need not be the leader. In a wide schedule this applies to all
+/// commands.
 const ASKED_ANYWHERE: u64 = 2;
-/// Acknowledgements of one run that all replicas crash for. A log that does not hold commands as they were sent seems to
-/// lack every one.
+/// The most times per run that all replicas are crashed to test an acknowledgement. The limit is needed because a log
+/// that does not store commands as they were sent appears to lack every command.
 const MOST_DOUBTS: usize = 2;
 
-/// What came of a run.
+/// The result of a run.
 pub(super) struct Ran {
     pub(super) outcome: Outcome,
-    /// Whether it reached the limit of events. Its violations are real, but without any it has no verdict.
+    /// Whether the run reached the event limit. Its violations are still real, but without any it has no verdict.
     pub(super) is_cut_off: bool,
 }
 
 impl Ran {
-    /// The outcome for those who take one without violations for a pass.
+    /// Returns the outcome, with a violation added if the run has no verdict. This is for callers that treat an outcome
+    /// without violations as a pass.
     pub(super) fn without_open_end(mut self) -> Outcome {
         if self.is_cut_off && self.outcome.violations.is_empty() {
             self.outcome.violations.push(no_end());
@@ -61,13 +63,13 @@ impl Ran {
     }
 }
 
-/// What stands for a run that was cut off where a type can't say "no verdict".
+/// Returns the violation that represents a cut-off run in types that cannot express "no verdict".
 pub(super) fn no_end() -> Violation {
     let what = format!("{MOST_EVENTS} events without finishing: possible message storm");
     Violation { promise: Promise::Liveness, what }
 }
 
-/// Runs a schedule, ends all faults, and checks what clients and replicas know then. A trace gets every event.
+/// Runs a schedule, ends all faults, and checks the final state of clients and replicas. `trace` records every event.
 pub(super) fn run_timeline(
     protocol: &dyn Protocol,
     settings: &Settings,
@@ -77,7 +79,8 @@ pub(super) fn run_timeline(
     run_watched(protocol, settings, schedule, trace, &mut Watch::for_violations())
 }
 
-/// The same under a watch of the caller's. A panic, or the end of a replica's program, is a violation like any other.
+/// Runs and checks a schedule with the caller's `watch`. A panic, or the exit of a replica's program, is reported as a
+/// violation.
 pub(super) fn run_watched(
     protocol: &dyn Protocol,
     settings: &Settings,
@@ -105,11 +108,11 @@ fn run_on_this_thread(
         let is_overloaded =
             schedule.ending() == Ending::BareMajority && !run.keep_bare_majority(schedule, tolerates)?;
         let is_cut_off = is_overloaded || run.is_at_limit() || !run.recover(schedule)?;
-        // Checks of the history and the long run take long without a step.
+        // Disable the watchdog: the history checks and the long run take a long time without any step.
         run.watch.running = None;
         Ok(Ran { outcome: run.judge(schedule, is_cut_off), is_cut_off })
     };
-    // What a witness keeps would count as the cluster's memory.
+    // The long run has no witness, whose records would count as the cluster's memory.
     let long_run = || match schedule.ending() {
         Ending::LongRun => memory::growth(protocol, settings, schedule),
         Ending::Recovery | Ending::BareMajority => Ok(None),
@@ -127,7 +130,7 @@ fn run_on_this_thread(
     Ok(ran)
 }
 
-/// The settings with registers that are read, wherever a protocol has any.
+/// Returns the settings with defaults for registers and reads, if the protocol supports them.
 fn with_reads(protocol: &dyn Protocol, settings: &Settings) -> Settings {
     let descriptor = protocol.descriptor();
     match descriptor.order {
@@ -145,40 +148,40 @@ fn with_reads(protocol: &dyn Protocol, settings: &Settings) -> Settings {
 struct Run<'a> {
     watch: &'a mut Watch,
     order: Order,
-    /// What commands read and write; none where they only append.
+    /// The mix of reads and writes, or `None` if commands only append.
     mix: Option<Mix>,
     workload: Workload,
-    /// Whether writes too may go to a replica that does not lead.
+    /// Whether writes too may go to a replica that is not the leader.
     asks_any_replica: bool,
     simulation: Box<dyn Simulation>,
     operator: Operator,
-    /// The members that the history has last noted.
+    /// The members that were last recorded in the history.
     members: Members,
-    /// None for a plain schedule, and once all faults have ended.
+    /// The source of strikes. It is `None` for a plain schedule, and once all faults have ended.
     striker: Option<Striker>,
     look_every: Duration,
-    /// Disks that have to hold a write when it is acknowledged: one more than replicas may fail.
+    /// The number of disks that must hold a write when it is acknowledged: one more than the replicas that may fail.
     fewest_holders: usize,
     doubts_left: usize,
-    /// The replicas that held the last write that too few of them held.
+    /// The replicas that held the last write that was on too few disks.
     doubted: Option<Vec<ReplicaId>>,
     down: Vec<bool>,
     paused: Vec<bool>,
-    /// Whose disk refused a flush at some time.
+    /// Whether each replica's disk was ever made to fail a flush.
     may_stop: Vec<bool>,
     submitted: u64,
     acknowledged: IdSet,
-    /// What clients did and saw, where reads must be linearizable.
+    /// The history of client operations, if reads must be linearizable.
     registers: Option<Registers>,
-    /// By slot, whose command was acknowledged there.
+    /// The command that was acknowledged in each slot.
     answered: BTreeMap<Slot, CommandId>,
-    /// By number of deliveries, a digest and who had it.
+    /// The first digest seen after each number of deliveries, and the replica that had it.
     digests: BTreeMap<u64, (u64, usize)>,
-    /// Hears where replicas stand, of a simulation that can't be traced.
+    /// The trace that records observations of the replicas, if the simulation cannot be traced itself.
     looks: Option<Trace>,
     /// The count of events at which the run is cut off.
     most_events: u64,
-    /// When the next stretch begins. None for a traced run, whose events all stay in memory.
+    /// The time at which the event budget is renewed. It is `None` for a traced run, whose events all stay in memory.
     next_stretch: Option<Time>,
 }
 
@@ -196,7 +199,7 @@ impl<'a> Run<'a> {
         let looks = trace.filter(|trace| !simulation.trace(trace)).cloned();
         let variation = schedule.variation.as_ref();
         let delay = Duration::from_micros(schedule.conditions.delay_us);
-        // Every schedule has payloads of its own.
+        // Each schedule uses different payloads.
         let workload = Workload::of(&descriptor, settings, 0).with_payload(&schedule.seed.to_le_bytes());
         watch.invariants = Some(Invariants::new(&descriptor, &workload, schedule.replicas));
         let mut run = Run {
@@ -236,14 +239,14 @@ impl<'a> Run<'a> {
 
     fn submit(&mut self, at: Time) {
         let id = CommandId(self.submitted);
-        // Some did not hear of the latest leader, and may read from one that is out of date.
+        // Model clients that do not know the latest leader, and may read from an outdated replica.
         let may_stray =
             self.asks_any_replica || self.registers.as_ref().is_some_and(|registers| registers.is_read(id));
         let asked = ReplicaId((id.0 / ASKED_ANYWHERE % self.down.len() as u64) as u32);
         self.submit_to((may_stray && id.0.is_multiple_of(ASKED_ANYWHERE)).then_some(asked), at);
     }
 
-    /// Sends the next command, first to this replica if clients can choose.
+    /// Submits the next command, first to `asked` if the simulation lets clients choose a replica.
     fn submit_to(&mut self, asked: Option<ReplicaId>, at: Time) {
         let command = self.workload.command(CommandId(self.submitted));
         self.submitted += 1;
@@ -261,7 +264,7 @@ impl<'a> Run<'a> {
         self.simulation.events() >= self.most_events
     }
 
-    /// Allows as many events anew when a stretch of faults is over.
+    /// Renews the event budget after each `STRETCH`.
     fn renew_limit(&mut self) {
         let now = self.simulation.now();
         if self.next_stretch.is_some_and(|next| now > next) && !self.is_at_limit() {
@@ -281,12 +284,12 @@ impl<'a> Run<'a> {
         }
         self.run_until(micros(schedule.horizon_us))?;
         (self.striker, self.doubts_left, self.look_every) = (None, 0, LOOK_EVERY);
-        // Recovery counts towards the last stretch.
+        // Recovery uses the last event budget.
         self.next_stretch = None;
         Ok(())
     }
 
-    /// Runs, compares replicas on the way, and strikes.
+    /// Runs the simulation, and meanwhile compares the replicas and applies strikes.
     fn run_until(&mut self, until: Time) -> Result<(), ExploreError> {
         let mut leader = None;
         while self.simulation.now() < until && !self.is_at_limit() {
@@ -317,15 +320,15 @@ impl<'a> Run<'a> {
                 .try_for_each(|event| self.act(event));
         }
         let due = striker.look(at, now);
-        // A simulation that can't lose them follows the rest of the strike.
+        // If the simulation cannot drop messages, the rest of the strike still applies.
         if let Some(id) = due.silenced.filter(|&id| self.simulation.act(Action::LoseMessages(id)).is_ok()) {
             self.watch.note(at, || Happened::Silenced(id));
         }
         due.events.into_iter().try_for_each(|event| self.act(event))
     }
 
-    /// Notes a write that was acknowledged though the replicas that hold it may all fail. That is no verdict yet: the crash
-    /// that follows shows whether the write is lost.
+    /// Records an acknowledged write if all replicas that hold it are allowed to fail together. This is not yet a
+    /// violation: the crash that follows shows whether the write is lost.
     fn count_holders(&mut self, id: CommandId) {
         if self.doubts_left == 0 || self.doubted.is_some() || !self.operator.has_kept_all() {
             return;
@@ -347,15 +350,15 @@ impl<'a> Run<'a> {
             Event::Operator(task, replica) => self.operator.begin(task, replica, &mut *self.simulation),
             Event::Disk(replica, disk) => {
                 self.may_stop[replica.index()] |= matches!(disk, Disk::Failing | Disk::FailingOnce);
-                // A simulation that gives disks no faults follows the rest of the schedule.
+                // If the simulation has no disk faults, the rest of the schedule still applies.
                 self.simulation.break_disk(replica, disk.fault()).ok();
             }
         }
         Ok(())
     }
 
-    /// A fault of a replica that is in no state for it does nothing: shrinking takes the crash out
-    /// before the restart.
+    /// Returns whether the replica's state allows this fault. Other faults are ignored, because shrinking may remove
+    /// the crash before a restart.
     fn applies(&self, fault: Fault) -> bool {
         match fault {
             Fault::Crash(id) | Fault::Corrupt(id, _) => !self.down[id.index()],
@@ -396,7 +399,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Takes answers, and compares replicas that applied as many commands, in whichever life.
+    /// Collects the answers, and compares replicas that have applied the same number of commands, also across restarts.
     fn look(&mut self) -> Observation {
         self.watch.catch_up();
         for answer in self.simulation.take_answers() {
@@ -446,7 +449,7 @@ impl<'a> Run<'a> {
         observation
     }
 
-    /// Notes in the history that the leader has applied other members.
+    /// Records in the history that the leader has applied a new membership.
     fn note_members(&mut self, now: &Observation) {
         let Some(members) = now.leader.and_then(|leader| self.simulation.standing(leader).members) else {
             return;
@@ -457,7 +460,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Replicas that stopped by themselves are down. That is a promise broken, unless their disks refused a flush.
+    /// Marks replicas that stopped by themselves as down. That is a violation, unless their disk failed a flush.
     fn note_stopped(&mut self, observation: &Observation) {
         for (replica, status) in observation.replicas.iter().enumerate() {
             if status.live || self.down[replica] {

@@ -1,4 +1,4 @@
-//! The schedules that run now, as a watchdog on another thread sees them.
+//! The registry of running schedules, which a watchdog reads from another thread.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -12,34 +12,35 @@ use protocol_core::{ReplicaId, Time, locked};
 
 use super::timeline::Timeline;
 
-/// The time between two looks of the watchdog.
+/// The watchdog's polling interval.
 pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// `None` until a watchdog has asked for them.
+/// The running schedules, or `None` until a watchdog has asked for them.
 static RUNNING: Mutex<Option<Vec<Weak<Running>>>> = Mutex::new(None);
 
 /// A schedule with the name and the settings of its protocol.
 pub(super) type Named = (String, BTreeMap<String, f64>, Timeline);
 
-/// Returns the schedules that run now. Only those that begin after the first call are known.
+/// Returns the running schedules. Only schedules that begin after the first call are included.
 pub(super) fn all() -> Vec<Arc<Running>> {
     locked(&RUNNING).get_or_insert_default().iter().filter_map(Weak::upgrade).collect()
 }
 
-/// A schedule that runs. The watchdog looks at it until it is dropped.
+/// A running schedule. The watchdog polls it until it is dropped.
 pub(super) struct Running {
     pub(super) schedule: Named,
     pub(super) witness: Witness,
-    /// The name of the thread that began it. A new thread inherits its parent's name.
+    /// The name of the thread that started the schedule. A new thread inherits its parent's name.
     pub(super) thread: String,
-    /// Counts how often the simulation has returned, for adapters that tell the witness nothing.
+    /// The number of times that the simulation has returned. This shows progress for adapters that report nothing to
+    /// the witness.
     returns: AtomicU64,
     /// The file in which Linux counts how long the thread has waited for a core.
     schedstat: OnceLock<PathBuf>,
     seen: Mutex<Option<Standstill>>,
 }
 
-/// The progress at the watchdog's last look, and for how long it has been the same.
+/// The progress at the watchdog's last poll, and the time for which it has not changed.
 #[derive(Clone, Copy)]
 struct Standstill {
     progress: Progress,
@@ -63,7 +64,7 @@ impl Running {
         }
     }
 
-    /// Shows the schedule of this thread to the watchdog, if there is one.
+    /// Registers this thread's schedule with the watchdog, if there is one.
     pub(super) fn begin(schedule: impl FnOnce() -> Named, witness: &Witness) -> Option<Arc<Running>> {
         let mut all = locked(&RUNNING);
         let all = all.as_mut()?;
@@ -84,8 +85,8 @@ impl Running {
         self.returns.fetch_add(1, Relaxed);
     }
 
-    /// Returns for how long the schedule has stood still. It counts looks instead of reading a clock, so a process that was
-    /// suspended does not seem to hang.
+    /// Returns the time for which the schedule has made no progress. It counts polls instead of reading a clock, so a
+    /// suspended process does not appear to hang.
     pub(super) fn look(&self) -> Duration {
         let progress = (self.returns.load(Relaxed), self.witness.latest_round());
         let mut seen = locked(&self.seen);

@@ -1,11 +1,11 @@
-//! Makes a failing schedule smaller: delta debugging (Zeller and Hildebrandt, 2002) over its faults,
-//! then over its commands, then over its conditions.
+//! Shrinks a failing schedule by delta debugging (Zeller and Hildebrandt, 2002): first its faults, then its commands,
+//! then its conditions.
 
 use super::file::without_numbers;
 use super::outcome::{Promise, Violation};
 use super::timeline::{Ending, Timeline};
 
-/// Whether two violations differ only in their numbers, and in the details that follow their first clause.
+/// Returns whether two violations differ only in their numbers, and in the details after their first clause.
 pub fn are_alike(one: &Violation, other: &Violation) -> bool {
     let kind = |violation: &Violation| {
         // The first clause of a panic is only its file.
@@ -17,8 +17,8 @@ pub fn are_alike(one: &Violation, other: &Violation) -> bool {
     kind(one) == kind(other)
 }
 
-/// Removes what is not needed for `fails` to hold, in `budget` runs at most. Returns the smallest that was found, and the
-/// runs that it took.
+/// Removes the parts of a schedule that are not needed for `fails` to hold, in at most `budget` runs. Returns the
+/// smallest failing schedule found, and the number of runs.
 pub(super) fn smallest(
     timeline: Timeline,
     budget: usize,
@@ -47,7 +47,7 @@ struct Search<F> {
 }
 
 impl<F: FnMut(&Timeline) -> bool> Search<F> {
-    /// Takes the candidate if it fails too.
+    /// Keeps the candidate if it fails too, and returns whether it was kept.
     fn attempt(&mut self, candidate: Timeline) -> bool {
         if self.runs >= self.budget || candidate == self.best {
             return false;
@@ -60,8 +60,8 @@ impl<F: FnMut(&Timeline) -> bool> Search<F> {
         taken
     }
 
-    /// Removes halves of a list, then quarters, down to single items. From the end, because what comes
-    /// after a failure is never needed.
+    /// Tries to remove halves of a list, then quarters, down to single items. Starts at the end, because items after a
+    /// failure are never needed.
     fn thin_out<T>(&mut self, list: impl Fn(&mut Timeline) -> &mut Vec<T>) {
         let mut chunk = list(&mut self.best).len().div_ceil(2);
         while chunk > 0 {
@@ -77,7 +77,7 @@ impl<F: FnMut(&Timeline) -> bool> Search<F> {
         }
     }
 
-    /// Usual settings, perfect links and true clocks, one after the other.
+    /// Tries default settings, perfect links and accurate clocks, one after the other.
     fn calm_down(&mut self) {
         for name in self.best.variation.clone().iter().flat_map(|variation| variation.settings.keys()) {
             let mut candidate = self.best.clone();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_left_is_what_is_needed() {
+    fn shrinking_keeps_only_the_necessary_steps() {
         let shrunk = shrink(&busy(), 10_000, |it| crashes(it) >= 2 && it.commands_us.len() >= 3);
         let left = &shrunk.schedule;
         assert_eq!((left.steps.len(), crashes(left), left.commands_us.len()), (2, 2, 3));
@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn the_budget_is_kept_and_what_can_not_shrink_stays() {
+    fn shrinking_respects_its_budget_and_keeps_an_irreducible_schedule() {
         let mut runs = 0;
         let shrunk = shrink(&busy(), 17, |_| {
             runs += 1;

@@ -1,4 +1,5 @@
-//! The situations that the faults of a finding met. A later build can thus say that the schedule no longer tests the same.
+//! The states of the cluster at the faults of a finding. They let a later build report that the schedule no longer
+//! tests the same situation.
 
 use std::fmt;
 
@@ -21,13 +22,13 @@ impl Situation {
         Situation { leader: now.leader.zip(now.view), acknowledged }
     }
 
-    /// Returns its line of a file.
+    /// Returns the situation's line in a schedule file.
     pub(super) fn line(&self) -> String {
         format!("situation: {self}")
     }
 }
 
-/// Returns the first difference between the recorded situations and those of a run, in words.
+/// Describes the first difference between the recorded situations and those of a run.
 pub(super) fn first_difference(recorded: &[Situation], met: &[Situation]) -> Option<String> {
     let place = (0..recorded.len()).find(|&place| met.get(place) != Some(&recorded[place]))?;
     let now = met

@@ -1,5 +1,5 @@
-//! The few steps of a history that explain its violation: the steps that show it, what caused them (Lamport's happens-before,
-//! followed backwards), and the faults, members, leaders and answers that came before.
+//! A story: the few steps of a history that explain its violation. It has the steps that show the violation, their
+//! causes (Lamport's happens-before, followed backwards), and the earlier faults, members, leaders and answers.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,23 +10,23 @@ use super::history::{Happened, Linked, is_input, is_routine};
 use super::outcome::Promise;
 use super::watch::Blame;
 
-/// The steps of a story, at most. With its heading it then fits on one screen of 40 lines.
+/// The most steps in a story. With its heading, a story then fits on a screen of 40 lines.
 const MOST_STEPS: usize = 36;
-/// How far the causes of a step are told.
+/// The most causes that are shown for one step.
 const MOST_CAUSES: usize = 7;
 const MOST_FAULTS: usize = 12;
-/// The most leaders, answers or repeating messages that are told.
+/// The most leaders, answers or repeating messages that are shown.
 const MOST_OF_A_KIND: usize = 8;
-/// The characters of a step that fit on a line.
+/// The number of characters of a step that fit on a line.
 const LONGEST_WORDS: usize = 110;
 
-/// Indices into a history.
+/// The steps that explain a violation, as indices into a history.
 pub(super) struct Story {
     /// The steps that show the violation.
     pub(super) culprits: Vec<usize>,
-    /// Those with their causes, sendings and flushes included.
+    /// The culprits and their causes, including sends and flushes.
     pub(super) path: BTreeSet<usize>,
-    /// What is told.
+    /// The steps that are shown.
     pub(super) told: BTreeSet<usize>,
 }
 
@@ -40,7 +40,7 @@ impl Story {
             let with_round = |cause| std::iter::once(cause).chain(earlier_in_round(history, cause));
             causes(history, index).flat_map(with_round).filter(is_told).take(MOST_CAUSES)
         };
-        // In a stall nothing new happens, and the latest steps have only their like as causes.
+        // In a stall nothing new happens, so the causes of the latest steps are only more steps of the same kind.
         let followed = culprits.iter().take(if promise == Promise::Liveness { 0 } else { 2 });
         let round =
             Vec::from_iter(followed.clone().take(1).flat_map(|&culprit| inputs_of_round(history, culprit)));
@@ -54,7 +54,7 @@ impl Story {
         let members = latest(history, |one| matches!(one.what, Happened::Members(_)));
         let leaders = first_claims(history);
         let votes = leaders.iter().flat_map(|claim| told_causes(claim).take(2));
-        // A snapshot replaces all that its replica had applied.
+        // A snapshot replaces everything that its replica had applied.
         let snapshots = culprits.iter().take(2).filter_map(|&culprit| {
             let is_its = |one: &Linked| {
                 one.replica == history[culprit].replica && one.step() == Some(&Step::Installed)
@@ -81,7 +81,7 @@ impl Story {
         Story { culprits, path, told }
     }
 
-    /// Returns the lines with their steps. `>` marks those that show the violation, and `·` their causes.
+    /// Returns each line with the index of its step. `>` marks the steps that show the violation, and `·` their causes.
     pub(super) fn lines(&self, history: &[Linked]) -> Vec<(usize, String)> {
         let line = |alike: &[usize]| {
             let index = alike[alike.len() - 1];
@@ -102,8 +102,9 @@ impl Story {
         told.chunk_by(|&one, &next| self.share_a_line(history, [one, next])).map(line).collect()
     }
 
-    /// Returns whether two steps that follow each other are folded: answers of one replica, its other steps that differ only in
-    /// their numbers, or such faults of one instant. Steps that show the violation never are.
+    /// Returns whether two consecutive steps are merged into one line. This applies to answers of one replica, to its
+    /// other steps that differ only in their numbers, and to such faults of one instant. Steps that show the violation
+    /// are never merged.
     fn share_a_line(&self, history: &[Linked], steps: [usize; 2]) -> bool {
         let [one, next] = steps.map(|index| {
             let (entry, is_cause) = (&history[index], self.path.contains(&index));
@@ -116,7 +117,7 @@ impl Story {
     }
 }
 
-/// The words of a step, as far as they fit on a line.
+/// Returns the description of a step, truncated to fit on a line.
 pub(super) fn short_words(entry: &Linked) -> String {
     let mut words = entry.words();
     if let Some((end, _)) = words.char_indices().nth(LONGEST_WORDS) {
@@ -125,7 +126,7 @@ pub(super) fn short_words(entry: &Linked) -> String {
     words
 }
 
-/// The latest one first.
+/// Returns the steps that show the violation, latest first.
 fn culprits(history: &[Linked], promise: Promise, blame: &Blame) -> Vec<usize> {
     let last_input = |of: Option<ReplicaId>| {
         let is_it =
@@ -152,7 +153,8 @@ fn culprits(history: &[Linked], promise: Promise, blame: &Blame) -> Vec<usize> {
     }
 }
 
-/// Where each replica stands, and the kinds of messages that still go round.
+/// Returns each replica's latest change of term or leader, and one receipt for each kind of message that still
+/// circulates.
 fn stall(history: &[Linked]) -> Vec<usize> {
     let (mut standing, mut repeating) = (BTreeSet::new(), BTreeSet::new());
     let views = latest(history, |one| matches!(one.step(), Some(Step::Entered(..))));
@@ -169,11 +171,12 @@ fn stall(history: &[Linked]) -> Vec<usize> {
     found
 }
 
-/// The first read of a replaced value, the answer that had shown a later value, and the write of the replaced one.
+/// Returns the first read of an overwritten value, the answer that had shown a later value, and the write of the
+/// overwritten value.
 fn stale_read(history: &[Linked]) -> Option<Vec<usize>> {
-    // By command, when a replica first got it.
+    // The step at which a replica first received each command.
     let mut requested = BTreeMap::new();
-    // By key, the answers so far: their steps, when they were requested, and the value that they wrote or read.
+    // The answers so far for each key: the step of the answer, the step of its request, and the value written or read.
     let mut answers: BTreeMap<u64, Vec<(usize, usize, u64)>> = BTreeMap::new();
     for (index, entry) in history.iter().enumerate() {
         let (answer, key, value) = match entry.what {
@@ -199,7 +202,7 @@ fn stale_read(history: &[Linked]) -> Option<Vec<usize>> {
     None
 }
 
-/// What a replica was given at the instant of one of its steps. Any of it may have led to that step.
+/// Returns the inputs that a replica received at the same instant as `step`. Any of them may have caused that step.
 fn inputs_of_round(history: &[Linked], step: usize) -> impl Iterator<Item = usize> {
     let of = &history[step];
     let instant = (0..step).rev().take_while(move |&index| history[index].at == of.at);
@@ -210,17 +213,17 @@ fn inputs_of_round(history: &[Linked], step: usize) -> impl Iterator<Item = usiz
     instant.filter(is_given).take(MOST_OF_A_KIND)
 }
 
-/// The last answers before the schedule ended all faults. In a shrunk schedule, each of its commands is needed.
+/// Returns the last answers before the schedule ended all faults. In a shrunk schedule, every command is relevant.
 fn answers_under_faults(history: &[Linked]) -> Vec<usize> {
     let end =
         history.iter().rposition(|one| matches!(one.what, Happened::Events(_))).unwrap_or(history.len());
     latest(&history[..end], is_answer).take(MOST_OF_A_KIND).collect()
 }
 
-/// The latest changes of the leader.
+/// Returns the latest leader changes.
 fn first_claims(history: &[Linked]) -> Vec<usize> {
     let mut claims = Vec::from_iter((0..history.len()).filter(|&index| history[index].is_claim_to_lead()));
-    // Where proposers take turns within one view, the first turn stands for all.
+    // If proposers take turns within one view, only the first turn is kept.
     claims.dedup_by_key(|index| history[*index].term);
     claims.into_iter().rev().take(MOST_OF_A_KIND).collect()
 }
@@ -236,12 +239,13 @@ fn latest(
     (0..history.len()).rev().filter(move |&index| is_it(&history[index]))
 }
 
-/// The cause of a step, the cause of that, and so on.
+/// Returns the chain of a step's causes, nearest first.
 fn causes(history: &[Linked], index: usize) -> impl Iterator<Item = usize> {
     std::iter::successors(history[index].cause, |&cause| history[cause].cause)
 }
 
-/// The message that a replica handled just before another input of the same round: what it did next may answer either.
+/// Returns the message that a replica handled just before `input` in the same round. The replica's next action may be a
+/// response to either.
 fn earlier_in_round(history: &[Linked], input: usize) -> Option<usize> {
     let (earlier, later) = (&history[input.checked_sub(1)?], &history[input]);
     let is_message =

@@ -1,4 +1,4 @@
-//! Faults that wait for a decisive moment, such as an election, and hit the replica that had it.
+//! Strikes: faults that wait for a decisive moment, such as an election, and affect the replica involved in it.
 
 use std::fmt;
 use std::time::Duration;
@@ -8,10 +8,10 @@ use protocol_core::{Fault, MessageKind, Observation, ReplicaId, ReplicaStatus, T
 use super::event::Event;
 use super::operator::Task;
 
-/// A strike whose moment has not come after this long hits the leader, so that elections go on.
+/// If a strike's moment has not come after this long, the strike hits the leader, so that elections keep happening.
 const PATIENCE: Duration = Duration::from_millis(600);
 
-/// What a strike waits for.
+/// The moment that a strike waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Moment {
     Election,
@@ -24,34 +24,34 @@ pub(super) enum Moment {
     Commit,
 }
 
-/// What a strike does to the replica that had the moment.
+/// The fault that a strike applies to the replica involved in its moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Blow {
-    /// It is cut off, and what it has just sent is lost.
+    /// The replica is cut off, and the messages that it has just sent are lost.
     Isolate,
-    /// The same, but it keeps its links to the replica that stands this many places behind it.
+    /// The replica is cut off together with the replica whose number is this much higher, wrapping around.
     IsolateWith(u32),
-    /// The same, but it keeps its links to this many of the last replicas.
+    /// The replica is cut off together with this many of the last replicas.
     IsolateWithLast(u32),
-    /// It crashes, and what it has just sent is lost.
+    /// The replica crashes, and the messages that it has just sent are lost.
     Crash,
-    /// It crashes and restarts at once; its messages arrive.
+    /// The replica crashes and restarts at once. Its messages still arrive.
     Reboot,
     /// All replicas crash and restart at once.
     RebootAll,
     Pause,
-    /// The operator begins a task with the replica that stands this many places behind it.
+    /// The operator begins a task on the replica whose number is this much higher, wrapping around.
     Operator(Task, u32),
 }
 
 /// One fault at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Strike {
-    /// From the strike before it until it looks for its moment.
+    /// The delay after the previous strike before this one starts to wait for its moment.
     pub(super) wait_us: u64,
     pub(super) moment: Moment,
     pub(super) blow: Blow,
-    /// How long its fault lasts; none when the next strike ends it.
+    /// The duration of the fault, or `None` if the next strike ends it.
     pub(super) lasts_us: Option<u64>,
 }
 
@@ -59,7 +59,7 @@ impl Moment {
     pub(super) const ALL: [Moment; 5] =
         [Moment::Election, Moment::Vote, Moment::Proposal, Moment::Flush, Moment::Commit];
 
-    /// The replica that had this moment between two looks.
+    /// Returns the replica at which this moment occurred between two observations.
     fn replica(self, before: &Observation, now: &Observation) -> Option<ReplicaId> {
         let is_live = |id: &ReplicaId| now.replicas[id.index()].live;
         let leader = now.leader.filter(is_live);
@@ -83,7 +83,7 @@ impl Moment {
 }
 
 impl Blow {
-    /// The events that begin it, and those that end it.
+    /// Returns the events that begin the fault, and the events that end it.
     fn events(self, id: ReplicaId, replicas: usize) -> (Vec<Event>, Vec<Event>) {
         let behind = |places: u32| ReplicaId((id.0 + places) % replicas as u32);
         let all = || ReplicaId::all(replicas);
@@ -114,21 +114,21 @@ fn faults(faults: impl IntoIterator<Item = Fault>) -> Vec<Event> {
     faults.into_iter().map(Event::Fault).collect()
 }
 
-/// What is to be done to a cluster now.
+/// The actions that are due now.
 #[derive(Debug, Default, PartialEq)]
 pub(super) struct Due {
-    /// Whose messages under way are lost.
+    /// The replica whose messages in flight are dropped.
     pub(super) silenced: Option<ReplicaId>,
     pub(super) events: Vec<Event>,
 }
 
-/// Gives the strikes of a schedule, one after the other.
+/// Issues the strikes of a schedule in order.
 pub(super) struct Striker {
-    /// The last one first.
+    /// The remaining strikes, in reverse order.
     strikes: Vec<Strike>,
     struck_at: Time,
     before: Option<Observation>,
-    /// Events that end faults, with their time; without one, the next strike gives them.
+    /// The events that end faults, with their times. An event without a time happens at the next strike.
     ends: Vec<(Option<Time>, Event)>,
 }
 
@@ -138,7 +138,7 @@ impl Striker {
         Striker { strikes, struck_at: Time(0), before: None, ends: Vec::new() }
     }
 
-    /// Takes in a look at the cluster.
+    /// Processes an observation of the cluster, and returns the actions that are due.
     pub(super) fn look(&mut self, at: Time, now: Observation) -> Due {
         let mut due = Due::default();
         let hit = self.next_target(at, &now);
@@ -163,8 +163,8 @@ impl Striker {
         had_it.or_else(|| (at >= from + PATIENCE).then(|| now.leader.unwrap_or(ReplicaId(0))))
     }
 
-    /// Tests whether a command outlasts the replicas that had it on disk when it was acknowledged: all crash, and these
-    /// stay down while the others elect a leader.
+    /// Returns the faults that test whether an acknowledged command survives without `holders`, the replicas that had
+    /// it on disk. All replicas crash, and the holders stay down while the others elect a leader.
     pub(super) fn doubt(&mut self, at: Time, holders: &[ReplicaId], replicas: usize) -> Vec<Event> {
         const OTHERS_BACK: Duration = Duration::from_millis(30);
         const HOLDERS_BACK: Duration = Duration::from_millis(1_000);
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_strike_hits_the_new_leader_and_ends_the_fault_of_the_strike_before() {
+    fn strike_hits_the_new_leader_and_ends_the_previous_fault() {
         let strike = Strike { wait_us: 0, moment: Moment::Election, blow: Blow::Crash, lasts_us: None };
         let mut striker = Striker::new(&[strike; 2]);
         let mut look = |at_ms, leader| striker.look(Time(0) + Duration::from_millis(at_ms), led_by(leader));
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_moment_that_does_not_come_is_not_waited_for_and_a_fault_ends_in_time() {
+    fn strike_fires_after_a_timeout_and_ends_on_time() {
         let strike =
             Strike { wait_us: 1_000, moment: Moment::Flush, blow: Blow::Pause, lasts_us: Some(7_000) };
         let mut striker = Striker::new(&[strike]);

@@ -1,4 +1,4 @@
-//! Many seeds of one plan, on all cores; what they found, in order of seed.
+//! Runs many seeds of one plan on all cores, and reports the findings in order of seed.
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
@@ -21,53 +21,54 @@ use super::shrink::{are_alike, smallest};
 use super::timeline::{Plan, Timeline};
 use super::watch::Watch;
 
-/// A program that hangs is ended only after seconds, so a sweep stops after a few seeds that took this long to crash.
+/// A crash that took this long counts as a hang. Each hanging program costs seconds, so a sweep stops after a few.
 const HANG: Duration = Duration::from_secs(7);
 const MOST_HANGS: usize = 6;
 /// An event of a replica program takes about this many times as long as one of a library.
 const SLOWER_THROUGH_PIPE: u64 = 30;
-/// A run of shrinking counts as at least this many events, because one that crashes reports none.
+/// The least number of events charged for a run during shrinking, because a run that crashes reports none.
 const FEWEST_EVENTS: u64 = 2_000;
 
-/// Which seeds to run.
+/// The seeds to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Sweep {
-    /// What schedules are drawn from; its seed is the first one.
+    /// The parameters from which schedules are drawn, including the first seed.
     pub plan: Plan,
-    /// How many seeds, from the plan's on.
+    /// The number of seeds, starting at the plan's seed.
     pub seeds: u64,
-    /// Runs that shrinking a schedule may take.
+    /// The most runs for shrinking one schedule.
     pub shrink_budget: usize,
 }
 
-/// A seed that broke a promise.
+/// A seed that violated a guarantee.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Finding {
     /// The seed.
     pub seed: u64,
-    /// What its schedule broke.
+    /// The violations under the seed's schedule.
     pub violations: Vec<Violation>,
-    /// A smaller schedule that breaks the first of these promises too, and how. Only the first
-    /// finding of each promise has one, and none where the same schedule goes differently each time: a
-    /// violation then says so.
+    /// A smaller schedule that also violates the first of these guarantees, with its violations. Only the first finding
+    /// for each guarantee has one. It is `None` if the runs are not deterministic, which a violation then reports.
     pub shrunk: Option<(Schedule, Vec<Violation>)>,
 }
 
 impl Finding {
-    /// Whether it is the first that breaks its first promise: it was made smaller, or says why it could not be.
+    /// Returns whether this is the first finding for its first violated guarantee. Such a finding was shrunk, or says
+    /// why it could not be.
     pub fn is_first_of_its_kind(&self) -> bool {
         self.shrunk.is_some() || self.violations.iter().any(|found| found.what.starts_with(VARIES))
     }
 }
 
-/// What a sweep found.
+/// The results of a sweep.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct SweepReport {
-    /// What schedules were drawn from; its seed is the first one.
+    /// The parameters from which schedules were drawn, including the first seed.
     pub plan: Plan,
-    /// Seeds that were run: fewer than were asked for after Ctrl-C, when time was up, or when a program hangs again and again.
+    /// The number of seeds that were run. It is lower than requested after Ctrl-C, a timeout, or repeated hangs of a
+    /// program.
     pub seeds: u64,
-    /// Wall-clock time, without that of shrinking.
+    /// The wall-clock time, excluding shrinking.
     pub elapsed_s: f64,
     /// Events of all runs.
     pub events: u64,
@@ -75,30 +76,30 @@ pub struct SweepReport {
     pub events_per_s: f64,
     /// Commands acknowledged in all runs: a sweep that acknowledged nothing has tested nothing.
     pub acknowledged: u64,
-    /// Seeds that broke a promise, ascending.
+    /// The seeds that violated a guarantee, ascending.
     pub findings: Vec<Finding>,
 }
 
-/// What a sweep found, and where it could not tell.
+/// The results of a sweep, including the seeds without a verdict.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Survey {
-    /// The seeds that were run, and those that broke a promise.
+    /// The totals of all seeds, and the findings.
     pub report: SweepReport,
-    /// Seeds among them that were cut off at the limit of events before they broke any, ascending. They neither passed nor
-    /// failed.
+    /// The seeds that were cut off at the event limit before any violation, ascending. They neither passed nor failed.
     pub undecided: Vec<u64>,
-    /// By seed, what [`Finding::shrunk`] is for plain schedules: a smaller varied schedule as text, and what it breaks.
+    /// The equivalent of [`Finding::shrunk`] for varied schedules, by seed: the smaller schedule as text, and its
+    /// violations.
     pub shrunk_varied: BTreeMap<u64, (String, Vec<Violation>)>,
 }
 
 impl Survey {
-    /// Why a seed is [undecided](Survey::undecided).
+    /// Returns the reason why a seed is [undecided](Survey::undecided).
     pub fn why_undecided() -> String {
         format!("cut off after at most {MOST_EVENTS} events, by a message storm or too much work")
     }
 
-    /// The indices of the findings that are the first to begin with their promise.
+    /// Returns the index of the first finding of each kind. The kind is the first guarantee that a finding violates.
     pub(crate) fn first_of_each_kind(&self) -> Vec<usize> {
         const MOST_CRASHES: usize = 4;
         let mut firsts: Vec<(usize, &Violation)> = Vec::new();
@@ -117,7 +118,7 @@ impl Survey {
     }
 }
 
-/// What threads add up.
+/// The totals of all threads.
 #[derive(Default)]
 struct Tally {
     seeds: u64,
@@ -125,13 +126,14 @@ struct Tally {
     acknowledged: u64,
     findings: Vec<Finding>,
     undecided: Vec<u64>,
-    /// Seeds that crashed only after a long time.
+    /// The number of seeds that crashed only after a long time.
     hangs: usize,
     /// The lowest seed that could not be run.
     error: Option<(u64, ExploreError)>,
 }
 
-/// A [`survey`] for those who take a report without findings for a pass: undecided seeds are reported as not live.
+/// Runs a [`survey`], and reports undecided seeds as liveness violations. This is for callers that treat a report
+/// without findings as a pass.
 pub fn sweep(
     protocol: &dyn Protocol,
     settings: &Settings,
@@ -145,8 +147,8 @@ pub fn sweep(
     Ok(report)
 }
 
-/// Runs all seeds, and shrinks what they found. `progress` is called with each finished seed. After Ctrl-C it returns what
-/// was found until then.
+/// Runs all seeds and shrinks the findings. `progress` is called after each seed. After Ctrl-C, returns the results so
+/// far.
 pub fn survey(
     protocol: &dyn Protocol,
     settings: &Settings,
@@ -157,9 +159,9 @@ pub fn survey(
     Search { name, protocol, settings, plan: sweep.plan, series: Series::Plain }.survey(sweep, &progress)
 }
 
-/// A [`survey`] of varied schedules: each seed also draws the size of the cluster unless `replicas` gives it, tunables that the
-/// settings leave open, Byzantine replicas, the load, and faults that strike at decisive moments. Of the plan only `seed` and
-/// `fifo` are used.
+/// Runs a [`survey`] of varied schedules. Each seed also draws the cluster size unless `replicas` is given, tunables
+/// that the settings leave open, Byzantine replicas, the load, and faults at decisive moments. Only `seed` and `fifo`
+/// of the plan are used.
 pub fn survey_varied(
     protocol: &dyn Protocol,
     settings: &Settings,
@@ -171,43 +173,43 @@ pub fn survey_varied(
     Search { name, protocol, settings, plan: sweep.plan, series }.survey(sweep, &progress)
 }
 
-/// The schedules of one protocol, by their seeds.
+/// A search through the seeded schedules of one protocol.
 #[derive(Clone, Copy)]
 pub struct Search<'a> {
-    /// The name by which the suite knows the protocol.
+    /// The protocol's name in the suite.
     pub name: &'a str,
     /// The protocol.
     pub protocol: &'a dyn Protocol,
     /// The settings that are given.
     pub settings: &'a Settings,
-    /// What schedules are drawn from; its seed is the first one.
+    /// The parameters from which schedules are drawn, including the first seed.
     pub plan: Plan,
-    /// Which schedules the seeds stand for.
+    /// The kind of schedules that the seeds produce.
     pub series: Series,
 }
 
-/// A series of seeds.
+/// A kind of schedules, with its own series of seeds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Series {
-    /// Those of [`survey`].
+    /// The schedules of [`survey`].
     Plain,
-    /// Those of [`survey_varied`], with the size of the cluster if it is given.
+    /// The schedules of [`survey_varied`], with an optional cluster size.
     Varied(Option<usize>),
-    /// Varied schedules with rare settings and harder endings, likewise.
+    /// Varied schedules with rare settings and harder endings, with an optional cluster size.
     Wide(Option<usize>),
 }
 
-/// The limits for shrinking one schedule. Time is not among them, so the result is the same on every machine.
+/// The limits for shrinking one schedule. There is no time limit, so the result is the same on every machine.
 #[derive(Clone, Copy, Debug)]
 pub struct Effort {
-    /// Runs.
+    /// The most runs.
     pub runs: usize,
-    /// Events of all runs, after which no run begins.
+    /// The total number of events after which no further run begins.
     pub events: u64,
 }
 
 impl Search<'_> {
-    /// Runs so many seeds, and shrinks nothing. After Ctrl-C it returns what was found until then.
+    /// Runs `seeds` seeds without shrinking. After Ctrl-C, returns the results so far.
     pub fn run(&self, seeds: u64, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
         let size = match self.series {
             Series::Plain => Some(self.plan.replicas),
@@ -233,7 +235,8 @@ impl Search<'_> {
         let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
         std::thread::scope(|scope| {
             for number in 1..threads {
-                // The stack of a replica that hangs is found by its thread's name. This thread does the work that others leave.
+                // The thread needs a name, by which the stack of a hanging replica is found. If spawning fails, the
+                // current thread does the remaining work.
                 std::thread::Builder::new()
                     .name(format!("schedules-{number}"))
                     .spawn_scoped(scope, work)
@@ -244,13 +247,14 @@ impl Search<'_> {
         tally.into_inner().unwrap_or_else(PoisonError::into_inner).into_survey(self.plan, begin.elapsed())
     }
 
-    /// The schedule of a seed, as it was drawn.
+    /// Returns the case of a seed, before shrinking.
     pub fn case(&self, seed: u64) -> Case {
         self.case_of(self.draw(seed))
     }
 
-    /// Makes the schedule of a finding smaller while it keeps its first violation, and enters the result into the survey.
-    /// `progress` is called with the size so far. None where the schedule goes differently each time: the finding then says so.
+    /// Shrinks the schedule of a finding while preserving its first violation, and stores the result in the survey.
+    /// `progress` is called with the current size. Returns `None` if the runs are not deterministic, and records that
+    /// in the finding.
     pub fn shrink(
         &self,
         (survey, index): (&mut Survey, usize),
@@ -295,7 +299,7 @@ impl Search<'_> {
                 .into_iter()
                 .try_for_each(|index| self.shrink((&mut survey, index), effort, |_| ()).map(drop))
         };
-        // What there was no time to make smaller is a finding all the same.
+        // A finding remains valid if its shrinking is interrupted.
         stoppable(None, shrink_all).unwrap_or(Ok(()))?;
         Ok(survey)
     }
@@ -326,12 +330,12 @@ fn has_hung(outcome: &Outcome, took: Duration) -> bool {
 }
 
 impl Tally {
-    /// Takes the seed with this index in, and returns whether more seeds are to be run.
+    /// Adds the result of a seed, and returns whether to run more seeds.
     fn add(&mut self, (index, seed): (u64, u64), ran: Result<Ran, ExploreError>, took: Duration) -> bool {
         let Ran { outcome, is_cut_off } = match ran {
             Ok(ran) => ran,
             Err(error) => {
-                // A lower seed may still be under way elsewhere, and its error is the one to report.
+                // A lower seed may still be running on another thread, and its error takes precedence.
                 if self.error.as_ref().is_none_or(|(lowest, _)| index < *lowest) {
                     self.error = Some((index, error));
                 }

@@ -1,5 +1,5 @@
-//! What happens to a cluster and when: plain data, drawn from a seed, so that it can be printed,
-//! replayed and made smaller.
+//! The internal form of a schedule: the events and their times. It is plain data drawn from a seed, so it can be
+//! printed, replayed and shrunk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -13,35 +13,35 @@ use serde::{Deserialize, Serialize};
 use super::event::{Event, Timed};
 use super::strike::Strike;
 
-/// Short against the horizon, so that leaders change often; long against [`Conditions`], so that a
-/// healed cluster can keep one.
+/// The timers of schedules. They are short compared with the horizon, so that leaders change often, and long compared
+/// with the delays of [`Conditions`], so that a healed cluster can keep its leader.
 pub(super) const TIMING: Timing = Timing {
     heartbeat: Duration::from_millis(30),
     election_min: Duration::from_millis(150),
     election_max: Duration::from_millis(300),
 };
 
-/// [`Variation::doubts_answers`] in words.
+/// The sentence for [`Variation::doubts_answers`] in a schedule file.
 pub(super) const DOUBTS_ANSWERS: &str = "when an acknowledged write is on too few disks: crash all replicas, and restart the ones that have it last";
-/// [`Variation::is_wide`] in words.
+/// The sentence for [`Variation::is_wide`] in a schedule file.
 pub(super) const ASKS_ANY_REPLICA: &str = "clients ask any replica";
 
-/// What a schedule is drawn from.
+/// The parameters from which a schedule is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Plan {
-    /// Decides everything else. The same seed of the same plan gives the same schedule.
+    /// The seed of all random choices. The same plan with the same seed gives the same schedule.
     pub seed: u64,
     /// Size of the cluster.
     pub replicas: usize,
-    /// Commands that clients send.
+    /// The number of commands that clients send.
     pub commands: usize,
-    /// How long faults go on, in milliseconds of virtual time.
+    /// The length of the period with faults, in milliseconds of virtual time.
     pub horizon_ms: u64,
     /// Whether links always keep order, as TCP does; otherwise they do for one seed in four.
     pub fifo: bool,
-    /// Byzantine replicas, from some time on and to the end of the run.
+    /// The number of replicas that become Byzantine at some time during the run.
     pub liars: usize,
-    /// Their possible behaviours: those that the protocol's descriptor lists.
+    /// The possible behaviours of Byzantine replicas, as listed in the protocol's descriptor.
     #[serde(skip)]
     pub behaviours: &'static [Behaviour],
 }
@@ -65,7 +65,7 @@ impl Default for Plan {
 pub struct Conditions {
     /// One-way delay, in microseconds.
     pub delay_us: u64,
-    /// Added to it, uniform from zero to this.
+    /// The largest extra delay. The extra delay is uniformly distributed from zero to this value.
     pub jitter_us: u64,
     /// Share of messages lost.
     pub loss: f64,
@@ -75,55 +75,55 @@ pub struct Conditions {
     pub fifo: bool,
 }
 
-/// One run, complete. Times are in microseconds.
+/// The complete description of one run. Times are in microseconds.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Timeline {
-    /// Seed of the links' and the replicas' own random numbers.
+    /// The seed for the random numbers of links and replicas.
     pub(super) seed: u64,
     pub(super) replicas: usize,
-    /// Links without faults.
+    /// The condition of links without faults.
     pub(super) conditions: Conditions,
-    /// What a flush of the log takes: what is written meanwhile is lost in a crash.
+    /// The duration of a log flush. A crash during that time loses the data being written.
     pub(super) fsync_us: u64,
-    /// How much faster than true each replica's clock runs.
+    /// The amount by which each replica's clock runs faster than true time.
     pub(super) clock_skew_ppm: Vec<i64>,
     /// Times at which clients send a command, ascending; the first is command 0.
     pub(super) commands_us: Vec<u64>,
-    /// In order of time.
+    /// The events, in order of time.
     pub(super) events: Vec<Timed>,
-    /// When all faults end.
+    /// The time at which all faults end.
     pub(super) horizon_us: u64,
-    /// Faults that wait for their moments, in their order.
+    /// The faults that wait for decisive moments, in order.
     pub(super) strikes: Vec<Strike>,
-    /// None for a plain schedule.
+    /// The extras of a varied schedule, or `None` for a plain schedule.
     pub(super) variation: Option<Variation>,
 }
 
-/// What a varied schedule has besides its faults.
+/// The properties of a varied schedule besides its faults.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Variation {
     /// Drawn values of tunables.
     pub(super) settings: BTreeMap<String, f64>,
-    /// Whether all replicas crash when a write is acknowledged that too few disks seem to hold.
+    /// Whether all replicas crash when an acknowledged write appears to be on too few disks.
     pub(super) doubts_answers: bool,
-    /// Whether it is of the wide series, whose clients also send writes to replicas that don't lead.
+    /// Whether the schedule is a wide one, whose clients also send writes to followers.
     pub(super) is_wide: bool,
     pub(super) ending: Ending,
 }
 
-/// What is demanded after the faults. All replicas always have to recover.
+/// The checks after the faults. All replicas must recover in every case.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Ending {
     #[default]
     Recovery,
-    /// Before that, as many replicas as may fail stay down.
+    /// Before the recovery, as many replicas as may fail stay down.
     BareMajority,
-    /// After that, a new cluster's memory has to stay bounded.
+    /// After the recovery, a new cluster's memory must stay bounded.
     LongRun,
 }
 
 impl Ending {
-    /// Those that a file has to say, with their sentences.
+    /// The endings that a schedule file states explicitly, with their sentences.
     pub(super) const SAID: [(Ending, &str); 2] = [
         (Ending::BareMajority, "at the end, only a bare majority runs at first"),
         (Ending::LongRun, "at the end, a long run shows whether memory stays bounded"),
@@ -131,7 +131,7 @@ impl Ending {
 }
 
 impl Variation {
-    /// What it says beside its settings.
+    /// Returns the sentences that describe the variation, apart from its settings.
     pub(super) fn sentences(&self) -> impl Iterator<Item = &'static str> {
         let endings = Ending::SAID.map(|(ending, sentence)| (ending == self.ending, sentence));
         let all = [(self.doubts_answers, DOUBTS_ANSWERS), (self.is_wide, ASKS_ANY_REPLICA)]
@@ -150,7 +150,7 @@ impl Timeline {
         self.variation.as_ref().map_or(Ending::Recovery, |variation| variation.ending)
     }
 
-    /// The replicas that become Byzantine at some time.
+    /// Returns the replicas that become Byzantine at some time.
     pub(super) fn byzantine(&self) -> BTreeSet<ReplicaId> {
         let corrupted = |timed: &Timed| match timed.event {
             Event::Fault(Fault::Corrupt(replica, _)) => Some(replica),
@@ -159,14 +159,14 @@ impl Timeline {
         self.events.iter().filter_map(corrupted).collect()
     }
 
-    /// The given settings with those that were drawn.
+    /// Returns the given settings merged with the drawn ones.
     pub(super) fn settings(&self, protocol: &Descriptor, given: &Settings) -> Settings {
         let drawn = self.variation.iter().flat_map(|variation| variation.settings.clone());
         let all = drawn.chain(given.values().clone()).collect();
         Settings::checked(all, protocol).unwrap_or_else(|_| given.clone())
     }
 
-    /// The cluster that the schedule runs on.
+    /// Returns the specification of the simulated cluster.
     pub(super) fn spec(&self, settings: &Settings) -> SimulationSpec {
         let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.conditions;
         let delay = Duration::from_micros(delay_us);
@@ -176,7 +176,7 @@ impl Timeline {
             timing: TIMING.set_by(settings),
             settings: settings.clone(),
             links: vec![vec![link; self.replicas]; self.replicas],
-            // An answer is the moment of its commit where strikes wait for it.
+            // Varied schedules have no client delay, so that a strike sees an answer at the moment of its commit.
             client_delays: vec![if self.variation.is_some() { Duration::ZERO } else { delay }; self.replicas],
             costs: Costs { fsync_ns: self.fsync_us as f64 * 1e3, ..Costs::default() },
             durable: true,
@@ -185,7 +185,7 @@ impl Timeline {
         }
     }
 
-    /// Events, strikes and commands together: what shrinking makes fewer.
+    /// Returns the number of events, strikes and commands, which shrinking reduces.
     pub(super) fn size(&self) -> usize {
         self.events.len() + self.strikes.len() + self.commands_us.len()
     }

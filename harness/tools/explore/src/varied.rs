@@ -1,8 +1,9 @@
-//! Varied schedules: the seed also decides the size of the cluster, its settings and its load, and faults strike at decisive
-//! moments. Each seed leaves most kinds of faults out (swarm testing, Groce et al., 2012), so that the others come often.
+//! Varied schedules: the seed also decides the size of the cluster, its settings and its load, and faults strike at
+//! decisive moments. Each seed leaves most kinds of faults out (swarm testing, Groce et al., 2012), so that the others
+//! come often.
 //!
-//! Plain and varied schedules use separate series of seeds, so that a recorded seed keeps its meaning. The released `Schedule`
-//! has no fields for strikes or settings, so a shrunk varied schedule is reported as text.
+//! Plain and varied schedules use separate series of seeds, so that a recorded seed keeps its meaning. The released
+//! `Schedule` has no fields for strikes or settings, so a shrunk varied schedule is reported as text.
 
 use std::collections::BTreeMap;
 
@@ -20,16 +21,16 @@ use super::panics;
 use super::strike::{Blow, Moment, Strike};
 use super::timeline::{Plan, TIMING, Timeline, Variation};
 
-/// Sizes of clusters, the usual ones more often.
+/// The cluster sizes to draw from. Common sizes are repeated to make them more likely.
 const SIZES: [usize; 12] = [1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
 const HORIZON_MS: u64 = 3_000;
-/// More than fit into the horizon of most schedules.
+/// The number of strikes, which is more than fit into the horizon of most schedules.
 const STRIKES: usize = 40;
 /// The stream of random numbers that plain schedules do not use.
 const STREAM: u64 = 4;
 
 impl Timeline {
-    /// Draws a varied schedule. It keeps the settings that are given, and the size if one is.
+    /// Draws a varied schedule. Given settings and a given cluster size are kept.
     pub(super) fn varied(
         protocol: &dyn Protocol,
         settings: &Settings,
@@ -39,7 +40,7 @@ impl Timeline {
         let descriptor = protocol.descriptor();
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         random.set_stream(STREAM);
-        // Drawn also where it is given, so that naming the drawn size changes nothing.
+        // Draw a size even if one is given, so that passing the drawn size explicitly gives the same schedule.
         let drawn_size = size(&descriptor, settings, &mut random);
         let replicas = replicas.unwrap_or(drawn_size);
         let behaviours = descriptor.particulars.behaviours;
@@ -51,7 +52,8 @@ impl Timeline {
             Plan { seed, replicas, commands, horizon_ms: HORIZON_MS, fifo, liars: byzantine, behaviours };
 
         let mut timeline = Timeline::of(protocol, settings, &plan, seed);
-        // A strike has to come before the messages of its moment arrive, so the cluster is looked at once in each delay.
+        // A strike must happen before the messages of its moment arrive, so the cluster is inspected once per link
+        // delay.
         timeline.conditions.delay_us = random.random_range(1_000..=4_000);
         // With one command in each batch, slower disks would overload the cluster.
         timeline.fsync_us = random.random_range(500..=6_000);
@@ -72,7 +74,8 @@ impl Timeline {
         let doubts_answers = can_fail && byzantine == 0 && random.random_bool(0.5);
         let mut drawn = tunables(&descriptor, settings, replicas, &mut random);
         if byzantine > 0 {
-            // Protocols that believe a snapshot for its copies stand still if a single honest replica is ahead of the others.
+            // Protocols that trust a snapshot only if several replicas have it stall when a single honest replica is
+            // ahead of the others.
             drawn.remove(StorageSpec::COMPACTION.name);
         }
         timeline.variation = Some(Variation { doubts_answers, ..Variation::default() });
@@ -80,7 +83,8 @@ impl Timeline {
         timeline
     }
 
-    /// Takes these as its drawn settings, unless the library refuses them, as it may although its descriptor allows them.
+    /// Uses `drawn` as the schedule's settings, unless the library rejects them, which can happen even if its
+    /// descriptor allows them.
     pub(super) fn try_settings(
         &mut self,
         protocol: &dyn Protocol,
@@ -90,7 +94,7 @@ impl Timeline {
         let mut tried = self.clone();
         tried.variation.get_or_insert_default().settings = drawn;
         let spec = tried.spec(&tried.settings(&protocol.descriptor(), given));
-        // A panic is for the run to report.
+        // Keep settings that cause a panic, so that the run reports it.
         if !panics::catch(|| protocol.simulate(&spec).is_err()).unwrap_or(false) {
             *self = tried;
         }
@@ -109,7 +113,7 @@ fn allows(protocol: &Descriptor, settings: &Settings, replicas: usize) -> bool {
         && (protocol.quorums)(replicas, settings).is_ok()
 }
 
-/// Values for some of the tunables that are not given.
+/// Draws values for some of the tunables that are not given.
 fn tunables(
     protocol: &Descriptor,
     given: &Settings,
@@ -129,7 +133,8 @@ fn tunables(
     all
 }
 
-/// A value that leads into rare code; none for tunables that may change what the protocol promises.
+/// Draws a value that exercises rarely used code. Returns `None` for tunables that may change the protocol's
+/// guarantees.
 fn unusual_value(tunable: &Tunable, random: &mut ChaCha8Rng) -> Option<f64> {
     let (least, factor) = (tunable.range.0, *[1.0, 1.0, 2.0, 4.0].choose(random)?);
     let tiny = if least > 0.0 { least * factor } else { factor - 1.0 };
@@ -137,11 +142,11 @@ fn unusual_value(tunable: &Tunable, random: &mut ChaCha8Rng) -> Option<f64> {
     Some(match tunable.role {
         Role::BatchSize | Role::Window | Role::SnapshotInterval => tiny,
         _ if is(&StorageSpec::COMPACTION) => tiny,
-        // Candidates meet in one term.
+        // A narrow range of timeouts makes candidates compete in the same term.
         Role::ElectionMax => 1.2 * TIMING.election_min.as_millis() as f64,
         _ if is(&Operation::LOG_READS) => 1.0,
         _ if is(&Operation::READ_PERCENT_OF_LOG) => *[0.0, 10.0, 80.0].choose(random)?,
-        // Without it, flushes queue up faster than disks take them.
+        // Without group commit, flushes queue up faster than the disks complete them.
         Role::GroupCommit => return None,
         _ if tunable.trades.is_some() => return None,
         Role::MinimumBatch => least + factor,
@@ -150,11 +155,11 @@ fn unusual_value(tunable: &Tunable, random: &mut ChaCha8Rng) -> Option<f64> {
     })
 }
 
-/// Strikes of a few kinds, at a few kinds of moments.
+/// Draws strikes from a few kinds of faults and a few kinds of moments.
 fn strikes(protocol: &dyn Protocol, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<Strike> {
     use Blow::{Crash, Isolate, IsolateWith, Operator, Pause, Reboot, RebootAll};
     let mut blows = vec![Isolate, Isolate, Crash, Crash, IsolateWith(0), Reboot, RebootAll, Pause];
-    // With fewer members fewer Byzantine replicas would be tolerated.
+    // Removing members would reduce the number of Byzantine replicas that the cluster tolerates.
     let tasks = Task::ALL.into_iter().filter(|task| plan.liars == 0 && task.is_supported(protocol));
     blows.extend(tasks.map(|task| Operator(task, 0)));
     let (kinds_of_blows, kinds_of_moments) = (random.random_range(1..=4), random.random_range(1..=3));

@@ -1,5 +1,5 @@
-//! What is known of a run while it goes on: its violations, and on request all that led to the first one. It outlasts a panic of
-//! the protocol.
+//! Collects the violations of a run and, on request, the history up to the first one. The collected data survives a
+//! panic of the protocol.
 
 use std::sync::Arc;
 
@@ -16,13 +16,13 @@ use super::situation::Situation;
 /// A history ends after this many entries, which take some tens of megabytes.
 pub(super) const MOST_ENTRIES: usize = 300_000;
 
-/// Who is to blame for a violation.
+/// The part of a run that is responsible for a violation.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) enum Blame {
-    /// It shows only in the state of the whole cluster.
+    /// The violation shows only in the state of the whole cluster.
     #[default]
     Nobody,
-    /// The last thing that this replica did.
+    /// The last step of this replica.
     Replica(ReplicaId),
     /// These steps.
     Steps(Vec<Seen>),
@@ -30,17 +30,17 @@ pub(super) enum Blame {
 
 pub(super) struct Watch {
     pub(super) witness: Witness,
-    /// None until the cluster's load is known.
+    /// The invariant checker, or `None` until the workload is known.
     pub(super) invariants: Option<Invariants>,
-    /// The first of each promise.
+    /// The first violation of each guarantee.
     pub(super) violations: Vec<Violation>,
-    /// For the first violation.
+    /// The cause of the first violation.
     pub(super) blame: Blame,
-    /// Everything up to the first violation; none where nobody asked for it.
+    /// The history up to the first violation, if it was requested.
     pub(super) history: Option<Vec<Entry>>,
     /// The situation at each moment with faults, up to the first violation.
     pub(super) situations: Vec<(Time, Situation)>,
-    /// The schedule as a watchdog sees it, while replicas run.
+    /// The schedule's registration with the watchdog, while replicas run.
     pub(super) running: Option<Arc<Running>>,
 }
 
@@ -79,7 +79,7 @@ impl Watch {
         }
     }
 
-    /// Enters something into the history, if one is kept.
+    /// Adds an entry to the history, if one is kept.
     pub(super) fn note(&mut self, at: Time, what: impl FnOnce() -> Happened) {
         let is_open = |history: &&mut Vec<Entry>| self.violations.is_empty() && history.len() < MOST_ENTRIES;
         if let Some(history) = self.history.as_mut().filter(is_open) {
@@ -87,7 +87,7 @@ impl Watch {
         }
     }
 
-    /// Events of one instant share an entry.
+    /// Records an event and the situation before it. Events of one instant share an entry.
     pub(super) fn note_event(&mut self, at: Time, event: Event, before: Situation) {
         if self.violations.is_empty() && self.situations.last().is_none_or(|(then, _)| *then != at) {
             self.situations.push((at, before));

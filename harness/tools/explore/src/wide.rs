@@ -1,5 +1,6 @@
-//! Wide schedules: varied ones that also turn on the [rare settings](Protocol::rare_settings) of an adapter, send writes to
-//! followers, cut a leader off together with its learners, and end with a bare majority. A few are a long run instead.
+//! Wide schedules: varied ones that also turn on the [rare settings](Protocol::rare_settings) of an adapter, send
+//! writes to followers, cut a leader off together with its learners, and end with a bare majority. A few are a long run
+//! instead.
 //!
 //! They are a series of their own, so that the seeds of varied schedules keep their meaning.
 
@@ -16,12 +17,13 @@ use super::timeline::{Ending, Plan, Timeline, Variation};
 
 /// The stream of random numbers that other schedules do not use.
 const STREAM: u64 = 5;
-/// A long run takes as long as hundreds of other schedules, and goes nearly the same way under every seed.
+/// One seed in this many is a long run. A long run takes as long as hundreds of other schedules, and is nearly the same
+/// for every seed.
 const ONE_LONG_RUN_IN: u64 = 1_000;
 pub(super) const FIRST_LONG_RUN: u64 = 99;
-/// Voters that are left beside lasting learners, at least: with fewer, the others could elect no leader.
+/// The fewest voters that remain beside permanent learners. With fewer, the other voters could not elect a leader.
 const FEWEST_VOTERS: usize = 3;
-/// When replicas become learners: after the first election.
+/// The time at which replicas become learners, after the first election.
 const LEARNERS_FROM_US: u64 = 100_000;
 /// Long enough for the other voters to elect a leader and to commit, while reads still reach the old one.
 const LONG_CUT_US: u64 = 900_000;
@@ -31,7 +33,7 @@ pub(super) fn is_long_run(seed: u64) -> bool {
 }
 
 impl Timeline {
-    /// Draws a wide schedule. It keeps the settings that are given, and the size if one is.
+    /// Draws a wide schedule. Given settings and a given cluster size are kept.
     pub(super) fn wide(
         protocol: &dyn Protocol,
         settings: &Settings,
@@ -52,7 +54,8 @@ impl Timeline {
         let variation = timeline.variation.get_or_insert_default();
         (variation.is_wide, variation.ending) = (true, Ending::BareMajority);
         if descriptor.fault_model == FaultModel::Byzantine {
-            // Protocols that believe a snapshot for its copies stand still if a single running replica is ahead of the others.
+            // Protocols that trust a snapshot only if several replicas have it stall when a single running replica is
+            // ahead of the others.
             variation.settings.remove(StorageSpec::COMPACTION.name);
         }
         let mut drawn = variation.settings.clone();
@@ -77,7 +80,8 @@ impl Timeline {
         timeline
     }
 
-    /// Makes the last replicas learners for all the time, and has every other strike cut its replica off together with them.
+    /// Makes the last replicas permanent learners, and changes every second strike to cut its replica off together with
+    /// them.
     fn keep_learners(&mut self, learners: u32) {
         let changes_members = |task| matches!(task, Task::Add | Task::Remove);
         self.events.retain(|timed| !matches!(timed.event, Event::Operator(task, _) if changes_members(task)));
@@ -95,7 +99,8 @@ impl Timeline {
             .for_each(|strike| strike.blow = Blow::IsolateWithLast(learners));
     }
 
-    /// Keeps only the strikes that cut a replica off with the learners, aims them at the leader, and lets each last.
+    /// Keeps only the strikes that cut a replica off with the learners, aims them at the leader, and makes each outlast
+    /// an election.
     fn outlast_elections(&mut self) {
         self.strikes.retain(|strike| matches!(strike.blow, Blow::IsolateWithLast(_)));
         for (index, strike) in self.strikes.iter_mut().enumerate() {

@@ -1,5 +1,5 @@
-//! Parts of a measurement, in processes of their own: an executable of a suite that is started as a
-//! [child](consensus_bench_data::child) measures what it is asked, whatever its own arguments are.
+//! Runs parts of a measurement in child processes. A suite's executable that is started as a
+//! [child](consensus_bench_data::child) ignores its arguments and answers the parent's request.
 
 use std::process::ExitCode;
 
@@ -20,7 +20,7 @@ use crate::pair::{measure_row_block, sample_block};
 use crate::part::Part;
 use crate::turns::take_part;
 
-/// Why a child has no answer.
+/// The reason why a child process could not answer.
 #[derive(Debug, Error)]
 enum NoAnswer {
     #[error("the request: {0}")]
@@ -47,8 +47,8 @@ impl NoAnswer {
     }
 }
 
-/// Answers and gives the exit code, if this process was started for that; none when it was not, and everything goes
-/// on as usual. Every entry point calls it before it looks at its arguments, with all protocols that it has.
+/// Answers the parent's request and returns the exit code, or returns `None` if this process was not started as a
+/// child. Every entry point calls this with all its protocols before it parses its arguments.
 pub fn take_over(suite: &Suite) -> Option<ExitCode> {
     std::env::var_os(VARIABLE)?;
     Some(match answer(suite) {
@@ -65,7 +65,7 @@ pub fn take_over(suite: &Suite) -> Option<ExitCode> {
 
 fn answer(suite: &Suite) -> Result<String, NoAnswer> {
     let mut question = String::new();
-    // One line: who takes turns reads more after it.
+    // Read only one line, because a child that takes turns reads further input later.
     std::io::stdin().read_line(&mut question)?;
     Ok(match serde_json::from_str(&question)? {
         Part::Protocols => {

@@ -1,4 +1,4 @@
-//! Judging a change of consensus-bench: pairs of builds, and the gate.
+//! The tools of consensus-bench that judge a change: paired comparisons of builds, and the gate.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 

@@ -1,5 +1,5 @@
-//! Long lives in processes of their own. A library's global state and the allocator's would otherwise carry over from one life to
-//! the next, and move its pauses.
+//! Runs each long life in its own process. Otherwise the global state of a library or the allocator would carry over
+//! from one life to the next, and move its pauses.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::part::{AskedLife, Part};
 
-/// A life that takes this many times its own limit, and this long besides, hangs. It may share its core with many others.
+/// A life times out after this multiple of its own limit plus `BESIDES`. It may share its core with many other lives.
 const TIMES_THE_LIMIT: f64 = 20.0;
 const BESIDES: Duration = Duration::from_secs(120);
 
@@ -25,13 +25,13 @@ const BESIDES: Duration = Duration::from_secs(120);
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Lived {
     pub(crate) life: Life,
-    /// The samples of the profiled slices.
+    /// The number of samples in the profiled slices.
     pub(crate) samples: u64,
-    /// Those within each of the author's functions.
+    /// The number of samples within each function of the code under test.
     pub(crate) within: BTreeMap<String, u64>,
 }
 
-/// Runs a job with each of its simulated lives in a child of this program, and any other job as usual.
+/// Runs a job, with each of its simulated lives in a child process. A job without lives runs as usual.
 pub fn run_with_fresh_lives(job: &Job, folder: &Path, progress: &Progress) -> Row {
     job.run_lives(folder, progress, |span, slice| {
         let (protocol, settings, cluster) =
@@ -43,7 +43,7 @@ pub fn run_with_fresh_lives(job: &Job, folder: &Path, progress: &Progress) -> Ro
     })
 }
 
-/// Has a program run a life.
+/// Asks a program to run a life.
 pub(crate) fn ask_life(program: &Path, asked: AskedLife) -> Result<Lived, PartError> {
     let limit = BESIDES + Duration::from_secs_f64(TIMES_THE_LIMIT * asked.span.limit_s);
     ask(program, &Part::Life(Box::new(asked)), limit)
@@ -57,7 +57,7 @@ pub(crate) fn live_here(known: &Registration, asked: &AskedLife) -> Result<Lived
 fn live_on_this_thread(known: &Registration, asked: &AskedLife) -> Result<Lived, RunError> {
     let registration = Registration { settings: asked.settings.clone(), ..known.clone() };
     let (mut sampling, mut stacks) = (None, Vec::new());
-    // A life without a profile still has its numbers.
+    // Ignore profiling errors, because a life without a profile still has its numbers.
     let mut before_slice = |slice| match &asked.profiled {
         Some(slices) if slice == slices.start => sampling = ThreadSampling::start().ok(),
         Some(slices) if slice == slices.end => {

@@ -1,4 +1,4 @@
-//! What a process is asked that measures a part of something, as plain data: both sides of a question read it.
+//! The requests for child processes that measure a part of a run. Parent and child share these types.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,68 +13,69 @@ use consensus_bench_run::serve::{HostPart, ReplicaPart};
 use serde::{Deserialize, Serialize, Serializer};
 use serde_json::Value;
 
-/// What a child is asked.
+/// A request for a child process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "part", rename_all = "snake_case")]
 pub(crate) enum Part {
-    /// The names of its protocols, as a list.
+    /// Lists the names of the program's protocols.
     Protocols,
-    /// One block of a row, as a [`Block`](crate::pair::Block).
+    /// Measures one block of a row, and returns a [`Block`](crate::pair::Block).
     Block(Box<RowBlock>),
-    /// Where the CPU time of a block goes, by function. Earlier versions refuse it.
+    /// Profiles the CPU time of a block by function. Earlier versions refuse this.
     Profile { block: Box<RowBlock>, seconds: f64 },
-    /// One long life in virtual time, as [`Lived`](crate::life::Lived). Earlier versions refuse it.
+    /// Runs one long life in virtual time, and returns [`Lived`](crate::life::Lived). Earlier versions refuse this.
     Life(Box<AskedLife>),
-    /// The flushes in sequence of a protocol, as a number or none. Earlier versions refuse it.
+    /// Counts a protocol's sequential flushes, and returns an optional number. Earlier versions refuse this.
     Flushes { protocol: String },
-    /// Commits in virtual time for a tool that counts what they take, as [`CountedCommits`](consensus_bench_run::run::CountedCommits).
+    /// Runs commits in virtual time under a counting tool, and returns
+    /// [`CountedCommits`](consensus_bench_run::run::CountedCommits).
     Count(CountedWork),
-    /// Schedules of faults, and what they found.
+    /// Runs plain fault schedules, and returns their findings.
     Schedules(Schedules),
-    /// The same of varied schedules, which earlier versions refuse.
+    /// Runs varied schedules. Earlier versions refuse this.
     VariedSchedules(Schedules),
-    /// The same of wide schedules, likewise.
+    /// Runs wide schedules. Earlier versions refuse this.
     WideSchedules(Schedules),
-    /// One schedule, whose trace is written to a file. Only a program asks this of itself.
+    /// Runs one schedule, and writes its trace to a file. A program sends this only to itself.
     Trace(TraceRequest),
-    /// A whole run in blocks that wait for their turn, as [`Ended`](crate::turns::Ended).
+    /// Performs a whole run in interleaved blocks, and returns [`Ended`](crate::turns::Ended).
     Turns(Box<InTurns>),
-    /// One replica, which is served until the parent is gone.
+    /// Serves one replica until the parent exits.
     Replica(Box<ReplicaPart>),
-    /// The replicas of a host, likewise.
+    /// Serves the replicas of one host until the parent exits.
     Host(HostPart),
-    /// One generator of several of a load, likewise.
+    /// Serves one of several load generators until the parent exits.
     Generator(Box<GeneratorPart>),
 }
 
-/// A block of a row, for a process that may be of an earlier version.
+/// A request for a row's block. The child may be an earlier version.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct RowBlock {
     /// The protocol, by its name in the suite.
     pub(crate) protocol: String,
-    /// Values for its tunables, instead of those that it is registered with.
+    /// The values of tunables, which replace those of the protocol's registration.
     pub(crate) settings: BTreeMap<String, f64>,
-    /// The cluster. Only what is not the default is sent, so that a new key of scenarios does not end the use of
-    /// programs that don't know it.
+    /// The cluster. Only values that differ from the defaults are sent, so that older programs still work after
+    /// scenarios get a new key.
     #[serde(serialize_with = "without_defaults")]
     pub(crate) cluster: Scenario,
-    /// How it is loaded.
+    /// The load.
     pub(crate) load: BlockLoad,
-    /// Iterations of an empty loop that every commit costs more: a slow-down on purpose.
+    /// The iterations of an empty loop that are added to every commit, to inject a slow-down.
     #[serde(default)]
     pub(crate) burn: u64,
 }
 
-/// The load of a block with its length, as programs read it. Earlier versions know only the two loops.
+/// The load of a block and its length, as sent to programs. Earlier versions know only `Closed` and `Open`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum BlockLoad {
     /// This many clients, each with one request in flight, until this many commands are committed.
     Closed { clients: usize, commits: u64 },
-    /// The same while other processes share the core. Waits for the core do not count, and logs are kept in memory where that is
-    /// possible, so that only their CPU time shows.
+    /// A closed loop that shares its core with other processes. Waits for the core do not count. Logs are kept in
+    /// memory if possible, so that only their CPU time is measured.
     Saturated { clients: usize, commits: u64 },
-    /// So many requests a second for so long.
+    /// An open loop at this rate for this duration.
     Open { rate_per_s: f64, seconds: f64 },
     /// This many commits, after which the heap is read.
     Heap { commits: u64 },
@@ -83,7 +84,7 @@ pub(crate) enum BlockLoad {
 }
 
 impl BlockLoad {
-    /// A closed loop ends after these commits, and an open one after these seconds.
+    /// Creates a closed loop that ends after `commits`, or an open loop that ends after `seconds`.
     pub(crate) fn of(load: LoadKind, commits: u64, seconds: f64) -> BlockLoad {
         match load {
             LoadKind::Closed { clients } => BlockLoad::Closed { clients, commits },
@@ -92,7 +93,7 @@ impl BlockLoad {
     }
 }
 
-/// A long life that a program is to run.
+/// A request to run a long life.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct AskedLife {
     /// The protocol, by its name in the suite.
@@ -105,7 +106,7 @@ pub(crate) struct AskedLife {
     pub(crate) profiled: Option<Range<usize>>,
 }
 
-/// What a program is asked to commit while something counts.
+/// A request to run commits under a counting tool.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct CountedWork {
     /// The protocol, by its name in the suite.
@@ -113,26 +114,26 @@ pub(crate) struct CountedWork {
     pub(crate) commits: u64,
 }
 
-/// Seeded schedules of faults that a program is to run.
+/// A request to run seeded fault schedules.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Schedules {
     /// The protocol, by its name in the suite.
     pub(crate) protocol: String,
-    /// Byzantine replicas. Older programs know only the key `liars`.
+    /// The number of Byzantine replicas. Older programs know only the key `liars`.
     #[serde(rename = "liars")]
     pub(crate) byzantine: usize,
-    /// Seed of the first one; the others follow.
+    /// The seed of the first schedule. Later schedules count up from it.
     pub(crate) first_seed: u64,
     pub(crate) count: u64,
 }
 
-/// What a child is to run.
+/// A request to run a scenario in interleaved blocks.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct InTurns {
     pub(crate) protocol: String,
     pub(crate) settings: BTreeMap<String, f64>,
     pub(crate) scenario: Scenario,
-    /// Where histograms and logs go.
+    /// The folder for histograms and logs.
     pub(crate) folder: PathBuf,
 }
 
@@ -145,7 +146,7 @@ fn without_defaults<S: Serializer>(scenario: &Scenario, serializer: S) -> Result
     value.serialize(serializer)
 }
 
-/// Drops what both have, at every depth.
+/// Removes the entries of `value` that equal those of `usual`, recursively.
 fn drop_equal(value: &mut Value, usual: &Value) {
     if let (Value::Object(value), Value::Object(usual)) = (value, usual) {
         value.retain(|key, value| usual.get(key) != Some(value));

@@ -1,5 +1,5 @@
-//! What may keep a change out: a file of TOML, committed beside the gate, read as plain data and checked before
-//! anything runs.
+//! The policy that says which findings block a change. It is a committed TOML file, which is parsed and validated
+//! before anything runs.
 
 mod scenarios;
 mod workspace;
@@ -23,7 +23,7 @@ use crate::report::{Effect, Tier};
 
 /// The policy that ships with the harness, for workspaces without one of their own.
 const SHIPPED: &str = include_str!("../policy.toml");
-/// A week: longer than anything takes that is judged here.
+/// A week, which is longer than any gate takes.
 const UNLIMITED_MINUTES: f64 = 10_080.0;
 
 /// A policy. Keys that are left out have the values of the file that ships with the harness.
@@ -186,22 +186,22 @@ pub struct Rule {
     pub at_least: Option<f64>,
 }
 
-/// What a policy says about one metric.
+/// The settings that a policy gives one metric.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Ruling {
-    /// What a change does.
+    /// The effect of a finding.
     pub effect: Effect,
     /// Tolerated relative change.
     pub tolerance: f64,
-    /// Who answers for it.
+    /// The person or team responsible for the metric.
     pub owner: Option<String>,
-    /// Not above this.
+    /// The upper threshold.
     pub at_most: Option<f64>,
-    /// Not below this.
+    /// The lower threshold.
     pub at_least: Option<f64>,
 }
 
-/// Why a policy is not usable. One line that names the file, the key and the remedy.
+/// The reason why a policy is not usable. The message is one line with the file, the key and the remedy.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum PolicyError {
@@ -212,7 +212,7 @@ pub enum PolicyError {
     #[error("policy {}: {reason}", path.display())]
     NotUnderstood {
         path: PathBuf,
-        /// What and where, on one line.
+        /// The error and its location, on one line.
         reason: String,
     },
     /// A value is outside its range.
@@ -221,15 +221,15 @@ pub enum PolicyError {
         path: PathBuf,
         key: String,
         value: f64,
-        /// What it may be.
+        /// The allowed range.
         allowed: &'static str,
     },
-    /// A rule says nothing, or what its tier can't do.
+    /// A rule is invalid, has no effect, or does not fit its tier.
     #[error("policy {}: rule {number}: {reason}", path.display())]
     Rule {
         path: PathBuf,
         number: usize,
-        /// What is wrong with it.
+        /// The problem with the rule.
         reason: String,
     },
 }
@@ -239,7 +239,7 @@ fn anything() -> String {
 }
 
 impl Policy {
-    /// The policy that ships with the harness.
+    /// Returns the policy that ships with the harness.
     pub fn shipped() -> Result<Policy, PolicyError> {
         Policy::parse(Path::new("policy.toml"), "")
     }
@@ -251,14 +251,14 @@ impl Policy {
         Policy::parse(path, &text)
     }
 
-    /// Understands the text of a policy, over the shipped one.
+    /// Parses a policy. Omitted keys take their values from the shipped policy.
     pub fn parse(path: &Path, text: &str) -> Result<Policy, PolicyError> {
         let not_understood = |reason| PolicyError::NotUnderstood { path: path.into(), reason };
         let table = |text: &str| text.parse().map_err(|error| not_understood(text::one_line(&error, text)));
         let own: Table = table(text)?;
         let mut whole: Table = table(SHIPPED)?;
         let shipped = whole.clone();
-        // What ships for one metric is not an exception to what someone says of the whole tier.
+        // A tolerance that the user sets for the whole tier also replaces the shipped tolerances of single metrics.
         if own.get("paired").is_some_and(|paired| paired.get("tolerance").is_some())
             && let Some(Value::Array(rules)) = whole.get_mut("rule")
         {
@@ -275,7 +275,7 @@ impl Policy {
         }
         let read = |table: Table| -> Result<Policy, PolicyError> {
             table.try_into().map_err(|error: toml::de::Error| {
-                // Without a place in the text, which is not whole; it names the key instead.
+                // The merged table has no positions in the text, so the error names the key instead.
                 let reason = printable(&error.to_string()).split_whitespace().collect::<Vec<_>>().join(" ");
                 not_understood(reason + &text::remedy::<Policy>(&error, text))
             })
@@ -287,8 +287,8 @@ impl Policy {
         Ok(policy)
     }
 
-    /// What is built and counted here, with nothing tolerated and all the time that it takes: by what rules a change is shown
-    /// to be faster, and safe under so many schedules.
+    /// Returns the policy for a proof with `schedules` schedules. It builds and counts the same as this policy, with no
+    /// tolerance for counts or CPU time, and no time limit.
     pub(crate) fn to_prove(&self, schedules: u64) -> Result<Policy, PolicyError> {
         let shipped = Policy::shipped()?;
         let any_cpu_time = Rule {
@@ -340,7 +340,7 @@ impl Policy {
         Ok(())
     }
 
-    /// What the policy says about a metric of a row in a tier.
+    /// Returns the policy's settings for a row's metric in a tier.
     pub fn ruling(&self, tier: Tier, row: &str, metric: &str) -> Ruling {
         let tolerance = match tier {
             Tier::Safety | Tier::Targets => 0.0,
@@ -359,8 +359,8 @@ impl Policy {
         ruling
     }
 
-    /// Refuses rules for metrics that there are not: a rule with a slip in its name would never say anything.
-    /// `known` are the rows and metrics of a tier.
+    /// Refuses rules for unknown metrics, because a rule with a typo would never apply. `known` are the rows and
+    /// metrics of the tier.
     pub fn check_names<'a>(
         &self,
         path: &Path,
@@ -378,7 +378,7 @@ impl Policy {
         Ok(())
     }
 
-    /// Refuses rules for protocols that there are not.
+    /// Refuses rules for unknown protocols.
     pub fn check_protocols(&self, path: &Path, names: &[&str]) -> Result<(), PolicyError> {
         for (number, rule) in self.numbered() {
             if !names.iter().any(|name| is_like(&rule.protocol, name)) {
@@ -390,19 +390,19 @@ impl Policy {
         Ok(())
     }
 
-    /// The numbers of those rules for all tiers that fit nothing of what is known.
+    /// Returns the numbers of the rules without a tier that match nothing in `known`.
     pub fn rules_without_effect(&self, known: &[(Tier, &str, &str)]) -> Vec<usize> {
         let fits = |rule: &Rule| known.iter().any(|(tier, row, metric)| rule.fits(*tier, row, metric));
         let without = self.numbered().filter(|(_, rule)| rule.tier.is_none() && !fits(rule));
         without.map(|(number, _)| number).collect()
     }
 
-    /// The file's own rules, counted from 1.
+    /// Returns the file's own rules, numbered from 1.
     fn numbered(&self) -> impl Iterator<Item = (usize, &Rule)> {
         self.rules.iter().enumerate().filter(|_| self.own_rules).map(|(index, rule)| (index + 1, rule))
     }
 
-    /// Whether a rule sets a target for some metric of a row.
+    /// Returns whether a rule sets a threshold for some metric of a row.
     pub(crate) fn has_target(&self, row: &str) -> bool {
         let is_target = |rule: &&Rule| rule.at_most.is_some() || rule.at_least.is_some();
         self.rules.iter().filter(is_target).any(|rule| rule.fits_row(row))
@@ -414,8 +414,8 @@ impl Policy {
         named.chain([""]).any(|metric| self.ruling(tier, row, metric).effect == Effect::Block)
     }
 
-    /// Whether a tier is to run at all: its section says so, or a rule for some of it. A broken promise is not a metric, so
-    /// of safety the section alone decides.
+    /// Returns whether a tier runs, which its section or any of its rules can require. For the safety tier only the
+    /// section counts, because violations are not metrics.
     pub fn runs(&self, tier: Tier) -> bool {
         if tier == Tier::Safety {
             return self.safety.effect != Effect::Ignore;
@@ -438,7 +438,7 @@ impl Policy {
 }
 
 impl Ruling {
-    /// Whether there is a threshold.
+    /// Returns whether there is a threshold.
     pub fn is_target(&self) -> bool {
         self.at_most.is_some() || self.at_least.is_some()
     }
@@ -481,7 +481,8 @@ impl Rule {
         self.tier.is_none_or(|own| own == tier) && self.fits_row(row) && is_like(&self.metric, metric)
     }
 
-    /// Rows are `scenario/protocol`, with more after another slash where there are several seeds.
+    /// Returns whether the rule matches a row. Rows are named `scenario/protocol`, with a further part if there are
+    /// several seeds.
     fn fits_row(&self, row: &str) -> bool {
         let mut parts = row.split('/');
         let (scenario, protocol) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
@@ -489,7 +490,7 @@ impl Rule {
     }
 }
 
-/// Whether a name is like a pattern, in which `*` stands for anything.
+/// Returns whether a name matches a pattern, in which `*` matches anything.
 fn is_like(pattern: &str, name: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
     let Some(mut left) = name.strip_prefix(first) else { return false };

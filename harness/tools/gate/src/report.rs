@@ -1,5 +1,5 @@
-//! What a gate found, as plain data: the terminal, files for other tools and comments on pull requests are all
-//! made of it.
+//! The report of a gate, as plain data. Terminal output, files for other tools and pull request comments are all
+//! rendered from it.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 /// Version of the schema of [`GateReport`].
 pub const GATE_SCHEMA_VERSION: u32 = 1;
 
-/// In the reason of a finding, the lines after this are the steps that led to it.
+/// The marker in a finding's reason after which the steps that led to the finding are listed.
 pub(crate) const STORY: &str = "\n\nWhat happened:\n";
 
 /// A judged change.
@@ -66,10 +66,10 @@ pub enum Tier {
 }
 
 impl Tier {
-    /// All, in order.
+    /// All tiers, in order.
     pub const ALL: [Tier; 5] = [Tier::Safety, Tier::Exact, Tier::Instructions, Tier::Paired, Tier::Targets];
 
-    /// The name on the command line and in files.
+    /// Returns the name used on the command line and in files.
     pub fn name(self) -> &'static str {
         match self {
             Tier::Safety => "safety",
@@ -80,7 +80,7 @@ impl Tier {
         }
     }
 
-    /// 0 to 3: the lower, the less room for doubt.
+    /// Returns the tier's number, from 0 to 3. Lower tiers give more certain verdicts.
     pub fn number(self) -> u8 {
         match self {
             Tier::Safety => 0,
@@ -118,8 +118,7 @@ pub struct TierReport {
 }
 
 impl TierReport {
-    /// The same for those who rely on this tier: if it judged nothing, it has no verdict, which is not a
-    /// pass.
+    /// Returns the report for a tier that must give a verdict. If the tier judged nothing, it fails instead of passing.
     pub(crate) fn relied_on(self) -> TierReport {
         if self.judged > 0 || GateVerdict::of(std::slice::from_ref(&self)) != GateVerdict::Pass {
             return self;
@@ -134,7 +133,8 @@ impl TierReport {
 }
 
 impl GateReport {
-    /// The same where every tier was asked for by name.
+    /// Returns the report with every tier that judged nothing marked as failed. This is for tiers that were requested
+    /// by name.
     pub fn relied_on(self) -> GateReport {
         let tiers: Vec<TierReport> = self.tiers.into_iter().map(TierReport::relied_on).collect();
         GateReport { verdict: GateVerdict::of(&tiers), tiers, ..self }
@@ -195,7 +195,7 @@ pub struct Finding {
 }
 
 impl Finding {
-    /// About a row as a whole; passed until something else is said.
+    /// Creates a finding about a whole row, with the verdict `Passed`.
     pub fn about(row: &str, effect: Effect) -> Finding {
         Finding {
             row: row.into(),
@@ -239,7 +239,7 @@ pub enum FindingVerdict {
 }
 
 impl FindingVerdict {
-    /// The name in tables and files.
+    /// Returns the name used in tables and files.
     pub fn name(self) -> &'static str {
         match self {
             FindingVerdict::Unsafe => "unsafe",
@@ -315,8 +315,8 @@ pub enum GateVerdict {
 }
 
 impl GateVerdict {
-    /// The worst of what tiers found. A broken promise comes before a regression, and that before what is
-    /// merely missing, because it is the more certain news.
+    /// Returns the worst verdict of the tiers. A violation outranks a regression, which outranks a missing baseline,
+    /// because the more certain result takes precedence.
     pub fn of(tiers: &[TierReport]) -> GateVerdict {
         let of_tiers = tiers.iter().map(|tier| match &tier.status {
             TierStatus::Ran | TierStatus::NotRun { forbidden: false, .. } => GateVerdict::Pass,
@@ -339,7 +339,7 @@ impl GateVerdict {
         }
     }
 
-    /// The exit code; what is inconclusive fails only with `strict`.
+    /// Returns the exit code. An inconclusive verdict fails only with `strict`.
     pub fn exit_code(self, strict: bool) -> u8 {
         match self {
             GateVerdict::Pass => EXIT_OK,
@@ -352,7 +352,7 @@ impl GateVerdict {
         }
     }
 
-    /// The verdict as a headline.
+    /// Returns the verdict as a headline.
     pub fn headline(self) -> &'static str {
         match self {
             GateVerdict::Pass => "pass",
@@ -370,7 +370,7 @@ impl From<&Finding> for GateVerdict {
         match finding.verdict {
             FindingVerdict::Unsafe => GateVerdict::Unsafe,
             FindingVerdict::Regressed => GateVerdict::Regression,
-            // A count that is other than the committed one, even a better one, would hide the next change.
+            // Any count that differs from the committed one, even a better one, would hide the next change.
             FindingVerdict::Missing | FindingVerdict::Changed => GateVerdict::BaselineMissing,
             FindingVerdict::Inconclusive => GateVerdict::Inconclusive,
             FindingVerdict::Improved
@@ -414,7 +414,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_run_passes_only_where_the_policy_lets_it() {
+    fn skipped_tier_passes_only_if_the_policy_allows_it() {
         let not_run =
             |forbidden| tier(TierStatus::NotRun { reason: "no valgrind".into(), forbidden }, vec![]);
         assert_eq!(GateVerdict::of(&[not_run(false)]), GateVerdict::Pass);
@@ -424,13 +424,13 @@ mod tests {
         };
         assert_eq!(GateVerdict::of(&[failed(false, vec![])]), GateVerdict::ToolFailure);
         assert_eq!(GateVerdict::of(&[failed(true, vec![])]), GateVerdict::BaselineMissing);
-        // What another tier found is the more certain news.
+        // Another tier's violation takes precedence.
         let unsafe_tier = tier(TierStatus::Ran, vec![finding(FindingVerdict::Unsafe, Effect::Block)]);
         assert_eq!(GateVerdict::of(&[unsafe_tier, failed(true, vec![])]), GateVerdict::Unsafe);
     }
 
     #[test]
-    fn a_tier_that_was_relied_on_and_judged_nothing_does_not_pass() {
+    fn required_tier_that_judged_nothing_does_not_pass() {
         let judged = |judged, status| TierReport { judged, ..tier(status, vec![]) };
         let not_run = || TierStatus::NotRun { reason: "no valgrind".into(), forbidden: false };
         for (report, expected) in [
@@ -441,12 +441,12 @@ mod tests {
             let before = report.clone();
             let after = report.relied_on();
             assert_eq!(GateVerdict::of(std::slice::from_ref(&after)), expected, "{before:?}");
-            // Said twice it is the same.
+            // `relied_on` is idempotent.
             assert_eq!(after.clone().relied_on(), after);
         }
         let TierStatus::Failed { reason, .. } = judged(0, not_run()).relied_on().status else { panic!() };
         assert_eq!(reason, "it judged nothing: no valgrind");
-        // What a policy forbids stays a failure of the tool.
+        // A skip that the policy forbids remains a tool failure.
         let forbidden = judged(0, TierStatus::NotRun { reason: "no valgrind".into(), forbidden: true });
         assert_eq!(forbidden.clone().relied_on(), forbidden);
     }

@@ -1,10 +1,9 @@
-//! Protocols that are compared take turns: each has a cluster in its own process, and sends the same requests
-//! in short blocks, one after the other in an order that is drawn anew each round. Whatever the machine does
-//! meanwhile meets all of them alike.
+//! Interleaves the protocols of a comparison. Each has a cluster in its own process, and sends the same requests in
+//! short blocks, in an order that is shuffled each round. Noise on the machine thus affects all protocols equally.
 //!
-//! A child does what a run does otherwise, but waits before each block until it is told to continue. So
-//! nothing of the others is in its CPU time, its memory or its allocations; what stays are the heartbeats of
-//! clusters that wait.
+//! A child performs a normal run, but waits before each block until it is told to continue. Its CPU time, memory and
+//! allocations therefore include nothing of the other protocols. The only remaining interference is the heartbeats of
+//! waiting clusters.
 
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
@@ -31,28 +30,28 @@ use serde_json::json;
 
 use crate::part::{InTurns, Part};
 
-/// What a child says when it waits for its turn, and what it is answered.
+/// The line that a child prints when it waits for its turn, and the parent's reply.
 const WAITS: &str = "waits for its turn";
 const GO: &str = "go";
-/// How often a wait looks for an interrupt.
+/// The interval at which a wait checks for an interrupt.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Whether these pairs of one scenario can take turns: several protocols, and a load that may pause. An overload may
-/// not, and neither may what follows it. A ladder pauses between its probes.
+/// Returns whether these pairs of one scenario can be interleaved, which needs several protocols and a load that may
+/// pause. An overload and the phases after it may not pause. A ladder of rates pauses between its probes.
 pub fn can_take_turns(pairs: &[(String, Job)]) -> bool {
     let may_pause = |Job { pair: Pair { protocol, scenario, .. }, work, .. }: &Job| match work {
-        // Servers that wait are not idle enough to leave another one its highest rate.
+        // A waiting server is not idle enough to let another server reach its highest rate.
         Work::Throughput(_) => {
             !is_server(&**protocol) && scenario.hooks.is_empty() && scenario.network.base_port.is_none()
         }
         _ => scenario.can_take_turns(),
     };
-    // Several generators have their own agreement on when to send.
+    // Multiple generators coordinate their sending among themselves.
     pairs.len() > 1 && pairs.iter().all(|(_, job)| job.placement.generators.is_none() && may_pause(job))
 }
 
-/// Runs pairs of one scenario in turns, and gives each row with its pair's place. Whatever becomes of a child is in
-/// its result.
+/// Runs the pairs of one scenario interleaved, and returns each row with the index of its pair. A child's failure is
+/// recorded in its row.
 pub fn run_in_turns(pairs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
     let mut parties: Vec<Party<'_>> = pairs.iter().map(|(_, job)| Party::start(job, folder)).collect();
     progress.step("all clusters start");
@@ -67,7 +66,7 @@ pub fn run_in_turns(pairs: &[(String, Job)], folder: &Path, progress: &Progress)
             if party.result.is_none() {
                 progress.step(&format!("{}, round {}", party.job.pair.name, round + 1));
                 party.go();
-                // Its result, too, is worked out before the next one's turn.
+                // The child also computes its result before the next child's turn.
                 party.hear();
             }
         }
@@ -75,7 +74,7 @@ pub fn run_in_turns(pairs: &[(String, Job)], folder: &Path, progress: &Progress)
     parties.into_iter().enumerate().filter_map(|(place, party)| Some((place, party.result?))).collect()
 }
 
-/// A child from the parent's side.
+/// The parent's handle for a child.
 struct Party<'a> {
     job: &'a Job,
     progress: Progress,
@@ -86,7 +85,7 @@ struct Party<'a> {
 
 struct Running {
     child: Child,
-    /// Closed to ask the child to end.
+    /// The child's standard input. Closing it asks the child to end.
     orders: Option<ChildStdin>,
     lines: Receiver<String>,
 }
@@ -110,19 +109,19 @@ impl<'a> Party<'a> {
 
     fn go(&mut self) {
         let orders = self.running.as_mut().and_then(|running| running.orders.as_mut());
-        // A child that is gone says so by its silence.
+        // Ignore write errors: `hear` notices a child that has exited.
         orders.map(|orders| writeln!(orders, "{GO}").and_then(|()| orders.flush()).ok());
     }
 
     /// Waits until the child waits for its turn again, or has its result.
     fn hear(&mut self) {
         let Some(running) = &mut self.running else { return };
-        // A child has limits of its own, and says what it waited for; this one is for a process that hangs.
+        // A child has its own timeouts, with specific messages. This one is for a process that hangs.
         let limit = 3 * self.job.pair.longest();
         let mut deadline = Instant::now() + limit;
         loop {
             if interrupt::requested() && running.orders.take().is_some() {
-                // It keeps what it has; that takes no longer than a turn.
+                // The child finishes with its results so far, which takes no longer than a turn.
                 deadline = Instant::now() + limit;
             }
             match running.lines.recv_timeout(LOOK_EVERY) {
@@ -132,7 +131,7 @@ impl<'a> Party<'a> {
                         self.progress.take_over(seen);
                     } else if let Ok(Ended { result, served_nothing }) = serde_json::from_str(&line) {
                         self.result = Some(Row { served_nothing, ..self.job.row(result) });
-                        // It removes its logs, and ends.
+                        // The child removes its logs and exits.
                         running.child.wait().ok();
                         return self.running = None;
                     }
@@ -179,7 +178,7 @@ impl Running {
             .map_err(|error| error.to_string())?;
         let mut orders = child.stdin.take();
         if let Some(orders) = &mut orders {
-            // One that does not read it ends, and that is noticed.
+            // Ignore write errors: a child that does not read the request exits, which is noticed later.
             writeln!(orders, "{question}").ok();
         }
         let (sender, lines) = channel();
@@ -196,14 +195,14 @@ impl Running {
     }
 }
 
-/// What a child answers in the end: the parts of a row that its job does not say.
+/// A child's final answer: the parts of a row that its job does not determine.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Ended {
     result: ScenarioResult,
     served_nothing: bool,
 }
 
-/// The child's side: runs the pair, waiting for its turn before each block.
+/// Runs the pair in the child, waiting for its turn before each block.
 pub(crate) fn take_part(suite: &Suite, asked: InTurns) -> Result<Ended, SuiteError> {
     interrupt::listen_silently().ok();
     let InTurns { protocol, settings, scenario, folder } = asked;
@@ -220,7 +219,7 @@ pub(crate) fn take_part(suite: &Suite, asked: InTurns) -> Result<Ended, SuiteErr
     Ok(Ended { result: row.result, served_nothing: row.served_nothing })
 }
 
-/// Turns that the parent gives. It also hears how this load goes.
+/// The child's side of taking turns. It waits for the parent, and reports the load's progress to it.
 struct Told(Progress);
 
 impl Turns for Told {
@@ -228,7 +227,7 @@ impl Turns for Told {
         say!("{}", json!(self.0.seen()));
         say!("{WAITS}");
         let mut line = String::new();
-        // A parent that is gone, or has closed the pipe, wants no more.
+        // Stop if the parent has exited or closed the pipe.
         let reported = std::io::stdin().lock().read_line(&mut line).is_ok_and(|read| read > 0);
         if !reported {
             interrupt::request();

@@ -1,4 +1,4 @@
-//! What `explore` does with a finding: it writes it, shrinks it, tells its story, and runs its file again.
+//! The handling of findings in `explore`: writing, shrinking, explaining and replaying them.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,11 +19,11 @@ use crate::{Case, EXTENSION, Effort, Explained, ExploreError, FINDINGS, Hang, Se
 
 const EFFORT: Effort = Effort { runs: 1_500, events: 20_000_000 };
 
-/// What explains a finding.
+/// The files and the story that explain a finding.
 #[derive(Serialize)]
 pub(super) struct Files {
     schedule: PathBuf,
-    /// The cluster of that schedule.
+    /// The cluster size of the schedule.
     replicas: usize,
     settings: BTreeMap<String, f64>,
     diagram: Option<PathBuf>,
@@ -35,7 +35,7 @@ pub(super) struct Files {
 struct Replayed<'a> {
     protocol: &'a str,
     violations: Vec<Violation>,
-    /// Whether it was cut off at the limit of events.
+    /// Whether the run was cut off at the event limit.
     undecided: bool,
     /// The first difference from the situations that the file records.
     other_situation: Option<String>,
@@ -43,7 +43,8 @@ struct Replayed<'a> {
     files: Files,
 }
 
-/// Explains the first finding of each kind. All are written before the first is shrunk, so that Ctrl-C loses none.
+/// Explains the first finding of each kind. All schedules are written before shrinking starts, so that Ctrl-C loses
+/// none.
 pub(super) fn explain(
     search: &Search<'_>,
     registration: &Registration,
@@ -104,7 +105,8 @@ pub(super) fn explain(
     Ok(all)
 }
 
-/// Prints a hang with the file that repeats it, and returns the exit code. `replayed` is the file that it came from.
+/// Prints a hang with the command that replays it, and returns the exit code. `replayed` is the schedule file that was
+/// being replayed, if any.
 pub(super) fn report_hang(hang: &Hang, replayed: Option<&Path>, format: Format) -> u8 {
     let (name, violation) = (&hang.case.protocol, &hang.violation);
     let path = replayed.map_or_else(|| hang.write(&store().home.join(FINDINGS)), |path| Ok(path.into()));
@@ -124,7 +126,7 @@ pub(super) fn report_hang(hang: &Hang, replayed: Option<&Path>, format: Format) 
     EXIT_TOOL
 }
 
-/// Runs a file once on its own protocol, or on those that are named.
+/// Runs a schedule file once on each of `protocols`, or on the file's own protocol if none is named.
 pub(super) fn replay(
     suite: &Suite,
     path: &Path,
@@ -144,7 +146,7 @@ pub(super) fn replay(
         if let Some(what) = difference {
             return Err(Failure::tool(format!("{name}: the replay has no verdict, because {what}")));
         }
-        // Named after the file, so that an edited copy does not replace what explains the original.
+        // The output is named after the file, so that an edited copy does not overwrite the output of the original.
         let mut stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
         if *name != case.protocol {
             stem += &format!("-on-{}", name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"));
@@ -181,7 +183,7 @@ impl Files {
         Files { schedule, replicas, settings, diagram: None, trace: None, story: Vec::new() }
     }
 
-    /// Writes the diagram and the trace under the name `beside`, wherever the schedule is.
+    /// Writes the diagram and the trace under the name `beside`, which is independent of the path `schedule`.
     fn of(case: &Case, explained: &Explained, schedule: &Path, beside: &Path) -> Result<Files, Failure> {
         let written = explained.write(case, beside)?;
         let (diagram, trace) = written.map(|written| (written.diagram, written.trace)).unzip();

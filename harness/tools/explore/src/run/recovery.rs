@@ -1,4 +1,4 @@
-//! What a cluster owes when faults end: progress with a bare majority, and then the recovery of all replicas.
+//! The liveness checks after the faults end: progress with a bare majority, and then the recovery of all replicas.
 
 use std::time::Duration;
 
@@ -11,23 +11,23 @@ use crate::timeline::Timeline;
 
 /// Virtual time after the last fault within which every replica must have caught up and answer.
 const RECOVERY: Duration = Duration::from_secs(60);
-/// Commands sent after the last fault.
+/// The number of probes, which are commands sent after the last fault.
 const PROBES: u64 = 3;
-/// Before the first of them, so that they test a cluster that had time to find a leader.
+/// The pause before the first probe, which gives the cluster time to elect a leader.
 const CALM: Duration = Duration::from_secs(1);
-/// Probes of registers: only a read shows what a key holds in the end.
+/// The number of probes for registers, where only a read shows the final value of a key.
 const REGISTER_PROBES: u64 = 16;
 
 impl Run<'_> {
-    /// Crashes as many replicas as may fail, the leader first, and ends all other faults. The rest have to answer new commands.
-    /// Returns whether that was decided.
+    /// Crashes as many replicas as may fail, the leader first, and ends all other faults. The remaining replicas must
+    /// answer new commands. Returns whether the check reached a verdict.
     pub(super) fn keep_bare_majority(
         &mut self,
         schedule: &Timeline,
         tolerates: impl Fn(usize) -> usize,
     ) -> Result<bool, ExploreError> {
         let byzantine = schedule.byzantine();
-        // Which members the operator has got by now is open.
+        // It is unknown which of the operator's membership changes have taken effect by now.
         let may_fail = tolerates(schedule.replicas).min(tolerates(self.operator.fewest_members()));
         let mut up = Vec::from_iter(ReplicaId::all(schedule.replicas));
         up.rotate_left((schedule.seed % schedule.replicas as u64) as usize);
@@ -46,7 +46,7 @@ impl Run<'_> {
         let (mut probe_at, mut pause) = (self.simulation.now() + CALM, CALM);
         let (mut rounds, mut progress, mut extensions) = (Vec::new(), self.progress(), 0);
         while !self.is_at_limit() && self.watch.violations.is_empty() {
-            // Those that hear only now that a flush had failed.
+            // Restart replicas that learn only now that a flush had failed.
             up.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Restart(id))))?;
             self.simulation.run_until(self.simulation.now() + 10 * LOOK_EVERY);
             let (leader, now) = (self.look().leader.filter(|id| up.contains(id)), self.simulation.now());
@@ -61,11 +61,13 @@ impl Run<'_> {
                 // A replica that was removed would send clients to the crashed leader for ever.
                 (0..PROBES).for_each(|_| self.submit_to(leader, now));
             }
-            // With tiny batches on bad links, earlier commands can take longer, and clients repeat them faster than they commit.
+            // With tiny batches on bad links, earlier commands can take longer, and clients repeat them faster than
+            // they commit.
             if now >= end && std::mem::replace(&mut progress, self.progress()) != progress {
                 (end, extensions) = (now + RECOVERY, extensions + 1);
             } else if now >= end && extensions > 1 {
-                // It was still working after the first period. A new leader commits nothing until it has copied that backlog.
+                // The cluster was still making progress after the first period. A new leader commits nothing until it
+                // has replicated that backlog.
                 return Ok(false);
             } else if now >= end {
                 let down = Vec::from_iter(away.iter().map(ReplicaId::to_string)).join(", ");
@@ -78,14 +80,14 @@ impl Run<'_> {
         Ok(true)
     }
 
-    /// Commands that are acknowledged, and the most that a replica has applied.
+    /// Returns the number of acknowledged commands, and the most commands that any replica has applied.
     fn progress(&mut self) -> (u64, Option<u64>) {
         let applied = self.look().replicas.iter().map(|replica| replica.delivered).max();
         (self.acknowledged.len(), applied)
     }
 
-    /// Ends all faults, and waits until commands are answered and replicas stand at the same point. Returns
-    /// whether that was decided within the limit of events.
+    /// Ends all faults, and waits until commands are answered and all replicas have caught up. Returns whether the
+    /// check reached a verdict within the event limit.
     pub(super) fn recover(&mut self, schedule: &Timeline) -> Result<bool, ExploreError> {
         self.act(Event::Fault(Fault::Heal))?;
         self.operator.add_all();
@@ -100,7 +102,8 @@ impl Run<'_> {
         (0..probes).for_each(|_| self.submit(self.simulation.now()));
         let mut probe_again = self.simulation.now() + CALM;
         loop {
-            // Those that hear only now that a flush had failed. One that can't restart would be tried for ever.
+            // Restart replicas that learn only now that a flush had failed. Stop after a health violation, because a
+            // replica that can't restart would be retried for ever.
             let all = ReplicaId::all(schedule.replicas);
             for replica in all.filter(|_| !self.watch.breaks(Promise::Health)).collect::<Vec<_>>() {
                 self.act(Event::Fault(Fault::Restart(replica)))?;

@@ -1,4 +1,4 @@
-//! What is checked when a run has ended.
+//! The checks at the end of a run.
 
 use consensus_bench_run::safety::{self, Claims};
 use protocol_core::{AppliedLog, IdSet, Observation, ReplicaId, ReplicaStatus};
@@ -8,11 +8,12 @@ use crate::outcome::{Outcome, Promise};
 use crate::timeline::Timeline;
 
 impl Run<'_> {
-    /// The outcome without its violations, which the watch has.
+    /// Runs the final checks and returns the outcome. The violations are collected in the watch, not in the outcome.
     pub(super) fn judge(&mut self, schedule: &Timeline, is_cut_off: bool) -> Outcome {
         self.watch.catch_up();
         let (mut logs, observation) = (self.simulation.audit(), self.simulation.observe());
-        // A restart makes a Byzantine replica honest, and its library may then complain of what the replica itself had sent.
+        // A restart makes a Byzantine replica honest, and its library may then complain about messages that the replica
+        // itself had sent.
         let byzantine = schedule.byzantine();
         logs.retain(|(id, log)| !(byzantine.contains(id) && breaks_rules(log)));
         self.check_end(&logs, &observation, is_cut_off);
@@ -38,7 +39,7 @@ impl Run<'_> {
         }
         let acknowledged = if is_cut_off { IdSet::default() } else { self.acknowledged.clone() };
         let claims = Claims { submitted: self.submitted, acknowledged };
-        // Replicas that only lack the end of the log have lost nothing: that is the stall, which is reported already.
+        // Replicas that only lack the end of the log have lost nothing. That is a stall, which is already reported.
         let safety = match safety::check_unless_behind(logs, observation, &claims) {
             Ok(safety) => safety,
             Err(_) if self.watch.breaks(Promise::Liveness) || self.watch.breaks(Promise::Health) => return,

@@ -1,4 +1,4 @@
-//! The cells of the grid that virtual time fills: all counts, the outage and the flushes.
+//! The grid cells that come from virtual time: all counts, the outage and the flushes.
 
 use consensus_bench_compare::answer::{Basis, Cell};
 use consensus_bench_compare::{ComparedMetric, ComparedRow, Verdict};
@@ -14,7 +14,8 @@ use crate::report::{Effect, Finding, FindingVerdict};
 /// The rows in virtual time that belong to one line of the grid.
 pub(super) type Counted<'a> = [(&'a Row, &'a ComparedRow)];
 
-/// Whether any count has changed, and the most basic one that has; none without counts.
+/// Returns the cell that says whether any count has changed, and names the most basic one that has. Returns `None`
+/// without counts.
 pub(super) fn counts(line: &str, rows: &Counted) -> Option<Cell> {
     let all =
         Vec::from_iter(rows.iter().flat_map(|&(row, compared)| exact(compared).map(move |one| (row, one))));
@@ -26,7 +27,8 @@ pub(super) fn counts(line: &str, rows: &Counted) -> Option<Cell> {
     Some(Cell::new(line, "counts", verdict, Basis::Counts { cause }))
 }
 
-/// Returns the cells of the outage after the leader's crash and of the flushes in sequence, each from the first cluster that has it.
+/// Returns the cells for the outage after a leader crash and for the sequential flushes, each from the first cluster
+/// that has the metric.
 pub(super) fn simulated(line: &str, rows: &Counted) -> Vec<Cell> {
     let cell = |(column, name, unit)| {
         let mut metrics = rows.iter().flat_map(|(_, compared)| exact(compared));
@@ -45,7 +47,7 @@ fn exact(row: &ComparedRow) -> impl Iterator<Item = &ComparedMetric> {
     row.metrics.iter().filter(|metric| metric.class == Class::Exact)
 }
 
-/// A count that has changed, as the gate would report it.
+/// Returns the finding that the gate would report for a changed count.
 fn finding(row: &Row, metric: &ComparedMetric) -> Option<Finding> {
     let verdict = match metric.verdict {
         Verdict::Worse => FindingVerdict::Regressed,

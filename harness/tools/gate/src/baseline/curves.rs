@@ -1,4 +1,5 @@
-//! The curves of both programs for the page: a few blocks at shares of the baseline's highest rate. They decide nothing.
+//! The latency curves of both programs for the HTML page, from a few blocks at fractions of the baseline's highest
+//! rate. They do not affect any verdict.
 
 use consensus_bench_compare::answer::{Curve, CurvePoint};
 use consensus_bench_load::load_kind::LoadKind;
@@ -9,7 +10,7 @@ const SHARES: [f64; 3] = [0.1, 0.4, 0.7];
 const ROUNDS: usize = 3;
 const BLOCK_MS: f64 = 80.0;
 
-/// The curve of a match's cluster, whose highest rate was this.
+/// Measures the curve of a match's cluster, whose highest rate was `highest_per_s`.
 pub(super) fn curve(of: &Match, highest_per_s: f64, plan: &MatchPlan, progress: impl Fn(&str)) -> Curve {
     let rates = SHARES.map(|share| (share * highest_per_s).ceil());
     let at = |rate_per_s| Match {

@@ -1,5 +1,5 @@
-//! Two sides whose programs are here: both run again, in turn, and what the clock says is judged by that alone.
-//! Numbers that were stored at different times stand beside it without a verdict.
+//! Compares results with a baseline by running both programs again, interleaved. Only these new runs decide verdicts on
+//! timings. Numbers that were stored at different times are shown without a verdict.
 
 mod counts;
 mod curves;
@@ -30,45 +30,45 @@ pub use subjects::Deferred;
 
 use crate::policy::{PolicyError, workspace_policy};
 
-/// How long the first look at everything may take, by default.
+/// The default time budget for the first pass over all comparisons.
 pub const USUAL_BUDGET: Duration = Duration::from_secs(120);
-/// The same in the overview, which also has counts and curves to measure.
+/// The time budget in the overview, which also has to measure counts and curves.
 pub const OVERVIEW_BUDGET: Duration = Duration::from_secs(45);
 
-/// One side: results, and where the programs that made them are.
+/// One side of a comparison: its results, and the location of the programs that produced them.
 #[derive(Clone, Copy)]
 pub struct Side<'a> {
-    /// What it measured.
+    /// The measured results.
     pub recorded: &'a Recorded,
-    /// The reference by which the store found it; none for results of this very process.
+    /// The reference by which the store found the results, or `None` if this process measured them.
     pub reference: Option<&'a str>,
 }
 
-/// As [`Side`], with rows.
+/// A [`Side`] whose results are rows.
 #[derive(Clone, Copy)]
 pub struct SideRows<'a> {
-    /// What it measured.
+    /// The measured rows.
     pub recorded: &'a RecordedRows,
-    /// The reference by which the store found it; none for rows of this very process.
+    /// The reference by which the store found the rows, or `None` if this process measured them.
     pub reference: Option<&'a str>,
 }
 
-/// How two sides are run again.
+/// The options for running both sides again.
 pub struct Rematch<'a> {
-    /// Where programs are.
+    /// The store that holds the programs.
     pub store: &'a Store,
-    /// What a protocol is; none for one that is not known here.
+    /// A function that returns a protocol's descriptor, or `None` for an unknown protocol.
     pub known: &'a dyn Fn(&str) -> Option<Descriptor>,
-    /// How long the first look at everything may take; nothing runs when it is zero.
+    /// The time budget for the first pass over all comparisons. Nothing runs if it is zero.
     pub budget: Duration,
-    /// How much more CPU time a commit of the second side costs, on purpose, to see whether it is found. None outside
-    /// of studies; in one, two copies of a program are judged as if they were two.
+    /// The extra CPU time per commit that a study injects into the second side to test detection, or `None` outside
+    /// studies. In a study, two copies of one program are judged as different programs.
     pub planted: Option<f64>,
 }
 
-/// Compares two sides, and runs both in turn where their programs are here. `say` is called with how long
-/// that takes before it begins, and `progress` what runs. An interrupt ends it early, with what is known by
-/// then.
+/// Compares two sides, and runs both interleaved if their programs are available. `say` is called beforehand with the
+/// expected duration, and `progress` with the current step. An interrupt ends the comparison early with the results so
+/// far.
 pub fn compare_side_by_side(
     a: Side<'_>,
     b: Side<'_>,
@@ -82,8 +82,8 @@ pub fn compare_side_by_side(
     Ok(answer([a, b], &[], how, say, progress)?.judged)
 }
 
-/// As [`compare_side_by_side`], of rows and with all that explains the verdicts. The rows of `deferred` scenarios are only in
-/// the first side; with any, the grid has a line for each protocol instead of each row.
+/// Compares rows like [`compare_side_by_side`], and also returns the details behind the verdicts. Only the first side
+/// has the rows of `deferred` scenarios. If there are any, the grid has a line per protocol instead of per row.
 pub fn answer(
     [a, b]: [SideRows<'_>; 2],
     deferred: &[Deferred],
@@ -107,7 +107,8 @@ pub fn answer(
         subjects.extend(subjects::measured([a, b], &comparison, how));
     }
     comparison.only_in_a.retain(|name| subjects.iter().all(|subject| subject.name != *name));
-    // Two stored runs may well be of two machines; a baseline that can't judge what ran just now must not pass it.
+    // Two stored runs may come from different machines. But a baseline that cannot judge the current run must not let
+    // it pass.
     let is_foreign = |(_, old, _): &(String, RowOfRun, RowOfRun)| {
         !old.row.work.is_virtual() && old.run.manifest.machine.fingerprint != how.store.fingerprint
     };
@@ -123,7 +124,7 @@ pub fn answer(
         rerun.add(subject).unwrap_or_else(|not_run| answer.judged.enter(not_run));
     }
     rerun.play(&mut answer, is_overview, say, progress);
-    // Beside the outages of real time, or else after the memory.
+    // Insert the simulated outages after the real-time outages, or else after the memory column.
     let is_before =
         |cell: &Cell| [questions::MEMORY_COLUMN, questions::OUTAGE_COLUMN].contains(&cell.column.as_str());
     let place = answer.cells.iter().rposition(is_before);
@@ -137,13 +138,13 @@ pub fn answer(
     Ok(answer)
 }
 
-/// Whether a stored row lacks most of its counts. It may lack some, because later versions count more.
+/// Returns whether a stored row lacks most of its counts. It may lack some, because later versions count more.
 fn has_lost_counts(old: &Row, new: &Row) -> bool {
     let are_comparable = old.outcome == Outcome::Completed && old.work.is_virtual() && old.work == new.work;
     are_comparable && 4 * old.metrics.len() < new.metrics.len()
 }
 
-/// The cells of the counts, and in the overview those of the outage and the flushes.
+/// Returns the cells for the counts and, in the overview, the cells for the outage and the flushes.
 fn of_virtual_time(a: &RecordedRows, comparison: &Comparison, is_overview: bool) -> (Vec<Cell>, Vec<Cell>) {
     let compared = BTreeMap::from_iter(comparison.rows.iter().map(|row| (row.name.as_str(), row)));
     let mut lines: Vec<(String, Vec<(&Row, &ComparedRow)>)> = Vec::new();
@@ -159,7 +160,8 @@ fn of_virtual_time(a: &RecordedRows, comparison: &Comparison, is_overview: bool)
     (counts, outages.collect())
 }
 
-/// Why the timings of a baseline's `wanted` rows can't be judged, with the remedy; none if they can.
+/// Returns the reason why the timings of a baseline's `wanted` rows cannot be judged, with the remedy, or `None` if
+/// they can.
 pub fn why_unusable(store: &Store, baseline: &RecordedRows, wanted: impl Fn(&Row) -> bool) -> Option<String> {
     let mut real = baseline.rows().filter(|one| !one.row.work.is_virtual() && wanted(one.row));
     real.find_map(|RowOfRun { run, row }| match &run.manifest.machine.fingerprint {

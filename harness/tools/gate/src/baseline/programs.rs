@@ -1,5 +1,5 @@
-//! The programs of both sides, ready to run: copies without debug sections, in one folder, under names that are
-//! equally long, because even the length of a path can move code.
+//! Prepares the programs of both sides: copies without debug sections, in one folder. Their names are equally long,
+//! because even the length of a path can change the memory layout.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,7 +9,7 @@ use tempfile::TempDir;
 
 use crate::gate::are_stripped_alike;
 
-/// The folder is removed with the value.
+/// The prepared programs. Their folder is removed on drop.
 pub(super) struct Programs<'a> {
     store: &'a Store,
     folder: Option<TempDir>,
@@ -19,7 +19,7 @@ pub(super) struct Programs<'a> {
 }
 
 impl<'a> Programs<'a> {
-    /// In the store's home, where copies can share their blocks with what they are of.
+    /// Creates an empty set. Copies go into the store's home, where they can share disk blocks with their originals.
     pub(super) fn new(store: &'a Store) -> Self {
         Programs {
             store,
@@ -30,7 +30,7 @@ impl<'a> Programs<'a> {
         }
     }
 
-    /// A program, ready to run.
+    /// Prepares a program, and returns the path to run.
     pub(super) fn prepare(&mut self, program: &Path) -> Result<PathBuf, ProgramError> {
         if let Some(ready) = self.ready.get(program) {
             return Ok(ready.clone());
@@ -41,12 +41,12 @@ impl<'a> Programs<'a> {
         Ok(path)
     }
 
-    /// Whether two prepared programs differ in nothing that runs.
+    /// Returns whether two prepared programs are identical in everything that runs.
     pub(super) fn are_the_same(&mut self, one: &Path, other: &Path) -> bool {
         *self.same.entry([one.into(), other.into()]).or_insert_with(|| are_stripped_alike(one, other))
     }
 
-    /// A byte copy of a prepared program, by which noise is known.
+    /// Returns a byte-identical copy of a prepared program, which is used to measure noise.
     pub(super) fn copy_of(&mut self, program: &Path) -> Result<PathBuf, ProgramError> {
         if let Some(copy) = self.copies.get(program) {
             return Ok(copy.clone());

@@ -1,4 +1,5 @@
-//! Which blocks answer for a row: short ones of the same cluster, with the quietest measure of what the row is about.
+//! Chooses the blocks that represent a row in a comparison: short blocks on the same cluster, with the least noisy
+//! measure of the row's subject.
 
 use consensus_bench_data::metric::Part;
 use consensus_bench_data::plan::{EventKind, Lifespan, Work};
@@ -14,47 +15,48 @@ use protocol_core::{Family, Order};
 use crate::pair::{GOSSIP_TIMING, MatchLoad, Quantity, SATURATING_CLIENTS, sockets_and_log};
 use crate::part::BlockLoad;
 
-/// Rates at which old and new keep up whatever the protocol, and a short block has enough commits.
+/// The range of rates at which both sides keep up with any protocol, and a short block has enough commits.
 const RATES_PER_S: (f64, f64) = (1_000.0, 10_000.0);
-/// At a lower rate a block with enough requests takes seconds.
+/// The lowest rate that is judged. Below it, a block with enough requests takes seconds.
 const LOWEST_OWN_PER_S: f64 = 10.0;
-/// A row in which this share of the requests succeeded kept up with its rate.
+/// The success ratio from which a row counts as having kept up with its rate.
 const KEPT_UP: f64 = 0.99;
-/// The fault of a block lasts this many times the stored outage, so that a longer one shows.
+/// The duration of a block's fault as a multiple of the stored outage, so that a longer outage is visible.
 const TIMES_THE_OUTAGE: f64 = 3.0;
-/// The load before and after that fault, in seconds.
+/// The duration of the load before and after the fault, in seconds.
 const AROUND_FAULT_S: (f64, f64) = (0.15, 0.05);
-/// About how long a block of the heap takes, in seconds.
+/// The approximate duration of a block that measures the heap, in seconds.
 const HEAP_S: f64 = 0.05;
 const CLUSTER: &str = "side-by-side";
 
-/// The heads of the grid's columns for the heap, and for the time without commits.
+/// The headings of the grid's columns for the heap and for the time without commits.
 pub(super) const MEMORY_COLUMN: &str = "memory";
 pub(super) const OUTAGE_COLUMN: &str = "outage";
 
-/// A cluster under a load, and what its blocks are judged in.
+/// A cluster, its load, and the quantities to judge in its blocks.
 pub(super) struct Question {
     pub(super) cluster: Scenario,
     pub(super) load: MatchLoad,
     pub(super) asked: Vec<Asked>,
 }
 
-/// A quantity of blocks, as the number of a row that it stands for.
+/// A quantity that blocks measure, and the row's metric that it represents.
 pub(super) struct Asked {
     pub(super) quantity: Quantity,
-    /// The head of its column in the grid.
+    /// The heading of the quantity's column in the grid.
     pub(super) column: String,
     /// The row's metric.
     pub(super) metric: String,
 }
 
-/// Why a comparison can give no verdict on a scenario's own numbers, with the remedy; none if it can. Virtual time is compared
-/// exactly. In real time both programs run again, in short blocks of a load on one cluster, and those show nothing else.
+/// Returns the reason why a comparison cannot judge a scenario, with the remedy, or `None` if it can. Virtual time is
+/// compared exactly. In real time both programs run again in short blocks of load on one cluster, which cannot
+/// represent other kinds of work.
 pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
     why_work_is_not_judged(scenario, &scenario.into())
 }
 
-/// As [`why_not_judged`], with the scenario's work.
+/// Returns the same as [`why_not_judged`], for a scenario with the given work.
 pub fn why_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'static str> {
     Some(match work {
         Work::Load | Work::Latency | Work::Resources => {
@@ -81,10 +83,10 @@ pub fn why_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'stat
     })
 }
 
-/// All that can be asked of a row in real time, or why nothing can.
+/// Returns the measurements that represent a real-time row, or the reason why there are none.
 pub(super) fn of_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, &'static str> {
     if row.metric(THROUGH_PIPE).is_some() {
-        // Both sides would run today's build of the program.
+        // Both sides would run the current build of the replica program.
         return Err(
             "a replica program is not kept with its results; use `gate --base`, or compare two manifests",
         );
@@ -106,7 +108,8 @@ pub(super) fn of_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, &
     })
 }
 
-/// What a row of the overview adds to the summary's columns. Virtual time answers for the outage where it can.
+/// Returns the measurements that an overview row contributes to the summary's columns. The outage comes from virtual
+/// time where possible.
 pub(super) fn of_overview(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
     let mut questions = of_columns(row, has_simulated_outage);
     if row.family == Family::Gossip.name() && matches!(row.work, Work::Throughput(_) | Work::Scalability(_)) {
@@ -122,7 +125,7 @@ fn of_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
         Work::Throughput(_) => vec![saturated(row)],
         Work::LongLife(span) if is_in_one_process(row) => vec![life(row, *span)],
         Work::Events { .. } if !has_simulated_outage => Vec::from_iter(outage(row)),
-        // The highest rate stands for the smallest size.
+        // The highest rate already represents the smallest size.
         Work::Scalability(_) => sizes(row).into_iter().skip(1).collect(),
         _ => Vec::new(),
     }
@@ -142,7 +145,8 @@ fn is_in_one_process(row: &Row) -> bool {
     row.placement.place.is_none() && row.metric(THROUGH_PIPE).is_none()
 }
 
-/// Returns the load that saturates a row's cluster. Only one that waits for neither a disk nor a slow link can share its core.
+/// Returns the load that saturates a row's cluster. The sides can share a core only if the cluster waits for neither a
+/// disk nor a slow link.
 fn saturating(row: &Row, clients: usize) -> MatchLoad {
     let Scenario { network, storage, .. } = &row.scenario;
     let only_computes = network.delay_ms == 0.0
@@ -154,7 +158,8 @@ fn saturating(row: &Row, clients: usize) -> MatchLoad {
     }
 }
 
-/// Waiting for a disk is too noisy to judge, but the CPU time of encoding, decoding and writing the log is not.
+/// Returns the CPU measurements of a durable cluster. Waiting for a disk is too noisy to judge, but the CPU time of
+/// encoding, decoding and writing the log is not.
 fn costs_of_durability(row: &Row) -> Vec<Question> {
     let columns = [("over TCP", "cpu_ns_per_commit_over_tcp"), ("with log", "cpu_ns_per_commit_with_log")];
     let question = |(cluster, (column, metric))| Question {
@@ -193,7 +198,8 @@ fn standing_for(quantity: Quantity, column: &str, metric: &str) -> Asked {
     Asked { quantity, column: column.into(), metric: metric.into() }
 }
 
-/// A search takes half a minute. The capacity bounds its result, and a closed loop measures that at once.
+/// Returns the closed loop that replaces the search for the highest rate. A search takes half a minute, and its result
+/// is bounded by the capacity, which a closed loop measures directly.
 fn saturated(row: &Row) -> Question {
     let asked = vec![
         standing_for(Quantity::THROUGHPUT, "highest rate", HIGHEST_RATE),
@@ -225,7 +231,7 @@ fn heap(scenario: &Scenario) -> Question {
     }
 }
 
-/// One short cycle of the leader's crash.
+/// Returns a measurement of one short cycle with a leader crash.
 fn outage(row: &Row) -> Option<Question> {
     let Work::Events { load, faults, .. } = &row.work else { return None };
     let is_crash =
@@ -244,14 +250,15 @@ fn outage(row: &Row) -> Option<Question> {
     })
 }
 
-/// The rate of the phase that a row's numbers are of, unless it rises.
+/// Returns the rate of the measured phase, or `None` if that phase is a ramp.
 fn constant_rate(scenario: &Scenario) -> Option<f64> {
     let phase = &scenario.phases[scenario.measured_phase()?];
     phase.ramp.is_none().then_some(phase.rate_per_s)
 }
 
-/// The row's own rate. Where that rises until something breaks, or was more than the cluster could take, the row is about a
-/// saturated cluster, and a closed loop of its clients does the same work. Earlier programs have no closed loop for gossip.
+/// Returns the load of a row's blocks, which is normally the row's own rate. If that rate ramps up or overloaded the
+/// cluster, the row describes a saturated cluster, and a closed loop with its clients does the same work. Earlier
+/// programs have no closed loop for gossip.
 fn load_of(scenario: &Scenario, order: Option<Order>, kept_up: bool) -> LoadKind {
     let (lowest, highest) = RATES_PER_S;
     match constant_rate(scenario).filter(|&rate| kept_up || rate <= highest) {
@@ -271,11 +278,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_at_one_rate_is_judged_at_that_rate_and_others_by_a_closed_loop() {
+    fn constant_rates_are_kept_and_ramps_become_closed_loops() {
         let scenarios = profile("quick").unwrap();
         let load = |name: &str, order| load_of(find(&scenarios, name).unwrap(), Some(order), true);
         assert_eq!(load("low_load", Order::Total), LoadKind::Open { rate_per_s: 1_000.0 });
-        // It rises until requests fail.
+        // This scenario's rate rises until requests fail.
         assert_eq!(load("high_load", Order::Total), LoadKind::Closed { clients: 64 });
         assert_eq!(load("high_load", Order::Set), LoadKind::Open { rate_per_s: 10_000.0 });
         assert_eq!(load("latency", Order::Total), LoadKind::Open { rate_per_s: 5_000.0 });

@@ -1,4 +1,4 @@
-//! Runs the questions of all rows side by side, and enters what they show into the answer.
+//! Measures both sides of all rows again, interleaved, and adds the results to the answer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use super::{Rematch, curves, verdicts};
 use crate::pair::{Match, MatchLoad, MatchPlan, Played, Player, Quantity, causes_of, play};
 use crate::policy::Policy;
 
-/// Cells whose causes are profiled, at most.
+/// The most cells whose causes are profiled.
 const MOST_PROFILED: usize = 6;
 const NOT_REPORTED: &str =
     "A program does not report some quantities. If it is of an earlier version, save the baseline again.";
@@ -30,13 +30,13 @@ pub(super) struct Rerun<'a> {
     policy: &'a Policy,
     programs: Programs<'a>,
     matches: Vec<Match>,
-    /// Rows that differ only in what a block leaves out share one match.
+    /// The index of each match, by its debug text. Rows that differ only in aspects that blocks omit share one match.
     known: BTreeMap<String, usize>,
     has_servers: bool,
     asked: Vec<(Subject<'a>, Vec<Matched>)>,
 }
 
-/// A question with the index of its match; none where both sides are one program.
+/// A question with the index of its match, or `None` if both sides are the same program.
 type Matched = (Question, Option<usize>);
 
 impl<'a> Rerun<'a> {
@@ -45,7 +45,7 @@ impl<'a> Rerun<'a> {
         Rerun { how, policy, programs, matches: Vec::new(), known, has_servers: false, asked: Vec::new() }
     }
 
-    /// Takes a row in, or says why it can't be run.
+    /// Adds a row, or returns the reason why it can't be run.
     pub(super) fn add(&mut self, mut subject: Subject<'a>) -> Result<(), RanRow> {
         let not_run = |why: String, lost_program| RanRow {
             name: subject.name.clone(),
@@ -82,7 +82,7 @@ impl<'a> Rerun<'a> {
         };
         let (old, new) = (ready(old)?, ready(new)?);
         let is_same = old.settings == new.settings && self.programs.are_the_same(&old.program, &new.program);
-        // A server is not part of the program.
+        // A server is not part of the program, so it may differ even if the programs are the same.
         if is_same && !are_servers && self.how.planted.is_none() {
             return Ok(None);
         }
@@ -109,7 +109,7 @@ impl<'a> Rerun<'a> {
         })))
     }
 
-    /// Plays all matches, and explains what they found.
+    /// Runs all matches, and profiles the causes of regressions.
     pub(super) fn play(
         self,
         answer: &mut Answer,
@@ -143,7 +143,7 @@ impl<'a> Rerun<'a> {
                     continue;
                 };
                 for (cell, asked) in answer.cells[first..].iter_mut().zip(&question.asked) {
-                    // One profile of CPU time says enough about a protocol.
+                    // One CPU profile per protocol is enough.
                     let cause = (&of.name, asked.quantity.metric);
                     let is_profiled = Quantity::OF_LIVES.contains(&asked.quantity)
                         || asked.quantity.metric == Quantity::CPU.metric;
@@ -168,7 +168,7 @@ impl<'a> Rerun<'a> {
     }
 }
 
-/// Enters a cell for each quantity of a question, and its verdicts into the row.
+/// Adds a cell for each quantity of a question, and adds its verdicts to the row.
 fn enter(answer: &mut Answer, ran: &mut RanRow, line: &str, question: &Question, played: Option<&Played>) {
     let row = answer.judged.comparison.rows.iter_mut().find(|row| row.name == ran.name);
     let load = match question.load {
@@ -194,7 +194,7 @@ fn enter(answer: &mut Answer, ran: &mut RanRow, line: &str, question: &Question,
     ran.why_not = ran.why_not.take().or_else(|| played?.why_not.clone());
 }
 
-/// What a match judges, in words.
+/// Describes the load that a match judges.
 fn in_words(load: LoadKind) -> String {
     let words = load_kind::in_words(load);
     match load {

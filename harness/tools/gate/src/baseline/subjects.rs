@@ -12,7 +12,7 @@ use super::questions::{self, Question, place_in_grid};
 use super::{Rematch, SideRows};
 use crate::pair::Player;
 
-/// A scenario that the overview has left to the comparison, instead of measuring it.
+/// A scenario that the overview does not measure itself, but leaves to the comparison.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Deferred {
     /// The scenario's name.
@@ -21,18 +21,18 @@ pub struct Deferred {
     pub protocols: Vec<(String, BTreeMap<String, f64>)>,
 }
 
-/// A row of the first side, and how the second side runs it.
+/// A row of the base, with everything needed to run it on both sides.
 pub(super) struct Subject<'a> {
     pub(super) name: String,
-    /// Its line of the grid.
+    /// The row's line in the grid.
     pub(super) line: String,
     pub(super) row: &'a Row,
-    /// An error names the side whose program is missing.
+    /// The programs of both sides. An error names the side whose program is missing.
     pub(super) players: Result<[Player; 2], (&'static str, ProgramError)>,
     pub(super) questions: Result<Vec<Question>, &'static str>,
 }
 
-/// The rows in real time that both sides have measured.
+/// Returns the real-time rows that both sides have measured.
 pub(super) fn measured<'a>(
     [a, b]: [SideRows<'a>; 2],
     comparison: &Comparison,
@@ -51,8 +51,8 @@ pub(super) fn measured<'a>(
     rows.into_iter().map(subject).collect()
 }
 
-/// The rows of the baseline that the overview has deferred, in the order of the grid's columns, and the names of those
-/// that the baseline lacks.
+/// Returns the baseline's rows for the deferred scenarios, in the order of the grid's columns, and the names of the
+/// rows that the baseline lacks.
 pub(super) fn deferred<'a>(
     baseline: SideRows<'a>,
     deferred: &[Deferred],
@@ -83,7 +83,7 @@ pub(super) fn deferred<'a>(
 }
 
 impl Subject<'_> {
-    /// Whether its row has a curve.
+    /// Returns whether the row has a latency curve.
     pub(super) fn has_curve(&self) -> bool {
         matches!(self.row.work, Work::Throughput(_)) && !is_durable(self.row)
     }

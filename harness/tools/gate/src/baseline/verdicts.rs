@@ -1,4 +1,4 @@
-//! What matches showed, as the cells of the grid and as the verdicts of a row.
+//! Converts the results of matches to grid cells and to the verdicts of a row.
 
 use consensus_bench_compare::answer::{Basis, Cell};
 use consensus_bench_compare::{Change, RanMetric, Verdict};
@@ -7,7 +7,8 @@ use super::questions::Asked;
 use crate::pair::Played;
 use crate::report::FindingVerdict;
 
-/// The cell of a quantity, and its verdict for the row if it has one. Nothing was played where both sides are one program.
+/// Returns a quantity's cell, and its verdict for the row if it has one. `played` is `None` if both sides are the same
+/// program.
 pub(super) fn of(line: &str, asked: &Asked, played: Option<&Played>) -> (Cell, Option<RanMetric>) {
     let (verdict, basis, pairs) = match played {
         None => (Verdict::Same, Basis::SameProgram, 0),
@@ -17,7 +18,7 @@ pub(super) fn of(line: &str, asked: &Asked, played: Option<&Played>) -> (Cell, O
         Basis::Blocks { change, interval, .. } => (change, interval),
         _ => (0.0, Change { lower: 0.0, upper: 0.0 }),
     };
-    // What a busy machine leaves out is no reason to fail: it was measured, and says nothing.
+    // A quantity omitted because the machine was busy is no reason to fail: it was measured, but is inconclusive.
     let metric = (basis != Basis::LeftOut).then(|| RanMetric {
         name: asked.metric.clone(),
         ratio: 1.0 + change,

@@ -1,5 +1,5 @@
-//! `consensus-bench block`: one block of a paired run, as a line of JSON. Another process of the same harness
-//! calls it; it is not part of the command line that people use.
+//! `consensus-bench block`: measures one block of a paired run and prints it as a line of JSON. This is an internal
+//! command, which another process of the harness calls.
 
 use crate::pair::{BlockSpec, measure_block};
 use clap::Args;
@@ -29,7 +29,7 @@ pub struct MeasureBlock {
 }
 
 impl MeasureBlock {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
         let spec = BlockSpec {

@@ -1,4 +1,4 @@
-//! `consensus-bench calibrate noise`: how often paired verdicts err on this machine.
+//! `consensus-bench calibrate noise`: measures how often paired verdicts are wrong on this machine.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -56,14 +56,14 @@ pub struct CalibrateGate {
 }
 
 impl CalibrateGate {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         if let Some(&effect) = self.effects.iter().find(|effect| !(0.0..=10.0).contains(*effect)) {
             return Err(Failure::usage(format!("--effects: {effect} is outside 0 to 10")));
         }
         let machine = machine::describe();
         let store = Store::from_environment(&machine.fingerprint);
-        // As the gate of this workspace judges.
+        // Use the same policy as this workspace's gate.
         let (policy, _) = workspace_policy(&store, None)?;
         let needed = policy.paired.screen_pairs + policy.paired.confirm_pairs;
         if (self.rounds as usize) < needed {
@@ -91,7 +91,7 @@ impl CalibrateGate {
             significance: policy.paired.significance,
             benches: known.map(|noise| noise.benches).unwrap_or_default(),
         };
-        // Minutes of measuring must not end in files that have nowhere to go.
+        // Check the output paths before minutes of measuring.
         [Some(&path), self.blocks.as_ref()].into_iter().flatten().try_for_each(|path| make_room(path))?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will not work between blocks: {error}");
@@ -102,7 +102,7 @@ impl CalibrateGate {
             let (arms, spec) = self.arms(suite.get(protocol)?, &policy)?;
             let rounds = self.record((&arms, &spec), |what| line.set_message(what))?;
             noise.benches.insert(row(protocol), self.study(protocol, &rounds, &policy));
-            // Minutes of measuring are kept, whatever becomes of the next protocol.
+            // Save after each protocol, so that a later failure does not lose minutes of measuring.
             noise.write(&path)?;
             recorded.insert(row(protocol), rounds);
         }
@@ -123,14 +123,15 @@ impl CalibrateGate {
         Ok(EXIT_OK)
     }
 
-    /// How often a gate would have blocked without this file, as on a machine of a CI service.
+    /// Describes how often a gate would have blocked without the noise file, as on a CI service's machine.
     fn on_other_machines(&self, protocol: &str, rounds: &[Round], policy: &Policy) -> String {
         let windows = self.windows as usize;
         let blocked = |&effect: &f64| {
             let arm = slower(effect);
             let blocked =
                 blocked_unmeasured(protocol, rounds, [BASE, COPY, &arm], policy, (windows, USUAL_SEED))?;
-            // Threads that never sleep do the work in time that they would have spent looking for some.
+            // Show the measured slowdown too: threads that never sleep do the extra work in time that they would have
+            // spent polling.
             let cpu = |round: &Round, arm: &str| round.get(arm)?.cpu_ns_per_commit;
             let more = |round: &Round| Some(100.0 * (cpu(round, &arm)? / cpu(round, BASE)? - 1.0));
             let seen = median(&mut rounds.iter().filter_map(more).collect::<Vec<f64>>());
@@ -156,7 +157,8 @@ impl CalibrateGate {
         Ok(found)
     }
 
-    /// How often `compare` would find a difference between a server and itself. Nothing is stored: servers never block.
+    /// Prints how often `compare` would find a difference between a server and itself. Nothing is stored, because
+    /// servers never block.
     fn judge_itself(&self, server: &Registration, policy: &Policy) -> Result<(), Failure> {
         let line = step_line();
         let (rounds, matches) = (self.rounds as usize, self.windows as usize);
@@ -173,8 +175,8 @@ impl CalibrateGate {
         Ok(())
     }
 
-    /// This program three times over and more: as it is, again as its own copy, and slower by every effect.
-    /// With the block that all run.
+    /// Returns the arms and the block that they all run. Each arm is this program: the base, its copy, and one slowed
+    /// version per effect.
     fn arms(&self, of: &Registration, policy: &Policy) -> Result<(Arms, BlockSpec), Failure> {
         let (protocol, is_apart) = (of.name.as_str(), is_program(&*of.protocol));
         if is_apart && self.effects.iter().any(|&effect| effect > 0.0) {
@@ -235,8 +237,8 @@ impl CalibrateGate {
     }
 }
 
-/// What was measured of other protocols, which stays if the gate still judges that way. A file that is out of date or
-/// broken is replaced, with a line that says so: all in it can be measured again. One of a later version is refused.
+/// Returns the earlier measurements, if the gate still judges by the same rules. An outdated or damaged file is
+/// replaced with a message, because its content can be measured again. A file from a later version is refused.
 fn noise_before(path: &Path, here: &str, policy: &PairedPolicy) -> Result<Option<Noise>, NoiseError> {
     let reason = match Noise::read(path, here) {
         Ok(Some(noise)) if !noise.is_of(policy) => {

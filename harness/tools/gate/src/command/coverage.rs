@@ -1,4 +1,4 @@
-//! `consensus-bench coverage`: the functions of a library that no schedule of the gate executes.
+//! `consensus-bench coverage`: lists the functions of a library that no schedule of the gate executes.
 
 use clap::Args;
 use clap::builder::StringValueParser;
@@ -26,7 +26,7 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         if !named_manifests::all().is_empty() {
             return Err(Failure::usage(

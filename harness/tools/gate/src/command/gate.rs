@@ -1,4 +1,4 @@
-//! `consensus-bench gate`, and `compare` for programs and protocols: the verdict on a change, and its exit code.
+//! `consensus-bench gate`, and `compare` for programs and protocols. Both give a verdict on a change and an exit code.
 
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -28,7 +28,7 @@ use consensus_bench_explore::with_watchdog;
 use consensus_bench_profile::stack_of_thread;
 use consensus_bench_run::place::{is_program, typed_arguments};
 
-/// Whose cluster and clients two protocols are compared on.
+/// The scenario whose cluster and clients are used to compare two protocols.
 const CLUSTER: &str = "high_load";
 
 /// The arguments of `gate`.
@@ -124,7 +124,8 @@ pub(super) struct Output<F = OutputFormat> {
     pub(super) path: PathBuf,
 }
 
-/// Minutes of judging must not end in a report that has nowhere to go, and a failure must not leave an earlier verdict there.
+/// Creates the folders of the output files and removes earlier reports. A bad path is thus found before minutes of
+/// judging, and a failure leaves no outdated verdict behind.
 pub(super) fn make_room<F>(outputs: &[Output<F>]) -> Result<(), Failure> {
     let refused = |path: &Path, error| Failure::usage(format!("--write: {}: {error}", path.display()));
     for Output { path, .. } in outputs {
@@ -149,9 +150,9 @@ impl<F: ValueEnum> FromStr for Output<F> {
 }
 
 impl Gate {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        // Before the policy is read, which can fail too.
+        // Do this before reading the policy, which can fail too.
         make_room(&self.judging.write)?;
         if let (Some(base), Some(head)) = (&self.base, &self.head) {
             return self.judging.of_named([suite.get(base)?, suite.get(head)?], ChosenCluster::default());
@@ -186,13 +187,13 @@ impl Gate {
 }
 
 impl PairPrograms {
-    /// Both sides, if they are protocols of this suite and no files.
+    /// Returns both sides if they name protocols of this suite rather than files.
     fn named<'a>(&self, suite: &'a Suite) -> Option<[&'a Registration; 2]> {
         let named = |side: &Path| suite.get(side.to_str().filter(|_| !side.exists())?).ok();
         Some([named(&self.base)?, named(&self.head)?])
     }
 
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, all: &Suite) -> Result<u8, Failure> {
         let suite = all.select(&self.judging.protocol)?;
         match self.named(all) {
@@ -206,7 +207,7 @@ impl PairPrograms {
     }
 }
 
-/// The cluster that two protocols are compared on.
+/// Returns the scenario on whose cluster two protocols are compared.
 pub(super) fn cluster() -> Result<Scenario, ScenarioError> {
     let mut plans = Plans::of_profile(scenario::usual_profile())?.all;
     let place = plans.iter().position(|plan| plan.scenario.name == CLUSTER).unwrap_or(0);
@@ -228,7 +229,7 @@ impl Judging {
         })
     }
 
-    /// Which of the flags were given, apart from `--format`.
+    /// Returns each flag except `--format`, with whether it was given.
     pub fn given(&self) -> [(&'static str, bool); 5] {
         [
             ("protocol", !self.protocol.is_empty()),
@@ -279,7 +280,7 @@ impl Judging {
         let line = logged_step_line();
         let report = judge(&|what| line.set_message(what.to_string()));
         line.finish_and_clear();
-        // Ctrl-C also ends the block that is running, which is no failure of its program.
+        // Ctrl-C also ends the running block, which must not count as a failure of its program.
         let report = if interrupt::requested() { Err(GateError::Interrupted) } else { report }?;
         self.show(&report)
     }
@@ -289,7 +290,7 @@ impl Judging {
         for output in &self.write {
             write(report, output.format, &output.path)?;
         }
-        // Who asks for pairs alone wants their values.
+        // A report of the paired tier alone always shows its values.
         let is_whole = self.details || matches!(&report.tiers[..], [only] if only.tier == Tier::Paired);
         let is_detailed = is_whole && self.format == OutputFormat::Text;
         let text = if is_detailed { render_details(report) } else { render(report, self.format)? };
@@ -298,7 +299,7 @@ impl Judging {
     }
 }
 
-/// The command as someone else would type it: without `--write`, whose paths are those of this machine.
+/// Returns the command that reproduces this run. It omits `--write`, whose paths are specific to this machine.
 fn command() -> String {
     let mut is_path = false;
     let is_kept = |argument: &&String| {

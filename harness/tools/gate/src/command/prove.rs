@@ -1,4 +1,4 @@
-//! `consensus-bench prove`: whether a change is faster and keeps its guarantees, and what says so.
+//! `consensus-bench prove`: reports whether a change is faster and keeps its guarantees, with the evidence.
 
 use std::path::PathBuf;
 
@@ -44,7 +44,7 @@ pub struct Prove {
 }
 
 impl Prove {
-    /// Runs the command, and gives its exit code.
+    /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         if !named_manifests::all().is_empty() {
             return Err(Failure::usage(

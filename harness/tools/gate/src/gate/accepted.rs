@@ -1,4 +1,5 @@
-//! The slow-downs and known findings that a project accepts in a committed file. Each excuses only what it names.
+//! The slow-downs and known findings that a project accepts in a committed file. Each entry excuses only the findings
+//! that it names.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -11,7 +12,7 @@ use toml::Spanned;
 use crate::policy::PolicyError;
 use crate::report::{Effect, Finding, FindingVerdict, STORY, Tier, TierReport, TierStatus};
 
-/// The file, within a workspace.
+/// The path of the file within a workspace.
 pub(super) const FILE: &str = "ci/accepted.toml";
 /// The metrics that can be accepted, with their tiers. A changed count is accepted by committing it.
 const METRICS: [(&str, Tier); 9] = [
@@ -35,7 +36,7 @@ struct Tables {
     finding: Vec<Spanned<KnownFinding>>,
 }
 
-/// A slow-down of one protocol. It holds only for the change that adds it to the file.
+/// An accepted slow-down of one protocol. It applies only to the change that adds it to the file.
 #[derive(Deserialize, PartialEq)]
 #[serde(deny_unknown_fields)]
 struct Slowdown {
@@ -45,7 +46,7 @@ struct Slowdown {
     reason: String,
 }
 
-/// A violation that is known. It holds until it is removed from the file.
+/// An accepted violation. It applies until it is removed from the file.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct KnownFinding {
@@ -57,17 +58,18 @@ struct KnownFinding {
     reason: String,
 }
 
-/// The acceptances that are in force, each with its line.
+/// The acceptances that are in force, each with its line number.
 #[derive(Default)]
 pub(super) struct Accepted {
     slowdowns: Vec<(usize, Slowdown)>,
     findings: Vec<(usize, KnownFinding)>,
-    /// Sentences about those that are not in force.
+    /// Notes on the entries that are no longer in force.
     pub(super) notes: Vec<String>,
 }
 
 impl Accepted {
-    /// Reads a project's file. `of_base` is the base's version of it, and `protocols` are all of the suite.
+    /// Reads a project's file. `of_base` is the base's version of the file, and `protocols` are all protocols of the
+    /// suite.
     pub(super) fn read(
         project: &Path,
         of_base: Option<&[u8]>,
@@ -78,7 +80,7 @@ impl Accepted {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Accepted::default()),
             text => text.map_err(|source| PolicyError::Unreadable { path: path.clone(), source })?,
         };
-        // Git holds the file as it was saved, and only this reader knows every encoding.
+        // Git returns the raw bytes, and only `text::read` handles every encoding, so use a temporary file.
         let of_base = of_base.and_then(|bytes| {
             let copy = tempfile::NamedTempFile::new().ok()?;
             std::fs::write(&copy, bytes).and_then(|()| text::read(copy.path())).ok()
@@ -149,8 +151,8 @@ impl Accepted {
         }
     }
 
-    /// Leaves the excused findings of a tier to the reviewer. A tier that has judged a protocol in full, as `is_judged` says,
-    /// fails if an acceptance for it matches nothing.
+    /// Marks the excused findings of a tier as declared, for the reviewer to decide. The tier fails if an acceptance
+    /// matches nothing although its protocol was judged in full, according to `is_judged`.
     pub(super) fn apply(&self, report: &mut TierReport, is_judged: impl Fn(&str) -> bool) {
         let unmatched = self.unmatched(report, is_judged).filter(|_| report.status == TierStatus::Ran);
         for finding in &mut report.findings {
@@ -170,7 +172,7 @@ impl Accepted {
     fn unmatched(&self, report: &TierReport, is_judged: impl Fn(&str) -> bool) -> Option<usize> {
         let findings = || report.findings.iter();
         if report.tier == Tier::Safety {
-            // The seeds of a protocol end at its first violation that is not known.
+            // A protocol's seeds stop at its first violation that is not accepted.
             let is_new = |found: &&Finding| self.excuse_for(Tier::Safety, found).is_none();
             let has_ended =
                 |protocol: &str| findings().filter(is_new).any(|found| protocol_of(found) == protocol);
@@ -181,7 +183,7 @@ impl Accepted {
                 self.findings.iter().find(|(_, known)| is_judged(&known.protocol) && is_missed(known));
             return missed.map(|(line, _)| *line);
         }
-        // Counts match in every run or in none, so they decide where an entry names both kinds.
+        // Counts are reproducible, so their tier checks an entry that names both counts and timings.
         let is_of_tier = |one: &Slowdown| {
             let named = METRICS.iter().find(|(name, _)| one.metrics.iter().any(|metric| metric == name));
             named.is_some_and(|(_, tier)| *tier == report.tier)
@@ -197,7 +199,7 @@ impl Accepted {
 }
 
 impl Slowdown {
-    /// Returns the share by which a finding is worse, if this names it and it is worse.
+    /// Returns the relative worsening of a finding, if this entry covers the finding and the value got worse.
     fn worsening(&self, finding: &Finding) -> Option<f64> {
         let counted = finding.base.zip(finding.head).map(|(base, head)| head / base - 1.0);
         let change = finding.shift.map(|shift| shift.relative).or(counted)?;

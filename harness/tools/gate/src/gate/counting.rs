@@ -25,17 +25,17 @@ use protocol_core::{LaunchError, locked};
 use super::error::GateError;
 use crate::policy::{ExactPolicy, Policy};
 
-/// The reason why a row has no counts where its caller's time limit was over before.
+/// The reason given for a row that was not counted because the caller's time limit had passed.
 const NO_TIME: &str = "the time budget ran out before it was counted (`minutes` in [budget] of the policy)";
 
-/// What was counted.
+/// The results of counting.
 #[derive(Clone, Debug, Default)]
 pub struct Counted {
     /// The results, in the order of scenarios and protocols.
     pub results: Vec<ScenarioResult>,
 }
 
-/// What was counted, and what it was asked to do.
+/// The results of counting, with the tasks that produced them.
 #[derive(Clone, Debug, Default)]
 pub struct Counts {
     /// The results.
@@ -45,7 +45,7 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// Counts every row of the suite under a policy, as `baselines/exact.json` holds them.
+    /// Counts every row of the suite under a policy, as stored in `baselines/exact.json`.
     pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counts, GateError> {
         let (plans, _) = that_can_run(suite, counted_plans(policy)?);
         Counts::of(suite, &plans, policy, progress)
@@ -68,7 +68,7 @@ impl Counts {
         Ok(Counts { counted: Counted::of(rows), tasks })
     }
 
-    /// As [`Counted::values`], with their tasks.
+    /// Returns the values of [`Counted::values`], with their tasks.
     pub fn values(&self) -> ExactValues {
         self.counted.values().with_tasks(self.tasks.clone())
     }
@@ -84,12 +84,12 @@ impl Counted {
         Counted { results: rows.into_iter().map(|row| row.result).collect() }
     }
 
-    /// The values of all rows that are complete and safe, zeros among them.
+    /// Returns the values of all complete and safe rows, including zeros.
     pub fn values(&self) -> ExactValues {
         ExactValues::with_zeros(self.results.iter().filter(|result| reason_not_to_compare(result).is_none()))
     }
 
-    /// Why some rows have no counts, a line each.
+    /// Returns a line for each row without counts, with the reason.
     pub fn not_simulated(&self) -> Vec<String> {
         let why = |result: &ScenarioResult| {
             let why = result.exact.as_ref()?.not_simulated.clone()?;
@@ -98,7 +98,7 @@ impl Counted {
         self.results.iter().filter_map(why).collect()
     }
 
-    /// Whether a row would have counts, had there been time for it.
+    /// Returns whether a row has no counts because time ran out.
     pub fn had_no_time_for(&self, row: &str) -> bool {
         let why = |result: &ScenarioResult| result.exact.as_ref()?.not_simulated.clone();
         self.results.iter().any(|result| row_of(result) == row && why(result).as_deref() == Some(NO_TIME))
@@ -114,7 +114,7 @@ pub fn scenarios_of(policy: &ExactPolicy) -> Result<Vec<Scenario>, ScenarioError
     Ok(plans.into_iter().filter(is_whole).map(|plan| plan.scenario).collect())
 }
 
-/// What the policy asks to be counted, of its own files and of the built-in scenarios.
+/// Returns the plans that the policy counts, from its own files and the built-in scenarios.
 pub fn counted_plans(policy: &Policy) -> Result<Vec<Plan>, ScenarioError> {
     with_seeds(&policy.exact, |names| policy.plans_called(names))
 }
@@ -131,8 +131,8 @@ fn with_seeds(
     Ok(found)
 }
 
-/// The plans that a suite can run, and a note for each other one. A gate may be asked about a single protocol without
-/// reads, under a policy that has reads for others.
+/// Returns the plans that a suite can run, and a note for each other plan. For example, a gate may judge a single
+/// protocol without reads under a policy that has read scenarios for other protocols.
 pub(super) fn that_can_run(suite: &Suite, plans: Vec<Plan>) -> (Vec<Plan>, Vec<String>) {
     let has_reads = suite.all().iter().any(|one| !ways_of_reading(&one.protocol.descriptor()).is_empty());
     let (run, left_out): (Vec<Plan>, Vec<Plan>) =
@@ -144,7 +144,7 @@ pub(super) fn that_can_run(suite: &Suite, plans: Vec<Plan>) -> (Vec<Plan>, Vec<S
     (run, notes)
 }
 
-/// Counts everything that a policy asks for, on all cores: no clock is in it, so they can't disturb each other.
+/// Counts the scenarios on all cores. The runs don't depend on the real clock, so they can't disturb each other.
 /// `progress` is called with each finished row.
 pub fn count(
     suite: &Suite,
@@ -157,7 +157,8 @@ pub fn count(
 
 fn count_rows(suite: &Suite, plans: &[Plan], progress: impl Fn(&str) + Sync) -> Result<Vec<Row>, SuiteError> {
     let mut jobs = jobs_of(suite, plans, Limits::default())?;
-    // What a protocol can't be asked has no counts. One that can't be simulated at all stays, so that the report says so.
+    // Drop the jobs that a protocol refuses. Keep those of a protocol that can't be simulated at all, so that the
+    // report says so.
     let simulates = |job: &Job| suite.get(&job.pair.name).is_ok_and(|one| why_not_simulated(one).is_none());
     jobs.retain(|job| !simulates(job) || job.refusal().is_none());
     let (next, done) = (AtomicUsize::new(0), Mutex::new(Vec::with_capacity(jobs.len())));
@@ -184,7 +185,7 @@ fn count_rows(suite: &Suite, plans: &[Plan], progress: impl Fn(&str) + Sync) -> 
     Ok(done.into_iter().map(|(_, row)| row).collect())
 }
 
-/// Has no counts, and says why.
+/// Returns a row without counts, which says that time ran out.
 fn without_time(job: &Job) -> Row {
     let mut row = job.row(job.blank());
     row.exact = Some(ExactResult { not_simulated: Some(NO_TIME.into()), ..ExactResult::default() });
@@ -198,11 +199,12 @@ pub(super) fn why_not_simulated(registration: &Registration) -> Option<String> {
     }
 }
 
-/// Returns the reason why a protocol's counts would mean nothing: it is not deterministic, or its library fails to start.
+/// Returns the reason why a protocol's counts would be meaningless: it is not deterministic, or its library fails to
+/// start.
 pub fn why_not_countable(registration: &Registration) -> Option<String> {
     match stoppable(None, || first_difference_of(registration)) {
         Ok(Ok(Some(why)) | Err(ExploreError::Launch(LaunchError::Library(why)))) => Some(why),
-        // The counting reports Ctrl-C, a protocol without virtual time, and settings that it refuses.
+        // Counting itself reports Ctrl-C, a protocol without virtual time, and refused settings.
         _ => None,
     }
 }

@@ -1,5 +1,5 @@
-//! What the schedules of the safety tier execute of a library. The working tree is built once more, with the compiler's
-//! counters, and that program runs the schedules.
+//! Measures how much of a library the safety tier's schedules execute. The working tree is built again with the
+//! compiler's coverage counters, and that program runs the schedules.
 
 mod instrumented;
 mod lines;
@@ -22,7 +22,7 @@ use super::source::metadata::{Metadata, Package};
 use super::source::{self, SourceError};
 use crate::policy::Policy;
 
-/// Why there is no list.
+/// The reason why there is no coverage report.
 #[derive(Debug, Error)]
 pub(crate) enum CoverageError {
     #[error(
@@ -60,8 +60,8 @@ impl CoverageError {
     }
 }
 
-/// Runs the gate's seeds of a protocol, and gives the report on these crates. Without any, the library is the crate that the
-/// protocol's description names first.
+/// Runs the gate's seeds for a protocol, and returns the coverage report for the crates in `libraries`. The default is
+/// the first crate that the protocol's descriptor names.
 pub(crate) fn cover(
     registration: &Registration,
     libraries: &[String],
@@ -111,7 +111,7 @@ pub(crate) fn cover(
     Ok(format!("{report}The count of each line, for editors and `genhtml`: {}", path.display()))
 }
 
-/// Every version of these crates. Cargo does not tell `-` from `_` in a name.
+/// Returns every version of the named crates. Like cargo, it treats `-` and `_` in a name as equal.
 fn packages_named<'a>(metadata: &'a Metadata, names: &[String]) -> Result<Vec<&'a Package>, CoverageError> {
     let is = |package: &Package, name: &str| package.name.replace('_', "-") == name.replace('_', "-");
     match names.iter().find(|name| !metadata.packages.iter().any(|package| is(package, name))) {

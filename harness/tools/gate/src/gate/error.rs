@@ -1,4 +1,4 @@
-//! Why the gate comes to no verdict, and the exit code that says so.
+//! The errors that prevent a verdict, and their exit codes.
 
 use std::path::PathBuf;
 
@@ -17,23 +17,23 @@ use super::source::SourceError;
 use crate::pair::{NoiseError, PairError};
 use crate::policy::PolicyError;
 
-/// Why there is no report.
+/// The reason why there is no report.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum GateError {
     /// The policy is not usable.
     #[error(transparent)]
     Policy(#[from] PolicyError),
-    /// A commit can't be had.
+    /// A commit can't be checked out or built.
     #[error(transparent)]
     Source(#[from] SourceError),
-    /// A protocol or scenario can't be had.
+    /// A protocol or scenario is not available.
     #[error(transparent)]
     Suite(#[from] SuiteError),
-    /// The policy names a protocol that is not there.
+    /// The policy names an unknown protocol.
     #[error("{}: [targets]: {source}", path.display())]
     PolicyProtocol { path: PathBuf, source: SuiteError },
-    /// A scenario of the policy can't be had.
+    /// A scenario of the policy is not available.
     #[error(transparent)]
     Scenario(#[from] ScenarioError),
     /// A baseline is missing or unusable.
@@ -42,13 +42,13 @@ pub enum GateError {
     /// A baseline file is missing or unusable.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The noise of another machine.
+    /// The noise file is unusable, or was measured on another machine.
     #[error(transparent)]
     Noise(#[from] NoiseError),
     /// Schedules could not be run.
     #[error(transparent)]
     Explore(#[from] ExploreError),
-    /// There are no blocks.
+    /// Blocks could not be measured.
     #[error(transparent)]
     Pair(#[from] PairError),
     /// Instructions can't be counted.
@@ -57,22 +57,22 @@ pub enum GateError {
     /// Instructions of the base can't be counted.
     #[error("{BASE}: {0}")]
     InstructionsOfBase(InstructionsError),
-    /// The base can't count.
+    /// The base's program can't produce counts.
     #[error("the base's program can't produce counts: {0}")]
     BaseCounts(String),
     /// There is nothing to compare with.
     #[error("{0}")]
     NothingToCompare(String),
-    /// Someone stopped it: what was not judged has no verdict.
+    /// The gate was interrupted, so there is no verdict.
     #[error("interrupted: there is no verdict")]
     Interrupted,
-    /// A folder can't be made.
+    /// A file operation failed.
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: std::io::Error },
 }
 
 impl GateError {
-    /// The exit code: what was asked wrongly, what there is nothing to compare with, or what failed.
+    /// Returns the exit code, which distinguishes a usage error, a missing baseline and a failure.
     pub fn exit_code(&self) -> u8 {
         match self {
             GateError::Policy(_)

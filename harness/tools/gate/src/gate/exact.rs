@@ -1,8 +1,7 @@
-//! Tier 1: what is counted in virtual time. The same on every machine, so whatever differs was changed by
-//! someone.
+//! Tier 1: counts in virtual time. They are the same on every machine, so any difference comes from a change.
 //!
-//! A changed count must be committed even if it improved, because an outdated count would hide the next change. So this tier
-//! needs no build of the base, and the reviewer decides whether the new count is acceptable.
+//! A changed count must be committed even if it improved, because an outdated count would hide the next change. So this
+//! tier needs no build of the base, and the reviewer decides whether the new count is acceptable.
 
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::files::FileError;
@@ -19,7 +18,7 @@ use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatu
 
 /// The command that writes the committed counts.
 const COMMIT_THEM: &str = "cargo consensus-bench baseline exact";
-/// Where they are, within a repository.
+/// The path of the committed counts within a repository.
 const EXACT_PATH: &str = "baselines/exact.json";
 
 impl Gate<'_> {
@@ -35,7 +34,7 @@ impl Gate<'_> {
             let missing = self.store.exact_baseline();
             matches!(missing, Err(StoreError::NoExactBaseline | StoreError::File(FileError::Missing { .. })))
         };
-        // Otherwise counts that are committed would be gone without a word.
+        // Skip the tier only if no counts are committed. Otherwise committed counts could disappear unreported.
         if reasons.len() == self.suite.all().len() && none_committed() {
             return Ok(not_run(Tier::Exact, reasons.join("; "), false));
         }
@@ -67,7 +66,7 @@ impl Gate<'_> {
         );
         let counts = Counts::of(&suite, &plans, policy, progress)?;
         let counted = &counts.counted;
-        // A rule may be for what only this change has.
+        // A rule may name a metric that this change adds.
         self.check_names(Tier::Exact, reference.metrics().chain(counted.values().metrics()))?;
         let was_counted = |row: &str| !left_out.iter().any(|name| is_row_of(row, name));
         let compared = |values| self.of_what_was_asked_for(values, counted).only(was_counted);
@@ -78,7 +77,8 @@ impl Gate<'_> {
         Ok(without_uncountable(TierReport { judged, findings, notes, ..ran(Tier::Exact) }, &suite))
     }
 
-    /// Returns the protocols that need not be counted: the change reaches others, and leaves their committed counts as they were.
+    /// Returns the protocols that need not be counted, because the change reaches only others and does not edit their
+    /// committed counts.
     fn unreached_with_same_counts(&self, head: &ExactValues, base: Option<&ExactValues>) -> Vec<String> {
         let Some((reached, base)) = self.reached.as_ref().filter(|reached| !reached.is_empty()).zip(base)
         else {
@@ -93,22 +93,22 @@ impl Gate<'_> {
         names.filter(|name| !reached.contains(name) && has_same_counts(name)).collect()
     }
 
-    /// Without the rows of other protocols. Under a scenario with reads, a protocol runs under one name for each way of
-    /// reading.
+    /// Returns the values without the rows of unselected protocols. In a scenario with reads, a protocol runs under one
+    /// name per read mode.
     fn of_what_was_asked_for(&self, values: ExactValues, counted: &Counted) -> ExactValues {
         let ran = values.clone().only(|row| counted.results.iter().any(|result| row_of(result) == row));
         self.of_this_suite(values).with(ran)
     }
 
-    /// The counts that the base has committed; none without a base, or when it has none.
+    /// Returns the base's committed counts, or `None` if there is no base or it has no counts.
     fn base_committed(&self) -> Option<ExactValues> {
         let (path, text) = self.sides.file_of_base(EXACT_PATH)?;
-        // An older base had another shape of the file; then nothing can have been declared beside it.
+        // An older base may have another file format, and then no change counts as declared.
         ExactValues::parse(&path, &text).ok()
     }
 }
 
-/// Fails the tier if a protocol's counts differ although they mean nothing, and drops these differences. Counts that equal the
+/// Fails the tier if a protocol's counts differ and are meaningless, and drops these differences. Counts that equal the
 /// reference need no such check.
 fn without_uncountable(mut report: TierReport, suite: &Suite) -> TierReport {
     let mut reasons = Vec::new();
@@ -126,7 +126,7 @@ fn without_uncountable(mut report: TierReport, suite: &Suite) -> TierReport {
     report
 }
 
-/// Returns whether a row is of a protocol, under any of its ways of reading.
+/// Returns whether a row belongs to a protocol, in any read mode.
 fn is_row_of(row: &str, protocol: &str) -> bool {
     row.split('/')
         .nth(1)
@@ -134,7 +134,8 @@ fn is_row_of(row: &str, protocol: &str) -> bool {
         .is_some_and(|way| way.is_empty() || way.starts_with(':'))
 }
 
-/// Rows that broke a promise, and those that did not come to their end; virtual time does not fail by chance.
+/// Returns the findings for rows that violated a guarantee or did not complete. Runs in virtual time do not fail by
+/// chance.
 fn broken(counted: &Counted, policy: &Policy) -> Vec<Finding> {
     let finding = |result: &ScenarioResult, verdict, reason: String| {
         let ruling = policy.ruling(Tier::Exact, &row_of(result), "");
@@ -162,8 +163,8 @@ fn known(counted: &Counted, row: &str, metric: &str) -> Option<Known> {
     Some(Known { unit: unit.clone(), better: *better })
 }
 
-/// Judges what was counted against the committed counts, or those of the base commit. `base_committed` are the
-/// counts that the base has committed: where the head's own differ, the change has been declared.
+/// Judges the counts against the committed counts, or against those of the base commit. `base_committed` are the base's
+/// committed counts. Where the head's committed counts differ from them, the change is declared.
 pub fn judge_counts(
     counted: &Counted,
     reference: &ExactValues,
@@ -174,7 +175,7 @@ pub fn judge_counts(
     judge(counted, counted.values(), reference, committed, base_committed, policy)
 }
 
-/// The same with the values of what was counted, which may know their tasks.
+/// Implements `judge_counts` for the values `now`, which may include their tasks.
 fn judge(
     counted: &Counted,
     now: ExactValues,
@@ -211,7 +212,8 @@ fn judge(
     (judged, findings)
 }
 
-/// Whether the reference has other rows of a protocol, but not this one: the scenario failed before the change too.
+/// Returns whether the reference has other rows of the protocol but not this one, which means that the scenario failed
+/// before the change too.
 fn was_never_counted(row: &str, reference: &ExactValues) -> bool {
     let protocol = |row: &str| row.split('/').nth(1).map(String::from);
     let mut of_protocol = reference.rows().filter(|other| protocol(other) == protocol(row)).peekable();
@@ -228,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scenario_that_has_always_failed_for_a_protocol_warns_and_one_that_fails_now_blocks() {
+    fn old_scenario_failure_warns_and_new_failure_blocks() {
         let mut failed = parse_results(Path::new("sample"), SAMPLE).unwrap().results.remove(0);
         failed.outcome = Outcome::Failed { reason: "a replica is behind".into() };
         let (own, other) = (row_of(&failed), format!("other/{}", failed.protocol));

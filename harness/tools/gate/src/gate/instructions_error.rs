@@ -1,19 +1,19 @@
-//! Why there are no counts of instructions.
+//! The errors of counting instructions.
 
 use std::path::PathBuf;
 
 use consensus_bench_data::child::PartError;
 use thiserror::Error;
 
-/// What is missing, and how to get it.
+/// The message for a missing valgrind, with the remedy.
 pub const NO_VALGRIND: &str = "valgrind is missing: `apt-get install valgrind` installs it";
 
-/// Where it is in a source folder.
+/// The path of the benches' manifest within a source folder.
 pub(super) const MANIFEST: &str = "benches/instructions/Cargo.toml";
 
 const NOT_COUNTED: &str = " is not counted";
 
-/// Why there are no counts. One line that says how to get them.
+/// The reason why there are no counts. The message is one line and includes the remedy.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum InstructionsError {
@@ -29,7 +29,7 @@ pub enum InstructionsError {
     /// A program could not be started.
     #[error("{program} can't be started: {source}")]
     NotStarted { program: String, source: std::io::Error },
-    /// Cargo, or what it ran, failed.
+    /// Cargo or a program that it ran failed.
     #[error("`{command}` in {} failed: {reason}", source_folder.display())]
     Failed {
         command: String,
@@ -37,14 +37,14 @@ pub enum InstructionsError {
         /// The first error that it printed.
         reason: String,
     },
-    /// A workload broke a promise.
+    /// A workload violated a guarantee.
     #[error("SAFETY VIOLATION: {reason}")]
     Unsafe { reason: String },
-    /// What was printed is not what was to be.
+    /// The output was not as expected.
     #[error("{what}: {reason}{}", if what.ends_with(NOT_COUNTED) { "" } else { ": measure again, with complete sources" })]
     NotUnderstood {
         what: String,
-        /// What is wrong with it.
+        /// The problem with the output.
         reason: String,
     },
 }
@@ -55,7 +55,7 @@ impl InstructionsError {
         InstructionsError::NotUnderstood { what: format!("{protocol}{NOT_COUNTED}"), reason }
     }
 
-    /// Of a program that was asked to commit.
+    /// Converts the error of a program that was asked to run commits.
     pub(super) fn of_program(error: PartError) -> InstructionsError {
         match error {
             PartError::Unsafe { reason } => InstructionsError::Unsafe { reason },

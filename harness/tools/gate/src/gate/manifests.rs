@@ -1,5 +1,5 @@
-//! The sides of a change to a protocol that a manifest describes. Each side is a copy of this program, with the manifests
-//! of its commit.
+//! Prepares the base and the head for protocols that a manifest describes. Each side is a copy of this program with the
+//! manifests of its commit.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use consensus_bench_run::manifests::read;
 
 use super::source::{Repository, SourceError};
 
-/// Whether only manifests are judged, so that cargo has nothing to build.
+/// Returns whether only manifests are judged, so that cargo has nothing to build.
 pub(super) fn are_all(protocols: &[String]) -> bool {
     let named = named_manifests::all();
     let is_named =

@@ -1,6 +1,6 @@
-//! The gate: whether a change may get in. Every metric is judged by the test that its class allows, in
-//! tiers from what must never happen to what is only noted; [`policy`] says which of it blocks,
-//! [`report`] is what was found, as plain data, and [`output`] that for people and for other tools.
+//! The gate decides whether a change may be merged. It judges each metric with a test that suits its class, in tiers
+//! from safety violations down to warnings. [`policy`] says which findings block, [`report`] holds the findings as
+//! plain data, and [`output`] renders them for people and for other tools.
 //!
 //! | tier | module | judges |
 //! |---|---|---|
@@ -10,7 +10,7 @@
 //! | 2 paired | `paired` | CPU and wall-clock time of base and head, interleaved |
 //! | 3 targets | `targets` | thresholds of real runs |
 //!
-//! [`prove`](prove()) asks some of them whether a change is faster and keeps its guarantees.
+//! [`prove`](prove()) uses some of these tiers to check that a change is faster and keeps its guarantees.
 
 mod accepted;
 mod counting;

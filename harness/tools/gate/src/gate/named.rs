@@ -1,5 +1,5 @@
-//! Two protocols of one program side by side: two versions of a server, or two settings of anything. Two
-//! programs on a cluster that the user chose are judged in the same way.
+//! Compares two protocols of one program, such as two versions of a server or two settings. Two programs on a cluster
+//! that the user chose are judged in the same way.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -22,7 +22,8 @@ use crate::report::{GateReport, Side, Tier, TierReport};
 
 const BUSY: &str = "the machine was too busy for anything but CPU time";
 
-/// Runs clusters of both, as the scenario has them, in turn, beside the base once more as the control, and judges the difference.
+/// Runs both protocols interleaved on the scenario's cluster, with a second run of the base as the control, and judges
+/// the difference.
 pub fn run_named_pair(
     base: &Registration,
     head: &Registration,
@@ -99,8 +100,8 @@ fn report_on(
     Ok(report_of(options, vec![or_not_run(tier)], Some(base), head, Vec::new()))
 }
 
-/// The rate of false alarms of a server against itself, in matches that are drawn from rounds of it on
-/// this machine. Why not, if it can't be run.
+/// Compares a server with itself, in `matches` comparisons resampled from `rounds` rounds on this machine. Returns the
+/// number of false alarms, or the reason why the server can't be run.
 pub fn false_verdicts(
     server: &Registration,
     scenario: &Scenario,

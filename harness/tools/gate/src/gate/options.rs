@@ -1,4 +1,4 @@
-//! What a gate is asked, and where it keeps what it builds.
+//! The gate's options, and the folders of its builds.
 
 use std::path::PathBuf;
 
@@ -7,38 +7,38 @@ use consensus_bench_data::store::Store;
 use crate::policy::Policy;
 use crate::report::Tier;
 
-/// Its folder, within the harness's own.
+/// The gate's folder within the store's home.
 pub(super) const FOLDER: &str = "gate";
 pub(super) const BASE: &str = "base";
 pub(super) const HEAD: &str = "head";
 
-/// What a gate is asked.
+/// The options of a gate run.
 #[derive(Clone, Debug)]
 pub struct GateOptions {
     /// Tiers to run, in order.
     pub tiers: Vec<Tier>,
-    /// Whether someone named them: then one without anything to compare with does not pass.
+    /// Whether the user named the tiers. A named tier does not pass if it has nothing to compare with.
     pub tiers_named: bool,
-    /// Protocols to judge; none given means all, those that are gone included.
+    /// The protocols to judge. An empty list means all, including protocols that the change removes.
     pub protocols: Vec<String>,
-    /// The commit to compare with; none leaves the committed baselines.
+    /// The commit to compare with, or `None` to use the committed baselines.
     pub base: Option<String>,
-    /// Hold counts against those of the base, measured on the spot, and not against the committed ones.
+    /// Whether to compare counts with a fresh run of the base instead of the committed counts.
     pub counts_of_base: bool,
     /// The policy.
     pub policy: Policy,
-    /// Where it is from.
+    /// The path of the policy.
     pub policy_path: PathBuf,
-    /// The command, so that others can run it too.
+    /// The command that reproduces this run.
     pub reproduce: String,
 }
 
-/// Where the head is built. It stays, so that the next build is short.
+/// Returns the head's target directory, which is kept to speed up the next build.
 pub fn head_target(store: &Store) -> PathBuf {
     target_of(store, HEAD)
 }
 
-/// Where a side is built.
+/// Returns a side's target directory.
 pub(super) fn target_of(store: &Store, side: &str) -> PathBuf {
     store.home.join(FOLDER).join(format!("{side}-target"))
 }

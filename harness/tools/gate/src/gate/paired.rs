@@ -1,6 +1,6 @@
-//! Tier 2: base and head side by side. Every benchmark gets a few pairs of processes; those that look suspicious
-//! get fresh ones, and only these decide. The base against its own copy shows whether the machine allows any
-//! verdict.
+//! Tier 2: compares the timings of base and head. Every benchmark is screened with a few pairs of processes. Suspicious
+//! ones get fresh pairs, and only these decide. A comparison of the base with its own copy shows whether the machine is
+//! quiet enough for any verdict.
 
 pub(super) mod aged_and_durable;
 mod judging;
@@ -31,28 +31,28 @@ use crate::report::{Control, Effect, Finding, FindingVerdict, Tier, TierReport};
 const BASE: &str = "base";
 const HEAD: &str = "head";
 const COPY: &str = "copy";
-/// What a linker writes before its id of a build, and how long that is.
+/// The bytes that precede the linker's build id, and the length of that id.
 const BUILD_ID: &[u8] = b"\x03\0\0\0GNU\0";
 const BUILD_ID_BYTES: usize = 20;
-/// Where the sides are built, as programs know it.
+/// The build folders of the two sides, as they appear in the programs.
 const FOLDERS: [&[u8]; 2] = [b"/gate/base/", b"/gate/head/"];
-/// Why there are fewer rounds than the policy asks for.
+/// The reason given when there are fewer rounds than the policy requires.
 const NO_TIME: &str = "the time budget ran out (`minutes` in [budget] of the policy)";
 /// Clients of the closed loop.
 pub const CLIENTS: usize = 64;
 
-/// Two programs, and what to compare of them.
+/// A paired comparison: two programs, and the protocols to compare.
 #[derive(Clone, Debug)]
 pub struct Contest<'a> {
     /// The program of the base commit.
     pub base: &'a Path,
-    /// A byte copy of it.
+    /// A byte-identical copy of the base's program.
     pub copy: &'a Path,
     /// The program of the head.
     pub head: &'a Path,
-    /// Protocols that both have.
+    /// The protocols that both programs have.
     pub protocols: &'a [String],
-    /// What is known about this machine's noise.
+    /// The measured noise of this machine, if any.
     pub noise: Option<&'a Noise>,
     /// The policy.
     pub policy: &'a Policy,
@@ -61,21 +61,21 @@ pub struct Contest<'a> {
 }
 
 impl<'a> Contest<'a> {
-    /// Over rounds that are recorded already, without programs and on a machine that nobody measured.
+    /// Creates a contest for recorded rounds, without programs or noise data.
     fn of_records(protocols: &'a [String], policy: &'a Policy, seed: u64) -> Self {
         let none = Path::new("");
         Contest { base: none, copy: none, head: none, protocols, noise: None, policy, seed }
     }
 }
 
-/// What a contest came to.
+/// The result of a contest.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outcome {
     /// A finding per protocol and metric.
     pub findings: Vec<Finding>,
-    /// The base against its copy.
+    /// The comparison of the base with its copy.
     pub control: Control,
-    /// What else is to be said.
+    /// Additional notes for the report.
     pub notes: Vec<String>,
     /// The largest shift of CPU time between the base and its copy.
     noise_of_cpu_time: f64,
@@ -86,7 +86,7 @@ pub struct Outcome {
 impl Gate<'_> {
     pub(super) fn paired(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         match self.built(progress)? {
-            // Equal copies of this program start different programs by their manifests.
+            // With manifests, identical copies of this program may start different replica programs.
             Some(built) if named_manifests::all().is_empty() && is_same_program(&built.base, &built.head) => {
                 let protocols = protocols_of(&built.head, HEAD)?;
                 let judged =
@@ -127,7 +127,8 @@ impl Gate<'_> {
         Ok(report)
     }
 
-    /// The same, and the largest shift of CPU time between the base and its copy.
+    /// Runs the closed-loop comparisons. Returns the report, and the largest shift of CPU time between the base and its
+    /// copy.
     pub(super) fn contest_with_noise(
         &mut self,
         built: &Built,
@@ -151,7 +152,7 @@ impl Gate<'_> {
             policy,
             seed: USUAL_SEED,
         };
-        // Nothing in a contest is cut off: it plans its rounds by this.
+        // The limit does not cut the contest off. The contest only uses it to plan its rounds.
         let limit = self.time.end_of(Tier::Paired);
         let found = stoppable(Some(limit), || judge_contest(&contest, progress));
         let found = match found.unwrap_or(Err(PairError::Interrupted)) {
@@ -173,7 +174,7 @@ impl Gate<'_> {
         findings.extend(only(&of_base, &of_head, FindingVerdict::Missing, "this benchmark no longer exists"));
         findings.extend(only(&of_head, &of_base, FindingVerdict::New, "the base has no such protocol"));
         findings.retain(|finding| finding.effect != Effect::Ignore);
-        // What the base does not have was not compared with anything.
+        // A protocol that the base lacks was not compared with anything.
         let judged = findings.iter().filter(|finding| finding.verdict != FindingVerdict::New).count();
         let (control, notes) = (Some(found.control), found.notes);
         let status = status_without(Tier::Paired, &found.left_out, policy);
@@ -184,7 +185,7 @@ impl Gate<'_> {
     }
 }
 
-/// Whether two programs differ in nothing that runs, as after a change of comments.
+/// Returns whether two programs are identical in everything that runs, as after a change to comments.
 pub(super) fn is_same_program(one: &Path, other: &Path) -> bool {
     let Ok(folder) = tempfile::tempdir() else { return false };
     let stripped = |program: &Path, name: &str| {
@@ -196,14 +197,14 @@ pub(super) fn is_same_program(one: &Path, other: &Path) -> bool {
         .is_some_and(|(one, other)| are_stripped_alike(&one, &other))
 }
 
-/// The same of programs without debug sections.
+/// Returns whether two programs without debug sections are identical in everything that runs.
 pub(crate) fn are_stripped_alike(one: &Path, other: &Path) -> bool {
     let contents = std::fs::read(one).ok().zip(std::fs::read(other).ok());
     contents.is_some_and(|(one, other)| one == other || differ_in_names_alone(&one, &other))
 }
 
-/// Whether the bytes of two programs differ only in what names a build: the linker's id, and the folder that it was made in,
-/// which is equally long on both sides.
+/// Returns whether two programs differ only in the linker's build id and the build folder, whose path is equally long
+/// on both sides.
 fn differ_in_names_alone(one: &[u8], other: &[u8]) -> bool {
     let around = |bytes: &[u8], index: usize, before: usize, after: usize, wanted: &[u8]| {
         let part = &bytes[index.saturating_sub(before)..(index + after).min(bytes.len())];
@@ -218,7 +219,7 @@ fn differ_in_names_alone(one: &[u8], other: &[u8]) -> bool {
     one.len() == other.len() && one.iter().zip(other).enumerate().filter_map(differs).all(is_name)
 }
 
-/// The protocols that a program knows and that can be measured in a closed loop.
+/// Returns the protocols that a program knows and that can be measured in a closed loop.
 fn protocols_of(program: &Path, side: &str) -> Result<Vec<String>, GateError> {
     Ok(listed_by(program, side)?
         .into_iter()
@@ -248,7 +249,7 @@ pub(super) fn listed_by(program: &Path, side: &str) -> Result<Vec<(String, bool)
     Ok(protocols.iter().filter_map(listed).collect())
 }
 
-/// Measures and judges. `progress` is called with what runs.
+/// Measures and judges a contest. `progress` is called with the current step.
 pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<Outcome, PairError> {
     let policy = &contest.policy.paired;
     let arm = |name: &str, program: &Path| Arm { name: name.into(), program: program.into(), burn: 0 };
@@ -339,7 +340,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_names_a_build_is_not_a_difference_and_one_other_byte_is() {
+    fn only_build_id_and_folder_may_differ() {
         let program = |folder: &str, id: u8, code: u8| {
             let text = format!("/x/gate/{folder}/harness");
             [b"elf", BUILD_ID, &[id; BUILD_ID_BYTES], &[code], b"0123456789abcdef", text.as_bytes()].concat()

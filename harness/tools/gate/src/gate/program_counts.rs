@@ -1,4 +1,4 @@
-//! The counts of another commit's program, which runs the same scenarios through its command line.
+//! Obtains the counts of another commit's program by running the same scenarios through its command line.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use super::sides::io;
 use super::tiers::Gate;
 
 impl Gate<'_> {
-    /// What the base's own program counts.
+    /// Returns the counts of the base's program.
     pub(super) fn counts_of_base(
         &mut self,
         plans: &[Plan],
@@ -31,7 +31,8 @@ impl Gate<'_> {
         Ok(ExactValues::with_zeros(&results))
     }
 
-    /// What the program of a side counts. A scenario that it lacks, as one that the change adds, is left out.
+    /// Returns the results of one side's program. Scenarios that it lacks, such as one that the change adds, are left
+    /// out.
     pub(super) fn results_of(
         &mut self,
         program: &Path,
@@ -45,7 +46,7 @@ impl Gate<'_> {
             runs.entry((file, scenario.seed)).or_default().push(&scenario.name);
         }
         let mut results: Vec<ScenarioResult> = Vec::new();
-        // A program may lack a protocol, and then would run nothing.
+        // A program that lacks a selected protocol would run nothing, so it runs all its protocols instead.
         let only = match program_knows(program, &self.options.protocols)? {
             true => self.options.protocols.as_slice(),
             false => &[],
@@ -71,19 +72,19 @@ impl Gate<'_> {
     }
 }
 
-/// Whether a program has all of these protocols.
+/// Returns whether a program has all of these protocols.
 fn program_knows(program: &Path, protocols: &[String]) -> Result<bool, GateError> {
     let known = listed_by(program, None, "protocols")?;
     Ok(protocols.iter().all(|protocol| known.contains(protocol)))
 }
 
-/// Names of the scenarios that a program of another commit can run, of a file or built in. It knows none of a file that
-/// it can't read, as one with keys that came later.
+/// Returns the scenarios that another commit's program can run, from `file` or built in. The list is empty if the
+/// program can't read the file, for example because of newer keys.
 fn scenarios_known_to(program: &Path, file: Option<&Path>) -> Result<Vec<String>, GateError> {
     listed_by(program, file, "scenarios")
 }
 
-/// Names of what a program lists.
+/// Returns the names under the key `what` in the output of a program's `list` command.
 fn listed_by(program: &Path, file: Option<&Path>, what: &str) -> Result<Vec<String>, GateError> {
     let mut command = Command::new(program);
     command.args(["list", "--format", "json"]);
@@ -96,7 +97,7 @@ fn listed_by(program: &Path, file: Option<&Path>, what: &str) -> Result<Vec<Stri
     Ok(all.filter_map(|one| Some(one["name"].as_str()?.to_string())).collect())
 }
 
-/// Virtual scenarios, by the program of another commit.
+/// Runs scenarios in virtual time with another commit's program.
 fn run_of(
     program: &Path,
     file: Option<&Path>,
@@ -138,7 +139,8 @@ mod tests {
     fn the_counts_of_a_program_are_kept_when_one_of_its_scenarios_fails() {
         let folder = tempfile::tempdir().unwrap();
         let (program, results) = (folder.path().join("program"), folder.path().join("program.json"));
-        // Written by another process: a file that this one has open for writing can't be started by a child of another test.
+        // Another process writes the script. If this process had it open for writing, a child of another test could
+        // inherit the handle and prevent the script from starting.
         let script = r#"printf '#!/bin/sh\ncat "$0.json"\necho FAILED >&2\nexit 1\n' >"$0" && chmod +x "$0""#;
         assert!(Command::new("sh").args(["-c", script]).arg(&program).status().unwrap().success());
         let counted = || run_of(&program, None, &["cost"], 1, &[]);

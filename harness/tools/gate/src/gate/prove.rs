@@ -1,6 +1,6 @@
-//! Shows that a change is faster and that no test finds a violation: the gate's tiers with another question, for one protocol. They ask "better by
-//! how much" in place of "not worse", and both sides answer by their own programs, because a changed library is in no
-//! other.
+//! Shows for one protocol that a change is faster and that no test finds a violation. It uses the gate's tiers, but
+//! measures the improvement instead of ruling out a regression. Each side runs its own program, because no other
+//! program contains a changed library.
 
 mod assertions;
 mod conformance;
@@ -38,29 +38,30 @@ pub(super) use counts::{ChangedCount, Role};
 pub use library::{Library, Patch, PatchError};
 pub use verdict::{PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
 
-/// Plain schedules of faults, as many varied and wide ones, and as many with a Byzantine replica where the protocol tolerates one.
+/// The default number of fault schedules of each kind: plain, varied, wide, and Byzantine if the protocol tolerates
+/// that.
 pub const SCHEDULES: u64 = 10_000;
-/// Digits of a commit in commands.
+/// The length of a commit hash in commands.
 const SHORT_COMMIT: usize = 12;
 
-/// What is to be proven.
+/// The options of a proof.
 #[derive(Clone, Debug)]
 pub struct ProveOptions {
     /// The protocol, by its name in the suite.
     pub protocol: String,
-    /// The commit to compare with; none means where the checked-out one left its base branch.
+    /// The commit to compare with, or `None` for the merge base of the checked-out commit and its base branch.
     pub base: Option<String>,
-    /// Changed libraries: then both sides are the checked-out commit, and only the head has them.
+    /// The changed libraries. If there are any, both sides are the checked-out commit, and only the head is patched.
     pub patches: Vec<Patch>,
-    /// How many schedules of faults.
+    /// The number of fault schedules of each kind.
     pub schedules: u64,
-    /// What the workspace builds and counts; what it tolerates is nothing to a proof.
+    /// The policy that says what to build and count. A proof ignores its tolerances.
     pub policy: Policy,
-    /// Where the policy is from.
+    /// The path of the policy.
     pub policy_path: PathBuf,
 }
 
-/// Why there is no proof, for or against.
+/// The reason why a proof reached no verdict.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum ProveError {
@@ -72,10 +73,10 @@ pub enum ProveError {
     Patch(#[from] PatchError),
     #[error("the head's program: {0}")]
     Part(#[from] PartError),
-    /// It has no virtual time.
+    /// The protocol has no virtual time.
     #[error("{0}: nothing can be proven without fault schedules, which need virtual time")]
     NotSimulated(LaunchError),
-    /// It is not loaded by clients that wait for their answers.
+    /// The protocol has no clients that wait for answers.
     #[error(
         "`{0}` disseminates commands without responding to clients, so it has no CPU time per commit to compare"
     )]
@@ -84,7 +85,7 @@ pub enum ProveError {
     NoBaseBranch,
     #[error("`{0}` is the checked-out commit: check out the change, or name an earlier commit with `--base`")]
     Itself(String),
-    /// The change itself.
+    /// One side does not build.
     #[error("{side} does not build: {reason}; `cargo build` shows the full output")]
     NotBuilt { side: String, reason: String },
     #[error(
@@ -96,7 +97,7 @@ pub enum ProveError {
 }
 
 impl ProveError {
-    /// The exit code.
+    /// Returns the exit code.
     pub fn exit_code(&self) -> u8 {
         match self {
             ProveError::Gate(error) => error.exit_code(),
@@ -112,9 +113,9 @@ impl ProveError {
     }
 }
 
-/// Builds both sides and judges the head: what it counts, its conformance tests, schedules of faults, and its speed. After
-/// a broken promise nothing else is looked at: a number of what is wrong is worth nothing. `progress` is called with what
-/// runs.
+/// Builds both sides and judges the head by its counts, its conformance tests, fault schedules and its speed. It stops
+/// at the first violation, because measurements of an incorrect protocol are worthless. `progress` is called with the
+/// current step.
 pub fn prove(
     suite: &Suite,
     store: &Store,
@@ -138,7 +139,7 @@ pub fn prove(
     let mut gate = Gate::new(suite, store, &gate_options)?;
     let mut proof = begin(registration, &gate, options)?;
     let ended = fill(&mut proof, &mut gate, registration, &options.patches, &progress);
-    // What Ctrl-C cut off must not be taken for a failure.
+    // A step that Ctrl-C interrupted must not count as a failure.
     if interrupt::requested() {
         return Err(GateError::Interrupted.into());
     }
@@ -147,7 +148,7 @@ pub fn prove(
     Ok(proof.judged())
 }
 
-/// Refuses what has no answer, before minutes of building.
+/// Refuses a protocol that a proof cannot judge, before minutes of building.
 fn check_protocol(registration: &Registration) -> Result<(), ProveError> {
     if let Err(error @ LaunchError::NotSimulated { .. }) = registration.simulates() {
         return Err(ProveError::NotSimulated(error));
@@ -169,9 +170,9 @@ fn base_of(store: &Store, options: &ProveOptions) -> Result<String, ProveError> 
     }
 }
 
-/// A proof that says what is compared, and nothing of it yet.
+/// Returns a proof that names the two sides and has no results yet.
 fn begin(registration: &Registration, gate: &Gate<'_>, options: &ProveOptions) -> Result<Proof, ProveError> {
-    // Only a commit of zeros has no sides.
+    // The sides are missing only if the base is the all-zero commit.
     let (Some(base), Some(head)) = (gate.sides.base(), gate.sides.head()) else {
         return Err(ProveError::NoBaseBranch);
     };
@@ -199,7 +200,7 @@ fn begin(registration: &Registration, gate: &Gate<'_>, options: &ProveOptions) -
     })
 }
 
-/// Builds both sides, and looks at one thing after the other until something breaks a promise.
+/// Builds both sides, and runs the checks in order until one finds a violation.
 fn fill(
     proof: &mut Proof,
     gate: &mut Gate<'_>,
@@ -210,7 +211,7 @@ fn fill(
     progress("checking out both sides");
     let Some(trees) = gate.sides.check_out()? else { return Ok(()) };
     proof.libraries = library::apply(patches, &trees)?;
-    // Before minutes of building.
+    // Look for the tests before minutes of building.
     let touched = match patches {
         [] => gate.sides.changed_files().map(|(files, top)| Touched::Files { files, top })?,
         patches => Touched::Packages(patches.iter().map(|patch| patch.package.clone()).collect()),
@@ -244,14 +245,14 @@ fn fill(
     }
     if !proof.breaks_a_promise() {
         let (mut speed, noise_of_cpu_time) = gate.contest_with_noise(&built, progress)?;
-        // Latency varies more than CPU time, which alone decides.
+        // Report only the noise of CPU time, which alone decides. Latency varies more.
         speed.control.iter_mut().for_each(|control| control.largest_shift = noise_of_cpu_time);
         proof.speed = Some(speed);
     }
     Ok(())
 }
 
-/// A base that violates a guarantee is nothing to compare with.
+/// Returns the error for a base that violates a guarantee, and so cannot serve as a reference.
 fn unsafe_base(how: &str) -> ProveError {
     let reason = format!(
         "the base violates a guarantee too, so fix that first: {}",
@@ -260,7 +261,7 @@ fn unsafe_base(how: &str) -> ProveError {
     GateError::NothingToCompare(printable(&reason)).into()
 }
 
-/// What someone else types to see the same, in order.
+/// Returns the commands that reproduce the proof, in order.
 fn commands(options: &ProveOptions, base: &Side, head: &Side) -> Vec<String> {
     let short = |side: &Side| {
         let commit = side.commit.as_deref().unwrap_or(&side.name);
@@ -280,7 +281,7 @@ fn commands(options: &ProveOptions, base: &Side, head: &Side) -> Vec<String> {
     vec![format!("git checkout {}", short(head)), prove]
 }
 
-/// A build's failure on one line.
+/// Shortens a build failure to one line.
 fn not_built(error: GateError) -> ProveError {
     match error {
         GateError::Source(SourceError::Build { name, output }) => {
@@ -290,7 +291,7 @@ fn not_built(error: GateError) -> ProveError {
     }
 }
 
-/// The first error that cargo or the compiler prints, with its place or its cause.
+/// Returns the first error that cargo or the compiler printed, with its location or its cause.
 fn first_error(printed: &str) -> String {
     let lines: Vec<&str> = printed.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let begin = lines.iter().position(|line| line.starts_with("error")).unwrap_or(0);
@@ -313,7 +314,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_error_is_told_with_its_place_or_cause() {
+    fn first_error_includes_its_location_or_cause() {
         let compiler = "warning: x\n\nerror[E0425]: cannot find value `y`\n  --> src/a.rs:3:5\n   |\nerror: could not compile `a`";
         assert_eq!(first_error(compiler), "error[E0425]: cannot find value `y` (src/a.rs:3:5)");
         let cargo = "error: failed to parse\n\nCaused by:\n  outer\n\nCaused by:\n  no such key\n";

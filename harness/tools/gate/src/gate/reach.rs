@@ -1,4 +1,5 @@
-//! Finds the protocols that a change can reach, from cargo's dependency graphs of both commits. In doubt it reaches all.
+//! Finds the protocols that a change can reach, from cargo's dependency graphs of both commits. If in doubt, it assumes
+//! that the change reaches all.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,7 @@ use super::source::metadata::{Graph, Unit};
 
 /// The library that every suite runs on.
 const HARNESS: &str = "consensus_bench";
-/// Files and folders of a workspace that the gate only compares with.
+/// The files and folders of a workspace that are only reference data for the gate.
 const NOT_BUILT: [&str; 2] = ["baselines", super::accepted::FILE];
 
 /// The difference between the base and the head.
@@ -24,18 +25,18 @@ pub(super) struct Change {
     pub(super) graphs: Option<(Graph, Graph)>,
 }
 
-/// A protocol as far as its code is concerned.
+/// The identity of a protocol's code.
 struct Adapter<'a> {
     name: &'a str,
     /// The path of its type, with type arguments.
     path: &'a str,
-    /// A wrapper around another package's protocol usually passes this on.
+    /// The descriptor's `implementation`. A wrapper around another package's protocol usually has the same one.
     implementation: &'a str,
 }
 
 impl Change {
-    /// Returns the names of the protocols that the change reaches, and a sentence that names both groups. `program` is the
-    /// name of the program that holds the suite.
+    /// Returns the names of the protocols that the change reaches, and a sentence that names both groups. `program` is
+    /// the name of the program that holds the suite.
     pub(super) fn reached(&self, suite: &Suite, program: &str) -> (Vec<String>, String) {
         let adapters = Vec::from_iter(suite.all().iter().map(|one| Adapter {
             name: &one.name,
@@ -59,7 +60,8 @@ impl Change {
         (reached.into_iter().map(String::from).collect(), note)
     }
 
-    /// The error is the file or package through which the change may reach all.
+    /// Returns the reached protocols. The error is the file or package through which the change may reach all
+    /// protocols.
     fn reached_among<'a>(&self, adapters: &[Adapter<'a>], program: &str) -> Result<Vec<&'a str>, String> {
         let is_built =
             |file: &&PathBuf| !NOT_BUILT.iter().any(|name| file.starts_with(self.place.join(name)));
@@ -73,7 +75,7 @@ impl Change {
         let chosen_anew =
             BTreeSet::from_iter(before.symmetric_difference(&now).map(|(package, _)| package.as_str()));
         let mut changed = BTreeSet::from_iter(head.iter().filter_map(|(key, now)| {
-            // Cargo unites the features of all members, which can hide one that the manifest adds.
+            // Cargo unifies the features of all members, which can hide a feature that the manifest adds.
             let is_chosen_anew = chosen_anew.contains(key.split(' ').next().unwrap_or_default());
             (base.get(key) != Some(now) || is_chosen_anew).then_some(key.as_str())
         }));
@@ -86,7 +88,7 @@ impl Change {
         let is_apart = |code: &BTreeSet<&str>| harness.is_empty() || !code.is_superset(&harness);
         let of_adapters = BTreeSet::from_iter(adapters.iter().map(code_of).filter(is_apart).flatten());
         let of_program = built_from(head, |unit| unit.programs.iter().any(|name| name == program));
-        // Such a package lists or configures the protocols.
+        // A package of the program that belongs to no adapter lists or configures the protocols.
         let joins_them =
             |key: &str| !of_adapters.contains(key) && (of_program.is_empty() || of_program.contains(key));
         if let Some(shared) = changed.iter().find(|key| harness.contains(*key) || joins_them(key)) {
@@ -94,7 +96,8 @@ impl Change {
         }
         let is_changed = |adapter: &&Adapter<'_>| {
             let code = code_of(adapter);
-            // The harness's own adapters run other programs, whose files are unknown. A type outside a library has no code here.
+            // The harness's own adapters run other programs, whose files are unknown. A type outside a library has no
+            // code here.
             code.is_subset(&harness) || !code.is_disjoint(&changed)
         };
         let libraries = BTreeSet::from_iter(adapters.iter().filter(is_changed).map(|one| one.implementation));
@@ -111,7 +114,8 @@ impl Change {
                 self.manifests.each_ref().map(|text| Some(split_manifest(text.as_deref()?)?.0));
             return if before.is_some() && before == now { Ok(None) } else { Err(()) };
         }
-        // Cargo unites the features of all members, so the graphs may not show one that a package turns on for all.
+        // Cargo unifies the features of all members, so the graphs may not show a feature that a package enables for
+        // all.
         if file.ends_with("Cargo.toml") {
             return Err(());
         }
@@ -125,7 +129,8 @@ impl Change {
     }
 }
 
-/// Returns the names of the packages that an adapter's type is built from and the harness is not: the adapter and its library.
+/// Returns the names of the packages that an adapter's type depends on and the harness does not: the adapter and its
+/// library.
 pub(super) fn own_packages(graph: &Graph, adapter_type: &str) -> BTreeSet<String> {
     let names = |keys: BTreeSet<&str>| {
         BTreeSet::from_iter(keys.iter().flat_map(|key| key.split(' ').take(1)).map(String::from))
@@ -139,7 +144,8 @@ fn code_of<'a>(graph: &'a Graph, path: &str) -> BTreeSet<&'a str> {
     built_from(graph, |unit| crates_in(path).any(|name| unit.library.as_deref() == Some(name)))
 }
 
-/// Returns a workspace's manifest without the tables that only choose packages, and the entries of those as package and text.
+/// Splits a workspace's manifest into the part without `[patch]` and `[workspace.dependencies]`, and the entries of
+/// those tables as package name and text.
 fn split_manifest(manifest: &[u8]) -> Option<(toml::Table, BTreeSet<(String, String)>)> {
     let mut manifest: toml::Table = std::str::from_utf8(manifest).ok()?.parse().ok()?;
     let shared = manifest.get_mut("workspace").and_then(|all| all.as_table_mut()?.remove("dependencies"));
@@ -159,7 +165,7 @@ fn crates_in(path: &str) -> impl Iterator<Item = &str> {
     paths.filter_map(|path| Some(path.split_once("::")?.0))
 }
 
-/// Returns the chosen packages, with all that they depend on.
+/// Returns the chosen packages and all their dependencies.
 fn built_from(graph: &Graph, is_chosen: impl Fn(&Unit) -> bool) -> BTreeSet<&str> {
     let own = graph.iter().filter(|(_, unit)| is_chosen(unit));
     let (mut found, mut next) = (BTreeSet::new(), Vec::from_iter(own.map(|(key, _)| key.as_str())));
@@ -233,12 +239,12 @@ mod tests {
     }
 
     #[test]
-    fn the_own_packages_of_an_adapter_are_those_that_the_harness_lacks() {
+    fn own_packages_exclude_those_of_the_harness() {
         assert_eq!(Vec::from_iter(own_packages(&graph("lib 1"), "raft::Raft")), ["lib", "raft"]);
     }
 
     #[test]
-    fn a_new_version_of_a_library_reaches_its_adapters_and_a_new_profile_reaches_all() {
+    fn library_update_reaches_its_adapters_and_new_profile_reaches_all() {
         let (files, manifest) = (["w/Cargo.toml", "w/Cargo.lock"], "[workspace.dependencies]\nlib = '2'");
         assert_eq!(reached(&files, "lib 2", manifest).unwrap(), "raft slow-raft own");
         let with_feature = "[workspace.dependencies]\nlib = { version = '1', features = ['a'] }";

@@ -1,4 +1,4 @@
-//! The tiers, one after the other, from commits to a report.
+//! Runs the tiers in order, and assembles the report.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
@@ -28,8 +28,8 @@ use crate::report::{
     Effect, GATE_SCHEMA_VERSION, GateReport, GateVerdict, Side, Tier, TierReport, TierStatus,
 };
 
-/// Runs the tiers on a suite's protocols, or on those that were asked for, and says what follows. A tier that fails
-/// beside others takes nothing from what these found. `progress` is called with what runs.
+/// Runs the tiers on the selected protocols of a suite, and returns the report. If one of several tiers fails, the
+/// findings of the others are kept. `progress` is called with the current step.
 pub fn run_gate(
     suite: &Suite,
     store: &Store,
@@ -55,7 +55,7 @@ pub fn run_gate(
         progress(tier.name());
         let started = Instant::now();
         let ended = gate.tier(tier, &progress);
-        // What Ctrl-C cut off must not be taken for what is gone or does not build.
+        // A step that Ctrl-C interrupted must not be reported as a missing row or a failed build.
         if interrupt::requested() {
             return Err(GateError::Interrupted);
         }
@@ -82,7 +82,8 @@ pub fn run_gate(
     ))
 }
 
-/// Returns the report of a gate that ends because a replica hangs. It blocks whatever the policy says, for nothing else is judged.
+/// Returns the report of a gate that ends because a replica hangs. It blocks regardless of the policy, because nothing
+/// else is judged.
 pub(crate) fn report_of_hang(hang: &Hang, store: &Store, options: &GateOptions) -> GateReport {
     let findings = Vec::from_iter(finding_of_hang(hang, &store.home.join(FINDINGS), Effect::Block));
     let base = options.base.clone().map(|name| Side { name, commit: None });
@@ -93,7 +94,7 @@ pub(crate) fn report_of_hang(hang: &Hang, store: &Store, options: &GateOptions) 
     report_of(options, vec![TierReport { judged: 1, findings, ..ran(Tier::Safety) }], base, head, notes)
 }
 
-/// Why a tier can't change the verdict any more; none when it can.
+/// Returns the reason why a tier can no longer change the verdict, or `None` if it can.
 fn why_needless(tier: Tier, earlier: &[TierReport], is_same_code: bool) -> Option<String> {
     if matches!(GateVerdict::of(earlier), GateVerdict::Unsafe | GateVerdict::Regression) {
         return Some("an earlier tier blocks the change; `--tier` runs the named tiers in any case".into());
@@ -102,16 +103,16 @@ fn why_needless(tier: Tier, earlier: &[TierReport], is_same_code: bool) -> Optio
     (is_same_code && is_measured).then(|| "only comments and documents have changed".into())
 }
 
-/// Two builds that are there already.
+/// Two programs that are already built.
 #[derive(Clone, Debug)]
 pub struct Programs {
-    /// To compare with.
+    /// The program to compare with.
     pub base: PathBuf,
-    /// Changed.
+    /// The changed program.
     pub head: PathBuf,
 }
 
-/// Runs the paired tier alone, on programs that someone else built.
+/// Runs only the paired tier, on programs that are already built.
 pub fn run_pair(
     suite: &Suite,
     store: &Store,
@@ -149,12 +150,12 @@ pub(super) fn report_of(
     head: Side,
     notes: Vec<String>,
 ) -> GateReport {
-    // What judged nothing at all can't speak for a change.
+    // A gate that judged nothing must not pass.
     let tiers = match tiers.iter().any(|tier| tier.judged > 0) {
         true => tiers,
         false => tiers.into_iter().map(TierReport::relied_on).collect(),
     };
-    // Every command has to work as it is pasted in this project.
+    // Adapt every command in the report, so that it can be pasted as it is in this project.
     let (mut tiers, mut notes) = (tiers, notes);
     let texts = tiers.iter_mut().flat_map(|tier| {
         let status = match &mut tier.status {
@@ -176,8 +177,8 @@ pub(super) fn report_of(
     }
 }
 
-/// Refuses what the policy names and there is not, before minutes of judging, and before protocols that were not
-/// asked for are left out.
+/// Refuses a policy with unknown names. This runs before minutes of judging, and before unselected protocols are
+/// removed from the suite.
 pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) -> Result<(), GateError> {
     let (policy, path) = (&options.policy, &options.policy_path);
     let names: Vec<&str> = suite.all().iter().map(|registration| registration.name.as_str()).collect();
@@ -188,7 +189,7 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         let suite = suite
             .select(&policy.targets.protocols)
             .map_err(|source| GateError::PolicyProtocol { path: path.clone(), source })?;
-        // The tier reports what can't run.
+        // The tier itself reports jobs that can't run.
         if let Ok(jobs) = jobs_of(&suite, &plans, Limits::default()) {
             policy.check_targets_of(path, &jobs)?;
         }
@@ -203,7 +204,8 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
             );
             return Err(PolicyError::NotUnderstood { path: path.clone(), reason }.into());
         }
-        // The tier reports one that can't be read, and rules for an own scenario that is not committed yet.
+        // The tier itself reports an unreadable baseline, and checks the rules for a custom scenario that is not
+        // committed yet.
         if let (false, Ok(committed)) = (options.counts_of_base, store.exact_baseline()) {
             let is_new = |Plan { scenario, .. }: &Plan| {
                 !committed.rows().any(|row| row.split('/').next() == Some(&scenario.name))
@@ -224,7 +226,7 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
     Ok(())
 }
 
-/// Whether work counts the same in every run.
+/// Returns whether the work has the same counts in every run.
 fn is_counted(work: &Work) -> bool {
     match work {
         Work::Exact(plan) => !plan.costs.is_calibrated(),

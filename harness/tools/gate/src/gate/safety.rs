@@ -1,5 +1,5 @@
-//! Tier 0: seeded schedules of faults for every protocol: plain ones with and without a Byzantine replica, varied and wide ones. The
-//! same seeds every time, so a change that violates a guarantee under one of them is always reported.
+//! Tier 0: runs seeded fault schedules for every protocol: plain ones with and without a Byzantine replica, varied ones
+//! and wide ones. The seeds are fixed, so a change that violates a guarantee under one of them is always reported.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,25 +24,27 @@ use crate::part::{Part, Schedules};
 use crate::policy::{SafetyPolicy, Shard};
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
 
-/// Only the first finding of a protocol is shrunk, when it is explained.
+/// Sweeps shrink nothing. Only a protocol's first finding is shrunk, later, when it is explained.
 const SHRINK_BUDGET: usize = 0;
-/// Schedules that are run at once: enough to keep all cores busy, and few enough to stop soon after a violation.
+/// The number of schedules that are run at once: enough to keep all cores busy, and few enough to stop soon after a
+/// violation.
 const AT_ONCE: u64 = 100;
-/// Varied schedules that a gate runs for each plain one: each of them tries only one size and one setting.
+/// The number of varied schedules per plain one. More are needed because each tries only one size and one set of
+/// settings.
 const VARIED_PER_PLAIN: u64 = 10;
-/// Drawn settings overload a healthy protocol now and then. Of this many varied schedules one may be cut off, and the next
-/// seed takes its place.
+/// Drawn settings sometimes overload a healthy protocol. One in this many varied schedules may therefore be cut off,
+/// and is replaced by the next seed.
 const ONE_CUT_OFF_IN: u64 = 20;
-/// So many schedules take seconds; this means that the program hangs.
+/// The timeout for one group of schedules, which normally takes seconds.
 const HANGS: Duration = Duration::from_secs(3_600);
 
-/// What schedules of one plan came to.
+/// The results of the schedules of one plan.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Explored {
-    /// How many were run to a verdict.
+    /// The number of schedules that reached a verdict.
     pub(super) schedules: u64,
     pub(super) findings: Vec<explore::Finding>,
-    /// Seeds that were cut off at the limit of events.
+    /// The seeds that were cut off at the event limit.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) undecided: Vec<u64>,
 }
@@ -85,12 +87,12 @@ impl Gate<'_> {
                 [replayed.notes, notes, Vec::from_iter(gaps)].concat(),
             ))
         };
-        // Ctrl-C is seen where the tiers are run.
+        // The loop over the tiers reports Ctrl-C.
         stoppable(None, judge).unwrap_or_else(|_| Ok(ran(Tier::Safety)))
     }
 }
 
-/// What the adapters give no schedule a way to try, in one line.
+/// Returns one line with the features that no schedule can test with these adapters.
 fn not_covered(protocols: &[&Registration]) -> Option<String> {
     let mut gaps = BTreeMap::<String, Vec<&str>>::new();
     for registration in protocols.iter().filter(|one| one.simulates().is_ok()) {
@@ -102,7 +104,8 @@ fn not_covered(protocols: &[&Registration]) -> Option<String> {
     (!gaps.is_empty()).then(|| format!("not covered: {}", gaps.join("; ")))
 }
 
-/// A schedule that was cut off broke no promise, but a change that makes messages storm must not pass for that.
+/// Builds the tier's report. A cut-off schedule is no violation, but fails the tier, so that a change that causes a
+/// message storm does not pass.
 fn report_of(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierReport {
     let is_open =
         |found: &&Finding| found.verdict == FindingVerdict::Inconclusive && found.effect == Effect::Block;
@@ -119,15 +122,16 @@ fn report_of(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierR
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Batch {
     pub(super) series: Series,
-    /// Byzantine replicas of plain schedules.
+    /// The number of Byzantine replicas in plain schedules.
     pub(super) byzantine: usize,
     pub(super) first_seed: u64,
     pub(super) count: u64,
 }
 
 impl Batch {
-    /// Plain schedules without Byzantine replicas, as many with one where the protocol tolerates it, and varied ones. Wide
-    /// ones are as many as the varied if the protocol has rare settings to draw, and else as many as the plain.
+    /// Returns all batches: plain schedules, as many with a Byzantine replica if the protocol tolerates one, varied and
+    /// wide schedules. The number of wide schedules is `varied` if the protocol has rare settings, and otherwise
+    /// `plain`.
     pub(super) fn all(
         registration: &Registration,
         plain: u64,
@@ -150,7 +154,7 @@ impl Batch {
             .collect())
     }
 
-    /// Those of the safety tier.
+    /// Returns the batches of the safety tier.
     pub(super) fn of_policy(
         registration: &Registration,
         policy: &SafetyPolicy,
@@ -174,7 +178,7 @@ impl Batch {
         }
     }
 
-    /// Has its schedules run, a few at a time, until one breaks a promise or some are not run.
+    /// Runs the schedules in groups with `explore`, until one violates a guarantee or a group is incomplete.
     fn run<E>(
         self,
         protocol: &str,
@@ -203,7 +207,7 @@ impl Batch {
         Ok(all)
     }
 
-    /// The same by the program of a commit, which may have other code than this one.
+    /// Runs the batch in another program, which may be built from a different commit.
     pub(super) fn run_in(
         self,
         program: &Path,
@@ -213,7 +217,8 @@ impl Batch {
         self.run_within(|| Command::new(program), protocol, progress)
     }
 
-    /// The same, but only the first finding for which `counts` returns true is kept, and ends the batch.
+    /// Runs the batch in another program. Only the first finding for which `counts` returns true is kept, and it ends
+    /// the batch.
     pub(super) fn run_filtered<E: From<PartError>>(
         self,
         program: &Path,
@@ -232,7 +237,7 @@ impl Batch {
         })
     }
 
-    /// The same by a command that starts such a program.
+    /// Runs the batch in the program that `command` starts.
     pub(super) fn run_within(
         self,
         command: impl Fn() -> Command,
@@ -271,7 +276,7 @@ impl Batch {
         finding_of(&row, &found.violations, &command, effect)
     }
 
-    /// A finding for each seed that broke a promise or was cut off, with the command that repeats it.
+    /// Returns a finding for each seed that violated a guarantee or was cut off, with the command that repeats it.
     pub(super) fn findings(self, protocol: &str, explored: &Explored, effect: Effect) -> Vec<Finding> {
         let broken = explored.findings.iter().filter_map(|found| self.finding(protocol, found, effect));
         let open = |&seed: &u64| {
@@ -283,7 +288,7 @@ impl Batch {
         broken.chain(explored.undecided.iter().map(open)).collect()
     }
 
-    /// The finding of a seed with its story, and its files in a folder.
+    /// Adds the story to a seed's finding, and writes its files to `folder`.
     fn explained(self, finding: Finding, registration: &Registration, seed: u64, folder: &Path) -> Finding {
         let (name, protocol) = (&registration.name, &*registration.protocol);
         let Ok(settings) = Settings::checked(registration.settings.clone(), &protocol.descriptor()) else {
@@ -299,7 +304,7 @@ impl Batch {
     }
 }
 
-/// Runs the schedules; how many were run, what they found, and what could not be run.
+/// Runs the schedules. Returns the number that were run, the findings, and notes on protocols that could not be run.
 pub fn judge_safety(
     suite: &Suite,
     policy: &SafetyPolicy,
@@ -313,9 +318,9 @@ pub fn judge_safety(
 struct Seeds<'a> {
     policy: &'a SafetyPolicy,
     shard: Option<Shard>,
-    /// A known finding does not end the seeds of its protocol.
+    /// The accepted findings, which do not stop a protocol's seeds.
     accepted: &'a Accepted,
-    /// The first new finding of each protocol is explained if there is a folder for its files.
+    /// The folder for the files of findings. If it is given, each protocol's first new finding is explained.
     folder: Option<&'a Path>,
 }
 
@@ -327,7 +332,7 @@ impl Seeds<'_> {
     ) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
         let (mut judged, mut findings, mut notes) = (0, Vec::new(), Vec::new());
         for registration in protocols {
-            // The first launch is that of a schedule, so that a panic or a hang in it is a finding.
+            // Launch the protocol within a schedule first, so that a panic or a hang during the launch is a finding.
             match self.run_all(registration, &mut findings, progress) {
                 Ok(schedules) => judged += schedules as usize,
                 Err(error) => match registration.simulates() {
@@ -346,7 +351,7 @@ impl Seeds<'_> {
         findings: &mut Vec<Finding>,
         progress: &impl Fn(&str),
     ) -> Result<u64, ExploreError> {
-        // Neither a pass nor a finding would mean anything.
+        // Without determinism, neither a pass nor a finding would be meaningful.
         if let Some(what) = first_difference_of(registration)? {
             let about = Finding::about(&format!("safety/{}", registration.name), self.policy.effect);
             let reason = Some(format!("{}: {what}", registration.name));
@@ -365,7 +370,7 @@ impl Seeds<'_> {
         Ok(schedules)
     }
 
-    /// Runs a batch, and adds its findings. Those that it returns are without the known ones.
+    /// Runs a batch and adds its findings to `findings`. The returned findings exclude the accepted ones.
     fn run(
         &self,
         batch: Batch,
@@ -427,7 +432,7 @@ mod tests {
     use crate::report::GateVerdict;
 
     #[test]
-    fn a_few_varied_schedules_that_are_cut_off_are_replaced_and_a_storm_is_reported() {
+    fn rare_cut_offs_are_replaced_and_frequent_ones_reported() {
         let run = |series, one_in: u64| {
             let explore = |Schedules { first_seed, count, .. }| {
                 let undecided =

@@ -14,12 +14,12 @@ use consensus_bench_run::suite::{Registration, Suite};
 use crate::policy::project_folder;
 use crate::report::{Effect, Finding, FindingVerdict, STORY};
 
-/// Where a project keeps its schedules.
+/// The folder of a project's committed schedules.
 const FOLDER: &str = "ci/schedules";
-/// The command that replays a finding shrinks it further.
+/// The limits for shrinking in the gate. The command that reruns a finding shrinks it further.
 const EFFORT: Effort = Effort { runs: 600, events: 10_000_000 };
 
-/// What the committed schedules came to.
+/// The results of the committed schedules.
 #[derive(Default)]
 pub(super) struct Replayed {
     pub(super) judged: usize,
@@ -71,7 +71,7 @@ pub(super) fn replay_committed(
     Ok(replayed)
 }
 
-/// Those of a folder and of the folders in it.
+/// Returns the schedule files in a folder and its subfolders.
 fn schedules_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     let entries = match std::fs::read_dir(folder) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -89,8 +89,8 @@ fn schedules_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Returns the finding of a schedule's violations, with the command that repeats it; `None` without any. Its metric is the
-/// first one's promise, where that is not about safety.
+/// Returns the finding for a schedule's violations, with the command that repeats it, or `None` without violations. If
+/// the first violation is not about safety, the name of its guarantee is the finding's metric.
 pub(super) fn finding_of(
     row: &str,
     violations: &[Violation],
@@ -98,9 +98,10 @@ pub(super) fn finding_of(
     effect: Effect,
 ) -> Option<Finding> {
     let (violation, later) = violations.split_first()?;
-    // The rest follows from the first clause, and the command prints it all.
+    // The first clause is enough. The rest follows from it, and the command prints everything.
     let what = violation.what.split("; ").next().unwrap_or_default();
-    // They are part of the text that accepts a known finding, which so hides no new kind of violation.
+    // Later violations are part of the text that an acceptance must match, so that it cannot hide a new kind of
+    // violation.
     let later = String::from_iter(later.iter().map(|later| format!(", then {}", later.promise.name())));
     let promise = violation.promise.name();
     Some(Finding {
@@ -111,8 +112,8 @@ pub(super) fn finding_of(
     })
 }
 
-/// Shrinks the schedule of the search's first seed, writes its files into a folder, and adds its story to the finding. A finding
-/// that can't be explained stays as it is.
+/// Shrinks the schedule of the search's first seed, writes its files into a folder, and adds its story to the finding.
+/// A finding that can't be explained stays as it is.
 pub(super) fn explained(finding: Finding, search: &Search<'_>, on: &Registration, folder: &Path) -> Finding {
     let explain = || {
         let mut survey = search.run(1, &|| ()).ok().filter(|survey| !survey.report.findings.is_empty())?;

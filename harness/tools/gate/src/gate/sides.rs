@@ -1,6 +1,7 @@
-//! The two sides of a change: the commit that it is compared with and its own, as folders and as programs.
+//! Checks out and builds the two sides of a change: the base and the head.
 //!
-//! Each side keeps its own lock file, because a changed dependency is part of the change. A base without one uses the head's.
+//! Each side keeps its own lock file, because a changed dependency is part of the change. A base without one uses the
+//! head's.
 
 use std::path::{Path, PathBuf};
 
@@ -17,13 +18,13 @@ use super::source::metadata::Metadata;
 use super::source::{self, Repository, Worktree, comments, dependencies};
 use crate::report::{Side, Tier};
 
-/// Digits of a commit that people are shown.
+/// The length of a commit hash in messages.
 const SHORT_COMMIT: usize = 10;
 
-/// What the head is compared with.
+/// The commit that the head is compared with.
 struct Base {
     repository: Repository,
-    /// Where the workspace is within it.
+    /// The workspace's path within the repository.
     place: PathBuf,
     name: String,
     commit: String,
@@ -38,23 +39,22 @@ pub(super) struct Built {
     pub(super) head: PathBuf,
 }
 
-/// Both sides, each made when the first tier asks for it.
+/// Both sides, each checked out and built when a tier first needs it.
 pub(super) struct Sides<'a> {
     store: &'a Store,
     options: &'a GateOptions,
     base: Option<Base>,
-    /// The sources of base and head, which go with this.
+    /// The worktrees of base and head, which are removed on drop.
     trees: Option<[Worktree; 2]>,
     built: Option<Built>,
-    /// Whether there was no commit before this change: then nothing can be expected of it that was to be committed earlier.
+    /// Whether there is no earlier commit to compare with. If so, committed baselines are not required.
     pub(super) is_first: bool,
-    /// What a reader should know of them, a sentence each.
+    /// Notes for the report, one sentence each.
     pub(super) notes: Vec<String>,
 }
 
 impl<'a> Sides<'a> {
-    /// What the base branch gained after the change branched off is not part of the change, so the commit
-    /// where it left is what it is compared with.
+    /// Finds the base. It is the merge base, because later commits on the base branch are not part of the change.
     pub(super) fn find(store: &'a Store, options: &'a GateOptions) -> Result<Self, GateError> {
         let mut sides = Self::none(store, options);
         let Some(name) = &options.base else { return Ok(sides) };
@@ -115,7 +115,7 @@ impl<'a> Sides<'a> {
         Ok(sides)
     }
 
-    /// Programs that someone else built.
+    /// Creates the sides from programs that are already built.
     pub(super) fn of_programs(store: &'a Store, options: &'a GateOptions, built: Built) -> Self {
         Sides { built: Some(built), ..Self::none(store, options) }
     }
@@ -124,17 +124,17 @@ impl<'a> Sides<'a> {
         Sides { store, options, base: None, trees: None, built: None, is_first: false, notes: Vec::new() }
     }
 
-    /// The base, as reports name it.
+    /// Returns the base as reports name it.
     pub(super) fn base(&self) -> Option<Side> {
         self.base.as_ref().map(|base| Side { name: base.name.clone(), commit: Some(base.commit.clone()) })
     }
 
-    /// The change itself, as reports name it.
+    /// Returns the head as reports name it.
     pub(super) fn head(&self) -> Option<Side> {
         self.base.as_ref().map(|base| Side { name: HEAD.into(), commit: Some(base.head.clone()) })
     }
 
-    /// Files that the change touches, each as a path from the top of the repository, and that top in the head's folder.
+    /// Returns the changed files as paths from the top of the repository, and the top folder of the head's worktree.
     pub(super) fn changed_files(&self) -> Result<(Vec<String>, PathBuf), GateError> {
         let top = self.store.home.join(FOLDER).join(HEAD);
         let Some(base) = &self.base else { return Ok((Vec::new(), top)) };
@@ -142,7 +142,7 @@ impl<'a> Sides<'a> {
         Ok((base.repository.changed_files(&base.commit, &base.head)?, top))
     }
 
-    /// Where the report's commands have to be typed, if that is not the top of the repository.
+    /// Adds a note on the folder in which to run the report's commands, unless that is the top of the repository.
     pub(super) fn note_folder(&mut self) {
         let folder = self.base.as_ref().map(|base| base.repository.place_of(&folder_of_caller()));
         let folder = folder.filter(|folder| !folder.as_os_str().is_empty());
@@ -155,7 +155,7 @@ impl<'a> Sides<'a> {
         self.notes.extend(folder.map(note));
     }
 
-    /// Whether the change touches files, and nothing of them that a program is built from.
+    /// Returns whether the change touches files, but only their comments or files that no program is built from.
     pub(super) fn differ_in_comments_alone(&self) -> bool {
         let Some(Base { repository, commit, head, .. }) = &self.base else { return false };
         let files = repository.changed_files(commit, head).unwrap_or_default();
@@ -165,7 +165,7 @@ impl<'a> Sides<'a> {
         !files.is_empty() && repository.check_clean().is_ok() && files.iter().all(is_same)
     }
 
-    /// Returns what the change does to the code, or `None` without a base or with changes that are not committed.
+    /// Returns the changes to the code, or `None` if there is no base or there are uncommitted changes.
     pub(super) fn change(&mut self) -> Option<Change> {
         let Base { repository, commit, head, place, .. } = self.base.as_ref()?;
         repository.check_clean().ok()?;
@@ -192,7 +192,7 @@ impl<'a> Sides<'a> {
         Some(change)
     }
 
-    /// Returns a file of the workspace as it was before the change: in the base, or without one in the latest commit.
+    /// Returns a workspace file as it was before the change: in the base or, without a base, in the latest commit.
     pub(super) fn file_before(&self, path: &str) -> Option<Vec<u8>> {
         if self.base.is_some() {
             return self.file_of_base(path).map(|(_, text)| text);
@@ -202,7 +202,8 @@ impl<'a> Sides<'a> {
         repository.file_at("HEAD", &repository.place_of(&workspace).join(path).display().to_string())
     }
 
-    /// A file of the workspace as the base has committed it, with a name for errors; none without a base, or when it has none.
+    /// Returns a workspace file as committed in the base, with a name for errors. Returns `None` if there is no base or
+    /// it lacks the file.
     pub(super) fn file_of_base(&self, path: &str) -> Option<(PathBuf, Vec<u8>)> {
         let base = self.base.as_ref()?;
         let path = base.place.join(path).display().to_string();
@@ -210,8 +211,8 @@ impl<'a> Sides<'a> {
         Some((PathBuf::from(format!("{}:{path}", base.name)), text))
     }
 
-    /// The workspaces of base and head, in folders of their own; none without a base. Their names are equally long: even the length of
-    /// a path can move code.
+    /// Checks out base and head in separate folders, and returns their workspaces, or `None` without a base. The folder
+    /// names are equally long, because even the length of a path can change the code layout.
     pub(super) fn check_out(&mut self) -> Result<Option<[PathBuf; 2]>, GateError> {
         let Some(base) = &self.base else { return Ok(None) };
         if self.trees.is_none() {
@@ -232,8 +233,8 @@ impl<'a> Sides<'a> {
         Ok(self.trees.as_ref().map(|trees| trees.each_ref().map(|tree| tree.folder.clone())))
     }
 
-    /// Where a side is built. It stays for the next time, and begins with what the other side made of dependencies, or a
-    /// usual build with the same flags.
+    /// Returns a side's target directory, which is kept for the next run. A new one reuses the dependencies that the
+    /// other side compiled, or those of a normal build with the same flags.
     pub(super) fn target(&self, side: &str) -> PathBuf {
         let target = target_of(self.store, side);
         if let Some([base, head]) = &self.trees {
@@ -249,8 +250,8 @@ impl<'a> Sides<'a> {
         target
     }
 
-    /// Builds the program of a side with the debug assertions of an adapter and its library. Returns `None` without a base, or if
-    /// the adapter has no package of its own.
+    /// Builds the program of a side with the debug assertions of an adapter and its library. Returns `None` without a
+    /// base, or if the adapter has no package of its own.
     pub(super) fn build_with_assertions(
         &self,
         side: &str,
@@ -280,7 +281,7 @@ impl<'a> Sides<'a> {
         )?))
     }
 
-    /// The programs of both commits, each built in its own target folder; none without a base.
+    /// Builds the programs of both commits, each in its own target directory. Returns `None` without a base.
     pub(super) fn build(&mut self, progress: &impl Fn(&str)) -> Result<Option<Built>, GateError> {
         if self.built.is_some() {
             return Ok(self.built.clone());
@@ -346,7 +347,7 @@ fn is_one_file(one: &Path, other: &Path) -> bool {
     identity(one).is_some() && identity(one) == identity(other)
 }
 
-/// What git, and with it GitHub, calls the commit before the first.
+/// Returns whether `name` is the all-zero hash, which git and GitHub use for the commit before the first.
 fn is_no_commit(name: &str) -> bool {
     matches!(name.len(), 40 | 64) && name.bytes().all(|digit| digit == b'0')
 }
@@ -386,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn committed_counts_are_those_of_the_workspace_wherever_it_is_in_its_repository() {
+    fn committed_counts_are_found_in_a_nested_workspace() {
         let folder = tempfile::tempdir().unwrap();
         let baselines = folder.path().join("rust/baselines");
         std::fs::create_dir_all(&baselines).unwrap();
@@ -407,8 +408,8 @@ mod tests {
     }
 
     #[test]
-    fn before_the_first_commit_there_is_nothing_and_the_report_says_so() {
-        // No repository is looked at: this folder is in none.
+    fn all_zero_commit_gives_no_base_and_a_note() {
+        // This folder is in no repository, so the test also shows that none is accessed.
         let folder = tempfile::tempdir().unwrap();
         let store = Store { home: folder.path().into(), committed: None, fingerprint: "x".into() };
         let options = options(&"0".repeat(40));

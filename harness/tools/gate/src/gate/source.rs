@@ -1,5 +1,4 @@
-//! Commits as folders and programs: worktrees of git that go when they are done with, and builds of them that
-//! differ in nothing but their source.
+//! Checks out commits in temporary git worktrees, and builds them so that the programs differ only in their source.
 
 pub(super) mod cargo;
 pub(super) mod comments;
@@ -14,52 +13,53 @@ use std::process::{Command, Output, Stdio};
 use consensus_bench_data::store::Store;
 use thiserror::Error;
 
-/// Every function of both builds starts at a multiple of 64 bytes: otherwise code that a change did not touch
-/// moves, and runs up to a quarter faster or slower. All builds of a side have it, so that they share what they can.
+/// The flag that aligns every function to 64 bytes. Without it, code that a change did not touch moves, and runs up to
+/// a quarter faster or slower. All builds of a side use it, so that they can share artifacts.
 pub(super) const SAME_LAYOUT: &str = "-C llvm-args=-align-all-functions=6";
-/// Names of branches that changes leave and come back to.
+/// The usual names of base branches.
 const BASE_BRANCHES: [&str; 5] = ["origin/HEAD", "origin/main", "origin/master", "main", "master"];
-/// Lines of a failed build that are repeated.
+/// The number of lines shown from the output of a failed build.
 const SHOWN_LINES: usize = 12;
 
-/// Why a commit can't be had.
+/// The reason why a commit can't be checked out or built.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum SourceError {
-    /// Git is missing, or this is none of its folders.
+    /// Git is missing or failed, or the folder is not in a repository.
     #[error("git: {0}")]
     Git(String),
     #[error("no commit `{name}` here; run `git fetch`; a shallow clone also lacks older commits")]
     NoCommit { name: String },
-    /// The working tree is not what is committed.
+    /// The working tree has uncommitted changes.
     #[error("the working tree has changes ({file}, …): `--base` compares commits, so commit or stash them")]
     Dirty { file: String },
     /// A commit does not build.
     #[error("{name} does not build:\n{output}")]
     Build {
         name: String,
-        /// The end of what cargo printed.
+        /// The last lines of cargo's output.
         output: String,
     },
-    /// The build's program is not where it should be.
+    /// The build did not produce the expected program.
     #[error("{name} built no {}", program.display())]
     NoProgram {
         name: String,
-        /// What it should have built.
+        /// The expected program.
         program: PathBuf,
     },
-    /// The system refused a file.
+    /// A file operation failed.
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: std::io::Error },
 }
 
-/// The workspace that is judged: the one with the committed baselines, or else the one that cargo finds from here.
+/// Returns the workspace to judge: the one with the committed baselines, or else the one that cargo finds from the
+/// current folder.
 pub fn workspace(store: &Store) -> PathBuf {
     let keeps_baselines = store.committed.as_deref().and_then(Path::parent);
     keeps_baselines.map(Path::to_path_buf).or_else(cargo::workspace_here).unwrap_or_else(|| ".".into())
 }
 
-/// A repository of git.
+/// A git repository.
 #[derive(Clone, Debug)]
 pub struct Repository {
     /// Its top folder.
@@ -67,18 +67,19 @@ pub struct Repository {
 }
 
 impl Repository {
-    /// The repository of the working folder.
+    /// Returns the repository of the current folder.
     pub fn here() -> Result<Repository, SourceError> {
         Self::of(Path::new("."))
     }
 
-    /// The repository that a folder belongs to.
+    /// Returns the repository that a folder belongs to.
     pub fn of(folder: &Path) -> Result<Repository, SourceError> {
         let root = text(&git(folder, &["rev-parse", "--show-toplevel"])?);
         Ok(Repository { root: root.into() })
     }
 
-    /// Where a folder is within the repository: empty for its top, and for what is elsewhere.
+    /// Returns a folder's path within the repository. It is empty for the top folder and for folders outside the
+    /// repository.
     pub fn place_of(&self, folder: &Path) -> PathBuf {
         let (Ok(root), Ok(folder)) = (self.root.canonicalize(), folder.canonicalize()) else {
             return PathBuf::new();
@@ -86,10 +87,10 @@ impl Repository {
         folder.strip_prefix(root).map(Path::to_path_buf).unwrap_or_default()
     }
 
-    /// The full name of a commit.
+    /// Returns the full hash of a commit.
     pub fn commit(&self, name: &str) -> Result<String, SourceError> {
         let commit = format!("{name}^{{commit}}");
-        // A name that begins like a flag is none of a commit.
+        // `--end-of-options` keeps a name that begins with a dash from being read as a flag.
         let found = git(&self.root, &["rev-parse", "--verify", "--quiet", "--end-of-options", &commit]);
         found.map(|output| text(&output)).map_err(|error| match error {
             SourceError::Git(_) => SourceError::NoCommit { name: name.into() },
@@ -97,15 +98,15 @@ impl Repository {
         })
     }
 
-    /// Where a commit left the history of another: their last common ancestor, or the other itself, when the commit
-    /// is part of its history. None when they have nothing in common here, as in a shallow clone.
+    /// Returns the merge base of two commits, or `other` itself if `commit` is its ancestor. Returns `None` if they
+    /// have no common ancestor here, as in a shallow clone.
     pub fn left_at(&self, other: &str, commit: &str) -> Option<String> {
         let ancestor = text(&git(&self.root, &["merge-base", other, commit]).ok()?);
         Some(if ancestor == commit { other.into() } else { ancestor })
     }
 
-    /// The branch that the checked-out commit left: the first usual one with commits of its own, or the one that HEAD has
-    /// new commits since.
+    /// Returns the base branch of the checked-out commit: the first of the usual branches that does not already contain
+    /// HEAD.
     pub(super) fn base_branch(&self) -> Option<String> {
         let head = self.commit("HEAD").ok()?;
         let is_left = |branch: &&str| {
@@ -115,7 +116,7 @@ impl Repository {
         BASE_BRANCHES.iter().copied().find(is_left).map(str::to_string)
     }
 
-    /// Files that differ between commits.
+    /// Returns the files that differ between two commits.
     pub(super) fn changed_files(&self, base: &str, head: &str) -> Result<Vec<String>, SourceError> {
         let quote = ["-c", "core.quotePath=false"];
         let listed =
@@ -123,8 +124,8 @@ impl Repository {
         Ok(text(&listed).lines().map(str::to_string).collect())
     }
 
-    /// What a commit was merged into, if it is the merge that GitHub makes of a pull request and its newest base, and
-    /// checks out unless it is told otherwise.
+    /// Returns the first parent of `commit` if it is GitHub's merge of a pull request into its latest base, which
+    /// GitHub checks out by default.
     pub fn merged_into(&self, commit: &str) -> Option<String> {
         let shown = text(&git(&self.root, &["show", "--no-patch", "--format=%P%n%s", commit]).ok()?);
         let (parents, subject) = shown.split_once('\n')?;
@@ -143,22 +144,21 @@ impl Repository {
         }
     }
 
-    /// A file as a commit has it; none when it has none of this name.
+    /// Returns a file's content at a commit, or `None` if the commit has no such file.
     pub fn file_at(&self, commit: &str, path: &str) -> Option<Vec<u8>> {
         let shown = git(&self.root, &["show", &format!("{commit}:{path}")]).ok()?;
         Some(shown.stdout)
     }
 
-    /// The commit in its own folder, which is removed with the value. What an earlier run left there is
-    /// removed first. Files that are what they were in the last worktree of this folder have the time they
-    /// had there.
+    /// Checks out a commit in `folder`, after removing anything that an earlier run left there. The folder is removed
+    /// on drop. Files that are unchanged since the last worktree in this folder keep their modification times.
     pub fn worktree(&self, commit: &str, folder: &Path) -> Result<Worktree, SourceError> {
         self.worktree_of(Path::new(""), commit, folder)
     }
 
-    /// The same of a workspace that has this place within the repository.
+    /// Checks out a commit like `worktree`, for a workspace at the path `place` within the repository.
     pub fn worktree_of(&self, place: &Path, commit: &str, folder: &Path) -> Result<Worktree, SourceError> {
-        // Joined with an empty place a path would end with a slash.
+        // Normalise the path, because joining an empty `place` adds a trailing slash.
         let workspace = folder.join(place).components().collect();
         let tree = Worktree { root: self.root.clone(), top: folder.into(), folder: workspace };
         tree.remove();
@@ -177,9 +177,9 @@ impl Repository {
 #[derive(Debug)]
 pub struct Worktree {
     root: PathBuf,
-    /// Of the whole commit.
+    /// The top folder of the checkout.
     top: PathBuf,
-    /// Where its workspace is.
+    /// The folder of the workspace.
     pub folder: PathBuf,
 }
 
@@ -190,13 +190,13 @@ impl Worktree {
         }
         let path = self.top.to_string_lossy();
         if git(&self.root, &["worktree", "remove", "--force", &path]).is_err() {
-            // Half of one, which git does not know.
+            // The folder is an incomplete worktree that git does not know.
             std::fs::remove_dir_all(&self.top).ok();
             git(&self.root, &["worktree", "prune"]).ok();
         }
     }
 
-    /// Gives the commit a lock file when it has none, so that both sides have the same dependencies.
+    /// Copies the lock file of `other` if this commit has none, so that both sides have the same dependencies.
     pub fn lend_lock_file(&self, other: &Worktree) -> Result<(), SourceError> {
         let (own, theirs) = (self.folder.join("Cargo.lock"), other.folder.join("Cargo.lock"));
         if own.exists() || !theirs.exists() || !self.folder.exists() {
@@ -205,14 +205,14 @@ impl Worktree {
         std::fs::copy(&theirs, &own).map(|_| ()).map_err(|source| SourceError::Io { path: own, source })
     }
 
-    /// Whether another commit has the same lock file.
+    /// Returns whether another commit has the same lock file.
     pub fn has_lock_file_of(&self, other: &Worktree) -> bool {
         let lock = |tree: &Worktree| std::fs::read(tree.folder.join("Cargo.lock")).ok();
         lock(self) == lock(other)
     }
 
-    /// Builds a program as cargo does here, optimised, with the lock file as it is, into its own target folder;
-    /// `arguments` say which. Gives its path.
+    /// Builds a program in the target directory `target`, optimised and with the lock file unchanged, and returns its
+    /// path. `arguments` tell cargo what to build.
     pub fn build(
         &self,
         name: &str,
@@ -223,7 +223,7 @@ impl Worktree {
         self.build_with_progress(name, arguments, program, target, &|_| {})
     }
 
-    /// The same, with a call for each package that is built.
+    /// Builds a program like `build`, and calls `progress` for each package that is built.
     pub(super) fn build_with_progress(
         &self,
         name: &str,
@@ -232,7 +232,7 @@ impl Worktree {
         target: &Path,
         progress: &dyn Fn(&str),
     ) -> Result<PathBuf, SourceError> {
-        // Cargo would look for one in the folders above, and find that of the working tree.
+        // Without a manifest here, cargo would search the parent folders and find that of the working tree.
         let manifest = self.folder.join("Cargo.toml");
         if !manifest.is_file() {
             let place = manifest.strip_prefix(&self.top).unwrap_or(&manifest);
@@ -243,7 +243,7 @@ impl Worktree {
     }
 }
 
-/// Runs a build of what errors call `name`, and gives the path of its program.
+/// Runs a build and returns the path of its program. `name` identifies the build in errors.
 pub(super) fn program_of(
     mut build: Command,
     name: &str,
@@ -261,7 +261,7 @@ pub(super) fn program_of(
             output: lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n"),
         }
     })?;
-    // It may be elsewhere than expected, as with a `build.target`.
+    // Use the path that cargo reports, which depends on settings such as `build.target`.
     let found = programs.into_iter().find(|path| path.ends_with(program));
     found.ok_or_else(|| SourceError::NoProgram { name: name.into(), program: program.into() })
 }
@@ -276,7 +276,7 @@ fn git(folder: &Path, arguments: &[&str]) -> Result<Output, SourceError> {
     let output = Command::new("git")
         .current_dir(folder)
         .args(arguments)
-        // In other languages its errors begin with another word.
+        // In other locales, git's errors begin with other words.
         .env("LC_ALL", "C")
         .stdin(Stdio::null())
         .output()
@@ -287,7 +287,7 @@ fn git(folder: &Path, arguments: &[&str]) -> Result<Output, SourceError> {
     Err(SourceError::Git(reason_in(&String::from_utf8_lossy(&output.stderr))))
 }
 
-/// What git prints of a failure, with the remedy that may follow, and without the progress before it.
+/// Returns git's error message and any remedy after it, without the progress output before it.
 fn reason_in(printed: &str) -> String {
     let lines: Vec<&str> = printed.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let is_error = |line: &&str| line.starts_with("fatal:") || line.starts_with("error:");

@@ -1,4 +1,4 @@
-//! What real runs measure, by name: a slip in a target is then known before anything runs.
+//! Lists the metrics that real runs measure, so that a typo in a threshold rule is found before anything runs.
 
 use std::path::Path;
 
@@ -12,9 +12,9 @@ use crate::policy::{Policy, PolicyError};
 use crate::report::Tier;
 
 impl Policy {
-    /// Refuses targets for what these pairs do not measure. A metric that only some runs have passes here, and so does
-    /// everything where a pair runs in virtual time, whose metrics go by its topologies: [`Policy::check_names`]
-    /// knows all once there are results.
+    /// Refuses thresholds for metrics that these pairs do not measure. Metrics that only some runs have are accepted.
+    /// Nothing is checked if a pair runs in virtual time, where metric names depend on the topologies.
+    /// [`Policy::check_names`] does the full check once there are results.
     pub fn check_targets(&self, path: &Path, pairs: &[Pair]) -> Result<(), PolicyError> {
         self.check_targets_of(path, &Vec::from_iter(pairs.iter().cloned().map(Job::from)))
     }
@@ -32,7 +32,7 @@ impl Policy {
     }
 }
 
-/// The metrics that a real run may have.
+/// Returns the metrics that a real run may have.
 fn names_of(job: &Job) -> Vec<String> {
     let after = |part: Part, metrics: &[KnownMetric]| {
         metrics.iter().map(|metric| Key::of(metric.name).at(part.clone()).name()).collect::<Vec<_>>()

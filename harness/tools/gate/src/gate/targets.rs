@@ -1,4 +1,5 @@
-//! Tier 3: thresholds on real runs, each met, missed or inconclusive by its interval.
+//! Tier 3: thresholds on real runs. A metric's confidence interval decides whether its threshold is met, missed or
+//! inconclusive.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -87,8 +88,8 @@ impl Gate<'_> {
     }
 }
 
-/// Judges the results of real runs; how many metrics have a target, and what came of them. A metric with a target
-/// that other rows have and one has not is missing there, and so are all of a run that failed.
+/// Judges the results of real runs. Returns the number of metrics with a threshold, and their findings. Such a metric
+/// is reported as missing if a row lacks it while other rows have it, and so is a run that failed.
 pub fn judge_targets(results: &[ScenarioResult], policy: &Policy) -> (usize, Vec<Finding>) {
     let names: BTreeSet<&str> =
         results.iter().flat_map(|result| &result.metrics).map(|metric| metric.name.as_str()).collect();
@@ -133,7 +134,7 @@ fn absent(row: &str, metric: &str, policy: &Policy) -> Option<Finding> {
     })
 }
 
-/// None when the metric has no target.
+/// Judges a metric against its threshold. Returns `None` if it has no threshold.
 fn judge(row: &str, metric: &Metric, result: &ScenarioResult, policy: &Policy) -> Option<Finding> {
     let ruling = policy.ruling(Tier::Targets, row, &metric.name);
     if ruling.effect == Effect::Ignore || !ruling.is_target() {
@@ -161,7 +162,7 @@ fn judge(row: &str, metric: &Metric, result: &ScenarioResult, policy: &Policy) -
         better: if ruling.at_most.is_some() { Better::Lower } else { Better::Higher },
         verdict,
         effect: ruling.effect,
-        // There is no value before: the target stands in the reason.
+        // There is no base value. The threshold is stated in the reason.
         base: None,
         head: Some(metric.value),
         shift: None,
@@ -182,7 +183,7 @@ mod tests {
 
     const TARGET: &str = "[[rule]]\ntier = \"targets\"\nmetric = \"response_ns_p99\"\nat_most = 100.0\n";
 
-    /// A row of two metrics, of which one has a target.
+    /// Returns a row with two metrics, one of which has a threshold.
     fn result(protocol: &str, value: f64, lower: f64, upper: f64) -> ScenarioResult {
         let run: RunResults = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
         let mut result = run.results[0].clone();
@@ -224,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broken_promise_blocks_whatever_the_policy_says_of_targets() {
+    fn violation_blocks_even_if_thresholds_only_warn() {
         let broken = ScenarioResult { outcome: Outcome::Unsafe, ..result("a", 50.0, 40.0, 60.0) };
         let found = verdicts(&[broken], &format!("[targets]\neffect = \"warn\"\n{TARGET}"));
         assert_eq!(found.len(), 1);

@@ -1,5 +1,5 @@
-//! The tiers of a gate: which of them run, on what, and what it means when one had nothing to judge. What a tier
-//! does is beside its judging, in the module of its name.
+//! Decides which tiers run on which protocols, and handles tiers that have nothing to judge. Each tier is implemented
+//! in the module of its name.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -25,10 +25,10 @@ pub(super) struct Gate<'a> {
     pub(super) options: &'a GateOptions,
     pub(super) sides: Sides<'a>,
     pub(super) time: TimeBudget,
-    /// The protocols that the change can reach; `None` stands for all.
+    /// The protocols that the change can reach, or `None` for all.
     pub(super) reached: Option<Vec<String>>,
     pub(super) accepted: Accepted,
-    /// Rows and metrics that each tier knew.
+    /// The rows and metrics that each tier has seen.
     known: BTreeMap<Tier, BTreeSet<(String, String)>>,
 }
 
@@ -41,7 +41,7 @@ impl<'a> Gate<'a> {
         Ok(Gate::of_sides(suite, store, options, Sides::find(store, options)?))
     }
 
-    /// For programs that someone else built.
+    /// Creates a gate for programs that are already built.
     pub(super) fn of_programs(
         suite: &'a Suite,
         store: &'a Store,
@@ -65,7 +65,8 @@ impl<'a> Gate<'a> {
         }
     }
 
-    /// Leaves out the protocols that the change cannot reach, unless they are named. Named tiers always have some to judge.
+    /// Leaves out the protocols that the change cannot reach, unless protocols were selected by name. Named tiers
+    /// always keep some protocols to judge.
     pub(super) fn aim_at_change(&mut self) {
         let is_aimed = |tier: &Tier| matches!(tier, Tier::Safety | Tier::Paired | Tier::Targets);
         if !self.options.protocols.is_empty() || !self.options.tiers.iter().any(is_aimed) {
@@ -114,7 +115,8 @@ impl<'a> Gate<'a> {
         Ok(report)
     }
 
-    /// The programs of both commits; none without a base. Building them takes nothing from the time for judging.
+    /// Builds the programs of both commits, or returns `None` without a base. Builds do not count against the time
+    /// budget.
     pub(super) fn built(&mut self, progress: &impl Fn(&str)) -> Result<Option<Built>, GateError> {
         let started = Instant::now();
         let built = self.sides.build(progress);
@@ -122,7 +124,8 @@ impl<'a> Gate<'a> {
         built
     }
 
-    /// A slip in a rule for all tiers shows only when all have run: then nothing is left that it could mean.
+    /// Adds a note for each rule without a tier that matches nothing. Such a typo can be detected only after all tiers
+    /// have run.
     pub(super) fn note_rules_without_effect(&mut self, tiers: &[TierReport]) {
         let whole =
             |tier: &Tier| tiers.iter().any(|report| report.tier == *tier && report.status == TierStatus::Ran);
@@ -142,13 +145,13 @@ impl<'a> Gate<'a> {
         }
     }
 
-    /// Remembers what a tier knows.
+    /// Records the rows and metrics of a tier.
     pub(super) fn remember<'n>(&mut self, tier: Tier, known: impl Iterator<Item = (&'n str, &'n str)>) {
         let names = known.map(|(row, metric)| (row.to_string(), metric.to_string()));
         self.known.entry(tier).or_default().extend(names);
     }
 
-    /// Remembers what a tier knows, and refuses rules that name what it does not.
+    /// Records the rows and metrics of a tier, and refuses rules that match none of them.
     pub(super) fn check_names<'n>(
         &mut self,
         tier: Tier,
@@ -158,19 +161,21 @@ impl<'a> Gate<'a> {
         Ok(self.options.policy.check_names(&self.options.policy_path, tier, known)?)
     }
 
-    /// Whether a protocol is to be judged; one that is gone is not in the suite any more.
+    /// Returns whether a protocol is selected. This does not consult the suite, which lacks protocols that the change
+    /// removes.
     pub(super) fn asks_for(&self, protocol: &str) -> bool {
         let asked = &self.options.protocols;
         asked.is_empty() || asked.iter().any(|name| name == protocol)
     }
 
-    /// Without the rows of protocols that were not asked for.
+    /// Returns the values without the rows of unselected protocols.
     pub(super) fn of_this_suite(&self, values: ExactValues) -> ExactValues {
         let protocol = |row: &str| row.split('/').nth(1).map(str::to_string);
         values.only(|row| protocol(row).is_none_or(|name| self.asks_for(&name)))
     }
 
-    /// A tier that has nothing to compare with passes only if it was not asked for.
+    /// Handles a tier that has nothing to compare with. That is an error if the tier was named, and otherwise the tier
+    /// is skipped.
     pub(super) fn nothing_to_compare(
         &self,
         tier: Tier,
@@ -184,7 +189,7 @@ impl<'a> Gate<'a> {
     }
 }
 
-/// A tier that came to its end and had nothing to judge counts as one that did not run: the reason is what matters.
+/// Marks a tier that finished without judging anything as not run, so that the report gives the reason.
 pub(super) fn or_not_run(report: TierReport) -> TierReport {
     if report.status != TierStatus::Ran || report.judged > 0 || !report.findings.is_empty() {
         return report;
@@ -193,7 +198,7 @@ pub(super) fn or_not_run(report: TierReport) -> TierReport {
     TierReport { status: TierStatus::NotRun { reason, forbidden: false }, ..report }
 }
 
-/// Why a tier that came to its end has no finding and judged no metric.
+/// Returns the reason why a finished tier has no finding and judged no metric.
 fn nothing_to_judge(tier: Tier) -> &'static str {
     match tier {
         Tier::Safety => "none of these protocols runs in virtual time, which fault schedules need",
@@ -218,7 +223,7 @@ pub(super) fn ran(tier: Tier) -> TierReport {
     }
 }
 
-/// Returns the status of a tier that had no time for these rows. It is no pass, unless nothing of them could block.
+/// Returns the status of a tier that had no time for these rows. The tier fails if any of them could block.
 pub(super) fn status_without(tier: Tier, rows: &[String], policy: &Policy) -> TierStatus {
     let rows = Vec::from_iter(rows.iter().filter(|row| policy.may_block(tier, row)).map(String::as_str));
     match rows.is_empty() {
@@ -237,7 +242,8 @@ pub(super) fn not_run(tier: Tier, reason: String, forbidden: bool) -> TierReport
     TierReport { status: TierStatus::NotRun { reason, forbidden }, ..ran(tier) }
 }
 
-/// A run that broke a promise has no numbers, and nothing that a policy says of numbers makes it one that may pass.
+/// Returns the report for a run that violated a guarantee. The run has no numbers, so the policy's rules on metrics
+/// cannot let it pass.
 pub(super) fn broken_promise(tier: Tier, row: &str, reason: String, policy: &Policy) -> TierReport {
     let finding = Finding {
         verdict: FindingVerdict::Unsafe,
@@ -253,7 +259,7 @@ mod tests {
     use crate::report::GateVerdict;
 
     #[test]
-    fn a_tier_without_time_for_a_row_that_could_block_is_incomplete_and_no_pass() {
+    fn tier_fails_without_time_for_a_blocking_row() {
         let verdict = |policy: &str, rows: &[String]| {
             let policy = Policy::parse("p".as_ref(), policy).unwrap();
             GateVerdict::of(&[TierReport {

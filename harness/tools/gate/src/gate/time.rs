@@ -1,11 +1,11 @@
-//! Shares the policy's minutes among the tiers that measure. Builds, schedules and exact counts take none of them, so their
-//! verdicts are the same on every machine.
+//! Divides the policy's time budget among the tiers that measure. Builds, schedules and exact counts are not limited by
+//! it, so their verdicts are the same on every machine.
 
 use std::time::{Duration, Instant};
 
 use crate::report::Tier;
 
-/// Returns a tier's share of what is left for it and those after it.
+/// Returns a tier's weight when the remaining time is divided between it and the later tiers.
 fn weight(tier: Tier) -> f64 {
     match tier {
         Tier::Safety | Tier::Exact => 0.0,
@@ -14,24 +14,24 @@ fn weight(tier: Tier) -> f64 {
     }
 }
 
-/// The time of one gate.
+/// The time budget of one gate run.
 pub(super) struct TimeBudget {
     whole: Duration,
     started: Instant,
-    /// The time since the start that does not count.
+    /// The elapsed time that does not count against the budget.
     pub(super) left_out: Duration,
     tiers: Vec<Tier>,
 }
 
 impl TimeBudget {
-    /// Counts from now on.
+    /// Creates a budget that starts now.
     pub(super) fn of(minutes: f64, tiers: &[Tier]) -> TimeBudget {
         let whole = Duration::from_secs_f64(60.0 * minutes);
         TimeBudget { whole, started: Instant::now(), left_out: Duration::ZERO, tiers: tiers.to_vec() }
     }
 
-    /// Returns when a tier that begins now has to end, so that those after it have their shares. It keeps its own share even if
-    /// an earlier tier has taken longer.
+    /// Returns the deadline for a tier that begins now, which leaves the later tiers their shares. A tier keeps its own
+    /// share even if an earlier tier took longer.
     pub(super) fn end_of(&self, tier: Tier) -> Instant {
         let spent = self.started.elapsed().saturating_sub(self.left_out);
         let from_here = self.tiers.iter().skip_while(|&&other| other != tier);
@@ -47,11 +47,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tier_gets_what_earlier_ones_have_left_and_at_least_its_share() {
+    fn tier_gets_leftover_time_and_at_least_its_share() {
         let mut budget = TimeBudget::of(10.0, &Tier::ALL);
         budget.started = Instant::now().checked_sub(Duration::from_secs(300)).unwrap();
         let minutes = |budget: &TimeBudget, tier| (budget.end_of(tier) - Instant::now()).as_secs_f64() / 60.0;
-        // Five are left, of which this tier would get less than its own share of the ten.
+        // Five minutes are left, which is less than this tier's own share of the ten.
         assert!((minutes(&budget, Tier::Paired) - 6.0).abs() < 0.1);
         assert!((minutes(&budget, Tier::Targets) - 5.0).abs() < 0.1);
         budget.left_out += Duration::from_secs(180);

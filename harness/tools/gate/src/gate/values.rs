@@ -1,5 +1,4 @@
-//! Values that don't vary, against those they should have: every difference is reported, and those beyond the
-//! tolerance are judged.
+//! Compares deterministic values with their reference, and reports the differences beyond the tolerance.
 
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::results::Better;
@@ -7,28 +6,28 @@ use consensus_bench_data::results::Better;
 use crate::policy::Policy;
 use crate::report::{Effect, Finding, FindingVerdict, Tier};
 
-/// Room for the rounding of a relative change, far below one in any count.
+/// The allowance for rounding errors in a relative change. It is far below a difference of one in any count.
 const ROUNDING: f64 = 1e-12;
 
-/// What is known about a metric beside its value.
+/// The unit and direction of a metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Known {
     /// Unit.
     pub unit: String,
-    /// Which way it is better.
+    /// The direction in which the metric is better.
     pub better: Better,
 }
 
-/// Where the reference values come from.
+/// The source of the reference values.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reference<'a> {
-    /// They are committed: any change has to be committed too, by this command.
+    /// The values are committed. Any change must be committed too, with this command.
     Committed(&'a str),
-    /// They were measured on the base commit: what is not worse is welcome.
+    /// The values were measured on the base commit. A value that is not worse passes.
     Base,
 }
 
-/// Judges values row by row and metric by metric; how many were, and what is worth telling.
+/// Judges every metric of every row. Returns the number of values judged, and the findings.
 pub fn judge_values(
     tier: Tier,
     old: &ExactValues,
@@ -77,12 +76,13 @@ pub fn judge_values(
     (judged, findings)
 }
 
-/// Whether both sides know what a row was asked to do, and that differs.
+/// Returns whether both sides record a row's task, and the tasks differ.
 pub(super) fn has_other_task(old: &ExactValues, new: &ExactValues, row: &str) -> bool {
     old.task(row).zip(new.task(row)).is_some_and(|(old, new)| old != new)
 }
 
-/// Counts of other work say nothing about the protocol, so none of them is judged.
+/// Returns the finding for a row whose task has changed. Counts of different work are not comparable, so none is
+/// judged.
 fn of_other_task(finding: Finding, reference: Reference<'_>) -> Finding {
     match reference {
         Reference::Committed(command) => {
@@ -95,7 +95,7 @@ fn of_other_task(finding: Finding, reference: Reference<'_>) -> Finding {
     }
 }
 
-/// Something that only the new side has.
+/// Returns the finding for a row or metric that only the head has.
 fn unknown(finding: Finding, what: &str, reference: Reference<'_>) -> Finding {
     match reference {
         Reference::Committed(command) => {
@@ -106,13 +106,13 @@ fn unknown(finding: Finding, what: &str, reference: Reference<'_>) -> Finding {
     }
 }
 
-/// None when there is nothing to report.
+/// Judges one value. Returns `None` if there is nothing to report.
 fn judge_value(finding: Finding, reference: Reference<'_>) -> Option<Finding> {
     let Some((old, new)) = finding.base.zip(finding.head) else {
         let reason = Some("this metric no longer exists".to_string());
         return Some(Finding { verdict: FindingVerdict::Missing, reason, ..finding });
     };
-    // Of nothing, anything is too much.
+    // If the old value is zero, any change exceeds the tolerance.
     if new == old || (new - old).abs() <= old.abs() * (finding.tolerance + ROUNDING) {
         return None;
     }
@@ -161,7 +161,7 @@ mod tests {
         };
         let policy = Policy::parse(Path::new("p"), policy).unwrap();
         let (judged, found) = judge_values(Tier::Exact, &old, &new, reference, known, &policy);
-        // What is ignored is not judged.
+        // Ignored metrics are not counted as judged.
         let ignored = policy.rules.iter().filter(|rule| rule.effect == Some(Effect::Ignore)).count();
         assert_eq!(judged + ignored, 5);
         let name = |finding: &Finding| format!("{} {}", finding.row, finding.metric).trim().to_string();
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_that_differs_from_what_is_committed_passes() {
+    fn any_difference_from_committed_values_fails() {
         use FindingVerdict::{Changed, Missing, Regressed};
         let found = verdicts(Reference::Committed("cargo consensus-bench baseline exact"), "");
         let expected = [
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn beside_the_base_only_what_is_worse_or_gone_counts_against_a_change() {
+    fn against_the_base_only_worse_or_missing_values_fail() {
         use FindingVerdict::{Improved, Missing, New, Regressed};
         let found = verdicts(Reference::Base, "");
         let expected = [
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_is_judged_from_just_beyond_the_tolerance_on() {
+    fn only_changes_beyond_the_tolerance_are_reported() {
         let one = |before, now, tolerance: &str| {
             let side = |value| values(&[("cost/a", &[("m", value)])]);
             let policy = Policy::parse(Path::new("p"), &format!("[exact]\ntolerance = {tolerance}")).unwrap();
@@ -222,7 +222,7 @@ mod tests {
     }
 
     #[test]
-    fn beside_the_base_a_count_may_leave_nothing_and_come_back_to_it() {
+    fn changes_from_and_to_zero_are_judged() {
         let side =
             |lost: f64, regained: f64| values(&[("faults/a", &[("lost", lost), ("regained", regained)])]);
         let known = |_: &str, _: &str| Some(Known { unit: "1".into(), better: Better::Lower });
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_policy_puts_up_with_or_ignores_is_not_told() {
+    fn tolerated_and_ignored_changes_are_not_reported() {
         let policy = "[exact]\ntolerance = 0.25\n[[rule]]\nmetric = \"less\"\neffect = \"ignore\"";
         let reported = verdicts(Reference::Base, policy);
         assert!(

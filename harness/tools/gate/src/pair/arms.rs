@@ -13,31 +13,31 @@ use thiserror::Error;
 
 use super::block::{BLOCK_VERSION, Block, BlockSpec};
 
-/// Commits of the blocks that show what one costs: more when these are over too soon to say.
+/// The commits of the pilot blocks that estimate the cost of a commit. The second is used if the first ends too soon.
 const PILOT_COMMITS: [u64; 2] = [200, 3_000];
 const SHORTEST_PILOT: Duration = Duration::from_millis(100);
-/// Fewer would be launch and warm-up only.
+/// The fewest commits in a block. With fewer, it would measure only launch and warm-up.
 const FEWEST_COMMITS: u64 = 200;
-/// A block takes a fraction of a second, or minutes where a commit takes a tenth of one.
+/// The timeout of a block. A block takes a fraction of a second, or minutes if a commit takes 0.1 s.
 const LONGEST_BLOCK: Duration = Duration::from_secs(600);
-/// Of one block a cost would be off by as much as that block.
+/// The number of blocks whose median estimates a cost. A single block would be too noisy.
 const COST_BLOCKS: usize = 9;
 
-/// Something that is measured in every round.
+/// A program that is measured in every round.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arm {
     /// Name: `base`, `head`, `copy`.
     pub name: String,
     /// The program.
     pub program: PathBuf,
-    /// Iterations that every commit costs more.
+    /// The iterations of an empty loop that are added to every commit.
     pub burn: u64,
 }
 
 /// The arms, and the seed of their order.
 #[derive(Clone, Debug)]
 pub struct Arms {
-    /// All of them.
+    /// All arms.
     pub arms: Vec<Arm>,
     /// Seed of the order.
     pub seed: u64,
@@ -46,7 +46,7 @@ pub struct Arms {
 /// The blocks of one round, by arm.
 pub type Round = BTreeMap<String, Block>;
 
-/// Why there is no block.
+/// The reason why a block could not be measured.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum PairError {
@@ -57,18 +57,18 @@ pub enum PairError {
     Failed {
         arm: String,
         protocol: String,
-        /// What it printed last.
+        /// The last line that the program printed.
         reason: String,
     },
-    /// The run broke a promise, so it has no numbers.
+    /// The run violated a guarantee, so it has no numbers.
     #[error("{arm}: {protocol}: SAFETY VIOLATION: {reason}")]
     Unsafe {
         arm: String,
         protocol: String,
-        /// What it printed last.
+        /// The last line that the program printed.
         reason: String,
     },
-    /// The program is of a commit that measures no blocks, or other ones.
+    /// The program's commit does not support blocks, or supports another version of them.
     #[error("{arm}: its program can't measure this kind of block ({reason}): compare with a later commit")]
     NoBlock { arm: String, reason: String },
     #[error("interrupted")]
@@ -87,7 +87,7 @@ impl Arms {
     }
 }
 
-/// Runs every arm once. Rounds come in twos: the second runs the other way round.
+/// Runs every arm once. Every second round reverses the order of the round before it.
 pub fn run_round(arms: &Arms, round: u64, spec: &BlockSpec) -> Result<Round, PairError> {
     let mut one = OneRound { arms, spec, measured: None };
     interleave(&mut one, arms.seed, round..round.saturating_add(1))?;
@@ -117,7 +117,8 @@ impl Sides for OneRound<'_> {
     }
 }
 
-/// The CPU time of a commit in such blocks, in nanoseconds; by the wall clock where the system reports none.
+/// Returns the CPU time of a commit in such blocks, in nanoseconds. Falls back to wall-clock time if the system reports
+/// no CPU time.
 pub fn cpu_per_commit_ns(arm: &Arm, spec: &BlockSpec) -> Result<f64, PairError> {
     let cost = |_| {
         let block = run_block(arm, spec)?;
@@ -127,8 +128,8 @@ pub fn cpu_per_commit_ns(arm: &Arm, spec: &BlockSpec) -> Result<f64, PairError> 
     Ok(median(&mut costs).unwrap_or_default())
 }
 
-/// What a commit of a protocol takes an arm, in nanoseconds, by the wall clock: that is what a block takes, also of a
-/// protocol that waits.
+/// Returns the wall-clock time of a commit on an arm, in nanoseconds. Wall-clock time determines a block's length, also
+/// for a protocol that waits.
 pub fn cost_of(arm: &Arm, protocol: &str, clients: usize) -> Result<f64, PairError> {
     let mut cost = 0.0;
     for commits in PILOT_COMMITS {
@@ -141,7 +142,7 @@ pub fn cost_of(arm: &Arm, protocol: &str, clients: usize) -> Result<f64, PairErr
     Ok(cost)
 }
 
-/// How many commits take this much time, measured with an arm; as many for every arm, so that all do the
+/// Returns the number of commits that take `block_ms` on this arm. All arms then use this number, so that they do the
 /// same work.
 pub fn calibrate_commits(arm: &Arm, protocol: &str, clients: usize, block_ms: f64) -> Result<u64, PairError> {
     let commits = block_ms * 1e6 / cost_of(arm, protocol, clients)?;
@@ -161,7 +162,7 @@ fn run_block(arm: &Arm, spec: &BlockSpec) -> Result<Block, PairError> {
     })?;
     let last_line = |bytes: &[u8]| {
         let text = String::from_utf8_lossy(bytes);
-        // What a panic ends in says nothing about it.
+        // Skip the uninformative note that follows a panic message.
         let reported = |line: &&str| !line.trim().is_empty() && !line.starts_with("note: ");
         text.lines().rev().find(reported).unwrap_or("it printed nothing").to_string()
     };
@@ -171,7 +172,7 @@ fn run_block(arm: &Arm, spec: &BlockSpec) -> Result<Block, PairError> {
             reason += &format!(" ({})", output.status);
         }
         let (arm, protocol) = (arm.name.clone(), spec.protocol.clone());
-        // What clap exits with when it does not know a subcommand.
+        // Clap exits with `EXIT_USAGE` for an unknown subcommand.
         return Err(match output.status.code() {
             Some(code) if code == i32::from(EXIT_USAGE) => PairError::NoBlock { arm, reason },
             Some(code) if code == i32::from(EXIT_UNSAFE) => PairError::Unsafe { arm, protocol, reason },
@@ -187,8 +188,8 @@ fn run_block(arm: &Arm, spec: &BlockSpec) -> Result<Block, PairError> {
     Ok(block)
 }
 
-/// The environment is emptied but for what programs need to start: its size moves the stack, and with it the
-/// speed of code that has nothing to do with it.
+/// Returns the command for a block. The environment has only the variables that programs need to start, because its
+/// size moves the stack and so changes the speed of unrelated code.
 fn command(program: &Path, spec: &BlockSpec) -> Command {
     let mut command = Command::new(program);
     command
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_program_that_is_not_there_or_measures_no_blocks_is_told_of() {
+    fn missing_or_unsupported_program_is_an_error() {
         let spec = BlockSpec { protocol: "raft-rs".into(), clients: 1, commits: 1, burn: 0 };
         let error = run_round(&arms(), 0, &spec).unwrap_err();
         assert!(matches!(error, PairError::NotStarted { .. }), "{error}");

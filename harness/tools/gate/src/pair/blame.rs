@@ -1,6 +1,6 @@
-//! The causes of a regression. For CPU time, both programs sample themselves under the same load, and the functions that grew by
-//! more than sampling explains are named. For a pause, the new program samples that moment of its life. Kept programs have no
-//! debug sections, so there an inlined function counts as its caller.
+//! Finds the causes of a regression. For CPU time, both programs profile themselves under the same load, and the
+//! functions that grew by more than the sampling error are named. For a pause, the head profiles that moment of its
+//! life. Stored programs have no debug sections, so their inlined functions are attributed to the callers.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -25,19 +25,20 @@ use crate::part::{BlockLoad, Part, RowBlock};
 
 /// The seconds for which each side samples. The kernel often allows only 250 samples a second.
 const SECONDS: f64 = 4.0;
-/// Standard errors by which a function has to grow.
+/// The number of standard errors by which a function's cost has to grow.
 const CERTAIN: f64 = 3.0;
 const MOST_NAMED: usize = 3;
-/// The callers of a function grow with it, but less certainly. One is named only with this share of the best certainty.
+/// A function is named only if its certainty is at least this fraction of the highest. This excludes callers, which
+/// grow with the function but less certainly.
 const NEARLY_AS_CERTAIN: f64 = 0.8;
 
 /// The samples of a profile.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Samples {
     all: u64,
-    /// Those in the functions that have most.
+    /// The samples of the most frequently sampled functions.
     functions: BTreeMap<String, u64>,
-    /// Those within each of the author's functions, with its callees. Earlier versions report none.
+    /// The samples within each function of the code under test, including its callees. Earlier versions report none.
     #[serde(default)]
     within: BTreeMap<String, u64>,
 }
@@ -59,7 +60,8 @@ pub(crate) fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Res
     Ok(Samples { all: profile.sampling.samples, functions, within })
 }
 
-/// Returns the causes of a quantity that got worse, a line each. `named` is the new program with its debug sections.
+/// Returns the causes of a quantity that got worse, one per line. `named` is the head's program with its debug
+/// sections.
 pub(crate) fn causes_of(of: &Match, quantity: &Quantity, played: &Played, named: &Path) -> Vec<String> {
     let grown = match (of.load, &played.lived) {
         (MatchLoad::Life(span), Some((life, Some(pause)))) if quantity.metric == Quantity::PAUSE.metric => {
@@ -75,7 +77,7 @@ pub(crate) fn causes_of(of: &Match, quantity: &Quantity, played: &Played, named:
     grown.into_iter().flatten().map(line).collect()
 }
 
-/// Returns the span of a life that ends after so many commands, even if sampling slows it down.
+/// Returns a lifespan that ends after `commands` commands, even if sampling slows the life down.
 fn until(commands: u64, span: Lifespan) -> Lifespan {
     Lifespan { commands: Some(commands), limit_s: 4.0 * span.limit_s }
 }
@@ -105,18 +107,18 @@ fn grown_with_age(of: &Match, span: Lifespan, life: &Life) -> Option<Vec<(String
         let ns = 1e9 * lived.samples as f64 / f64::from(ThreadSampling::PER_S) / commands;
         Some((Samples { all: lived.samples, within: lived.within, ..Samples::default() }, ns))
     };
-    // One after the other: these samples follow the wall clock.
+    // Run the sides one after the other, because these samples follow the wall clock.
     let ((before, before_ns), (after, after_ns)) = (sample(&of.old)?, sample(&of.new)?);
     Some(grown([&before, &after], [before_ns, after_ns]))
 }
 
-/// Returns the functions that grew; none if a side can't profile itself.
+/// Returns the functions that grew, or `None` if a side can't profile itself.
 fn grown_in_blocks(of: &Match, played: &Played) -> Option<Vec<(String, f64)>> {
     let (before, _) = *played.medians.get(Quantity::CPU.metric)?;
     let cpu_ns = [before, before * (1.0 + played.metrics.get(Quantity::CPU.metric)?.shift.relative)];
     let loads = match of.load {
         MatchLoad::Timed(load) => vec![BlockLoad::of(load, 0, SECONDS)],
-        // Earlier versions know only the second.
+        // Earlier versions know only the second load.
         MatchLoad::Saturated(clients) => {
             vec![BlockLoad::Saturated { clients, commits: 0 }, BlockLoad::Closed { clients, commits: 0 }]
         }
@@ -130,10 +132,12 @@ fn grown_in_blocks(of: &Match, played: &Played) -> Option<Vec<(String, f64)>> {
     Some(grown([&sample(OLD)?, &sample(NEW)?], cpu_ns))
 }
 
-/// Returns the author's functions that grew, or else any, with the nanoseconds per commit that each has gained.
+/// Returns the functions that grew, with the added nanoseconds per commit. Functions of the code under test are
+/// preferred over all others.
 fn grown([before, after]: [&Samples; 2], cpu_ns: [f64; 2]) -> Vec<(String, f64)> {
     let among = |of: fn(&Samples) -> &BTreeMap<String, u64>, is_complete: bool| {
-        // The cost and its variance. A function that is not listed may have as many samples as the last one that is.
+        // The cost and its variance. An unlisted function may have as many samples as the least sampled function in the
+        // list.
         let cost = |samples: &Samples, function: &str, cpu_ns: f64| {
             let seen = of(samples).get(function).or(of(samples).values().min().filter(|_| !is_complete));
             let (seen, per_sample) = (seen.copied().unwrap_or(0) as f64, cpu_ns / samples.all.max(1) as f64);
@@ -176,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_grew_beyond_the_error_of_sampling_is_named() {
+    fn only_growth_beyond_the_sampling_error_is_named() {
         let before = samples(&[("step", 600), ("send", 398), ("tick", 2)]);
         let after = samples(&[("step", 560), ("send", 350), ("audit", 90)]);
         let [(name, ns)] = &grown([&before, &after], [1_000.0, 1_100.0])[..] else { panic!() };

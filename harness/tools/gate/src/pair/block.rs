@@ -1,4 +1,4 @@
-//! One block: what a process measures of one protocol before it ends.
+//! A block: one process's measurement of one protocol.
 
 use std::path::Path;
 
@@ -13,53 +13,53 @@ use serde::{Deserialize, Serialize};
 
 /// Version of the line that a block prints.
 pub const BLOCK_VERSION: u32 = 1;
-/// What blocks measure: name, unit, and which way it is better. CPU time comes first: it is what a busy
-/// machine changes least.
+/// The metrics of a block, each with its name, unit and better direction. CPU time comes first, because a busy machine
+/// affects it least.
 pub const PAIRED_METRICS: [(&str, &str, Better); 3] = [
     ("cpu_ns_per_commit", "ns", Better::Lower),
     ("throughput_per_s", "1/s", Better::Higher),
     ("response_ns_p50", "ns", Better::Lower),
 ];
-/// Parts of a block that are timed apart: their median is the block's number.
+/// The number of separately timed parts of a block. The block reports their median.
 const PARTS: usize = 5;
-/// Of the block's commits, those that only warm up, and those that a single client sends.
+/// The divisors of a block's commits that give the warm-up commits and the commits of the single client.
 const WARM_UP_SHARE: u64 = 5;
 const SINGLE_SHARE: u64 = 20;
-/// A command of a closed loop is answered, or its cluster hangs.
+/// The timeout of a command. In a closed loop, a command times out only if the cluster hangs.
 const TIMEOUT_MS: f64 = 10_000.0;
 
-/// What a block measures.
+/// The specification of a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BlockSpec {
     /// The protocol, by its name in the suite.
     pub protocol: String,
     /// Clients of the closed loop.
     pub clients: usize,
-    /// Commits that are measured.
+    /// The number of commits to measure.
     pub commits: u64,
-    /// Iterations of an empty loop that every commit costs more: a slow-down on purpose.
+    /// The iterations of an empty loop that are added to every commit, to inject a slow-down.
     pub burn: u64,
 }
 
-/// What a block found.
+/// The results of a block.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Block {
     /// [`BLOCK_VERSION`] of the writer.
     pub version: u32,
-    /// CPU time of the replicas' threads or processes per commit, in nanoseconds: the median over the parts.
-    /// None where the system does not report it.
+    /// The CPU time of the replicas' threads or processes per commit, in nanoseconds, as the median over the parts. It
+    /// is `None` if the system does not report it.
     pub cpu_ns_per_commit: Option<f64>,
     /// Commits per second: the median over the parts.
     pub throughput_per_s: f64,
     /// Median latency of a single client, in nanoseconds.
     pub response_ns_p50: f64,
-    /// Share of the block's time in which a thread was ready to run and had no core; none where the system
-    /// does not report it.
+    /// The fraction of the block's time in which a runnable thread waited for a core, or `None` if the system does not
+    /// report it.
     pub run_delay: Option<f64>,
 }
 
 impl Block {
-    /// The value of a metric by its name; none when it was not measured, or the name is not one of them.
+    /// Returns the value of a metric, or `None` if it is unknown or was not measured.
     pub fn metric(&self, name: &str) -> Option<f64> {
         match name {
             "cpu_ns_per_commit" => self.cpu_ns_per_commit,
@@ -70,7 +70,7 @@ impl Block {
     }
 }
 
-/// Measures a block of a protocol in a closed loop, in memory and in one process; checks its safety.
+/// Measures a block of a protocol in a closed loop, in memory and in one process, and checks its safety.
 pub fn measure_block(
     registration: &Registration,
     spec: &BlockSpec,
@@ -85,7 +85,7 @@ pub fn measure_block(
     closed_block(&pair, spec.clients, spec.commits, spec.burn, folder)
 }
 
-/// Launches a cluster of the pair's, and warms it up for a block of this many commits.
+/// Launches the pair's cluster, and warms it up for a block of this many commits.
 fn warmed_up(
     pair: &Pair,
     clients: usize,
@@ -100,7 +100,7 @@ fn warmed_up(
     Ok(closed)
 }
 
-/// Measures a block of this many commits on a cluster of the pair's, with logs in `folder`.
+/// Measures a block of this many commits on the pair's cluster, with logs in `folder`.
 pub(super) fn closed_block(
     pair: &Pair,
     clients: usize,
@@ -115,8 +115,8 @@ pub(super) fn closed_block(
     let single = measure_closed(&closed, BlockShape { with_latencies: true, ..alone })?;
     require_safe(&closed.check()?)?;
     let throughput_per_s = parts.throughput_per_s();
-    // This version of the block counts the single client's commits too where replicas are processes, and kept programs
-    // that it is compared with do the same.
+    // If replicas are processes, this block version also counts the single client's commits. Stored programs do the
+    // same, and must stay comparable.
     if parts.is_of_processes {
         parts.rounds.extend(single.rounds);
     }

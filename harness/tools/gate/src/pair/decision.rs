@@ -1,5 +1,5 @@
-//! From the rounds of matches to their verdicts: who is a suspect, how many fresh rounds it gets, and what those say. Baselines,
-//! programs, protocols and the gate all decide by these pure functions.
+//! Decides matches from their rounds: which are suspects, how many fresh rounds they get, and the verdicts. Comparisons
+//! of baselines, programs and protocols, and the gate, all use these pure functions.
 
 use std::collections::BTreeMap;
 
@@ -17,50 +17,51 @@ use super::verdicts::{Evidence, have_their_cores, judge_all};
 use crate::report::{FindingVerdict, Shift};
 
 pub(super) const INTERRUPTED: &str = "interrupted";
-/// Chance may have made a suspect's change look larger, so fresh rounds have to show this share of it.
+/// The fraction of a suspect's change that fresh rounds must be able to detect. Chance may have inflated the first
+/// estimate.
 const TO_SHOW: f64 = 0.7;
 /// The signed-rank test gives no interval for fewer pairs.
 const FEWEST_TO_SCREEN: usize = 6;
-/// Fewer fresh pairs have too rough an interval to clear a suspect.
+/// With fewer fresh pairs, the confidence interval is too imprecise to clear a suspect.
 const FEWEST_TO_CLEAR: usize = 8;
-/// The least that has to show where any change counts: less would take hours on most machines.
+/// The smallest change to detect when the tolerance is zero. A smaller one would take hours on most machines.
 const SMALLEST_CHANGE: f64 = 0.01;
 
-/// More rounds end once a change would be significant among this many quantities. Looking after every round adds little to the
-/// chance of a false alarm at so strict a bound (Haybittle and Peto).
+/// Extra rounds stop once a change would be significant among this many quantities. With so strict a bound, testing
+/// after every round adds little to the chance of a false alarm (Haybittle and Peto).
 const AMONG: f64 = 50.0;
 
 /// The blocks of one round, by side.
 pub(crate) type Round = Vec<Readings>;
 
-/// What was measured of a match.
+/// The rounds that were measured for a match.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rounds {
     quantities: Vec<Quantity>,
     pub(super) screened: Vec<Round>,
-    /// None unless it is a suspect.
+    /// The fresh rounds, or `None` unless the match is a suspect.
     confirmed: Option<Vec<Round>>,
     pub(super) failed: Option<String>,
-    /// The exit code of the new side's failure or violation; 0 without one.
+    /// The exit code for the head's failure or violation, or 0 without one.
     pub(super) exit_code: u8,
 }
 
-/// What became of a match.
+/// The result of a match.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Played {
     /// The verdicts, by the metrics of their quantities.
     pub(crate) metrics: BTreeMap<&'static str, Judged>,
-    /// The medians of both sides, of all that their blocks report.
+    /// The medians of both sides, for every metric that their blocks report.
     pub(crate) medians: BTreeMap<&'static str, (f64, f64)>,
     /// Whether the machine was too busy for some of its quantities.
     pub(crate) was_busy: bool,
-    /// Why else there are no verdicts, or not all.
+    /// Any other reason why some or all verdicts are missing.
     pub(crate) why_not: Option<String>,
-    /// The exit code of the new side's failure or violation; 0 without one.
+    /// The exit code for the head's failure or violation, or 0 without one.
     pub(crate) exit_code: u8,
     /// The part of the work that its verdicts do not cover.
     pub(crate) caveat: Option<String>,
-    /// The new side's long life, with the pause that has grown most.
+    /// The head's long life, with the pause that has grown most.
     pub(super) lived: Option<(Life, Option<Pause>)>,
 }
 
@@ -80,7 +81,7 @@ impl Played {
     }
 }
 
-/// The verdict of one side of a match on one quantity; none without enough pairs.
+/// The verdict on one quantity for one side of a match. `judged` is `None` without enough pairs.
 pub(crate) struct Decided<'a> {
     /// The index of the match.
     pub(crate) of: usize,
@@ -100,12 +101,13 @@ impl Rounds {
         }
     }
 
-    /// Lets only fresh rounds decide, even if none was completed.
+    /// Marks the match as a suspect, so that only fresh rounds decide, even if none was completed.
     pub(super) fn suspect(&mut self) {
         self.confirmed.get_or_insert_default();
     }
 
-    /// What the screening rounds show. Without time, or after many of them, only CPU time is worth more.
+    /// Classifies the match by its screening rounds. When time is up, or after many rounds, only CPU time can keep it
+    /// open.
     pub(crate) fn look(&self, plan: &MatchPlan, has_time: bool) -> Look {
         let mut look = Look::Clear;
         for (quantity, shift) in self.screened_shifts(plan) {
@@ -120,7 +122,7 @@ impl Rounds {
         look
     }
 
-    /// As many fresh rounds as the spread of the first ones asks for.
+    /// Returns the number of fresh rounds needed, given the spread of the screening rounds.
     pub(crate) fn to_confirm(&self, plan: &MatchPlan) -> usize {
         let suspects = self.screened_shifts(plan).filter(|(one, shift)| self.is_suspect(plan, one, shift));
         let needed = suspects.map(|(quantity, shift)| {
@@ -131,8 +133,8 @@ impl Rounds {
         needed.max().unwrap_or(plan.policy.confirm_pairs)
     }
 
-    /// Whether it needs no more rounds. The first ones say little about how many CPU time needs, so it gets fresh ones for as
-    /// long as it is unsure.
+    /// Returns whether the match needs no more rounds. Screening rounds predict poorly how many rounds CPU time needs,
+    /// so it gets fresh ones for as long as it is uncertain.
     pub(super) fn is_decided(&self, plan: &MatchPlan) -> bool {
         let is_unsure = |quantity: &Quantity| {
             let shift = shift_of(&self.evidence(plan, quantity, [OLD, NEW]).pairs, plan.seed);
@@ -143,7 +145,8 @@ impl Rounds {
         self.is_cleared(plan) || has_planned && !self.holding(plan).filter(|one| is_cpu(one)).any(is_unsure)
     }
 
-    /// Whether the deciding rounds so far exclude every change that would count. Stopping then can't raise a false alarm.
+    /// Returns whether the deciding rounds so far exclude every relevant change. Stopping at that point can't cause a
+    /// false alarm.
     fn is_cleared(&self, plan: &MatchPlan) -> bool {
         let Some(fresh) = &self.confirmed else {
             return self.screened.len() >= FEWEST_TO_SCREEN && self.look(plan, true) == Look::Clear;
@@ -158,7 +161,8 @@ impl Rounds {
         fresh.len() >= FEWEST_TO_CLEAR && self.holding(plan).all(is_cleared)
     }
 
-    /// CPU time that stays beyond its tolerance after a second screening is worth fresh rounds, however much it varies.
+    /// Returns whether a quantity needs fresh rounds. CPU time that stays beyond its tolerance after a second screening
+    /// always does, however much it varies.
     fn is_suspect(&self, plan: &MatchPlan, quantity: &Quantity, shift: &Shift) -> bool {
         let rules = plan.rules(quantity);
         let stays_beyond =
@@ -168,31 +172,32 @@ impl Rounds {
             || plan.is_thorough && suspicious(shift, &rules)
     }
 
-    /// Those of the new side, and those of the copy where it is screened too.
+    /// Returns the shifts of the head in the screening rounds, and those of the copy if it is screened too.
     fn screened_shifts(&self, plan: &MatchPlan) -> impl Iterator<Item = (&Quantity, Shift)> {
         let shift = |(one, side)| Some((one, shift_of(&pairs(&self.screened, one, [OLD, side]), plan.seed)?));
         self.holding(plan).flat_map(|one| [(one, NEW), (one, COPY)]).filter_map(shift)
     }
 
-    /// Whether the machine was too busy for some of the quantities.
+    /// Returns whether the machine was too busy for some of the quantities.
     pub(crate) fn was_busy(&self, plan: &MatchPlan) -> bool {
         self.holding(plan).count() < self.quantities.len()
     }
 
-    /// What the deciding rounds say of a quantity between two sides.
+    /// Returns the pairs of a quantity for two sides in the deciding rounds, with the rules for judging them.
     pub(crate) fn evidence(&self, plan: &MatchPlan, quantity: &Quantity, sides: [usize; 2]) -> Evidence {
         let (rounds, stage) = self.deciding();
         Evidence { pairs: pairs(rounds, quantity, sides), rules: plan.rules(quantity), stage }
     }
 
-    /// The medians of the old side and another in the deciding rounds.
+    /// Returns the medians of the base and another side in the deciding rounds.
     pub(crate) fn medians(&self, quantity: &Quantity, side: usize) -> Option<(f64, f64)> {
         let (mut old, mut other): (Vec<f64>, Vec<f64>) =
             pairs(self.deciding().0, quantity, [OLD, side]).into_iter().unzip();
         median(&mut old).zip(median(&mut other))
     }
 
-    /// The quantities that can be judged. What decides has to be quiet, and so has what chose the suspects.
+    /// Returns the quantities that can be judged. Those that need a quiet machine need it in both the screening and the
+    /// deciding rounds.
     fn holding(&self, plan: &MatchPlan) -> impl Iterator<Item = &Quantity> {
         let is_quiet = |rounds: &[Round]| {
             let blocks = rounds.iter().flatten().map(|readings| &readings.block);
@@ -223,7 +228,8 @@ impl Rounds {
     }
 }
 
-/// The verdicts of one side of all matches against their old side. The suspects share one chance of a false alarm.
+/// Returns the verdicts of one side against the base for all matches. The significance level applies to all suspects
+/// together.
 pub(crate) fn decide_all<'a>(all: &'a [Rounds], plan: &'a MatchPlan, side: usize) -> Vec<Decided<'a>> {
     let of_match = all.iter().enumerate();
     let asked = Vec::from_iter(of_match.flat_map(|(of, one)| one.holding(plan).map(move |one| (of, one))));
@@ -232,7 +238,7 @@ pub(crate) fn decide_all<'a>(all: &'a [Rounds], plan: &'a MatchPlan, side: usize
     asked.into_iter().zip(judged).map(|((of, quantity), judged)| Decided { of, quantity, judged }).collect()
 }
 
-/// What became of all matches. A quantity in which the old side differs from its copy is inconclusive.
+/// Returns the results of all matches. A quantity in which the base differs from its copy is inconclusive.
 pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<Played> {
     let mut played = Vec::from_iter(all.iter().map(|rounds| rounds.without_verdicts(plan)));
     let controls = decide_all(all, plan, COPY).into_iter().map(|control| control.judged);
@@ -241,7 +247,7 @@ pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<Played> {
     {
         let broke_off = all[index].failed.as_ref().is_some_and(|why| why != INTERRUPTED);
         match judged {
-            // The rounds before a side failed, or violated safety, do not make it pass.
+            // A side that failed or violated safety must not pass on its earlier rounds.
             Some(judged) if broke_off && judged.verdict != FindingVerdict::Regressed => {}
             Some(judged) if control.as_ref().is_some_and(says_changed) => {
                 let judged = Judged { verdict: FindingVerdict::Inconclusive, ..judged };
@@ -253,8 +259,9 @@ pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<Played> {
     played
 }
 
-/// Whether a shift of CPU time is worth another round. A regression has to clear its tolerance by half its interval's lower arm,
-/// which is about one standard error: otherwise a tolerated change would be sampled until its estimate strays beyond.
+/// Returns whether a shift of CPU time needs another round. A regression must exceed its tolerance by half the distance
+/// to its interval's lower end, which is about one standard error. Otherwise a tolerated change would be sampled until
+/// its estimate exceeded the tolerance by chance.
 fn is_unsure(shift: &Shift, tolerance: f64, significance: f64) -> bool {
     let is_significant = shift.p * AMONG <= significance;
     if shift.upper <= tolerance {
@@ -267,7 +274,7 @@ pub(super) fn says_changed(judged: &Judged) -> bool {
     matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved)
 }
 
-/// A quantity of two sides, in the rounds in which both have it.
+/// Returns a quantity's values for two sides, from the rounds in which both have it.
 fn pairs(rounds: &[Round], quantity: &Quantity, [from, to]: [usize; 2]) -> Vec<(f64, f64)> {
     let value = |round: &Round, side: usize| round.get(side)?.metric(quantity.metric);
     rounds.iter().filter_map(|round| value(round, from).zip(value(round, to))).collect()
@@ -287,7 +294,7 @@ mod tests {
         MatchPlan::new(Policy::shipped().unwrap().paired, 1)
     }
 
-    /// Rounds in which the new side takes this many times as long, give or take half a per cent.
+    /// Returns rounds in which the head takes `times` as long as the base, within half a per cent.
     fn rounds(count: u32, times: f64, run_delay: f64) -> Vec<Round> {
         let block = |ns: f64| Block {
             version: BLOCK_VERSION,
@@ -332,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_match_gets_no_more_rounds_once_no_change_can_count() {
+    fn match_stops_once_relevant_changes_are_excluded() {
         let after = |(count, times)| Rounds { screened: rounds(count, times, 0.0), ..screened(times, 0.0) };
         let is_cleared = |first| after(first).is_cleared(&plan());
         assert_eq!([(6, 1.0), (5, 1.0), (6, 1.04), (6, 0.9)].map(is_cleared), [true, false, false, false]);
@@ -341,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn cpu_time_beyond_its_tolerance_gets_more_rounds_until_that_is_sure() {
+    fn cpu_regression_gets_more_rounds_until_it_is_certain() {
         let after = |slower, faster| {
             let fresh = [rounds(slower, 1.2, 0.0), rounds(faster, 0.7, 0.0)].concat();
             Rounds { confirmed: Some(fresh), ..screened(1.2, 0.0) }.is_decided(&plan())
@@ -350,7 +357,7 @@ mod tests {
     }
 
     #[test]
-    fn cpu_time_gets_more_rounds_while_a_change_is_not_excluded_although_none_shows() {
+    fn noisy_cpu_time_gets_more_rounds_until_change_is_excluded() {
         let times = [0.7, 0.8, 0.9, 1.0, 1.1, 1.25, 1.4];
         let varying = |count| times.iter().cycle().take(count).flat_map(|&by| rounds(1, by, 0.0)).collect();
         let fresh = Rounds { confirmed: Some(varying(28)), ..screened(1.2, 0.0) };
@@ -380,7 +387,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_between_copies_leaves_a_quantity_open_and_fails_nothing() {
+    fn difference_between_copies_is_inconclusive_without_failing() {
         let mut rounds = confirmed(24, 1.2, 0.0);
         rounds.confirmed.iter_mut().flatten().for_each(|round| round[COPY] = round[NEW].clone());
         assert_eq!(verdicts(std::slice::from_ref(&rounds)), [Some(FindingVerdict::Inconclusive); 3]);

@@ -1,9 +1,11 @@
-//! Runs the sides of a round at the same time on one core. The kernel then alternates between them every few milliseconds, so a
-//! change of the core's speed meets all of them alike (Bulej et al., "Duet Benchmarking", ICPE 2020).
+//! Runs the sides of a round at the same time on one core. The kernel then alternates between them every few
+//! milliseconds, so a change of the core's speed affects all of them equally (Bulej et al., "Duet Benchmarking", ICPE
+//! 2020).
 
 use consensus_bench_load::machine::keep_to_core;
 
-/// Calls `measure` for all sides at once, and returns the results in their order. The processes that it starts keep to the core.
+/// Calls `measure` for all sides concurrently, and returns the results in order. Any processes that it starts are
+/// pinned to `core`.
 pub(super) fn at_once<T: Send>(
     core: Option<usize>,
     sides: &[usize],

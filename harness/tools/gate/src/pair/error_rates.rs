@@ -1,5 +1,5 @@
-//! How often paired verdicts err on this machine: windows of rounds that were recorded once, judged as a gate
-//! would have judged them.
+//! Estimates how often paired verdicts are wrong on this machine, by judging windows of recorded rounds as a gate
+//! would.
 
 use consensus_bench_stats as stats;
 use rand::{Rng, SeedableRng};
@@ -10,18 +10,18 @@ use super::judge::{Judged, Rules, Stage, judge, shift_of, suspicious};
 use super::noise::{BenchNoise, DetectedEffect};
 use crate::report::FindingVerdict;
 
-/// What is drawn, and how it is judged.
+/// The parameters for drawing and judging windows.
 #[derive(Clone, Copy, Debug)]
 pub struct StudyPlan {
-    /// Windows to draw.
+    /// The number of windows to draw.
     pub windows: usize,
-    /// Pairs of a window's first stage.
+    /// The number of pairs in a window's screening stage.
     pub screen_pairs: usize,
-    /// Pairs of its second.
+    /// The number of pairs in a window's confirmation stage.
     pub confirm_pairs: usize,
     /// The rules of verdicts.
     pub rules: Rules,
-    /// Seed of the drawing.
+    /// The seed for drawing windows.
     pub seed: u64,
 }
 
@@ -34,14 +34,14 @@ pub struct Study<'a> {
     pub metric: &'a str,
     /// The arm that all others are compared with.
     pub base: &'a str,
-    /// Its copy.
+    /// The arm that is a copy of the base.
     pub copy: &'a str,
     /// Slower arms, with the slow-down that was asked for.
     pub slower: &'a [(String, f64)],
 }
 
-/// What windows of the rounds would have been called. None when the metric was not measured, or there are fewer
-/// rounds than a window has.
+/// Judges windows of the rounds, and returns the error rates. Returns `None` if the metric was not measured, or there
+/// are too few rounds for a window.
 pub fn study_of(study: &Study<'_>, plan: &StudyPlan) -> Option<BenchNoise> {
     let control = pairs_of(study, study.copy)?;
     let size = plan.screen_pairs + plan.confirm_pairs;
@@ -49,7 +49,7 @@ pub fn study_of(study: &Study<'_>, plan: &StudyPlan) -> Option<BenchNoise> {
         return None;
     }
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
-    // Stretches of neighbours, as a gate would have seen them: what noise lasts longer than a round stays in.
+    // Windows are consecutive rounds, as in a gate, so that they keep noise that lasts longer than a round.
     let starts: Vec<usize> =
         (0..plan.windows).map(|_| random.random_range(0..=control.len() - size)).collect();
     let verdicts = |pairs: &[(f64, f64)]| -> Vec<Judged> {
@@ -82,14 +82,14 @@ pub fn study_of(study: &Study<'_>, plan: &StudyPlan) -> Option<BenchNoise> {
     })
 }
 
-/// A metric of two arms, round by round; none when a round lacks it.
+/// Returns the metric of the base and `arm` for each round, or `None` if a round lacks it.
 fn pairs_of(study: &Study<'_>, arm: &str) -> Option<Vec<(f64, f64)>> {
     let value = |round: &Round, arm: &str| round.get(arm)?.metric(study.metric);
     study.rounds.iter().map(|round| value(round, study.base).zip(value(round, arm))).collect()
 }
 
-/// Both stages. A suspect's p is not adjusted: it is the only one of its window, and where a gate has more, it
-/// alarms less.
+/// Runs both stages on a window. The p-value is not adjusted, because a window has only one suspect. A gate with more
+/// suspects raises fewer false alarms.
 fn judge_window(pairs: &[(f64, f64)], plan: &StudyPlan, seed: u64) -> Option<Judged> {
     let (screen, confirm) = pairs.split_at(plan.screen_pairs);
     let screened = shift_of(screen, seed)?;
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_planted_is_found_and_a_copy_is_not() {
+    fn injected_slowdown_is_detected_without_false_alarms() {
         let rounds = rounds(120, 0.04);
         let slower = [("slow".to_string(), 0.1)];
         let study = Study {

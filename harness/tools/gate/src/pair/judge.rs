@@ -1,4 +1,4 @@
-//! From pairs of blocks to a verdict: pure functions over numbers.
+//! Derives a verdict from pairs of blocks. These are pure functions over numbers.
 
 use consensus_bench_data::results::Better;
 use consensus_bench_stats::{
@@ -7,49 +7,49 @@ use consensus_bench_stats::{
 
 use crate::report::{FindingVerdict, Shift};
 
-/// Resamples of an interval.
+/// The number of resamples for a bootstrap interval.
 const RESAMPLES: usize = 400;
-/// Quantiles of the normal distribution: what a shift has to exceed to have a p below 0.01, and how far above
-/// that the true shift has to be for 80 of 100 estimates to exceed it.
+/// Quantiles of the normal distribution: the value that a shift must exceed for a p below 0.01, and the margin above it
+/// that gives 80 % power.
 const Z_SIGNIFICANT: f64 = 2.576;
 const Z_POWER: f64 = 0.842;
-/// The Hodges-Lehmann estimate needs 3/π times the pairs' variance where the mean needs all of it, at normal
+/// The efficiency of the Hodges-Lehmann estimate relative to the mean, which is 3/π for normally distributed
 /// differences (Hollander, Wolfe and Chicken, 3.7).
 const EFFICIENCY: f64 = 0.955;
-/// A suspicion that chance gives in this share of cases costs fresh blocks, and nothing else.
+/// The significance level for screening. It is loose, because a false suspicion costs only fresh blocks.
 const SUSPICIOUS_P: f64 = 0.1;
 
-/// By which rules pairs are judged.
+/// The rules for judging pairs.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Rules {
     /// Tolerated relative change.
     pub tolerance: f64,
-    /// An adjusted p above this is chance.
+    /// The largest adjusted p-value that counts as significant.
     pub significance: f64,
-    /// Which way the metric is better.
+    /// The direction in which the metric is better.
     pub better: Better,
 }
 
-/// Which blocks are judged.
+/// The stage whose blocks are judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// Those that everyone gets: nothing is called worse by them alone.
+    /// The blocks that every benchmark gets. They alone never establish a regression.
     Screened,
-    /// Fresh ones of a suspect.
+    /// The fresh blocks of a suspect.
     Confirmed,
 }
 
-/// A verdict with what it rests on.
+/// A verdict with its evidence.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Judged {
     /// The verdict.
     pub verdict: FindingVerdict,
-    /// The shift; its p is as it was given.
+    /// The shift, with its p-value as it was passed in.
     pub shift: Shift,
 }
 
-/// How far the second of each pair is from the first, with p unadjusted. None with fewer than two pairs of
-/// positive values.
+/// Returns the shift from the first to the second value of the pairs, with an unadjusted p-value. Returns `None` with
+/// fewer than two pairs of positive values.
 pub fn shift_of(pairs: &[(f64, f64)], seed: u64) -> Option<Shift> {
     let logs = log_ratios(pairs);
     let estimate = hodges_lehmann(&logs)?;
@@ -71,7 +71,7 @@ pub fn shift_of(pairs: &[(f64, f64)], seed: u64) -> Option<Shift> {
     })
 }
 
-/// The shift that is significant in 80 of 100 cases, for differences that are about normal.
+/// Returns the shift that is significant in 80 of 100 cases, for roughly normal differences.
 fn detectable(logs: &[f64]) -> f64 {
     let count = logs.len() as f64;
     let mean = logs.iter().sum::<f64>() / count;
@@ -83,24 +83,24 @@ fn detectable(logs: &[f64]) -> f64 {
     (student(Z_SIGNIFICANT) + student(Z_POWER)) * standard_error
 }
 
-/// How many pairs with the spread of these would show a relative change of this size.
+/// Returns the number of pairs needed to detect a relative change of this size, given the spread of `shift`.
 pub(super) fn pairs_to_show(shift: &Shift, change: f64) -> f64 {
     shift.pairs as f64 * (shift.detectable / change).powi(2)
 }
 
-/// Whether screening blocks ask for fresh ones: a change beyond the tolerance either shows or can't be
-/// excluded.
+/// Returns whether the screening blocks call for fresh ones: they suggest a change, or can't exclude one beyond the
+/// tolerance.
 pub fn suspicious(shift: &Shift, rules: &Rules) -> bool {
     shows(shift, rules) || worse(shift, rules.better).upper > rules.tolerance
 }
 
-/// Whether a change shows in screening blocks, by chance or not: only fresh ones can say.
+/// Returns whether the screening blocks suggest a change. Only fresh blocks can tell whether it is due to chance.
 pub(super) fn shows(shift: &Shift, rules: &Rules) -> bool {
     shift.p <= SUSPICIOUS_P && shift.relative.abs() > rules.tolerance / 2.0
 }
 
-/// What pairs say. Only confirmed ones may call a change worse or better, because a suspect was chosen for how
-/// its screening blocks came out.
+/// Returns the verdict on a shift. Only the confirmation stage can report a regression or an improvement, because
+/// suspects were selected by their screening blocks.
 pub fn judge(shift: Shift, rules: &Rules, stage: Stage) -> Judged {
     let worse = worse(&shift, rules.better);
     let certain = stage == Stage::Confirmed && shift.p <= rules.significance;
@@ -116,14 +116,15 @@ pub fn judge(shift: Shift, rules: &Rules, stage: Stage) -> Judged {
     Judged { verdict, shift }
 }
 
-/// A shift in the direction that is worse.
+/// A shift, oriented so that positive values are worse.
 struct Worse {
     estimate: f64,
     lower: f64,
     upper: f64,
 }
 
-/// What halves is as much worse as what doubles: a throughput of 1 / (1 + x) counts as x more of its inverse.
+/// Orients a shift so that halving a throughput is as bad as doubling a time: a throughput of 1 / (1 + x) counts as
+/// worse by x.
 fn worse(shift: &Shift, better: Better) -> Worse {
     let inverse = |relative: f64| (1.0 + relative).recip() - 1.0;
     match better {
@@ -147,7 +148,8 @@ mod tests {
 
     const RULES: Rules = Rules { tolerance: 0.05, significance: 0.01, better: Better::Lower };
 
-    /// Pairs whose blocks vary together by half and apart by `spread`, the second `by` more than the first.
+    /// Returns pairs with a shared noise of 50 % and an independent noise of `spread`. The second value is larger by
+    /// `by`.
     fn pairs(count: usize, by: f64, spread: f64, seed: u64) -> Vec<(f64, f64)> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
         let mut normal = |sd: f64| sd * ((0..12).map(|_| random.random::<f64>()).sum::<f64>() - 6.0);
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_change_beyond_the_tolerance_is_told_and_one_within_it_is_not() {
+    fn only_a_change_beyond_the_tolerance_is_reported() {
         let of = |by, spread| verdict(by, spread, &RULES, Stage::Confirmed);
         assert_eq!(of(0.1, 0.01), FindingVerdict::Regressed);
         assert_eq!(of(-0.1, 0.01), FindingVerdict::Improved);
@@ -173,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn screening_blocks_call_nothing_worse_or_better() {
+    fn screening_alone_reports_no_regression_or_improvement() {
         let of = |by| verdict(by, 0.01, &RULES, Stage::Screened);
         assert_eq!(of(0.1), FindingVerdict::Inconclusive);
         assert_eq!(of(-0.1), FindingVerdict::Passed);
@@ -183,14 +185,14 @@ mod tests {
     }
 
     #[test]
-    fn of_a_throughput_less_is_worse() {
+    fn lower_throughput_is_worse() {
         let rules = Rules { better: Better::Higher, ..RULES };
         assert_eq!(verdict(-0.1, 0.01, &rules, Stage::Confirmed), FindingVerdict::Regressed);
         assert_eq!(verdict(0.12, 0.01, &rules, Stage::Confirmed), FindingVerdict::Improved);
     }
 
     #[test]
-    fn a_shift_is_the_ratio_without_what_blocks_share() {
+    fn shift_cancels_noise_shared_within_a_pair() {
         let shift = shift_of(&pairs(24, 0.1, 0.02, 5), 1).unwrap();
         assert!((shift.relative - 0.1).abs() < 0.02 && shift.lower < 0.1 && shift.upper > 0.1, "{shift:?}");
         assert!(shift.lower < shift.relative && shift.relative < shift.upper && shift.pairs == 24);
@@ -199,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_called_detectable_is_detected_in_about_80_of_100_cases() {
+    fn detectable_shift_has_about_80_percent_power() {
         let spread = 0.05;
         let sizes: Vec<f64> =
             (0..40).map(|seed| shift_of(&pairs(24, 0.0, spread, seed), 1).unwrap().detectable).collect();

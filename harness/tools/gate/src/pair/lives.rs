@@ -1,7 +1,7 @@
-//! Old against new in a long life: pauses, the cost of an aged commit, and settled memory.
+//! Compares base and head over a long life: pauses, the cost of a commit in an aged cluster, and settled memory.
 //!
-//! A life takes seconds, but repeats exactly and averages over many commands. So one round of both sides can clear a quantity,
-//! and a change counts when each of three rounds shows it.
+//! A life takes seconds, but repeats exactly and averages over many commands. So one round of both sides can clear a
+//! quantity, and a change counts when each of three rounds shows it.
 
 use std::sync::Mutex;
 
@@ -22,12 +22,12 @@ use crate::life::ask_life;
 use crate::report::{FindingVerdict, Shift};
 
 const ROUNDS: usize = 3;
-/// Memory has to grow by these bytes besides its tolerance.
+/// The number of bytes by which memory must grow in addition to its tolerance.
 const LEAST_BYTES: f64 = 16_384.0;
 /// Lives may hold gigabytes, so at most this many matches run at once.
 const MOST_AT_ONCE: usize = 4;
 
-/// Plays matches of long lives, each on a core of its own.
+/// Runs matches of long lives, each on its own core.
 pub(super) fn play_all(matches: &[(&Match, Lifespan)]) -> Vec<Played> {
     let mut cores = Vec::from_iter(allowed_cores().into_iter().rev().take(MOST_AT_ONCE).map(Some));
     cores.resize(cores.len().max(1), None);
@@ -61,7 +61,7 @@ fn round(of: &Match, span: Lifespan, core: Option<usize>) -> Result<[Life; 2], (
     let mut lives = at_once(core, &[OLD, NEW], live);
     match (lives.remove(NEW), lives.remove(OLD)) {
         (Ok(new), Ok(old)) => Ok([old, new]),
-        // Any other failure of the new side is its own only if the old side runs.
+        // Any other failure counts against the head only if the base runs.
         (Err(failure @ (_, PartError::Unsafe { .. })), _) | (_, Err(failure)) | (Err(failure), _) => {
             Err(failure)
         }
@@ -125,7 +125,8 @@ fn pauses_of(rounds: &[[Life; 2]]) -> [Pauses; 2] {
 /// Returns whether the rounds so far show a change, which another round has to confirm.
 fn is_open(quantity: &Quantity, rounds: &[[Life; 2]]) -> bool {
     if is_pause(quantity) {
-        // A stall of the old side looks like a pause that has moved, so any pause that the old side lacks is worth a round.
+        // A stall of the base looks like a pause that has moved, so any pause that the base lacks calls for another
+        // round.
         let [old, new] = pauses_of(rounds);
         return !new.beyond(&old, quantity.tolerance).is_empty()
             || exceeds(quantity, old.longest_ns(), new.longest_ns());
@@ -168,7 +169,7 @@ fn verdict(quantity: &Quantity, seen: &[(f64, f64)]) -> FindingVerdict {
 fn judged(quantity: &Quantity, seen: &[(f64, f64)], rounds: usize) -> Judged {
     let changes = Vec::from_iter(seen.iter().map(|(before, after)| after.max(1.0) / before.max(1.0) - 1.0));
     let [lower, upper] = [f64::min, f64::max].map(|pick| changes.iter().copied().reduce(pick).unwrap_or(0.0));
-    // The chance that so many rounds agree in their direction.
+    // The probability that this many rounds agree in direction by chance.
     let p = 0.5_f64.powi(rounds as i32 - 1);
     let relative = changes.last().copied().unwrap_or(0.0);
     let shift = Shift { relative, lower, upper, p, pairs: rounds, detectable: quantity.tolerance };
@@ -179,7 +180,7 @@ fn judged(quantity: &Quantity, seen: &[(f64, f64)], rounds: usize) -> Judged {
 mod tests {
     use super::*;
 
-    /// Returns a life whose slices take 1 ms, but for these.
+    /// Returns a life whose slices take 1 ms, plus the given pauses.
     fn life(pauses_ms: &[(usize, f64)], aged_factor: f64) -> Life {
         let usual = |slice| if slice >= 800 { aged_factor * 1e6 } else { 1e6 };
         let mut slices_ns = Vec::from_iter((0..1_000).map(usual));
@@ -195,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_pause_is_found_and_placed_below_longer_ones_that_both_sides_have() {
+    fn new_pause_is_located_among_longer_shared_pauses() {
         let own = Vec::from_iter((1..20).map(|index| (50 * index, 10.0 * index as f64)));
         let pair = [life(&own, 1.0), life(&[&own[..], &[(390, 20.0)]].concat(), 1.0)];
         let (found, played) = verdicts(vec![pair; ROUNDS]);
@@ -204,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_that_has_only_moved_is_no_regression_and_a_stall_of_the_old_side_hides_none() {
+    fn moved_pause_passes_and_base_stall_hides_no_regression() {
         let moved = [life(&[(100, 20.0)], 1.0), life(&[(150, 20.0)], 1.0)];
         assert_eq!(verdicts(vec![moved; ROUNDS]).0[0], FindingVerdict::Passed);
         let stalled = |slice| [life(&[(slice, 90.0)], 1.0), life(&[(150, 20.0)], 1.0)];
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_that_stays_hides_no_longer_one_beside_it() {
+    fn existing_pause_does_not_hide_a_longer_neighbour() {
         let beside = [life(&[(103, 14.0)], 1.0), life(&[(100, 20.0), (103, 14.0)], 1.0)];
         assert_eq!(verdicts(vec![beside; ROUNDS]).0[0], FindingVerdict::Regressed);
         let earlier = [life(&[(103, 14.0)], 1.0), life(&[(100, 20.0)], 1.0)];
@@ -220,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_verdict_on_a_life_that_was_cut_short_says_how_much_it_covers() {
+    fn verdict_on_a_truncated_life_states_its_coverage() {
         let whole = Life { planned_commands: 256_000, ..life(&[], 1.0) };
         assert_eq!(verdicts(vec![[whole.clone(), whole.clone()]]).1.caveat, None);
         let mut short = whole.clone();

@@ -1,5 +1,6 @@
-//! Old against new on many clusters, in blocks that take turns: every match gets as many pairs as it needs to exclude a
-//! change, and one in which a change shows gets fresh ones beside a copy of the old program, which alone decide.
+//! Compares base and head on many clusters in interleaved blocks. Every match gets as many pairs as it needs to exclude
+//! a change. A match that shows a change gets fresh rounds, which include a copy of the base and alone decide the
+//! verdict.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -23,32 +24,32 @@ use super::row_block::Readings;
 use super::{burn_ns, lives};
 use crate::part::{BlockLoad, Part, RowBlock};
 
-/// Commits of the blocks that show how long one takes: as few as over slow links or disks are enough for a time that
-/// means something, and then more.
+/// The commits of the pilot blocks that estimate the time per commit. The first is enough on slow links or disks, and
+/// the others are used while a pilot is too short.
 const PILOTS: [u64; 3] = [20, 400, 4_000];
-/// Blocks that show what a commit costs, where a slow-down is planted.
+/// The number of blocks that estimate the cost of a commit before a slow-down is injected.
 const PILOT_BLOCKS: usize = 5;
 const LONG_ENOUGH: Duration = Duration::from_millis(20);
 const FEWEST_COMMITS: u64 = 20;
-/// A block takes a fraction of a second; this means that it hangs.
+/// The timeout of a block, which normally takes a fraction of a second.
 pub(super) const LIMIT: Duration = Duration::from_secs(90);
 
-/// A match with its load as long as a block takes, and what was measured.
+/// A match in progress, with its calibrated load and its rounds so far.
 struct Playing<'a> {
     of: &'a Match,
     load: BlockLoad,
     burn: u64,
-    /// Rounds that ran before, to be judged as if they ran now.
+    /// Recorded rounds, which are replayed instead of measuring new ones.
     recorded: Option<VecDeque<Round>>,
-    /// The blocks of the other sides, where all sides of a round run at once.
+    /// The blocks of the other sides, if all sides of a round run at once.
     pending: BTreeMap<usize, Readings>,
     rounds: Rounds,
-    /// Whether it needs no more rounds.
+    /// Whether the match needs no more rounds.
     is_decided: bool,
 }
 
-/// Plays all matches; `progress` is called with what runs. One that fails takes nothing from the others, and
-/// an interrupt leaves what was measured until then.
+/// Runs all matches, and calls `progress` with the current step. A failed match does not affect the others, and an
+/// interrupt keeps the results so far.
 pub(crate) fn play(matches: &[Match], plan: &MatchPlan, progress: impl Fn(&str)) -> Vec<Played> {
     let span_of = |of: &Match| if let MatchLoad::Life(span) = of.load { Some(span) } else { None };
     let lives = Vec::from_iter(matches.iter().filter_map(|of| Some((of, span_of(of)?))));
@@ -64,8 +65,8 @@ pub(crate) fn play(matches: &[Match], plan: &MatchPlan, progress: impl Fn(&str))
         .collect()
 }
 
-/// Has something play against itself for so many rounds; and in how many matches that are drawn from them it would have
-/// been said to differ. Who is old and who new is drawn anew for every round.
+/// Records `rounds` rounds of a program against itself, and returns how many of `matches` resampled comparisons report
+/// a difference. The roles of the sides are shuffled in every round.
 pub(crate) fn play_itself(
     of: &Match,
     plan: &MatchPlan,
@@ -92,7 +93,7 @@ pub(crate) fn play_itself(
     Ok(differs)
 }
 
-/// Plays until every match is decided.
+/// Runs rounds until every match is decided.
 fn decide(mut playing: Vec<Playing<'_>>, plan: &MatchPlan, progress: impl Fn(&str)) -> Vec<Played> {
     let policy = &plan.policy;
     let design = Design {
@@ -116,7 +117,7 @@ fn decide(mut playing: Vec<Playing<'_>>, plan: &MatchPlan, progress: impl Fn(&st
     judge_matches(&all, plan)
 }
 
-/// Old, new and copy as the sides of one comparison for each match.
+/// Base, head and copy as the sides of one comparison for each match.
 struct Matches<'a, 'b> {
     playing: &'a mut [Playing<'b>],
     plan: &'a MatchPlan,
@@ -160,7 +161,7 @@ impl Screening for Matches<'_, '_> {
         comparisons.iter().map(|&index| self.playing[index].rounds.look(self.plan, has_time)).collect()
     }
 
-    /// The most that a suspect may get; it ends when it is decided.
+    /// Returns the most rounds that a suspect may get. It stops earlier once it is decided.
     fn rounds_to_confirm(&self, _: usize, _: usize) -> usize {
         self.plan.fresh_pairs(true).1
     }
@@ -194,7 +195,7 @@ impl Sides for Itself<'_> {
     }
 }
 
-/// Finds out how many commits a block takes: as many for every side, so that all do the same work.
+/// Calibrates the number of commits per block. All sides use the same number, so that they do the same work.
 fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playing<'a> {
     let kind = match of.load {
         MatchLoad::Timed(kind) => kind,
@@ -222,21 +223,22 @@ fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playi
         }
     }
     if plan.planted > 0.0 {
-        // An open loop burns by requests, of which not all may be served.
+        // An open loop injects its slow-down per request, and not all requests may be served.
         let cpu_ns = |Readings { block, .. }| match kind {
             LoadKind::Open { rate_per_s } => {
                 Some(block.cpu_ns_per_commit? * block.throughput_per_s / rate_per_s)
             }
             LoadKind::Closed { .. } => block.cpu_ns_per_commit,
         };
-        // Of one block it would be off by as much as that block.
+        // Use the median, because a single block would be too noisy.
         let mut seen = Vec::from_iter((0..PILOT_BLOCKS).filter_map(|_| playing.block(OLD).and_then(cpu_ns)));
         playing.burn = (plan.planted * median(&mut seen).unwrap_or_default() / burn_ns()) as u64;
     }
     playing
 }
 
-/// Returns whether a side's program knows blocks that share a core. Earlier versions take turns in closed loops instead.
+/// Returns whether a side's program supports blocks that share a core. With earlier versions, the sides run closed
+/// loops one after the other instead.
 fn knows_duets(of: &Match, side: usize) -> bool {
     let answer = ask_block(of, side, BlockLoad::Saturated { clients: 1, commits: 0 }, 0);
     !matches!(answer, Err(PartError::NotUnderstood { .. }))
@@ -269,12 +271,12 @@ impl<'a> Playing<'a> {
         self.rounds.record(stage, blocks);
     }
 
-    /// A block of a side alone; none when one failed now or before, which is remembered.
+    /// Measures a block of one side alone. Returns `None` if this or an earlier block failed, and records the failure.
     fn block(&mut self, side: usize) -> Option<Readings> {
         self.block_among(side, 1)
     }
 
-    /// The same in a round of so many sides. In a duet the first call runs all of them.
+    /// Measures a side's block in a round of `sides` sides. In a duet, the first call runs all sides.
     fn block_among(&mut self, side: usize, sides: usize) -> Option<Readings> {
         if self.rounds.failed.is_some() {
             return None;
@@ -312,12 +314,12 @@ mod tests {
     use crate::policy::Policy;
     use crate::report::FindingVerdict;
 
-    /// The matches of the overview that have a closed loop.
+    /// The number of matches in the overview that have a closed loop.
     const MATCHES: usize = 12;
     const COMPARISONS: usize = 300;
 
-    /// Whole comparisons of a program with itself, from the rounds that `calibrate noise --blocks` wrote to the file `BLOCKS`.
-    /// Each match plays consecutive rounds, so that noise which outlasts a round stays in.
+    /// Simulates whole comparisons of a program with itself, from the rounds that `calibrate noise --blocks` wrote to
+    /// the file `BLOCKS`. Each match uses consecutive rounds, to keep noise that lasts longer than a round.
     #[test]
     #[ignore = "a study: ci/study alarms"]
     fn at_most_one_whole_comparison_in_a_hundred_raises_a_false_alarm() {

@@ -1,8 +1,7 @@
-//! Two builds against each other on a machine that is never quiet: processes of both are interleaved, each
-//! measures one block, and only what blocks next to each other don't share is looked at.
+//! Compares two builds on a noisy machine. Processes of both builds are interleaved, each measures one block, and only
+//! the differences between neighbouring blocks are judged.
 //!
-//! A third arm, a byte copy of the base, is measured with them: what differs there is noise, whatever it
-//! looks like.
+//! A third arm, a byte-identical copy of the base, is measured too. Any difference between it and the base is noise.
 
 mod arms;
 mod blame;

@@ -1,5 +1,5 @@
-//! What a machine's noise does to paired verdicts: a file of the machine, measured by `calibrate noise`. Only
-//! benchmarks that raised no alarm there may block.
+//! The file in which `calibrate noise` stores how a machine's noise affects paired verdicts. A benchmark that raised a
+//! false alarm there may not block.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,14 +11,14 @@ use thiserror::Error;
 
 use crate::policy::PairedPolicy;
 
-/// Its name, in the folder of a machine's baselines.
+/// The file's name in the folder of a machine's baselines.
 pub const NOISE_FILE: &str = "noise.json";
 /// Version of the schema of [`Noise`].
 pub const NOISE_SCHEMA_VERSION: u32 = 2;
 const DOCUMENT: Document = Document { what: "noise of a machine", version: NOISE_SCHEMA_VERSION };
-/// With fewer windows, none of which alarmed, too little is known to block on.
+/// The fewest windows without a false alarm that allow a benchmark to block.
 const FEWEST_WINDOWS: usize = 300;
-/// With fewer rounds the windows are all but the same one.
+/// The fewest rounds. With fewer, the windows are nearly identical.
 const FEWEST_ROUNDS: usize = 200;
 
 /// The noise of one machine.
@@ -71,7 +71,8 @@ pub struct DetectedEffect {
 }
 
 impl BenchNoise {
-    /// Why the benchmark may not block under a tolerance; none when no window alarmed, of enough, under no wider one.
+    /// Returns the reason why the benchmark may not block under a tolerance. Returns `None` if enough windows were
+    /// judged, under no wider tolerance, and none raised a false alarm.
     pub fn reason_not_to_block(&self, tolerance: f64) -> Option<String> {
         let BenchNoise { rounds, windows, false_alarms, .. } = self;
         if *false_alarms > 0 {
@@ -90,14 +91,14 @@ impl BenchNoise {
     }
 }
 
-/// Why a machine's noise is not known.
+/// The reason why a machine's noise is not known.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum NoiseError {
     /// The file is missing or unusable.
     #[error(transparent)]
     File(#[from] FileError),
-    /// It is of another machine.
+    /// The file was measured on another machine.
     #[error(
         "{path}: measured on another machine ({measured_on}, this one is {here}): `cargo consensus-bench calibrate noise` measures this one"
     )]
@@ -105,7 +106,7 @@ pub enum NoiseError {
 }
 
 impl Noise {
-    /// Reads the noise of this machine; none when it was not measured.
+    /// Reads the noise of this machine. Returns `None` if it was not measured.
     pub fn read(path: &Path, fingerprint: &str) -> Result<Option<Noise>, NoiseError> {
         let noise: Noise = match DOCUMENT.read(path) {
             Err(FileError::Missing { .. }) => return Ok(None),
@@ -119,19 +120,20 @@ impl Noise {
         Ok(Some(noise))
     }
 
-    /// Understands the text of such a file; `path` names it in errors.
+    /// Parses the text of a noise file; `path` names it in errors.
     pub fn parse(path: &Path, text: &[u8]) -> Result<Noise, FileError> {
         DOCUMENT.parse(path, text)
     }
 
-    /// Writes it, whole or not at all.
+    /// Writes the file atomically.
     pub fn write(&self, path: &Path) -> Result<(), FileError> {
         let text = serde_json::to_string_pretty(self)
             .map_err(|error| FileError::NotJson { path: path.into(), reason: error.to_string() })?;
         write_atomically(path, (text + "\n").as_bytes())
     }
 
-    /// Whether it was measured as a policy judges: otherwise its false alarms are those of other rules.
+    /// Returns whether the noise was measured under rules that match the policy. Otherwise its false alarm rate does
+    /// not apply.
     pub fn is_of(&self, policy: &PairedPolicy) -> bool {
         self.block_ms == policy.block_ms
             && self.screen_pairs == policy.screen_pairs
@@ -139,7 +141,7 @@ impl Noise {
             && self.significance >= policy.significance
     }
 
-    /// What is known about a metric of a row.
+    /// Returns the noise of a row's metric.
     pub fn of(&self, row: &str, metric: &str) -> Option<&BenchNoise> {
         self.benches.get(row)?.get(metric)
     }
@@ -164,7 +166,7 @@ mod tests {
             benches: BTreeMap::new(),
         };
         assert!(noise.is_of(&policy));
-        // What did not alarm with a looser p does not with a stricter one.
+        // No false alarm at a looser significance level implies none at a stricter one.
         assert!(noise.is_of(&PairedPolicy { significance: 0.5 * policy.significance, ..policy.clone() }));
         assert!(!noise.is_of(&PairedPolicy { significance: 2.0 * policy.significance, ..policy.clone() }));
         assert!(!noise.is_of(&PairedPolicy { confirm_pairs: policy.confirm_pairs + 1, ..policy.clone() }));

@@ -1,13 +1,14 @@
-//! The pauses of two programs in the same life. A pause is new if the other side has none like it at that place, unless one of
-//! that length has vanished elsewhere: then it has only moved.
+//! Compares the pauses of two programs in the same life. A pause is new if the other side has no similar one at that
+//! point. If a pause of that length has vanished elsewhere, it has only moved.
 
 use std::ops::Range;
 
 use consensus_bench_run::life::{Life, Pause};
 
-/// Tables with random keys grow a few slices earlier or later in each life.
+/// The distance in slices within which pauses match. Hash tables with random keys grow a few slices earlier or later in
+/// each life.
 const NEAR: usize = 3;
-/// A pause has to grow by this much besides its tolerance.
+/// The amount by which a pause must grow in addition to its tolerance.
 const LEAST_NS: f64 = 2e6;
 
 /// The pauses that all lives of one side have had.
@@ -28,7 +29,7 @@ impl Pauses {
         Pauses { near_ns: (0..at.len()).map(longest).collect(), at }
     }
 
-    /// Returns what both have had, within the shorter life.
+    /// Returns the pauses that both lives have, up to the end of the shorter life.
     pub(super) fn and(&self, again: &Pauses) -> Pauses {
         Pauses {
             at: self
@@ -45,7 +46,7 @@ impl Pauses {
         self.at.iter().map(|pause| pause.ns).fold(0.0, f64::max)
     }
 
-    /// Returns the pauses that the other side lacks, the longest first, each with what that side has there.
+    /// Returns the pauses that the other side lacks, longest first, each with the other side's pause at that point.
     pub(super) fn beyond(&self, other: &Pauses, tolerance: f64) -> Vec<(Pause, f64)> {
         let both =
             (0..self.at.len().min(other.at.len())).map(|index| (self.at[index], self.like_ns(other, index)));
@@ -55,8 +56,8 @@ impl Pauses {
         beyond
     }
 
-    /// Returns the other side's pause that may be the same as this side's at the index. A shorter one nearby is not the same if
-    /// this side still has that one too.
+    /// Returns the length of the other side's pause that may correspond to this side's pause at `index`. A shorter
+    /// pause nearby does not correspond if this side still has that one too.
     fn like_ns(&self, other: &Pauses, index: usize) -> f64 {
         let near_ns = other.near_ns[index];
         if self.at[index].ns <= near_ns + LEAST_NS {
@@ -67,7 +68,7 @@ impl Pauses {
         other.at[index].ns.max(near_ns - still_ns)
     }
 
-    /// Returns the longest of those that has not merely moved, with the length that it is compared with.
+    /// Returns the longest new pause that has not merely moved, with the length that it is compared with.
     pub(super) fn added_to(&self, other: &Pauses, tolerance: f64) -> Option<(Pause, f64)> {
         let vanished = other
             .beyond(self, tolerance)

@@ -1,5 +1,5 @@
-//! One block of a row's own cluster: its replicas, payload, links, storage and settings, under a closed loop, an open one or a
-//! fault.
+//! Measures one block on a row's own cluster, with its replicas, payload, links, storage and settings. The block runs a
+//! closed loop, an open loop or a fault.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -23,7 +23,7 @@ use crate::part::{BlockLoad, RowBlock};
 /// The clients of a block that only fills the heap.
 const FILLING_CLIENTS: usize = 16;
 
-/// What a block of a row found. Programs of earlier versions report only the block.
+/// The results of a row's block. Earlier versions report only `block`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Readings {
     #[serde(flatten)]
@@ -52,7 +52,7 @@ impl Readings {
         .into()
     }
 
-    /// The value of a quantity's metric; none when it was not measured.
+    /// Returns the value of a quantity's metric, or `None` if it was not measured.
     pub(super) fn metric(&self, name: &str) -> Option<f64> {
         let others = [
             (Quantity::P99, self.response_ns_p99),
@@ -65,7 +65,7 @@ impl Readings {
 }
 
 impl RowBlock {
-    /// Its protocol on its cluster, and a folder for their logs.
+    /// Returns the block's protocol on its cluster, and a folder for the logs.
     pub(crate) fn staged(&self, suite: &Suite) -> Result<(Pair, TempDir), RunError> {
         let known = suite.get(&self.protocol).map_err(|error| RunError::Failed(error.to_string()))?;
         let registration = Registration { settings: self.settings.clone(), ..known.clone() };
@@ -86,7 +86,7 @@ pub(crate) fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readin
         BlockLoad::Closed { clients, commits } => {
             closed_block(&pair, clients, commits, spec.burn, folder.path()).map(Readings::from)
         }
-        // Without commits it only shows that this program knows such blocks.
+        // A request without commits only checks that this program supports such blocks.
         BlockLoad::Saturated { commits: 0, .. } => Ok(Readings::none()),
         BlockLoad::Saturated { clients, commits } => {
             saturated_block(&pair, clients, commits, spec.burn, folder.path()).map(Readings::from)
@@ -120,20 +120,20 @@ pub(crate) fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readin
     }
 }
 
-/// What a fresh cluster holds after so many commits; none if no allocator counts.
+/// Returns the heap size of a fresh cluster after `commits` commits, or `None` without a counting allocator.
 fn heap_after(pair: &Pair, commits: u64, folder: &Path) -> Result<Option<f64>, RunError> {
     let before = HeapCounts::now();
     let closed = launch_serving(pair, &pair.scenario, folder)?;
     closed.round(FILLING_CLIENTS, commits, ROUND_LIMIT)?;
-    // The check waits until every replica has them all.
+    // The check waits until every replica has all commits.
     require_safe(&closed.check()?)?;
     let held =
         |(after, before): (HeapCounts, HeapCounts)| after.live_bytes.saturating_sub(before.live_bytes) as f64;
     Ok(HeapCounts::now().zip(before).map(held))
 }
 
-/// Does something while a thread beside it spends what this many iterations a second of an empty loop take.
-/// An open loop has no place of its own for a slow-down, and the process's CPU time grows by the same.
+/// Runs `measure` while another thread runs an empty loop at `iterations_per_s`. An open loop has no place to inject a
+/// slow-down, and this adds the same CPU time to the process.
 fn burning<T>(iterations_per_s: f64, measure: impl FnOnce() -> T) -> T {
     const PIECE: Duration = Duration::from_millis(2);
     let over = AtomicBool::new(iterations_per_s <= 0.0);

@@ -1,4 +1,4 @@
-//! From rounds of blocks to verdicts on many benchmarks at once. Pure functions over blocks.
+//! Derives verdicts on many benchmarks at once from rounds of blocks. These are pure functions.
 
 use consensus_bench_stats as stats;
 
@@ -6,7 +6,7 @@ use super::block::Block;
 use super::judge::{Judged, Rules, Stage, judge, shift_of};
 use crate::report::Shift;
 
-/// The pairs of a benchmark and what judges them.
+/// The pairs of a benchmark, and the rules for judging them.
 pub struct Evidence {
     /// A metric of the base and of another arm, round by round.
     pub(crate) pairs: Vec<(f64, f64)>,
@@ -14,14 +14,14 @@ pub struct Evidence {
     pub(crate) stage: Stage,
 }
 
-/// Whether threads waited for a core for less than this share of the median block.
+/// Returns whether the median block's threads waited for a core for less than the fraction `run_delay` of the time.
 pub(super) fn have_their_cores<'a>(blocks: impl Iterator<Item = &'a Block>, run_delay: f64) -> bool {
     let mut delays: Vec<f64> = blocks.filter_map(|block| block.run_delay).collect();
     stats::median(&mut delays).is_some_and(|delay| delay < run_delay)
 }
 
-/// The verdict on each; none without enough pairs. Confirmed ones share what chance they may have of being wrong
-/// (Holm's correction).
+/// Returns the verdict on each benchmark, or `None` for one without enough pairs. The p-values of the confirmation
+/// stage are adjusted for multiple comparisons (Holm's correction).
 pub fn judge_all(all: &[Evidence], seed: u64) -> Vec<Option<Judged>> {
     let shifts: Vec<Option<Shift>> = all.iter().map(|one| shift_of(&one.pairs, seed)).collect();
     let p_of_suspects: Vec<f64> = all

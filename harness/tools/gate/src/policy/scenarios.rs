@@ -21,7 +21,7 @@ pub(crate) struct ScenariosPolicy {
 }
 
 impl ScenariosPolicy {
-    /// As the policy at `path` has it.
+    /// Makes the files relative to the policy at `path`.
     pub(super) fn beside(self, path: &Path) -> Self {
         let folder = if self.files.is_empty() { None } else { path.parent() };
         ScenariosPolicy { folder: folder.map(Path::to_path_buf).unwrap_or_default(), ..self }
@@ -33,8 +33,8 @@ impl ScenariosPolicy {
 }
 
 impl Policy {
-    /// Plans by the names of their scenarios. One of the policy's own takes the place of a built-in one, so that it stays
-    /// what it is when a later version ships another one of its name.
+    /// Returns the plans of the named scenarios. The policy's own scenario overrides a built-in one, so that it is
+    /// unaffected when a later version ships a scenario of the same name.
     pub(crate) fn plans_called(&self, names: &[String]) -> Result<Vec<Plan>, ScenarioError> {
         let mut known = Plans::of_profile("quick")?;
         let own: Vec<Plan> = self.own_plans()?.into_iter().map(|(_, own)| own).collect();
@@ -44,12 +44,12 @@ impl Policy {
         names.iter().map(|name| known.take(name)).collect()
     }
 
-    /// The file of a scenario; none of a built-in one.
+    /// Returns the file of a scenario, or `None` for a built-in one.
     pub(crate) fn file_of(&self, name: &str) -> Result<Option<PathBuf>, ScenarioError> {
         Ok(self.own_plans()?.into_iter().find(|(_, own)| own.scenario.name == name).map(|(file, _)| file))
     }
 
-    /// A note for each file that says where its scenarios run, which the gate does not follow.
+    /// Returns a note for each file with placement settings, which the gate ignores.
     pub(crate) fn placements_left_out(&self) -> Vec<String> {
         let is_placed = |plans: Plans| plans.all.iter().any(|plan| plan.placement != Where::default());
         let placed = self.scenarios.paths().filter(|path| Plans::read(path).is_ok_and(is_placed));
@@ -64,7 +64,7 @@ impl Policy {
         let mut all: Vec<(PathBuf, Plan)> = Vec::new();
         for path in self.scenarios.paths() {
             for plan in Plans::read(&path)?.all {
-                // Rows go by the name, so that of two with one name only one would be judged.
+                // Rows are identified by name, so only one of two scenarios with the same name would be judged.
                 let name = &plan.scenario.name;
                 if let Some((other, _)) = all.iter().find(|(_, other)| other.scenario.name == *name) {
                     let reason =
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn files_are_found_from_the_policys_folder_and_come_before_what_is_built_in() {
+    fn scenario_files_are_relative_to_the_policy_and_override_builtins() {
         let folder = tempfile::tempdir().unwrap();
         let write = |file: &str, text: &str| std::fs::write(folder.path().join(file), text).unwrap();
         write("own.toml", &(scenario("mine") + &scenario("wan")));

@@ -7,7 +7,7 @@ fn parse(text: &str) -> Result<Policy, String> {
 }
 
 #[test]
-fn what_is_left_out_is_as_shipped() {
+fn omitted_keys_take_the_shipped_values() {
     let shipped = Policy::shipped().unwrap();
     let own = parse("[paired]\ntolerance = 0.1\n").unwrap();
     assert_eq!(own.paired.tolerance, 0.1);
@@ -22,7 +22,7 @@ fn what_is_left_out_is_as_shipped() {
 }
 
 #[test]
-fn a_policy_reads_the_same_however_it_was_saved() {
+fn policy_reads_the_same_in_every_encoding() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("policy.toml");
     let text = "[paired]\ntolerance = 0.1\n";
@@ -33,7 +33,7 @@ fn a_policy_reads_the_same_however_it_was_saved() {
 }
 
 #[test]
-fn the_last_rule_that_fits_and_says_something_decides() {
+fn last_matching_rule_that_sets_a_key_wins() {
     let policy = parse(
         r#"
         [[rule]]
@@ -83,7 +83,7 @@ fn a_mistake_is_told_on_one_line_with_its_place() {
 }
 
 #[test]
-fn a_rule_for_a_metric_that_there_is_not_is_refused() {
+fn rule_for_an_unknown_metric_is_refused() {
     let policy = parse("[[rule]]\ntier = \"exact\"\nmetric = \"mesages*\"\neffect = \"warn\"").unwrap();
     let known = [("cost/raft-rs", "messages_per_commit"), ("cost/raft-rs", "bytes_per_commit")];
     let path = Path::new("ci/policy.toml");
@@ -96,7 +96,7 @@ fn a_rule_for_a_metric_that_there_is_not_is_refused() {
 }
 
 #[test]
-fn a_rule_for_a_protocol_that_there_is_not_is_refused_in_every_tier() {
+fn rule_for_an_unknown_protocol_is_refused_in_every_tier() {
     let policy = parse("[[rule]]\nmetric = \"*\"\nprotocol = \"pbftt*\"\neffect = \"warn\"").unwrap();
     let error = policy.check_protocols(Path::new("ci/policy.toml"), &["pbft", "raft-rs"]).unwrap_err();
     assert_eq!(
@@ -107,7 +107,7 @@ fn a_rule_for_a_protocol_that_there_is_not_is_refused_in_every_tier() {
 }
 
 #[test]
-fn rules_that_ship_may_name_what_another_workspace_does_not_run() {
+fn shipped_rules_may_name_unused_scenarios_and_protocols() {
     let inherited = parse("[targets]\nscenarios = [\"high_load\"]").unwrap();
     assert!(inherited.rules.iter().any(|rule| rule.scenario == "resources"));
     let known = [("high_load/mine", "response_ns_p99")];
@@ -116,7 +116,7 @@ fn rules_that_ship_may_name_what_another_workspace_does_not_run() {
 }
 
 #[test]
-fn a_slip_in_a_rule_for_all_tiers_fits_nothing() {
+fn misspelled_rule_without_a_tier_matches_nothing() {
     let policy = parse(
         "[[rule]]\nmetric = \"mesages*\"\neffect = \"warn\"\n[[rule]]\nmetric = \"messages*\"\neffect = \"warn\"",
     )
@@ -125,7 +125,7 @@ fn a_slip_in_a_rule_for_all_tiers_fits_nothing() {
 }
 
 #[test]
-fn a_tier_that_is_ignored_but_for_some_of_it_runs() {
+fn ignored_tier_runs_if_a_rule_enables_a_metric() {
     let ignored = "[exact]\neffect = \"ignore\"\n";
     assert!(!parse(ignored).unwrap().runs(Tier::Exact));
     let some = "[[rule]]\ntier = \"exact\"\nmetric = \"*_messages_per_commit\"\neffect = \"block\"";
@@ -137,13 +137,13 @@ fn a_tier_that_is_ignored_but_for_some_of_it_runs() {
 
 proptest! {
     #[test]
-    fn patterns_are_those_of_a_regular_expression(pattern in "[ab*]{0,6}", name in "[ab]{0,8}") {
+    fn wildcard_matching_agrees_with_a_regex(pattern in "[ab*]{0,6}", name in "[ab]{0,8}") {
         let text = format!("^{}$", pattern.replace('*', ".*"));
         prop_assert_eq!(is_like(&pattern, &name), regex::Regex::new(&text).unwrap().is_match(&name));
     }
 
     #[test]
-    fn no_text_makes_it_panic(text in "\\PC{0,200}") {
+    fn parser_never_panics(text in "\\PC{0,200}") {
         let _ = parse(&text);
     }
 }

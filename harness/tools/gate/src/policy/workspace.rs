@@ -1,4 +1,4 @@
-//! Which policy is in force.
+//! Finds the policy that applies.
 
 use std::path::{Path, PathBuf};
 
@@ -7,15 +7,15 @@ use consensus_bench_data::store::Store;
 
 use super::{Policy, PolicyError};
 
-/// Where a workspace keeps its own policy.
+/// The path of a workspace's own policy.
 const POLICY_PATH: &str = "ci/policy.toml";
 
-/// The folder that holds `ci`: that of the committed baselines, or else the current one.
+/// Returns the folder that contains `ci`: the parent of the committed baselines, or else the current folder.
 pub(crate) fn project_folder(store: &Store) -> PathBuf {
     store.committed.as_deref().and_then(Path::parent).map_or_else(folder_of_caller, Path::to_path_buf)
 }
 
-/// The policy that is given, that of the workspace, or the one that ships; and how to call it in an error.
+/// Returns the given policy, or else the workspace's, or else the shipped one, with its path for error messages.
 pub fn workspace_policy(store: &Store, given: Option<&Path>) -> Result<(Policy, PathBuf), PolicyError> {
     let own = Some(project_folder(store).join(POLICY_PATH)).filter(|path| path.is_file());
     match given.map(Path::to_path_buf).or(own) {

@@ -1,4 +1,4 @@
-//! A program that counts how often it executes each piece of its code, and the tools of LLVM that read its counters.
+//! A program built with coverage counters, and the LLVM tools that read them.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,11 +10,11 @@ use super::CoverageError;
 use crate::gate::source::{self, cargo};
 use crate::policy::BuildPolicy;
 
-/// The folder of `llvm-cov` and `llvm-profdata`. Only those of the compiler's own LLVM read its counters.
+/// The folder of `llvm-cov` and `llvm-profdata`. Only the tools of the compiler's own LLVM can read its counters.
 pub(super) struct Tools(PathBuf);
 
 impl Tools {
-    /// Those of the toolchain of a workspace, if they are installed.
+    /// Returns the tools of a workspace's toolchain, if they are installed.
     pub(super) fn of(workspace: &Path) -> Option<Tools> {
         let mut rustc = Command::new("rustc");
         let libraries = printed_by(rustc.current_dir(workspace).args(["--print", "target-libdir"])).ok()?;
@@ -29,7 +29,7 @@ impl Tools {
 
 pub(super) struct Instrumented {
     program: PathBuf,
-    /// Where each run leaves its counters.
+    /// The folder to which each run writes its counters.
     runs: TempDir,
 }
 
@@ -43,21 +43,21 @@ impl Instrumented {
         let folder = || tempfile::tempdir().map_err(|error| CoverageError::Tool(error.to_string()));
         let (runs, of_build_scripts) = (folder()?, folder()?);
         let mut command = cargo::instrumented(workspace, target);
-        // Build scripts and macros count too, and would leave their files among the sources.
+        // Build scripts and macros are instrumented too, and would otherwise write their counters among the sources.
         command.env("LLVM_PROFILE_FILE", of_build_scripts.path().join("%m.profraw"));
         let program =
             source::program_of(command, "the working tree", &build.arguments, &build.program, progress)?;
         Ok(Instrumented { program, runs })
     }
 
-    /// The program writes its counters into its working folder.
+    /// Returns a command that runs the program, which writes its counters to its working folder.
     pub(super) fn command(&self) -> Command {
         let mut command = Command::new(&self.program);
         command.current_dir(self.runs.path()).env_remove("LLVM_PROFILE_FILE");
         command
     }
 
-    /// The counts of all runs so far for the sources in these folders, in the format of lcov.
+    /// Returns the counts of all runs so far for the sources in these folders, in lcov format.
     pub(super) fn lcov<'a>(
         &self,
         tools: &Tools,

@@ -1,21 +1,22 @@
-//! Which lines and functions were executed, as a file in the format of lcov has it.
+//! Reads from an lcov file which lines and functions were executed.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 
-/// The counts of source files.
+/// The coverage of each source file.
 #[derive(Default)]
 pub(super) struct Lines(BTreeMap<PathBuf, File>);
 
 #[derive(Clone, Default)]
 struct File {
-    /// Of each line with code, whether it was executed.
+    /// Whether each line with code was executed.
     lines: BTreeMap<usize, bool>,
-    /// The same of functions and closures, by their first line. All instances of a generic function are one.
+    /// Whether each function or closure was executed, by its first line. All instances of a generic function count as
+    /// one.
     functions: BTreeMap<usize, bool>,
 }
 
-/// The counts of the files of one crate, whose sources are in this folder.
+/// The coverage of one crate, whose sources are in `folder`.
 pub(super) struct Library<'a> {
     folder: &'a Path,
     files: Vec<(&'a Path, &'a File)>,
@@ -50,7 +51,8 @@ fn note(executed: &mut BTreeMap<usize, bool>, line: &str, count: &str) {
 }
 
 impl Library<'_> {
-    /// The totals, and by file the functions that were never executed. None if the crate has no line with code.
+    /// Returns the totals and, for each file, the functions that were never executed. Returns `None` if the crate has
+    /// no line with code.
     pub(super) fn report(&self) -> Option<String> {
         let (mut executed, mut lines, mut functions, mut missed, mut list) = (0, 0, 0, 0, String::new());
         for (path, file) in &self.files {
@@ -80,7 +82,8 @@ impl Library<'_> {
     }
 }
 
-/// The name of the function that begins in a line; none for a closure. The counters know only mangled names of instances.
+/// Returns the name of the function that begins in a source line, or `None` for a closure. The counters have only the
+/// mangled names of instances.
 fn function_in(line: &str) -> Option<&str> {
     let name = line.split_whitespace().skip_while(|word| *word != "fn").nth(1)?;
     name.split(['(', '<']).next().filter(|name| !name.is_empty())

@@ -1,19 +1,19 @@
-//! Where in memory the counted programs are. gungraun has them start at the same addresses every time, by `setarch -R`.
-//! Containers refuse that by default, and then nothing would be counted at all.
+//! Controls the memory addresses of counted programs. gungraun uses `setarch -R` to start them at the same addresses
+//! every time. Containers refuse that by default, which would prevent all counting.
 
 use std::env::consts::ARCH;
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-/// Lets gungraun count at whatever addresses the system gives.
+/// The variable that lets gungraun count at random addresses.
 const ANY_ADDRESS: (&str, &str) = ("GUNGRAUN_ALLOW_ASLR", "yes");
 
-/// What gungraun needs on this machine, if anything.
+/// Returns the environment variable that gungraun needs on this machine, if any.
 pub(super) fn variable() -> Option<(&'static str, &'static str)> {
     (!can_be_fixed()).then_some(ANY_ADDRESS)
 }
 
-/// What a reader should know of the addresses, if they are not fixed.
+/// Returns a note for the report if addresses are not fixed.
 pub(super) fn note() -> Option<String> {
     (!can_be_fixed()).then(|| {
         "this machine refuses `setarch -R`, as containers do, so both sides were counted at random addresses: a count \
@@ -22,13 +22,13 @@ pub(super) fn note() -> Option<String> {
     })
 }
 
-/// Tried once, so that both sides are counted alike.
+/// Returns whether addresses can be fixed. The result is cached, so that both sides are counted alike.
 pub(super) fn can_be_fixed() -> bool {
     static TRIED: OnceLock<bool> = OnceLock::new();
     *TRIED.get_or_init(|| {
         let mut command = Command::new("setarch");
         command.args([ARCH, "-R", "true"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        // Where there is no such program, gungraun does without it.
+        // If `setarch` is missing, gungraun runs without it.
         command.status().map_or(true, |status| status.success())
     })
 }
@@ -39,7 +39,7 @@ mod tests {
 
     use super::*;
 
-    /// The answer is kept for the whole process, so the test starts itself again, with a `setarch` of its own.
+    /// The result is cached for the whole process, so the test starts itself again with a fake `setarch`.
     #[test]
     fn what_refuses_fixed_addresses_is_counted_without_them() {
         const AGAIN: &str = "CONSENSUS_BENCH_TEST_SETARCH_REFUSES";

@@ -1,7 +1,8 @@
-//! Tier 1, instructions: what a commit and the harness's own hot paths take in instructions, under callgrind, and
-//! in allocations. Both are counts of a program that does the same in every run, so they show changes of a
-//! hundredth that a clock can't. In this repository the package `consensus-bench-instructions` is counted, which has the
-//! hot paths too; of any other suite, its own program commits while callgrind counts.
+//! Tier 1, instructions: counts the instructions (under callgrind) and allocations of a commit and of the harness's hot
+//! paths. The counted program is deterministic, so the counts reveal changes of 1 % that a clock cannot.
+//!
+//! In this repository the tier counts the package `consensus-bench-instructions`, which includes the hot paths. For any
+//! other suite, it runs that suite's own program under callgrind.
 
 mod layout;
 mod program;
@@ -36,12 +37,12 @@ use super::values::{Known, Reference, judge_values};
 use crate::policy::Policy;
 use crate::report::{Finding, Tier, TierReport, TierStatus};
 
-/// How counts of this machine are committed.
+/// The command that writes the committed counts for this machine.
 const COMMIT_THEM: &str = "cargo consensus-bench baseline instructions";
 const PACKAGE: &str = "consensus-bench-instructions";
 const WORKLOADS: &str = "instruction-workloads";
 const BENCH: &str = "instructions";
-/// Variables that change what gungraun does without being shown in its output.
+/// The prefixes of environment variables that change gungraun's behaviour without appearing in its output.
 const GUNGRAUN_VARIABLES: [&str; 2] = ["GUNGRAUN_", "IAI_CALLGRIND_"];
 
 impl Gate<'_> {
@@ -57,7 +58,7 @@ impl Gate<'_> {
         let workspace = workspace(self.store);
         match workspace.join(MANIFEST).is_file() {
             true => {
-                // Nearly all of its time goes into builds.
+                // Nearly all of this time goes into builds, so it does not count against the budget.
                 let started = Instant::now();
                 let report = self.instructions_of_package(&workspace, progress);
                 self.time.left_out += started.elapsed();
@@ -67,7 +68,7 @@ impl Gate<'_> {
         }
     }
 
-    /// The workloads of this repository, built from the sources of both sides.
+    /// Judges the workloads of this repository, built from the sources of both sides.
     fn instructions_of_package(
         &mut self,
         workspace: &Path,
@@ -95,7 +96,7 @@ impl Gate<'_> {
         self.judge_instructions(old, new, reference, Vec::new())
     }
 
-    /// The protocols of any suite, by the programs of both sides.
+    /// Judges the protocols of any suite by running the programs of both sides.
     fn instructions_of_programs(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         let built = self.built(progress)?;
         let committed = if built.is_some() { None } else { self.store.instructions_baseline()? };
@@ -108,7 +109,7 @@ impl Gate<'_> {
         check_determinism(self.suite)?;
         let protocols = names_of(self.suite);
         let left = self.time.end_of(Tier::Instructions).saturating_duration_since(Instant::now());
-        // Each is counted on both sides.
+        // Each protocol is counted on both sides.
         let each = left / (2 * protocols.len().max(1) as u32);
         let asked = match Asked::of(head, &protocols, each) {
             Err(PartError::Interrupted) => return Err(GateError::Interrupted),
@@ -124,7 +125,7 @@ impl Gate<'_> {
             (Some(committed), _) => (committed, Reference::Committed(COMMIT_THEM)),
             (None, None) => return self.nothing_committed(),
             (None, Some(built)) => match asked.known_to(&built.base) {
-                // It may be older than what is asked here.
+                // The base's program may be too old to understand the request.
                 Err(PartError::NotUnderstood { reason, .. }) => {
                     let reason = format!("the base's program can't be counted: {reason}");
                     let required = self.options.policy.instructions.required;
@@ -174,7 +175,7 @@ impl Gate<'_> {
     }
 }
 
-/// Counts the protocols of this very program, as the tier does for suites without workloads of their own.
+/// Counts the protocols of the current program, as the tier does for suites without their own workloads.
 pub fn measure_suite(suite: &Suite, progress: impl Fn(&str)) -> Result<ExactValues, InstructionsError> {
     let own = std::env::current_exe()
         .map_err(|source| InstructionsError::NotStarted { program: "this program".into(), source })?;
@@ -184,7 +185,8 @@ pub fn measure_suite(suite: &Suite, progress: impl Fn(&str)) -> Result<ExactValu
         .count(&own, progress)
 }
 
-/// Refuses a protocol that is not deterministic, or could not be checked. The counting reports one that can't be launched.
+/// Refuses a protocol that is not deterministic or could not be checked. Counting itself reports a protocol that can't
+/// be launched.
 fn check_determinism(suite: &Suite) -> Result<(), InstructionsError> {
     let mut counted = suite.all().iter().filter(|one| !is_program(&*one.protocol));
     counted.try_for_each(|one| match first_difference_of(one) {
@@ -196,12 +198,12 @@ fn check_determinism(suite: &Suite) -> Result<(), InstructionsError> {
     })
 }
 
-/// The protocols whose instructions can be counted.
+/// Returns the protocols whose instructions can be counted.
 fn names_of(suite: &Suite) -> Vec<String> {
     suite.all().iter().filter(|one| !is_program(&*one.protocol)).map(|one| one.name.clone()).collect()
 }
 
-/// Judges counts against others; how many were, and what is worth telling.
+/// Judges `new` against `old`. Returns the number of counts judged, and the findings.
 pub fn judge(
     old: &ExactValues,
     new: &ExactValues,
@@ -215,23 +217,23 @@ pub fn judge(
     judge_values(Tier::Instructions, old, new, reference, known, policy)
 }
 
-/// Whether valgrind can be started.
+/// Returns whether valgrind can be started.
 pub fn has_valgrind() -> bool {
     let found =
         Command::new("valgrind").arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
     found.is_ok_and(|status| status.success())
 }
 
-/// The tier's status on a machine without valgrind.
+/// Returns the tier's status on a machine without valgrind.
 pub fn not_run(policy: &Policy) -> TierStatus {
     TierStatus::NotRun { reason: NO_VALGRIND.into(), forbidden: policy.instructions.required }
 }
 
-/// Builds and counts the workloads of a workspace at `source`, with all that is built in `target`.
+/// Builds the workloads of the workspace at `source` in the target directory `target`, and counts them.
 ///
-/// Rows are `instructions/<workload>`; metrics `instructions_per_commit`, `allocations_per_commit` and
-/// `allocated_bytes_per_commit`, of a hot path `…_per_operation`. What is zero is kept: a first allocation
-/// would be new otherwise, and not worse.
+/// Rows are named `instructions/<workload>`. The metrics are `instructions_per_commit`, `allocations_per_commit` and
+/// `allocated_bytes_per_commit`, or `…_per_operation` for a hot path. Zeros are kept, because otherwise a first
+/// allocation would be reported as a new metric instead of a regression.
 pub fn measure(source: &Path, target: &Path) -> Result<ExactValues, InstructionsError> {
     if !source.join(MANIFEST).is_file() {
         return Err(InstructionsError::NoBenches { source_folder: source.into() });
@@ -246,12 +248,12 @@ pub fn measure(source: &Path, target: &Path) -> Result<ExactValues, Instructions
     summary::values(&workloads, &summaries)
 }
 
-/// What cargo prints on its standard output.
+/// Runs cargo and returns its standard output.
 fn run(source: &Path, target: &Path, what: &[&str], then: &[&str]) -> Result<String, InstructionsError> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let not_started =
         |source| InstructionsError::NotStarted { program: cargo.to_string_lossy().into_owned(), source };
-    // Cargo runs in the source folder, for which a relative target would be another one.
+    // Cargo runs in the source folder, where a relative target directory would resolve differently.
     let target = std::path::absolute(target).map_err(not_started)?;
     let mut command = Command::new(&cargo);
     command.current_dir(source).args(what).args(["--package", PACKAGE, "--quiet"]).args(then);
@@ -261,7 +263,7 @@ fn run(source: &Path, target: &Path, what: &[&str], then: &[&str]) -> Result<Str
             command.env_remove(&name);
         }
     }
-    // Being set it also hides what a user's own configuration of cargo says, such as another target CPU.
+    // Setting `RUSTFLAGS` also overrides the flags in the user's cargo configuration, such as another target CPU.
     command.env("RUSTFLAGS", SAME_LAYOUT).env_remove("CARGO_ENCODED_RUSTFLAGS");
     command.env("CARGO_TARGET_DIR", &target).env("GUNGRAUN_HOME", target.join("gungraun"));
     command.env("CARGO_BUILD_BUILD_DIR", &target).env("CARGO_TERM_COLOR", "never");
@@ -281,7 +283,7 @@ fn run(source: &Path, target: &Path, what: &[&str], then: &[&str]) -> Result<Str
     })
 }
 
-/// The line of the output to show: the first that mentions an error, or else the last.
+/// Returns the first line of the output that mentions an error, or else the last line.
 fn first_error(reported: &str) -> String {
     let mut lines = reported.lines().map(str::trim).filter(|line| !line.is_empty());
     let last = lines.clone().next_back().unwrap_or("it printed nothing");
@@ -293,7 +295,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_all_that_cargo_tells_the_first_error_is_shown() {
+    fn first_error_of_cargo_output_is_shown() {
         let reported = "warning: x\n\nerror: could not compile\nerror: build failed\nbye\n";
         assert_eq!(first_error(reported), "error: could not compile");
         assert_eq!(first_error("one\ntwo\n\n"), "two");
@@ -310,7 +312,7 @@ mod tests {
 
     #[test]
     #[ignore = "needs valgrind, and builds the workspace optimised: minutes"]
-    fn this_workspace_is_like_itself() {
+    fn two_counts_of_this_workspace_agree() {
         let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
         let count = || measure(&workspace, &workspace.join("target")).unwrap();
         let (base, head) = (count(), count());

@@ -1,5 +1,5 @@
-//! Instructions of the protocols of any suite: its own program commits in virtual time while callgrind counts what its
-//! clusters do, and nothing else.
+//! Counts the instructions of any suite's protocols. The suite's own program commits in virtual time, and callgrind
+//! counts only the work of its clusters.
 
 use std::env::consts::ARCH;
 use std::path::Path;
@@ -17,27 +17,27 @@ use super::layout;
 use super::{InstructionsError, ROW_PREFIX, has_valgrind};
 use crate::part::{CountedWork, Part};
 
-/// Commits that are counted, and the fewest of a protocol whose commits take long.
+/// The number of commits that are counted, and the minimum for a protocol with slow commits.
 const COMMITS: u64 = 1_024;
 const FEWEST_COMMITS: u64 = 32;
-/// How many times as long a program takes under callgrind, at most.
+/// The largest factor by which callgrind slows a program down.
 const SLOWER: f64 = 100.0;
-/// How long a protocol takes under callgrind, about, and when it hangs.
+/// The intended time per protocol under callgrind, and the timeout.
 pub(super) const USUAL_TIME: Duration = Duration::from_secs(30);
 const LIMIT: Duration = Duration::from_secs(600);
 /// The relative difference that two counts of one program may have. It is below the default tolerance of the tier.
 const LARGEST_SPREAD: f64 = 0.005;
 
-/// What the program answers.
+/// The program's answer to a counting request.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Answer {
     Counted(CountedCommits),
-    /// The protocol has no virtual time, and why.
+    /// The protocol has no virtual time, for this reason.
     NotSimulated(String),
 }
 
-/// Does the work, in this process.
+/// Runs the counted commits in this process.
 pub(crate) fn count_work(suite: &Suite, work: &CountedWork) -> Result<Answer, RunError> {
     let unknown = |error: SuiteError| RunError::Failed(error.to_string());
     let registration = suite.get(&work.protocol).map_err(unknown)?;
@@ -51,18 +51,18 @@ pub(crate) fn count_work(suite: &Suite, work: &CountedWork) -> Result<Answer, Ru
     }
 }
 
-/// What programs were asked, in the order of protocols, so that another program can be asked the same.
+/// The counting requests in the order of protocols, kept so that both programs get the same requests.
 #[derive(Debug, Default)]
 pub(super) struct Asked {
     work: Vec<CountedWork>,
-    /// Protocols that can't be counted, a sentence each.
+    /// A note for each protocol that can't be counted.
     pub(super) left_out: Vec<String>,
-    /// The rows among those that more time would have counted.
+    /// The rows that were left out only for lack of time.
     pub(super) without_time: Vec<String>,
 }
 
 impl Asked {
-    /// Finds out how many commits of each protocol callgrind counts in its usual time, and at most in this time.
+    /// Determines how many commits of each protocol callgrind can count in `USUAL_TIME`, and in at most `time`.
     pub(super) fn of(program: &Path, protocols: &[String], time: Duration) -> Result<Asked, PartError> {
         let mut asked = Asked::default();
         for protocol in protocols {
@@ -80,7 +80,7 @@ impl Asked {
         Ok(asked)
     }
 
-    /// What another program can be asked of it too: it may be of a commit that had fewer protocols.
+    /// Returns the requests that another program supports. That program may come from a commit with fewer protocols.
     pub(super) fn known_to(&self, program: &Path) -> Result<Asked, PartError> {
         let known: Vec<String> = ask(program, &Part::Protocols, QUICK)?;
         let work =
@@ -91,7 +91,7 @@ impl Asked {
         Ok(Asked { work, ..Asked::default() })
     }
 
-    /// Counts all of it with a program. Rows and metrics are those of [`measure`](super::measure).
+    /// Counts all requests with a program. Rows and metrics are those of [`measure`](super::measure).
     pub(super) fn count(
         &self,
         program: &Path,
@@ -118,7 +118,7 @@ impl Asked {
     }
 }
 
-/// How many commits can be counted, or why none.
+/// Returns the number of commits that can be counted within `time`, or the reason why the protocol can't be counted.
 fn commits_within(program: &Path, protocol: &str, time: Duration) -> Result<Result<u64, String>, PartError> {
     let pilot = CountedWork { protocol: protocol.into(), commits: FEWEST_COMMITS };
     let counted = match ask(program, &Part::Count(pilot), LIMIT)? {
@@ -193,7 +193,7 @@ fn count(program: &Path, work: &CountedWork) -> Result<Option<(u64, CountedCommi
     }
 }
 
-/// Instructions of all threads, from a file of callgrind's.
+/// Returns the instructions of all threads from a callgrind output file.
 fn total(text: &str) -> Option<u64> {
     let line = text.lines().rev().find_map(|line| line.strip_prefix("totals:"))?;
     line.split_whitespace().next()?.parse().ok()

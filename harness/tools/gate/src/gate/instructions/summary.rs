@@ -1,4 +1,4 @@
-//! What the benches print, read back: gungraun's summaries, one JSON object per line, and the workloads' report.
+//! Parses the output of the benches: gungraun's summaries, with one JSON object per line, and the workloads' report.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::InstructionsError;
 
-/// Of gungraun's summaries. Another one may mean other things by the same names.
+/// The supported version of gungraun's summaries. Another version may give the same names other meanings.
 const SUMMARY_VERSION: &str = "7";
 pub(super) const ROW_PREFIX: &str = "instructions/";
 
@@ -22,7 +22,7 @@ pub enum Per {
 }
 
 impl Per {
-    /// The end of a metric's name.
+    /// Returns the suffix of a metric's name.
     fn suffix(self) -> &'static str {
         match self {
             Per::Commit => "per_commit",
@@ -36,15 +36,15 @@ impl Per {
 pub struct Counted {
     /// The unit of work that the counts are divided by.
     pub per: Per,
-    /// How many of those the run had.
+    /// The number of units of work in the run.
     pub operations: u64,
-    /// What they took from the heap: allocations and bytes.
+    /// The number of heap allocations.
     pub allocations: u64,
-    /// Bytes of those.
+    /// The total size of the allocations, in bytes.
     pub allocated_bytes: u64,
 }
 
-/// As gungraun writes it; what is not looked at is left out.
+/// The fields of a gungraun summary that are used here.
 #[derive(Deserialize)]
 struct Summary {
     version: String,
@@ -69,15 +69,15 @@ struct Total {
 }
 
 impl Summary {
-    /// Instructions of this run; none when they were not counted.
+    /// Returns the instructions of this run, or `None` if they were not counted.
     fn instructions(&self) -> Option<u64> {
         let callgrind = self.profiles.iter().find(|profile| profile.tool == "Callgrind")?;
-        // `new` stands alone or beside `old`, which is what the same target folder held before.
+        // There may also be a value `old`, from an earlier run in the same target directory.
         callgrind.data.total.metrics.pointer("/Ir/values/new")?.as_u64()
     }
 }
 
-/// Sets both texts against each other: every workload must be in both.
+/// Combines the workloads' report with the summaries. Every workload must be in both.
 pub(super) fn values(workloads: &str, summaries: &str) -> Result<ExactValues, InstructionsError> {
     let workloads: BTreeMap<String, Counted> = serde_json::from_str(workloads)
         .map_err(|error| not_understood("the workloads' report", error.to_string()))?;
@@ -104,7 +104,7 @@ pub(super) fn values(workloads: &str, summaries: &str) -> Result<ExactValues, In
     }
 }
 
-/// Instructions by workload.
+/// Returns the instruction count of each workload.
 fn instructions(summaries: &str) -> Result<BTreeMap<String, u64>, InstructionsError> {
     let mut found = BTreeMap::new();
     for (index, line) in summaries.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
@@ -122,7 +122,7 @@ fn instructions(summaries: &str) -> Result<BTreeMap<String, u64>, InstructionsEr
         let count = summary
             .instructions()
             .ok_or_else(|| not_understood(&what, format!("{id} has no count of instructions")))?;
-        // Ids are names of functions, which can't have the dashes of a protocol's name.
+        // Ids are function names, which can't contain the dashes of a protocol's name.
         if found.insert(id.replace('_', "-"), count).is_some() {
             return Err(not_understood(&what, format!("{id} occurs twice")));
         }
@@ -144,7 +144,7 @@ mod tests {
 
     use super::*;
 
-    /// As gungraun 0.20 printed them, one alone and one with the run before it in the same folder.
+    /// Output of gungraun 0.20: one summary of a first run, and one that also has an earlier run in the same folder.
     const SUMMARIES: &str = include_str!("summaries.jsonl");
     const WORKLOADS: &str = r#"{
         "raft-rs": { "per": "commit", "operations": 1024, "allocations": 1421, "allocated_bytes": 2709808 },
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_whole_is_an_error_that_says_what_is_missing() {
+    fn incomplete_output_is_an_error_naming_the_missing_part() {
         let one = SUMMARIES.lines().next().unwrap();
         let half = &one[..one.len() / 2];
         assert!(error_of(WORKLOADS, half).contains("gungraun's summary 1: EOF"));
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_otherwise_than_expected_is_an_error_that_names_it() {
+    fn unexpected_output_is_an_error_naming_the_problem() {
         for (from, to, expected) in [
             (
                 r#""version":"7""#,
@@ -203,7 +203,7 @@ mod tests {
     proptest! {
         #[test]
         fn summaries_cut_anywhere_are_an_error(share in 0.0f64..1.0) {
-            // All but the closing brace and the line break after it.
+            // The cut removes at least the closing brace and the line break after it.
             let cut = (share * (SUMMARIES.len() - 2) as f64) as usize;
             prop_assert!(values(WORKLOADS, &SUMMARIES[..cut]).is_err());
         }

@@ -1,4 +1,5 @@
-//! One line for each cause. One change of a protocol moves hundreds of values, and the most basic of them says what it was.
+//! Summarises findings in one line per cause. One change to a protocol affects hundreds of values, and the most basic
+//! of them identifies the change.
 
 use consensus_bench_data::metric::Key;
 use consensus_bench_table::quantity;
@@ -6,11 +7,11 @@ use consensus_bench_table::quantity;
 use super::wording;
 use crate::report::{Finding, FindingVerdict, GateReport, Tier};
 
-/// Causes that are shown; the others are counted.
+/// The most causes that are shown. The rest are only counted.
 const MOST_CAUSES: usize = 8;
 /// A smaller relative change is more often an effect than a cause.
 const NOTABLE: f64 = 0.05;
-/// Metrics from causes to effects: their names, and the words before and after their values.
+/// Metrics ordered from causes to effects, each with its name and the words before and after its value.
 const BASIC: [(&str, &str, &str); 18] = [
     ("sent_per_commit", "", " per commit"),
     ("messages_per_commit", "messages", " per commit"),
@@ -32,14 +33,14 @@ const BASIC: [(&str, &str, &str); 18] = [
     ("reads_unavailability_ns", "outage of reads", ""),
 ];
 
-/// What one tier found of one protocol.
+/// The findings of one tier for one protocol.
 struct Cause<'a> {
     tier: Tier,
     protocol: &'a str,
     findings: Vec<&'a Finding>,
 }
 
-/// A line for each protocol and tier in which something changed, the worst first.
+/// Returns a line for each protocol and tier with a change, worst first.
 pub(super) fn causes(report: &GateReport) -> Vec<String> {
     let mut causes: Vec<Cause<'_>> = Vec::new();
     for tier in &report.tiers {
@@ -59,14 +60,14 @@ pub(super) fn causes(report: &GateReport) -> Vec<String> {
     causes.iter().take(MOST_CAUSES).map(Cause::line).chain(more).collect()
 }
 
-/// The line for the counts of one protocol that have changed; none if none has.
+/// Returns the line for a protocol's changed counts, or `None` if none has changed.
 pub(crate) fn cause_of_counts(protocol: &str, findings: &[Finding]) -> Option<String> {
     let mut findings = Vec::from_iter(findings);
     findings.sort_by_key(|finding| order(finding));
     (!findings.is_empty()).then(|| Cause { tier: Tier::Exact, protocol, findings }.line())
 }
 
-/// The finding that explains the others comes first.
+/// Returns a sort key that puts the finding that explains the others first.
 fn order(finding: &Finding) -> impl Ord + use<> {
     let is_small =
         finding.base.zip(finding.head).is_some_and(|(base, head)| (head - base).abs() < NOTABLE * base.abs());
@@ -95,7 +96,7 @@ impl Cause<'_> {
     }
 }
 
-/// What changed from which value to which, and where.
+/// Describes a finding: its metric, its values before and after, and its scenario.
 pub(super) fn in_words(tier: Tier, finding: &Finding) -> String {
     let scenario = finding.row.split('/').next().unwrap_or_default();
     let remark = wording::remark(finding);
@@ -103,7 +104,7 @@ pub(super) fn in_words(tier: Tier, finding: &Finding) -> String {
         return remark;
     }
     if finding.metric.is_empty() {
-        // A run lists every violation, and the first says enough.
+        // A run lists every violation, but the first is enough here.
         let is_list = finding.verdict == FindingVerdict::Unsafe && tier != Tier::Safety;
         let said = remark.split("; ").next().filter(|_| is_list).unwrap_or(&remark);
         return format!("{scenario}: {}", if said.is_empty() { "the whole row" } else { said });
@@ -111,7 +112,7 @@ pub(super) fn in_words(tier: Tier, finding: &Finding) -> String {
     let key = Key::of(&finding.metric);
     let subject = key.subject.as_deref().unwrap_or_default();
     let (place, name, per) = match basic(&finding.metric).map(|index| BASIC[index]) {
-        // A variant of messages is called by its own name.
+        // A message type is shown under its own name.
         Some((_, "", per)) => (key.part.in_words(), subject, per),
         Some((_, name, per)) => (format!("{} {subject}", key.part.in_words()), name, per),
         None => (String::new(), finding.metric.as_str(), ""),
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn the_message_that_is_sent_more_often_is_named_before_all_that_follows_from_it() {
+    fn extra_message_type_is_named_before_its_effects() {
         let lines = lines(&[
             ("cost/a", "bytes_per_commit", 300.0, 900.0),
             ("cost/a", "messages_per_commit", 4.0, 6.0),

@@ -1,4 +1,4 @@
-//! A report as JSON, and read back from it. Its JSON Schema is committed as `harness/gate.schema.json`.
+//! Serializes and parses a report as JSON. The JSON Schema is committed as `harness/gate.schema.json`.
 
 use std::path::Path;
 
@@ -9,14 +9,15 @@ use crate::report::{GATE_SCHEMA_VERSION, GateReport};
 
 const REPORT: Document = Document { what: "report of a gate", version: GATE_SCHEMA_VERSION };
 
-/// Why a report is not written as JSON.
+/// The reason why a report can't be written as JSON.
 #[derive(Debug, Error)]
 #[error("the report as JSON: it could not be read back: {reason}")]
 pub struct ReportError {
     reason: String,
 }
 
-/// JSON has no infinity: what could not be read back is refused now and not when it is needed.
+/// Serializes a report, and checks that it parses back unchanged. JSON has no infinity, and such an error should appear
+/// now rather than when the file is read.
 pub(super) fn json(report: &GateReport) -> Result<String, ReportError> {
     let text = serde_json::to_string_pretty(report)
         .map_err(|error| ReportError { reason: error.to_string() })?
@@ -29,7 +30,7 @@ pub(super) fn json(report: &GateReport) -> Result<String, ReportError> {
 }
 
 impl GateReport {
-    /// Reads a report from its file of JSON.
+    /// Reads a report from a JSON file.
     pub fn read(path: &Path) -> Result<GateReport, FileError> {
         REPORT.read(path)
     }
@@ -58,7 +59,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_report_is_told_as_of_other_files() {
+    fn invalid_reports_give_one_line_file_errors() {
         let text = json(&samples::everything()).unwrap();
         let error =
             |text: &str| GateReport::parse(Path::new("g.json"), text.as_bytes()).unwrap_err().to_string();
@@ -85,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_that_json_has_no_word_for_are_refused() {
+    fn infinity_and_nan_are_refused() {
         let mut report = samples::everything();
         report.tiers[0].seconds = f64::INFINITY;
         let error = json(&report).unwrap_err().to_string();
@@ -93,7 +94,7 @@ mod tests {
             error.starts_with("the report as JSON: it could not be read back: invalid type: null"),
             "{error}"
         );
-        // An absent value and one that is not a number look the same in JSON, and are not.
+        // `None` and NaN look the same in JSON, but are different values.
         let mut report = samples::everything();
         report.tiers[1].findings[0].head = Some(f64::NAN);
         assert!(json(&report).is_err());
@@ -101,7 +102,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_text_reads_back(report in samples::any_report()) {
+        fn any_report_round_trips_through_json(report in samples::any_report()) {
             let text = json(&report).unwrap();
             prop_assert_eq!(GateReport::parse(Path::new("g.json"), text.as_bytes()).unwrap(), report);
         }

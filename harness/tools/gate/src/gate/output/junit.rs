@@ -1,5 +1,5 @@
-//! A report for CI systems, which know tests: a tier is a suite, a finding is a test case. Each suite has a
-//! case for the tier itself, so that one without findings still shows that it ran.
+//! Renders a report as JUnit XML for CI systems. A tier is a test suite, and a finding is a test case. Each suite has a
+//! case for the tier itself, so that a tier without findings still shows that it ran.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use quick_junit::{NonSuccessKind, Report, SerializeError, TestCase, TestCaseStat
 use super::wording;
 use crate::report::{Finding, FindingVerdict, GateReport, TierReport, TierStatus};
 
-/// What the cases of tiers belong to.
+/// The name of the report, and the class name of the tiers' own cases.
 const GATE: &str = "consensus-bench gate";
-/// The case of a finding about a row and none of its metrics.
+/// The case name for a finding about a whole row.
 const WHOLE_ROW: &str = "the row as a whole";
-/// The case of the base against itself.
+/// The case name for the comparison of the base with itself.
 const CONTROL: &str = "base against itself";
 
 pub(super) fn junit(report: &GateReport) -> Result<String, SerializeError> {
@@ -42,7 +42,7 @@ fn suite(report: &GateReport, tier: &TierReport) -> TestSuite {
     suite
 }
 
-/// What took no time that there is, took none.
+/// Returns the tier's duration, or zero if its `seconds` is not a valid duration.
 fn duration(tier: &TierReport) -> Duration {
     Duration::try_from_secs_f64(tier.seconds).unwrap_or_default()
 }
@@ -83,7 +83,7 @@ fn with_message(mut status: TestCaseStatus, message: &str) -> TestCaseStatus {
     status
 }
 
-/// What a case that did not pass has to say is in its message already.
+/// Creates a test case. Only a passing case gets `output`, because the others already have it in their message.
 fn case(class: &str, name: &str, status: TestCaseStatus, output: &str) -> TestCase {
     let has_passed = matches!(status, TestCaseStatus::Success { .. });
     let mut case = TestCase::new(name, status);
@@ -101,7 +101,7 @@ mod tests {
     use super::*;
     use crate::gate::output::samples;
 
-    /// Suites, and of their cases how many succeeded, failed, were skipped and are errors.
+    /// Returns each suite's name with its numbers of passed, failed, skipped and error cases.
     fn counts(xml: &str) -> Vec<(String, [usize; 4])> {
         let report = Report::deserialize_from_str(xml).unwrap();
         let of = |suite: &TestSuite| {
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tier_in_which_all_is_well_has_a_passing_case() {
+    fn a_tier_without_findings_has_a_passing_case() {
         let xml = junit(&samples::pass()).unwrap();
         assert_eq!(
             counts(&xml),
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn a_tier_that_broke_or_must_not_be_left_out_is_an_error() {
+    fn failed_tier_or_skipped_required_tier_is_an_error() {
         let mut report = samples::pass();
         report.tiers[0].status = TierStatus::Failed { reason: "it broke".into(), of_baseline: false };
         report.tiers[1].status = TierStatus::NotRun { reason: "no tool".into(), forbidden: true };
@@ -167,7 +167,7 @@ mod tests {
                     prop_assert_eq!(fails, wording::keeps_out(finding));
                 }
             }
-            // What XML 1.0 allows as a character.
+            // The characters that XML 1.0 allows.
             let is_blank = |c| matches!(c, '\t' | '\n' | '\r');
             let is_mark = |c| matches!(c, '\u{20}'..='\u{d7ff}' | '\u{e000}'..='\u{fffd}' | '\u{10000}'..);
             let is_allowed = |c: char| is_blank(c) || is_mark(c);

@@ -1,5 +1,5 @@
-//! A report as a comment on a pull request: GitHub's Markdown, with a mark by which a later comment finds the
-//! one that it replaces, and never longer than a comment may be.
+//! Renders a report as a pull request comment in GitHub's Markdown, within the length limit for comments. A marker lets
+//! a later run find the comment to replace.
 
 use consensus_bench_table::{Cell, Table, markdown_text};
 
@@ -13,19 +13,19 @@ pub const MARKER: &str = "<!-- consensus-bench gate -->";
 /// The longest comment that is written, in bytes. GitHub refuses those of more than 65,536 characters.
 pub const LONGEST_COMMENT: usize = 60_000;
 
-/// The most rows of a table, so that a tier with thousands leaves room for the others.
+/// The most rows in one table, so that a tier with thousands of findings leaves room for the others.
 const MOST_ROWS: usize = 100;
 
 /// The longest cell or note, in characters.
 const LONGEST_TEXT: usize = 400;
 
-/// The longest command, in bytes: half of one reproduces nothing.
+/// The longest command, in bytes. A longer one is omitted, because a truncated command is useless.
 const LONGEST_COMMAND: usize = 4_000;
 
-/// Room for the line that says what was left out.
+/// The space reserved for the line that says how much was left out.
 const LEFT_OUT_ROOM: usize = 160;
 
-/// What stands around the tables of all values.
+/// The opening and closing tags of the collapsed section with all values.
 const FOLD: &str = "<details><summary>Every value</summary>\n";
 const UNFOLD: &str = "\n</details>\n\n";
 
@@ -56,7 +56,7 @@ fn within(report: &GateReport, longest: usize, most_rows: usize) -> String {
     page.line(MARKER);
     page.line(&format!("## {}\n", text(&wording::short_headline(report))));
     page.line(&format!("{}\n", text(&wording::sides(report))));
-    // A name may begin with what Markdown takes for its own.
+    // The prefix is needed because a name may begin with Markdown syntax.
     page.list("", causes(report).iter().map(|cause| format!("Finding: {}", text(cause))));
     for (name, lines) in wording::stories(report) {
         page.line(&format!("What happened in {}:\n\n{}", text(&name), fenced("text", &lines.join("\n"))));
@@ -74,14 +74,14 @@ fn within(report: &GateReport, longest: usize, most_rows: usize) -> String {
     page.end(&again)
 }
 
-/// What is written so far, and how much more may be.
+/// The comment so far, with its limits.
 struct Page {
     text: String,
-    /// Bytes.
+    /// The length limit, in bytes.
     room: usize,
-    /// Of one table or list.
+    /// The most rows in one table or list.
     most_rows: usize,
-    /// Rows and lines that did not fit.
+    /// The number of rows and lines that did not fit.
     left_out: usize,
 }
 
@@ -96,7 +96,7 @@ impl Page {
         true
     }
 
-    /// A table, or as much of it as fits: without its heads it would be none. Says whether it has rows.
+    /// Adds as much of a table as fits, always with its header. Returns whether the table has rows.
     fn table(&mut self, heading: &str, heads: &[&str], rows: impl Iterator<Item = Vec<Cell>>) -> bool {
         let table = Table::new(heads).right_aligned(&[]).with_rows(rows);
         if table.is_empty() {
@@ -104,13 +104,13 @@ impl Page {
         }
         let table = table.markdown();
         let mut lines = table.lines();
-        // The heads, their rule and the first row.
+        // The header, its separator and the first row.
         let first = Vec::from_iter(lines.by_ref().take(3)).join("\n");
         self.block(heading, &first, lines.map(String::from));
         true
     }
 
-    /// A list, or as much of it as fits. Items must not begin with what Markdown takes for its own.
+    /// Adds as much of a list as fits. Items must not begin with Markdown syntax.
     fn list(&mut self, heading: &str, items: impl Iterator<Item = String>) {
         let mut items = items.map(|item| format!("- {item}"));
         if let Some(first) = items.next() {
@@ -118,8 +118,8 @@ impl Page {
         }
     }
 
-    /// Lines under a heading, if it has one. After a line that does not fit none follows: a gap would not be
-    /// seen.
+    /// Adds lines under an optional heading. It stops at the first line that does not fit, because readers would not
+    /// notice a gap.
     fn block(&mut self, heading: &str, first: &str, others: impl Iterator<Item = String>) {
         let heading = if heading.is_empty() { String::new() } else { format!("### {heading}\n\n") };
         let mut fits = self.line(&format!("{heading}{first}"));
@@ -163,7 +163,7 @@ fn tiers(page: &mut Page, report: &GateReport) {
 fn changes(page: &mut Page, tier: &TierReport) {
     let (measured, counted): (Vec<&Finding>, Vec<&Finding>) =
         wording::reported(tier).into_iter().partition(|finding| finding.shift.is_some());
-    // What comes first of these has the heading.
+    // The first table or list that is not empty gets the heading.
     let heading = format!("Tier {}", wording::tier_name(tier.tier));
     let rows = counted.iter().map(|finding| counted_row(tier, finding));
     let without_base =
@@ -220,7 +220,7 @@ fn inconclusive(page: &mut Page, report: &GateReport) {
     page.list("Inconclusive", items);
 }
 
-/// The command that reproduces the report.
+/// Returns the section with the command that reproduces the report.
 fn again(report: &GateReport) -> String {
     let command = wording::command(report);
     if command.len() > LONGEST_COMMAND {
@@ -229,7 +229,7 @@ fn again(report: &GateReport) -> String {
     format!("To reproduce:\n\n{}", fenced("sh", &command))
 }
 
-/// Text between fences longer than any in it.
+/// Wraps text in a code fence that is longer than any run of backticks in the text.
 fn fenced(language: &str, text: &str) -> String {
     let longest = text.split(|c| c != '`').map(str::len).max().unwrap_or(0);
     let fence = "`".repeat(longest.max(2) + 1);
@@ -244,7 +244,7 @@ fn cell(text: &str) -> Cell {
     shortened(text).into()
 }
 
-/// Text that is shown as it is, on one line.
+/// Escapes text so that Markdown shows it literally, on one line.
 pub(super) fn text(text: &str) -> String {
     markdown_text(&shortened(text))
 }
@@ -265,14 +265,14 @@ mod tests {
     use super::*;
     use crate::gate::output::samples;
 
-    /// What a reader of Markdown finds.
+    /// The content that a Markdown parser finds.
     #[derive(Debug, Default)]
     struct Read {
-        /// Heads and rows of all tables, as plain text.
+        /// The headers and rows of all tables, as plain text.
         tables: Vec<Vec<Vec<String>>>,
         code: String,
         html: Vec<String>,
-        /// Links, images, quotes and the like, which no report has.
+        /// Links, images, quotes and similar elements, which no report should have.
         others: Vec<String>,
     }
 
@@ -321,7 +321,7 @@ mod tests {
         }
     }
 
-    /// That rows and metrics are in the tables as they were found, in the columns where they belong.
+    /// Checks that rows and metrics appear unchanged in the tables, in the right columns.
     fn check(report: &GateReport) -> Result<(), TestCaseError> {
         let source = markdown(report);
         prop_assert!(source.len() <= LONGEST_COMMENT, "{}", source.len());
@@ -366,7 +366,7 @@ mod tests {
         insta::assert_snapshot!(markdown(&samples::pass()));
     }
 
-    /// Rows of tables and items of lists, and how many are said to be left out.
+    /// Returns the number of table rows and list items, and the number reported as left out.
     fn rows(source: &str) -> (usize, usize) {
         let tables: usize = read(source).tables.iter().map(|table| table.len() - 1).sum();
         let items = source.lines().filter(|line| line.starts_with("- ")).count();
@@ -375,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_comment_is_never_too_long_and_says_what_it_lacks() {
+    fn comment_fits_the_limit_and_counts_omitted_rows() {
         let mut report = samples::everything();
         let like = report.tiers[1].findings[0].clone();
         report.tiers[1].findings = vec![like; 2_000];
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_too_long_alone_is_cut_or_not_shown() {
+    fn oversized_text_is_truncated_or_omitted() {
         let mut report = samples::pass();
         report.reproduce = "x".repeat(70_000);
         report.notes = vec!["|".repeat(70_000); 200];
@@ -412,7 +412,7 @@ mod tests {
         }
 
         #[test]
-        fn text_is_read_as_it_was(text in any::<String>()) {
+        fn escaped_text_survives_markdown_parsing(text in any::<String>()) {
             let source = format!("| a | b |\n| --- | --- |\n| {} | x |\n", super::text(&text));
             let read = read(&source);
             prop_assert_eq!(&read.tables[0][1], &[cut(&text), "x".to_string()], "{}", source);

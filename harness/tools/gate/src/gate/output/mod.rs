@@ -1,5 +1,5 @@
-//! A report of the gate for people and for other tools: a terminal, a comment on a pull request, a program, a
-//! CI system. All of them say the same in the same words, which `wording` has.
+//! Renders a gate report for a terminal, a pull request comment, a program or a CI system. All formats use the same
+//! words, from the module `wording`.
 
 mod causes;
 mod json;
@@ -39,21 +39,21 @@ pub enum OutputFormat {
     Junit,
 }
 
-/// Why a report was not written.
+/// The reason why a report was not written.
 #[derive(Debug, Error)]
 pub enum OutputError {
-    /// It would not read back as it is.
+    /// The JSON would not parse back to the same report.
     #[error(transparent)]
     Json(#[from] ReportError),
-    /// It is not XML.
+    /// The report can't be serialized as XML.
     #[error("the report as JUnit XML: {0}")]
     Junit(#[from] quick_junit::SerializeError),
-    /// The system doesn't let us write it.
+    /// The file can't be written.
     #[error(transparent)]
     File(#[from] FileError),
 }
 
-/// A report as text in the given format, with a line break at its end.
+/// Renders a report in the given format, with a trailing line break.
 pub fn render(report: &GateReport, format: OutputFormat) -> Result<String, OutputError> {
     let mut text = match format {
         OutputFormat::Text => text::summary(report),
@@ -67,12 +67,12 @@ pub fn render(report: &GateReport, format: OutputFormat) -> Result<String, Outpu
     Ok(text)
 }
 
-/// A report for a terminal with every value that changed, where [`render`] has one line for each cause.
+/// Renders a report for a terminal with every changed value, whereas [`render`] prints one line per cause.
 pub fn render_details(report: &GateReport) -> String {
     text::text(report) + "\n"
 }
 
-/// Writes a report into a file, whole or not at all.
+/// Writes a report to a file atomically.
 pub fn write(report: &GateReport, format: OutputFormat, path: &Path) -> Result<(), OutputError> {
     Ok(write_atomically(path, render(report, format)?.as_bytes())?)
 }

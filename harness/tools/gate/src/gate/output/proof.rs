@@ -1,4 +1,4 @@
-//! A proof for a terminal, as text to attach to a pull request, and for programs.
+//! Renders a proof for a terminal, a pull request or a program.
 
 use std::path::Path;
 
@@ -25,7 +25,7 @@ pub enum ProofFormat {
     Json,
 }
 
-/// A proof as text in the given format, with a line break at its end.
+/// Renders a proof in the given format, with a trailing line break.
 pub fn render_proof(proof: &Proof, format: ProofFormat) -> Result<String, serde_json::Error> {
     Ok(match format {
         ProofFormat::Text => paragraph(proof),
@@ -34,7 +34,7 @@ pub fn render_proof(proof: &Proof, format: ProofFormat) -> Result<String, serde_
     })
 }
 
-/// Writes a proof into a file, whole or not at all.
+/// Writes a proof to a file atomically.
 pub fn write_proof(proof: &Proof, format: ProofFormat, path: &Path) -> Result<(), FileError> {
     let text = render_proof(proof, format)
         .map_err(|error| FileError::NotJson { path: path.into(), reason: error.to_string() })?;
@@ -99,7 +99,7 @@ fn table(table: Table) -> String {
     if table.is_empty() { String::new() } else { format!("\n{}\n", table.right_aligned(&[]).markdown()) }
 }
 
-/// For a reader who has never heard of this program.
+/// Describes the method for a reader who does not know this program.
 fn method(proof: &Proof) -> String {
     let side =
         |side: &Side| side.commit.as_deref().map_or_else(|| text(&side.name), |commit| format!("`{commit}`"));

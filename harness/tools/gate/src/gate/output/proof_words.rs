@@ -1,4 +1,4 @@
-//! What a proof says, in sentences for someone who has never seen one.
+//! The sentences of a proof, written for readers who have never seen one.
 
 use consensus_bench_data::metric::{Key, Kind};
 use consensus_bench_data::results::Better;
@@ -9,14 +9,14 @@ use super::wording::{clean, told_apart};
 use crate::gate::prove::{ChangedCount, Proof, ProofVerdict, Role};
 use crate::report::{Finding, FindingVerdict, Tier};
 
-/// Broken promises that are told; one is enough to refuse a change.
+/// The most failed tests that are listed. One is enough to refuse a change.
 const MOST_BROKEN: usize = 3;
-/// Files that are named.
+/// The most files that are named.
 const MOST_FILES: usize = 5;
-/// Changed counts that are told in a sentence; the table has all.
+/// The most changed counts in a sentence. The table has all of them.
 const MOST_COUNTS: usize = 6;
 
-/// The verdict in a few words.
+/// Returns the verdict in a few words.
 pub(super) fn headline(proof: &Proof) -> String {
     let gain = proof.cpu_time().map(|(_, shift)| size(shift.relative)).unwrap_or_default();
     match proof.verdict {
@@ -33,7 +33,7 @@ pub(super) fn headline(proof: &Proof) -> String {
     }
 }
 
-/// All that was found, a sentence each.
+/// Returns a sentence for each result.
 pub(super) fn sentences(proof: &Proof) -> Vec<String> {
     if proof.same_program {
         return vec!["Both sides build the same program, so there is nothing to measure.".into()];
@@ -44,7 +44,7 @@ pub(super) fn sentences(proof: &Proof) -> Vec<String> {
         .collect()
 }
 
-/// What refuses the change, where that is a count or a measured value. Tests and schedules have their own sentences.
+/// Describes the count or measured value that refuses the change, if any. Tests and schedules have their own sentences.
 fn cause(proof: &Proof) -> Option<String> {
     let counted = proof.worse_count().map(|worse| match worse.base.or(worse.head) {
         Some(_) => format!("{} ({})", count(&worse), clean(&worse.place)),
@@ -93,7 +93,7 @@ fn speed(proof: &Proof) -> Option<String> {
     })
 }
 
-/// A metric of the paired tier in plain words.
+/// Returns the plain name of a paired metric.
 pub(super) fn measured_name(finding: &Finding) -> String {
     match finding.metric.as_str() {
         "cpu_ns_per_commit" => "CPU time per commit".into(),
@@ -138,7 +138,7 @@ fn count(count: &ChangedCount) -> String {
     }
 }
 
-/// Before and after.
+/// Formats the values before and after the change.
 pub(super) fn values(count: &ChangedCount) -> String {
     let value = |value: Option<f64>| {
         value.map_or_else(|| quantity::NOTHING.into(), |value| told_apart(value, count.base, count.head))
@@ -146,7 +146,7 @@ pub(super) fn values(count: &ChangedCount) -> String {
     format!("{} → {}", value(count.base), value(count.head))
 }
 
-/// Whether a protocol does less of what its promise rests on.
+/// Returns whether a count that the protocol's guarantee depends on has fallen.
 pub(super) fn rests_on_less(count: &ChangedCount) -> bool {
     count.role == Role::Promise && count.verdict == FindingVerdict::Improved
 }
@@ -200,17 +200,17 @@ fn judges(proof: &Proof) -> Option<String> {
     })
 }
 
-/// A relative change with its sign, to a thousandth: that is what proofs are about.
+/// Formats a relative change with its sign, to 0.1 %, the precision that proofs need.
 pub(super) fn change(relative: f64) -> String {
     format!("{:+.1} %", 100.0 * relative)
 }
 
-/// The same without its sign.
+/// Formats a relative change without its sign.
 pub(super) fn size(relative: f64) -> String {
     format!("{:.1} %", 100.0 * relative.abs())
 }
 
-/// A number with a comma between thousands.
+/// Formats a number with commas between thousands.
 pub(super) fn thousands(number: u64) -> String {
     let digits = number.to_string();
     let mut shown = String::new();

@@ -1,4 +1,4 @@
-//! Reports that the tests of all formats start from.
+//! Sample reports for the tests of all formats.
 
 use consensus_bench_data::results::Better;
 use proptest::collection::vec;
@@ -58,7 +58,7 @@ fn report(tiers: Vec<TierReport>) -> GateReport {
     }
 }
 
-/// One of nearly everything.
+/// Returns a report with nearly every kind of finding.
 pub(super) fn everything() -> GateReport {
     use FindingVerdict as Found;
     let unsafe_row = Finding {
@@ -132,13 +132,13 @@ pub(super) fn everything() -> GateReport {
     GateReport { notes: vec!["The base was built with the head's harness.".into()], ..report(tiers) }
 }
 
-/// Nothing to report.
+/// Returns a passing report without findings.
 pub(super) fn pass() -> GateReport {
     let tiers = vec![tier(Tier::Safety, 40.9, 13, Vec::new()), tier(Tier::Exact, 9.3, 1173, Vec::new())];
     GateReport { base: None, ..report(tiers) }
 }
 
-/// What formats take for their own, beside any text at all.
+/// Generates arbitrary text, and text with the special characters of the formats.
 fn name() -> impl Strategy<Value = String> {
     prop_oneof![
         any::<String>(),
@@ -210,7 +210,7 @@ fn any_tier() -> impl Strategy<Value = TierReport> {
     )
 }
 
-/// Any report at all, with text that no format expects.
+/// Generates arbitrary reports, with text that no format expects.
 pub(super) fn any_report() -> impl Strategy<Value = GateReport> {
     (vec(any_tier(), 0..5), name(), name(), vec(name(), 0..3), name()).prop_map(
         |(tiers, side, commit, notes, reproduce)| GateReport {

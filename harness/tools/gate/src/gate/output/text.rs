@@ -1,5 +1,5 @@
-//! A report for a terminal: the verdict first, then what ran, what changed, what is inconclusive, and how to
-//! do the same again.
+//! Renders a report for a terminal: first the verdict, then the tiers, the changes, the inconclusive findings and the
+//! command to reproduce it.
 
 use consensus_bench_table::{NO_BREAK, Table, wrapped};
 
@@ -7,10 +7,10 @@ use super::causes::causes;
 use super::wording;
 use crate::report::{Finding, GateReport, TierReport};
 
-/// Columns of the terminal that is written for.
+/// The assumed width of the terminal, in columns.
 const WIDTH: u16 = 100;
 
-/// The verdict with its causes, on one screen.
+/// Renders the verdict and its causes on one screen.
 pub(super) fn summary(report: &GateReport) -> String {
     let causes = causes(report);
     let mut parts =
@@ -54,7 +54,7 @@ fn stories(report: &GateReport) -> impl Iterator<Item = String> {
     wording::stories(report).map(|(name, lines)| format!("What happened in {name}:\n{}", lines.join("\n")))
 }
 
-/// A line for each tier, and why those that did not run did not.
+/// Renders a line for each tier, and the reasons why any did not run.
 fn tiers(report: &GateReport) -> String {
     let mut table = Table::new(&["tier", "outcome", "judged", "seconds"]);
     for tier in &report.tiers {
@@ -72,7 +72,7 @@ fn tiers(report: &GateReport) -> String {
     Vec::from_iter([table.terminal()].into_iter().chain(each_once(said))).join("\n")
 }
 
-/// A table of what was measured in pairs, and one for each other row in which something changed.
+/// Renders a table of the paired measurements, and a table for each other row with changes.
 fn changes(tier: &TierReport) -> Option<String> {
     let (measured, counted): (Vec<&Finding>, Vec<&Finding>) =
         wording::reported(tier).into_iter().partition(|finding| finding.shift.is_some());
@@ -129,12 +129,12 @@ fn of_pairs(tier: &TierReport, found: &[&Finding]) -> String {
     lines.join("\n")
 }
 
-/// What else is to be said, once for all findings of which it is said.
+/// Renders the remarks on findings, merging equal ones.
 fn remarks(found: &[&Finding], name: impl Fn(&Finding) -> String) -> Vec<String> {
     each_once(found.iter().map(|finding| (name(finding), wording::remark(finding))))
 }
 
-/// A paragraph for each remark, after the names of all that it is said of.
+/// Returns a paragraph for each distinct remark, preceded by all names that it applies to.
 fn each_once(remarks: impl Iterator<Item = (String, String)>) -> Vec<String> {
     let mut all: Vec<(String, Vec<String>)> = Vec::new();
     for (name, remark) in remarks.filter(|(_, remark)| !remark.is_empty()) {
@@ -158,7 +158,7 @@ fn counted_row(tier: &TierReport, finding: &Finding) -> [String; 5] {
         wording::value(tier.tier, finding, finding.base),
         wording::head(tier.tier, finding),
         wording::change(finding),
-        // What is in brackets goes below, for the metric's name needs the room.
+        // Put the text in parentheses on a second line, to leave room for the metric's name.
         wording::verdict(finding).replace(" (", "\n("),
     ]
 }
@@ -190,9 +190,9 @@ fn inconclusive(report: &GateReport) -> Option<String> {
     (!lines.is_empty()).then(|| format!("Inconclusive:\n{}", lines.join("\n")))
 }
 
-/// Text in lines that fit the terminal, where its words are short enough.
+/// Wraps text to the terminal's width, as far as its words allow.
 fn paragraph(text: &str, indent: &str) -> String {
-    // A number and its sign stay together.
+    // Keep a number and its percent sign on one line.
     wrapped(&text.replace(" %", &format!("{NO_BREAK}%")), indent, WIDTH.into()).join("\n")
 }
 
@@ -221,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_can_be_told_too() {
+    fn a_report_without_tiers_renders() {
         let mut report = samples::pass();
         report.tiers.clear();
         assert!(text(&report).starts_with("pass: 0 metrics judged\n"));

@@ -1,4 +1,4 @@
-//! Findings in words and numbers, the same in every format.
+//! The wording and number formats of findings, shared by all output formats.
 
 use consensus_bench_data::output::printable;
 use consensus_bench_explore::Promise;
@@ -9,27 +9,27 @@ use crate::report::{
     TierStatus,
 };
 
-/// Number of metrics to name that differ between identical programs.
+/// The most metrics that are named among those that differ between identical programs.
 const ALARMS_NAMED: usize = 5;
 
-/// Text on one line, without what moves a cursor or turns the direction of writing: names and reasons may
-/// hold anything, and XML forbids most control characters altogether.
+/// Returns the text on one line, without characters that move the cursor or change the writing direction. Names and
+/// reasons may contain anything, and XML forbids most control characters.
 pub(super) fn clean(text: &str) -> String {
     printable(text).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-/// A command on one line. Its blanks stay, because they may be part of an argument.
+/// Returns the report's command on one line. Spaces are kept, because they may be part of an argument.
 pub(super) fn command(report: &GateReport) -> String {
     printable(report.reproduce.trim())
 }
 
-/// The verdict, and how much it rests on.
+/// Returns the verdict with the number of metrics judged.
 pub(super) fn short_headline(report: &GateReport) -> String {
     let judged: usize = report.tiers.iter().map(|tier| tier.judged).sum();
     format!("{}: {judged} metrics judged", verdict_in_words(report))
 }
 
-/// The same with the numbers of findings.
+/// Returns the short headline with the numbers of findings.
 pub(super) fn headline(report: &GateReport) -> String {
     let of = |fits: &dyn Fn(&Finding) -> bool| findings(report).filter(|finding| fits(finding)).count();
     let mut parts = vec![short_headline(report)];
@@ -48,7 +48,7 @@ pub(super) fn headline(report: &GateReport) -> String {
     parts.join(", ")
 }
 
-/// The verdict; where only tiers without one stand between a change and a pass, these by name.
+/// Returns the verdict in words. If only tiers without a verdict prevent a pass, it names those tiers.
 fn verdict_in_words(report: &GateReport) -> String {
     let has_none = |tier: &&TierReport| matches!(tier.status, TierStatus::Failed { of_baseline: true, .. });
     let names: Vec<&str> = report.tiers.iter().filter(has_none).map(|tier| tier.tier.name()).collect();
@@ -61,7 +61,8 @@ fn verdict_in_words(report: &GateReport) -> String {
     }
 }
 
-/// A crash and a stall have their promise as their metric.
+/// Returns whether a finding is a safety violation. Crashes and stalls are not, and have the name of their guarantee as
+/// their metric.
 fn is_safety_violation(finding: &Finding) -> bool {
     finding.verdict == FindingVerdict::Unsafe && crash_or_stall(finding).is_none()
 }
@@ -76,7 +77,7 @@ fn findings(report: &GateReport) -> impl Iterator<Item = &Finding> {
     report.tiers.iter().flat_map(|tier| &tier.findings)
 }
 
-/// What is compared with what, and where.
+/// Describes the two sides and the machine.
 pub(super) fn sides(report: &GateReport) -> String {
     let base = report.base.as_ref().map_or_else(|| "the committed baselines".into(), side);
     let machine = &report.machine;
@@ -91,12 +92,12 @@ fn side(side: &Side) -> String {
     }
 }
 
-/// Number and name of a tier.
+/// Returns the number and name of a tier.
 pub(super) fn tier_name(tier: Tier) -> String {
     format!("{} {tier}", tier.number())
 }
 
-/// Whether a tier ran, in two words.
+/// Returns a tier's status in one or two words.
 pub(super) fn status(tier: &TierReport) -> &'static str {
     match &tier.status {
         TierStatus::Ran => "ran",
@@ -105,7 +106,7 @@ pub(super) fn status(tier: &TierReport) -> &'static str {
     }
 }
 
-/// Why a tier did not run to its end.
+/// Returns the reason why a tier did not run or finish.
 pub(super) fn why_not(tier: &TierReport) -> Option<String> {
     match &tier.status {
         TierStatus::Ran => None,
@@ -117,7 +118,7 @@ pub(super) fn why_not(tier: &TierReport) -> Option<String> {
     }
 }
 
-/// How long a tier took. One that did not run took no time worth a number.
+/// Formats a tier's duration, or a placeholder if it did not run.
 pub(super) fn seconds(tier: &TierReport) -> String {
     match &tier.status {
         TierStatus::NotRun { .. } => NOTHING.into(),
@@ -125,8 +126,8 @@ pub(super) fn seconds(tier: &TierReport) -> String {
     }
 }
 
-/// What is worth a row of a table: what is neither as before nor in doubt, and everything that was measured in
-/// pairs, for how much could have been seen is part of its verdict. The worst first.
+/// Returns the findings that get a table row, worst first. Passed and inconclusive findings are omitted unless they
+/// were measured in pairs, where the detectable effect is part of the verdict.
 pub(super) fn reported(tier: &TierReport) -> Vec<&Finding> {
     let is_told = |finding: &&Finding| {
         finding.shift.is_some()
@@ -137,12 +138,12 @@ pub(super) fn reported(tier: &TierReport) -> Vec<&Finding> {
     reported
 }
 
-/// The order of findings, the worst first.
+/// Returns a sort key that puts the worst finding first.
 pub(super) fn gravity(finding: &Finding) -> (bool, u8) {
     (!keeps_out(finding), severity(finding.verdict))
 }
 
-/// Inconclusive findings.
+/// Returns the inconclusive findings.
 pub(super) fn inconclusive(tier: &TierReport) -> impl Iterator<Item = &Finding> {
     tier.findings.iter().filter(|finding| finding.verdict == FindingVerdict::Inconclusive)
 }
@@ -161,33 +162,34 @@ fn severity(verdict: FindingVerdict) -> u8 {
     }
 }
 
-/// Whether a finding speaks against the change.
+/// Returns whether a finding counts against the change.
 fn is_bad(finding: &Finding) -> bool {
     !matches!(GateVerdict::from(finding), GateVerdict::Pass | GateVerdict::Inconclusive)
 }
 
-/// Whether a finding alone blocks the change.
+/// Returns whether a finding alone blocks the change.
 pub(super) fn keeps_out(finding: &Finding) -> bool {
     finding.effect == Effect::Block && is_bad(finding)
 }
 
-/// Whether it would, if the policy did not say otherwise.
+/// Returns whether a finding counts against the change without being allowed to block it.
 pub(super) fn is_warning(finding: &Finding) -> bool {
     finding.effect != Effect::Block && is_bad(finding)
 }
 
-/// Row and metric.
+/// Returns the row and the metric of a finding.
 pub(super) fn name(finding: &Finding) -> String {
     clean(&format!("{} {}", finding.row, finding.metric))
 }
 
-/// The verdict of one finding.
+/// Returns the verdict of a finding in words.
 pub(super) fn verdict(finding: &Finding) -> String {
     let name = crash_or_stall(finding).unwrap_or(finding.verdict.name());
     if is_warning(finding) { format!("{name} (warning)") } else { name.into() }
 }
 
-/// A value of a finding. Counts are compared for equality, so they get the digits that tell base and head apart.
+/// Formats a value of a finding. Counts are compared for equality, so they get enough digits to distinguish base and
+/// head.
 pub(super) fn value(tier: Tier, finding: &Finding, value: Option<f64>) -> String {
     match value {
         None => NOTHING.into(),
@@ -202,7 +204,7 @@ pub(super) fn value(tier: Tier, finding: &Finding, value: Option<f64>) -> String
     }
 }
 
-/// A value with three significant digits, or with as many decimals as it takes for base and head to differ.
+/// Formats a value with three significant digits, or with enough decimals to distinguish base and head.
 pub(super) fn told_apart(value: f64, base: Option<f64>, head: Option<f64>) -> String {
     const MOST_DECIMALS: usize = 17;
     let shown = |value: f64, decimals: usize| format!("{value:.decimals$}");
@@ -214,19 +216,19 @@ pub(super) fn told_apart(value: f64, base: Option<f64>, head: Option<f64>) -> St
     if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').into() } else { text }
 }
 
-/// The value of the head as it follows from that of the base: where both were measured in pairs, the base's with the change
-/// of the pairs. The median of all the head's blocks may have moved otherwise, for no pair is compared by it.
+/// Formats the head's value. For paired measurements, this is the base's value scaled by the paired change. The median
+/// of all the head's blocks is not used in the comparison, and may have moved differently.
 pub(super) fn head(tier: Tier, finding: &Finding) -> String {
     let by_pairs = finding.base.zip(finding.shift).map(|(base, shift)| base * (1.0 + shift.relative));
     value(tier, finding, by_pairs.or(finding.head))
 }
 
-/// Whether a tier compares with a base; the targets of one that does not stand beside its values.
+/// Returns whether a tier compares with a base. The tier `targets` compares with thresholds instead.
 pub(super) fn has_base(tier: Tier) -> bool {
     tier != Tier::Targets
 }
 
-/// The relative change of a finding.
+/// Formats the relative change of a finding.
 pub(super) fn change(finding: &Finding) -> String {
     if let Some(shift) = &finding.shift {
         return quantity::change(shift.relative);
@@ -237,24 +239,24 @@ pub(super) fn change(finding: &Finding) -> String {
     }
 }
 
-/// The interval of a change.
+/// Formats the confidence interval of a change.
 pub(super) fn interval(shift: &Shift) -> String {
     format!("{} to {}", quantity::change(shift.lower), quantity::change(shift.upper))
 }
 
-/// A share that is not a change: a tolerance, a detectable effect.
+/// Formats a fraction without a sign, such as a tolerance or a detectable effect.
 pub(super) fn share(value: f64) -> String {
     quantity::change(value.abs()).trim_start_matches('+').into()
 }
 
-/// What else is to be said about a finding; empty when nothing is.
+/// Returns a finding's reason and owner, or an empty string if it has neither.
 pub(super) fn remark(finding: &Finding) -> String {
     let owner = finding.owner.as_ref().map(|owner| format!("owner: {owner}"));
     let reason = finding.reason.as_ref().and_then(|reason| reason.split(STORY).next()).map(String::from);
     clean(&Vec::from_iter(reason.into_iter().chain(owner)).join("; "))
 }
 
-/// The findings that have a story, each with its name and its lines.
+/// Returns the name and the story lines of each finding that has a story.
 pub(super) fn stories(report: &GateReport) -> impl Iterator<Item = (String, Vec<String>)> {
     findings(report).filter_map(|finding| {
         let (_, story) = finding.reason.as_ref()?.split_once(STORY)?;
@@ -262,7 +264,7 @@ pub(super) fn stories(report: &GateReport) -> impl Iterator<Item = (String, Vec<
     })
 }
 
-/// A finding as one sentence.
+/// Describes a finding in one sentence.
 pub(super) fn sentence(tier: Tier, finding: &Finding) -> String {
     let mut parts = vec![verdict(finding)];
     match has_base(tier) {
@@ -277,7 +279,7 @@ pub(super) fn sentence(tier: Tier, finding: &Finding) -> String {
     parts.join("; ")
 }
 
-/// The change with its interval, tolerance and number of pairs.
+/// Formats the change with its interval, tolerance and number of pairs.
 pub(super) fn change_in_full(finding: &Finding) -> Option<String> {
     let change = change(finding);
     let Some(shift) = &finding.shift else { return (change != NOTHING).then_some(change) };
@@ -290,7 +292,7 @@ pub(super) fn change_in_full(finding: &Finding) -> Option<String> {
     ))
 }
 
-/// What the base against itself showed.
+/// Describes the result of comparing the base with itself.
 pub(super) fn control(control: &Control) -> String {
     let (judged, largest) = (control.judged, share(control.largest_shift));
     if control.alarms.is_empty() {
@@ -319,7 +321,7 @@ mod tests {
     use crate::gate::output::samples;
 
     #[test]
-    fn one_line_without_control() {
+    fn clean_removes_line_breaks_and_control_characters() {
         assert_eq!(clean(" a\n\u{1b}[31mb\r\n\tc\u{0} "), "a [31mb c");
         assert_eq!(clean("x\u{202e}y\u{ffff}z\u{feff}"), "x y z\u{feff}");
     }
@@ -339,16 +341,16 @@ mod tests {
         assert!(sentence.starts_with("regressed; 256 µs → 281 µs; +9.8 %"), "{sentence}");
     }
 
-    /// As earlier versions wrote it, with the target in the place of the base.
+    /// Earlier versions stored the threshold in the field `base`.
     #[test]
-    fn a_target_is_not_a_base() {
+    fn a_threshold_is_not_shown_as_the_base() {
         let missed = Finding { base: Some(3e6), ..samples::everything().tiers.remove(4).findings.remove(0) };
         let sentence = sentence(Tier::Targets, &missed);
         assert_eq!(sentence, "regressed (warning); 151 ms; not above 100 ms");
     }
 
     #[test]
-    fn a_headline_counts() {
+    fn headline_counts_metrics_and_findings() {
         assert_eq!(
             headline(&samples::everything()),
             "safety violation: 1251 metrics judged, 5 blocking, 1 warning, 2 inconclusive"

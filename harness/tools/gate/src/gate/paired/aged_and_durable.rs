@@ -1,5 +1,5 @@
-//! The part of the paired tier that a young cluster in memory can't show: the CPU time over TCP, the CPU time with a log, and
-//! a long life.
+//! The paired measurements that a newly started in-memory cluster can't provide: the CPU time over TCP, the CPU time
+//! with a log, and a long life.
 
 use std::cmp::Ordering;
 use std::time::Instant;
@@ -27,11 +27,11 @@ use crate::report::{Effect, Finding, FindingVerdict, Tier};
 const OVER_TCP: &str = "over_tcp";
 const WITH_LOG: &str = "with_log";
 const LONG_LIFE: &str = "long_life";
-/// A life ends after this many times the length of a block.
+/// The time limit of a life, as a multiple of a block's length.
 const BLOCKS_PER_LIFE: f64 = 80.0;
-/// Gossip may lose an update, whose client then waits for this long.
+/// The client timeout for gossip, which may lose an update.
 const GOSSIP_TIMEOUT_MS: f64 = 300.0;
-/// Findings whose causes are profiled, at most.
+/// The most findings whose causes are profiled.
 const MOST_PROFILED: usize = 4;
 
 /// Returns the rows and metrics of a protocol, as rules of the policy name them.
@@ -41,8 +41,8 @@ pub(in crate::gate) fn names_of(protocol: &str) -> Vec<(String, &'static str)> {
     all.map(|(scenario, quantity)| (format!("{scenario}/{protocol}"), quantity.metric)).collect()
 }
 
-/// Judges the libraries among these protocols, and returns the findings with notes on what they do not cover.
-/// Rounds that only narrow an interval end at `until`.
+/// Judges the libraries among these protocols, and returns the findings with notes on their limits. Rounds that only
+/// narrow an interval stop at `until`.
 pub(super) fn judge(
     protocols: &[&Registration],
     built: &Built,
@@ -81,8 +81,8 @@ pub(super) fn judge(
     (findings, notes)
 }
 
-/// Returns the finding on a protocol's flushes in sequence, or `None` if a side cannot count them. The gate has them in its exact
-/// tier, where a change can be declared.
+/// Returns the finding on a protocol's sequential flushes, or `None` if a side cannot count them. The gate itself
+/// judges them in its exact tier, where a change can be declared.
 pub(in crate::gate) fn flushes(protocol: &str, built: &Built, policy: &Policy) -> Option<Finding> {
     let row = format!("{WITH_LOG}/{protocol}");
     let effect =
@@ -107,7 +107,7 @@ pub(in crate::gate) fn flushes(protocol: &str, built: &Built, policy: &Policy) -
     })
 }
 
-/// Returns the matches of a library, named after their rows and without what the policy ignores.
+/// Returns the matches of a library, named after their rows. Quantities that the policy ignores are omitted.
 fn matches_of(one: &Registration, built: &Built, policy: &Policy) -> Vec<Match> {
     let descriptor = one.protocol.descriptor();
     let cluster = Scenario { replicas: descriptor.size_for(3), ..Scenario::named("gate") };
@@ -129,7 +129,7 @@ fn matches_of(one: &Registration, built: &Built, policy: &Policy) -> Vec<Match> 
         let name = format!("{scenario}/{}", one.name);
         let ruled = |quantity: &Quantity| {
             let ruling = policy.ruling(Tier::Paired, &name, quantity.metric);
-            // The tier's usual tolerance is for timings, and does not loosen that of memory.
+            // The tier's default tolerance is meant for timings, and must not loosen the tolerance for memory.
             let is_usual = ruling.tolerance == policy.paired.tolerance && quantity.tolerance > 0.0;
             (ruling.effect != Effect::Ignore)
                 .then(|| quantity.tolerating(if is_usual { 0.0 } else { ruling.tolerance }))
@@ -141,7 +141,7 @@ fn matches_of(one: &Registration, built: &Built, policy: &Policy) -> Vec<Match> 
     all.into_iter().filter_map(of_row).collect()
 }
 
-/// Returns the finding of a match that did not come to its end. It blocks if the head is to blame.
+/// Returns the finding for a match that did not finish. It blocks if the head caused the failure.
 fn not_judged(of: &Match, played: &Played, policy: &Policy) -> Option<Finding> {
     let (verdict, effect) = match played.exit_code {
         EXIT_UNSAFE => (FindingVerdict::Unsafe, policy.safety.effect),

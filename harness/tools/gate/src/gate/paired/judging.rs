@@ -1,5 +1,5 @@
-//! From the verdicts of the rounds to the gate's findings: what the control allows, and what may block. Pure functions over
-//! blocks.
+//! Converts the verdicts of rounds to the gate's findings, applying the control and the rules for blocking. These are
+//! pure functions over blocks.
 
 use consensus_bench_compare::interleave::{Look, Stage};
 
@@ -19,7 +19,8 @@ pub(super) struct Benches<'a> {
 }
 
 impl<'a> Benches<'a> {
-    /// What the policy ignores is not run, and has no share in the chance of an alarm.
+    /// Sets up the benchmarks. Metrics that the policy ignores are not run, and do not count in the correction for
+    /// multiple comparisons.
     pub(super) fn new(contest: &'a Contest<'a>) -> Self {
         let policy = contest.policy;
         let of_protocol = |protocol: &'a String| {
@@ -38,7 +39,7 @@ impl<'a> Benches<'a> {
         }
     }
 
-    /// Both stages over recorded rounds: `next` gives the next round of a protocol.
+    /// Runs both stages on recorded rounds. `next` returns the next round of a protocol.
     pub(super) fn replay(mut self, mut next: impl FnMut(&str, Stage) -> Vec<Block>) -> Self {
         for index in 0..self.protocols.len() {
             let mut draw = |this: &mut Self, stage, count| {
@@ -66,7 +67,8 @@ impl<'a> Benches<'a> {
         self.rounds[index].to_confirm(&self.plan)
     }
 
-    /// The findings: of suspects by their fresh rounds alone, of the others by the first ones.
+    /// Returns the findings. Suspects are judged only by their fresh rounds, and the other benchmarks by their
+    /// screening rounds.
     pub(super) fn outcome(&self) -> Outcome {
         let finding = |decided: &Decided<'_>, side| {
             let medians = self.rounds[decided.of].medians(decided.quantity, side);
@@ -119,8 +121,9 @@ impl<'a> Benches<'a> {
         notes
     }
 
-    /// Whether a regression can't be this machine's noise, of which nothing is known but these rounds: the head is as much
-    /// worse than the copy as the rules ask for, and surely further from the base than the copy may be.
+    /// Returns whether a regression exceeds the noise that these rounds show, for a machine without noise data. The
+    /// head must also be a regression against the copy, and its smallest plausible change from the base must exceed the
+    /// copy's largest.
     fn is_beyond_noise(&self, decided: &Decided<'_>) -> bool {
         let [of_head, of_copy, from_copy] = [[OLD, NEW], [OLD, COPY], [COPY, NEW]]
             .map(|sides| self.rounds[decided.of].evidence(&self.plan, decided.quantity, sides));
@@ -131,7 +134,7 @@ impl<'a> Benches<'a> {
     }
 }
 
-/// How far a metric has changed at least, and at most, either way.
+/// Returns the smallest absolute change within the confidence interval. `most_change` returns the largest.
 fn least_change(shift: &Shift) -> f64 {
     if shift.lower * shift.upper <= 0.0 { 0.0 } else { shift.lower.abs().min(shift.upper.abs()) }
 }
@@ -140,7 +143,7 @@ fn most_change(shift: &Shift) -> f64 {
     shift.lower.abs().max(shift.upper.abs())
 }
 
-/// A verdict as a finding, with the medians of both sides.
+/// Converts a verdict to a finding, with the medians of both sides.
 pub(in crate::gate) fn finding_of(
     policy: &Policy,
     row: &str,
@@ -178,8 +181,9 @@ fn control_of(findings: Vec<Finding>) -> Control {
     Control { judged, alarms: findings.into_iter().filter(differs).collect(), largest_shift }
 }
 
-/// What is not passed may block only where false alarms were counted on this machine, by no looser rules, and came to
-/// none, or else when it is beyond the noise that the rounds themselves show.
+/// Downgrades a regressed or inconclusive finding to a warning unless it may block. It may block if this machine's
+/// noise was measured under rules that are no looser and gave no false alarm. Without such data, a regression may block
+/// if it exceeds the noise that the rounds themselves show.
 fn admit(finding: &mut Finding, noise: Option<&Noise>, is_beyond_noise: impl FnOnce() -> bool) {
     let may_alarm = matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Inconclusive);
     if finding.effect != Effect::Block || !may_alarm {
@@ -209,8 +213,8 @@ mod tests {
 
     const PROTOCOLS: [&str; 2] = ["abd", "raft-rs"];
 
-    /// Rounds in which blocks vary by a few thousandths, and an arm's CPU time and latency are this many
-    /// times the base's.
+    /// Returns rounds whose blocks vary by a few thousandths. An arm's CPU time and latency are `times` those of the
+    /// base.
     fn blocks(rounds: usize, times: impl Fn(&str, &str) -> f64, run_delay: f64) -> Blocks {
         let block = |protocol: &str, arm: &str, index: usize| {
             let wobble = 1.0 + 0.002 * ((index * 7 + arm.len() * 3) % 5) as f64;
@@ -252,7 +256,7 @@ mod tests {
         }
     }
 
-    /// Both stages by a policy, where all rounds of a stage are alike.
+    /// Runs both stages under a policy, with `screened` and `confirmed` as their rounds.
     fn judged(policy: &str, screened: &Blocks, confirmed: &Blocks, known: bool) -> Outcome {
         let noise = known.then(|| noise(&Policy::parse(Path::new("policy.toml"), policy).unwrap()));
         judged_with(policy, screened, confirmed, noise)
@@ -286,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_slower_is_blamed_and_what_is_not_passes() {
+    fn slower_protocol_regresses_and_unchanged_protocol_passes() {
         let outcome = judged("", &blocks(10, slow_head, 0.0), &blocks(24, slow_head, 0.0), true);
         insta::assert_snapshot!(reported(&outcome).join("\n"), @r"
         commit/abd cpu_ns_per_commit passed Block
@@ -302,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn what_varies_much_is_measured_more_often() {
+    fn noisy_benchmarks_get_more_rounds() {
         let policy = Policy::shipped().unwrap();
         let protocols = PROTOCOLS.map(String::from);
         let contest = Contest::of_records(&protocols, &policy, 1);
@@ -310,7 +314,7 @@ mod tests {
         let mut wild = calm.clone();
         for (index, round) in wild.values_mut().flatten().enumerate() {
             for (arm, block) in round {
-                // By a twentieth up or down, and the base the other way than the others.
+                // Vary by 5 % up or down, with the base in the opposite direction to the others.
                 let up = (index % 2 == 0) == (arm == BASE);
                 let cost = block.cpu_ns_per_commit.as_mut().unwrap();
                 *cost *= if up { 1.05 } else { 0.95 };
@@ -319,7 +323,7 @@ mod tests {
         let pairs = |blocks: &Blocks| replayed(&contest, blocks, blocks).to_confirm(1);
         assert_eq!((pairs(&calm), Benches::new(&contest).to_confirm(1)), (24, 24));
         assert!((60..=240).contains(&pairs(&wild)), "{}", pairs(&wild));
-        // What shows at once needs no more where nothing is tolerated either.
+        // An obvious change needs no extra rounds, even with zero tolerance.
         let strict = policy.to_prove(1).unwrap();
         let contest = Contest::of_records(&protocols, &strict, 1);
         let faster = blocks(10, |_, arm| if arm == HEAD { 0.8 } else { 1.0 }, 0.0);
@@ -345,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn on_a_busy_machine_only_cpu_time_is_judged_in_whichever_stage_it_was_busy() {
+    fn busy_machine_in_either_stage_leaves_only_cpu_time() {
         for (first, second) in [(0.5, 0.0), (0.0, 0.5)] {
             let outcome = judged("", &blocks(10, slow_head, first), &blocks(24, slow_head, second), true);
             let reported = reported(&outcome);
@@ -358,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_policy_ignores_is_not_measured_and_alarms_no_one() {
+    fn ignored_benchmarks_are_not_measured_and_raise_no_alarm() {
         let policy = "[[rule]]\ntier = \"paired\"\nprotocol = \"abd\"\neffect = \"ignore\"";
         let odd = |protocol: &str, arm: &str| {
             if protocol == "abd" && arm == COPY { 1.2 } else { slow_head(protocol, arm) }
@@ -373,7 +377,7 @@ mod tests {
     }
 
     #[test]
-    fn on_an_unknown_machine_only_what_is_beyond_the_noise_of_the_rounds_blocks() {
+    fn uncalibrated_machine_blocks_only_beyond_the_observed_noise() {
         let effects = |head: f64, copy: f64| {
             let times = |protocol: &str, arm: &str| match arm {
                 HEAD if protocol == "raft-rs" => head,
@@ -393,7 +397,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_known_to_alarm_on_this_machine_does_not_block() {
+    fn benchmark_with_known_false_alarms_does_not_block() {
         let policy = Policy::shipped().unwrap();
         let mut noise = noise(&policy);
         for known in noise.benches.values_mut().flat_map(|metrics| metrics.values_mut()) {

@@ -1,5 +1,5 @@
-//! How often a gate blocks on a machine whose noise nobody measured: gates whose rounds are drawn from those that were
-//! recorded once, judged as there.
+//! Estimates how often a gate blocks on a machine without noise data, by resampling recorded rounds and judging them as
+//! such a gate would.
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
@@ -10,8 +10,8 @@ use crate::pair::{Block, Round};
 use crate::policy::Policy;
 use crate::report::{Effect, FindingVerdict};
 
-/// In how many gates an arm would have been kept out, of so many that are drawn; none when there are too few rounds, or one
-/// lacks the arm. `arms` are the base, its copy and what stands for the head.
+/// Returns how many of `gates` simulated gates would have blocked, or `None` if there are too few rounds or a round
+/// lacks an arm. `arms` are the base, its copy and the arm that represents the head.
 pub fn blocked_unmeasured(
     protocol: &str,
     rounds: &[Round],
@@ -30,7 +30,7 @@ pub fn blocked_unmeasured(
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let blocks = |gate: &usize| {
         let contest = Contest::of_records(&protocols, policy, seed.wrapping_add(*gate as u64));
-        // Each round may come again: a gate needs more than were recorded where they vary much.
+        // Sample with replacement, because with a large spread a gate needs more rounds than were recorded.
         let outcome = Benches::new(&contest)
             .replay(|_, _| rounds[random.random_range(0..rounds.len())].clone())
             .outcome();

@@ -1,6 +1,6 @@
-//! The schedules of a proof again, with the debug assertions of the adapter and its library.
+//! Runs the schedules of a proof again, with the debug assertions of the adapter and its library.
 //!
-//! A released library may fail one of its own assertions. So a failure counts only if the base has none like it.
+//! A released library may fail one of its own assertions, so a failure counts only if the base has no similar one.
 
 use std::path::PathBuf;
 
@@ -18,7 +18,7 @@ use crate::report::{Effect, FindingVerdict};
 const MOST_SCHEDULES: u64 = 1_000;
 const HOW_TO_REPEAT: &str = " with CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true";
 
-/// Runs the first of `count` schedules of each kind, until one has a violation that the base lacks.
+/// Runs up to `count` schedules of each kind, until one has a violation that the base lacks.
 pub(super) fn run(
     proof: &mut Proof,
     sides: &Sides<'_>,
@@ -46,7 +46,7 @@ pub(super) fn run(
             batch.run_filtered(&head, name, progress, |found| base.lacks(found, batch, name, progress))?;
         judged += explored.schedules;
         let mut findings = batch.findings(name, &explored, Effect::Block);
-        // The schedules without assertions have reported those that were cut off.
+        // The run without assertions has already reported the schedules that were cut off.
         findings.retain(|one| one.verdict == FindingVerdict::Unsafe);
         findings.iter_mut().flat_map(|one| &mut one.reason).for_each(|reason| *reason += HOW_TO_REPEAT);
         proof.safety.iter_mut().for_each(|report| report.findings.append(&mut findings));
@@ -67,12 +67,13 @@ pub(super) fn run(
 struct Base<'a> {
     build: &'a dyn Fn() -> Result<Option<PathBuf>, ProveError>,
     program: Option<PathBuf>,
-    /// One of each kind that both sides have.
+    /// One violation of each kind that both sides have.
     violations: Vec<Violation>,
 }
 
 impl Base<'_> {
-    /// Returns whether the base has no violation like the first one of a finding, under its seed or any other of the batch.
+    /// Returns whether the base has no violation similar to a finding's first one, under the same seed or any other
+    /// seed of the batch.
     fn lacks(
         &mut self,
         found: &Finding,

@@ -1,4 +1,4 @@
-//! The tests that every adapter has to pass, of those packages that a change can break.
+//! Runs the conformance tests of the packages that a change can break.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -13,21 +13,21 @@ use crate::gate::source::metadata::{Metadata, Package};
 
 /// The package that has these tests.
 const TESTS: &str = "protocol-conformance";
-/// Packages of this program begin with it.
+/// The prefix of this program's package names.
 const ITSELF: &str = "consensus-bench";
-/// A test that takes longer hangs.
+/// The timeout for the tests.
 const HANGS: Duration = Duration::from_secs(3 * 3_600);
 
-/// What the tests said.
+/// The results of the conformance tests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Conformance {
-    /// Whose tests ran.
+    /// The packages whose tests ran.
     pub packages: Vec<String>,
-    /// Tests that passed.
+    /// The number of tests that passed.
     pub passed: usize,
     /// Tests that failed.
     pub failed: Vec<FailedTest>,
-    /// Files of the change that judge it themselves: tests, and this program.
+    /// The changed files that take part in judging the change: tests, and the code of this program.
     pub changed: Vec<String>,
 }
 
@@ -36,20 +36,20 @@ pub struct Conformance {
 pub struct FailedTest {
     /// Its name.
     pub name: String,
-    /// The first line of why.
+    /// The first line of the failure message.
     pub reason: String,
 }
 
-/// What a change touches.
+/// The files or packages that a change touches.
 #[derive(Clone, Debug)]
 pub(super) enum Touched {
     /// These files, as paths from the top of the repository.
     Files { files: Vec<String>, top: PathBuf },
-    /// Packages that were put in place of others.
+    /// The patched packages.
     Packages(Vec<String>),
 }
 
-/// The tests of a workspace that a change can break, not run yet.
+/// Finds the tests of a workspace that a change can break, without running them.
 pub(super) fn find(tree: &Path, touched: &Touched) -> Result<Conformance, ProveError> {
     let not_read = |printed: String| ProveError::Tests { reason: first_error(&printed) };
     let metadata = Metadata::of(tree, &["--locked"]).map_err(not_read)?;
@@ -80,7 +80,7 @@ pub(super) fn run(
     Ok(Conformance { passed, failed, ..found })
 }
 
-/// The first of the head's failed tests that fails in another tree too.
+/// Returns the first of the head's failed tests that also fails in `tree`.
 pub(super) fn fails_too(
     head: &Conformance,
     tree: &Path,
@@ -93,7 +93,7 @@ pub(super) fn fails_too(
     cargo_test(&head.packages, &names, tree, target).ok()?.failed.into_iter().next()
 }
 
-/// Runs the tests of these names, or all.
+/// Runs the named tests, or all tests if `names` is empty.
 fn cargo_test(
     packages: &[String],
     names: &[&str],
@@ -112,8 +112,8 @@ fn cargo_test(
     Ok(found)
 }
 
-/// Names of packages with such tests that contain what was touched, or depend on it. Where that is true of none, the change
-/// is in a place that cargo does not name, and all are tested.
+/// Returns the packages with conformance tests that contain or depend on the touched code. If there are none, the
+/// change is in a place unknown to cargo, and all such packages are tested.
 fn tested(metadata: &Metadata, touched: &Touched) -> Vec<String> {
     let has_tests = |package: &&Package| package.dependencies.iter().any(|one| one.name == TESTS);
     let changed: BTreeSet<&str> = match touched {
@@ -127,7 +127,8 @@ fn tested(metadata: &Metadata, touched: &Touched) -> Vec<String> {
             files.iter().flat_map(|file| owners(metadata, &top.join(file))).collect()
         }
     };
-    // What a change reaches only through an adapter is tested there: a suite of other adapters takes minutes to build.
+    // Don't follow dependencies through an adapter. Its own tests cover the change, and a suite of other adapters takes
+    // minutes to build.
     let adapters = Vec::from_iter(metadata.members().filter(has_tests).map(|package| package.id.as_str()));
     let reaches =
         |package: &&Package| metadata.reachable(&package.id, &adapters).iter().any(|id| changed.contains(id));
@@ -135,8 +136,8 @@ fn tested(metadata: &Metadata, touched: &Touched) -> Vec<String> {
     (if reached.is_empty() { others } else { reached }).iter().map(|package| package.name.clone()).collect()
 }
 
-/// The package that a file belongs to, in the workspace or beside it; all members for what every build reads, and none for
-/// other files.
+/// Returns the local package that a file belongs to. A file that every build reads belongs to all members, and any
+/// other file to none.
 fn owners<'a>(metadata: &'a Metadata, file: &Path) -> Vec<&'a str> {
     let of_all = ["Cargo.toml", "Cargo.lock", ".cargo"].map(|name| metadata.workspace_root.join(name));
     if of_all.iter().any(|one| file.starts_with(one)) {
@@ -147,7 +148,7 @@ fn owners<'a>(metadata: &'a Metadata, file: &Path) -> Vec<&'a str> {
     Vec::from_iter(metadata.packages.iter().filter(is_in).max_by_key(depth).map(|owner| owner.id.as_str()))
 }
 
-/// Files of a change that are tests, or code of this program.
+/// Returns the changed files that are tests or code of this program.
 fn judges(metadata: &Metadata, touched: &Touched) -> Vec<String> {
     let Touched::Files { files, top } = touched else { return Vec::new() };
     let is_own = |id: &&str| {
@@ -163,7 +164,7 @@ fn judges(metadata: &Metadata, touched: &Touched) -> Vec<String> {
     files.iter().filter(judges).cloned().collect()
 }
 
-/// What `cargo test` prints, as counts and failures.
+/// Parses the output of `cargo test` into the number of passed tests and the failures.
 fn read(printed: &str) -> Conformance {
     let mut found = Conformance::default();
     let mut lines = printed.lines().peekable();
@@ -176,7 +177,7 @@ fn read(printed: &str) -> Conformance {
         {
             let mut reason = None;
             while let Some(line) = lines.next_if(|line| !line.starts_with("---- ") && *line != "failures:") {
-                // The line after it says what was wrong.
+                // The message is on the line after the panic's location.
                 let is_place = line.starts_with("thread ") && line.contains(" panicked at ");
                 if !is_place && !line.trim().is_empty() && reason.is_none() {
                     reason = Some(line.trim().to_string());
@@ -217,14 +218,15 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
 ";
 
     #[test]
-    fn a_failure_is_told_by_its_name_and_first_line() {
+    fn failed_test_is_reported_with_name_and_first_line() {
         let found = read(PRINTED);
         assert_eq!(found.passed, 42);
         let name = "log::commits_are_durable".to_string();
         assert_eq!(found.failed, [FailedTest { name, reason: "command 17 is gone after a crash".into() }]);
     }
 
-    /// An adapter with such tests, its library outside of the workspace, the suite that has both, and another adapter that uses the first.
+    /// Returns a workspace with an adapter that has conformance tests, its library outside the workspace, a second
+    /// adapter that uses the first, and a suite with both adapters.
     fn workspace() -> Metadata {
         let package = |name: &str, tests: bool| {
             let dependencies = if tests {
@@ -248,7 +250,7 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
     }
 
     #[test]
-    fn tests_run_of_all_that_a_change_can_break() {
+    fn packages_that_a_change_can_break_are_tested() {
         let of = |file: &str| {
             tested(&workspace(), &Touched::Files { files: vec![file.into()], top: "/w".into() }).join(" ")
         };
@@ -261,7 +263,7 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
     }
 
     #[test]
-    fn a_change_that_edits_its_judges_says_so() {
+    fn edits_to_tests_and_harness_are_reported() {
         let files = [
             "adapter/tests/conformance.rs",
             "adapter/src/lib.rs",

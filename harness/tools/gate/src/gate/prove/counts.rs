@@ -1,4 +1,4 @@
-//! What a commit costs in virtual time, by the programs of both sides, and which of these counts changed.
+//! Compares the costs of a commit in virtual time, as counted by the programs of both sides.
 
 use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::metric::{Key, Part, Variant};
@@ -12,10 +12,10 @@ use crate::gate::options::{BASE, HEAD};
 use crate::gate::tiers::{Gate, ran};
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
 
-/// Room for the rounding of a ratio.
+/// The allowance for rounding errors in a ratio.
 const ROUNDING: f64 = 1e-9;
 
-/// Counts in plain words, and what they are to a reader of a proof.
+/// The known counts, with their plain names and their roles.
 const COUNTS: [(&str, &str, Role); 9] = [
     ("messages_per_commit", "messages between replicas", Role::Promise),
     ("rounds_per_commit", "one-way delays", Role::Promise),
@@ -28,21 +28,22 @@ const COUNTS: [(&str, &str, Role); 9] = [
     ("allocated_bytes_per_commit", "bytes allocated", Role::CpuTime),
 ];
 
-/// What a count is to a reader of a proof.
+/// The significance of a count in a proof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::gate) enum Role {
-    /// What a protocol promises rests on it: with fewer, something else has to show that it still holds.
+    /// The protocol's guarantee depends on this count. If it falls, other checks must show that the guarantee still
+    /// holds.
     Promise,
     /// A cost that CPU time does not show.
     Cost,
-    /// A cost that CPU time includes: more of it is accepted if CPU time falls.
+    /// A cost that CPU time includes. An increase is accepted if CPU time falls.
     CpuTime,
 }
 
-/// A count that changed, where that shows first.
+/// A changed count, with one place where it changed.
 #[derive(Clone, Debug, PartialEq)]
 pub(in crate::gate) struct ChangedCount {
-    /// In plain words.
+    /// The plain name of the count.
     pub(in crate::gate) name: String,
     pub(in crate::gate) role: Role,
     /// Scenario, cluster and load.
@@ -51,14 +52,15 @@ pub(in crate::gate) struct ChangedCount {
     pub(in crate::gate) head: Option<f64>,
     pub(in crate::gate) verdict: FindingVerdict,
     pub(in crate::gate) reason: Option<String>,
-    /// In how many more scenarios, clusters and loads it changed.
+    /// The number of other scenarios, clusters and loads in which the count changed.
     pub(in crate::gate) others: usize,
 }
 
-/// Every kind of count that changed, those first that promises rest on. Of one that got worse anywhere, that is shown.
+/// Returns every kind of count that changed, first those that guarantees depend on. If a count got worse anywhere, that
+/// place is shown.
 pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> {
     let mut changed: Vec<(usize, ChangedCount)> = Vec::new();
-    // A row that the base does not have was not compared, which is a note.
+    // A row that the base lacks was not compared, and only gets a note.
     let is_told = |finding: &&Finding| {
         let is_new_row = finding.verdict == FindingVerdict::New && finding.metric.is_empty();
         !is_new_row && !is_of_a_variant(finding) && finding.verdict != FindingVerdict::Passed
@@ -95,12 +97,13 @@ fn role_of(metric: &str) -> Role {
     if Key::of(metric).is("allocations_per_read") { Role::CpuTime } else { Role::Cost }
 }
 
-/// Whether it counts one variant of messages. A change may send one variant instead of another, so only their sum is judged.
+/// Returns whether a finding counts a single message type. A change may send one type instead of another, so only their
+/// sum is judged.
 fn is_of_a_variant(finding: &Finding) -> bool {
     Key::of(&finding.metric).is("sent_per_commit")
 }
 
-/// A metric without a name of its own here; a row as a whole has none at all.
+/// Returns a name for a metric that is not in `COUNTS`. An empty metric means the whole row.
 fn in_words(metric: &str) -> String {
     if metric.is_empty() { "all counts of a scenario".into() } else { metric.replace('_', " ") }
 }
@@ -109,12 +112,12 @@ fn badness(verdict: FindingVerdict) -> (bool, bool) {
     (verdict == FindingVerdict::Unsafe, is_worse(verdict))
 }
 
-/// Whether a finding of a count speaks against a change.
+/// Returns whether a verdict on a count is against the change.
 pub(in crate::gate) fn is_worse(verdict: FindingVerdict) -> bool {
     matches!(verdict, FindingVerdict::Regressed | FindingVerdict::Missing | FindingVerdict::Unsafe)
 }
 
-/// Cluster and load of a count in words, and its name there.
+/// Splits a metric's name into a description of its cluster and load, and the name of the count.
 fn split(metric: &str) -> (String, String) {
     let key = Key::of(metric);
     match key.part {
@@ -124,8 +127,8 @@ fn split(metric: &str) -> (String, String) {
 }
 
 impl Gate<'_> {
-    /// What both programs count, the head's against the base's. A count below what any protocol of its kind needs is a
-    /// broken promise, whatever else it is.
+    /// Compares the counts of the head's program with those of the base's. A count below the theoretical minimum for
+    /// the kind of protocol is always a violation.
     pub(super) fn counts_of_both(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, ProveError> {
         let plans = counted_plans(&self.options.policy).map_err(GateError::from)?;
         let (plans, _) = that_can_run(self.suite, plans);
@@ -155,7 +158,7 @@ impl Gate<'_> {
     }
 }
 
-/// Counts of a row that the head brought below what any protocol of its kind needs.
+/// Returns the findings for counts that the head brought below the theoretical minimum for its kind of protocol.
 fn below_floors(row: &str, base: &[Metric], head: &[Metric]) -> Vec<Finding> {
     let value = |metrics: &[Metric], name: &str| {
         metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value)
@@ -189,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn what_changed_is_told_once_and_what_promises_rest_on_comes_first() {
+    fn changed_counts_are_listed_once_with_guarantee_counts_first() {
         let findings = vec![
             finding("lan_replicas_3_clients_1_allocations_per_commit", (9.0, 8.0), FindingVerdict::Improved),
             finding("lan_replicas_3_clients_1_messages_per_commit", (8.0, 7.0), FindingVerdict::Improved),
@@ -211,7 +214,7 @@ mod tests {
     }
 
     #[test]
-    fn fewer_messages_than_any_protocol_needs_are_a_broken_promise() {
+    fn fewer_messages_than_the_floor_are_a_violation() {
         let metrics = |messages: f64| {
             let name = "messages_per_commit";
             let ratio = Metric { name: format!("{name}_over_floor"), ..Metric::exact(name, messages / 4.0) };

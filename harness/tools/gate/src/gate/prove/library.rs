@@ -1,5 +1,5 @@
-//! A changed library in place of the one that a workspace depends on. Both sides get a copy within their own folder, the
-//! base one of what it uses now: so their builds differ in nothing but the library's source.
+//! Replaces a workspace's dependency with a changed library. Each side gets a copy of the library in its own folder,
+//! and the base's copy is the version currently in use. The two builds thus differ only in the library's source.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -14,7 +14,7 @@ use crate::gate::source::Repository;
 use crate::gate::source::cargo::configured_as;
 use crate::gate::source::metadata::{Metadata, Package};
 
-/// A changed library, as someone asks for it.
+/// A request to replace a dependency with a changed library.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Patch {
     /// The package's name.
@@ -23,18 +23,18 @@ pub struct Patch {
     pub path: PathBuf,
 }
 
-/// A library that was put in place of another.
+/// A library that has replaced a dependency.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Library {
     /// The package's name.
     pub package: String,
     /// Its version.
     pub version: String,
-    /// Its commit, with `+` when the tree was changed; none outside git.
+    /// Its commit, with `+` if the working tree had changes, or `None` outside git.
     pub commit: Option<String>,
 }
 
-/// Why a library can't be put in place. One line with cause and remedy.
+/// The reason why a library can't be patched in. The message is one line with the cause and the remedy.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum PatchError {
@@ -72,7 +72,8 @@ impl FromStr for Patch {
     }
 }
 
-/// Puts the changed libraries in place of what the workspace of the head uses, and copies of what it uses now into the base.
+/// Patches the head's workspace with the changed libraries, and the base's with copies of the versions currently in
+/// use.
 pub(super) fn apply(patches: &[Patch], [base, head]: &[PathBuf; 2]) -> Result<Vec<Library>, PatchError> {
     let Some(first) = patches.first() else { return Ok(Vec::new()) };
     let uses = Metadata::of(base, &[]).map_err(|printed| first.not_resolved(&printed))?;
@@ -94,7 +95,7 @@ pub(super) fn apply(patches: &[Patch], [base, head]: &[PathBuf; 2]) -> Result<Ve
         workspaces.push(root.clone());
         let copy = Path::new(FOLDER).join(&patch.package);
         copy_source(root, &head.join(&copy))?;
-        // Its siblings come with it: a second version of one would have other types.
+        // Patch the other packages of its workspace too, because a second version of one would have different types.
         for new in &workspace.packages {
             let Some(old) = used_for(new, &uses, &of_base) else { continue };
             let (source, original) =
@@ -120,14 +121,15 @@ pub(super) fn apply(patches: &[Patch], [base, head]: &[PathBuf; 2]) -> Result<Ve
     Ok(libraries)
 }
 
-/// The package of a workspace that a changed one can take the place of.
+/// Returns the dependency that the changed package `new` can replace.
 fn used_for<'a>(new: &Package, uses: &'a Metadata, manifest: &Manifest) -> Option<&'a Package> {
     let can_be_patched = |one: &&Package| one.source.is_some() || manifest.patch_of(&one.name).is_some();
     let is_it = |one: &&Package| one.name == new.name && is_compatible(&one.version, &new.version);
     uses.packages.iter().filter(is_it).find(can_be_patched)
 }
 
-/// Copies the source that the base uses, unless another package of its workspace has brought it; gives the package's place.
+/// Copies the source that the base uses, unless it was already copied for another package of the same workspace.
+/// Returns the package's folder.
 fn copy_once(
     root: &Path,
     package: &Package,
@@ -151,7 +153,8 @@ fn failed_at(path: &Path) -> impl FnOnce(std::io::Error) -> PatchError {
 }
 
 impl Patch {
-    /// The changed package and its workspace. The library may ask for a toolchain, which the builds in `tree` do not use.
+    /// Returns the changed package and its workspace. It uses the toolchain of `tree`, because the library may request
+    /// another one that the builds don't use.
     fn find(&self, tree: &Path) -> Result<(Metadata, Package), PatchError> {
         let (package, path) = (self.package.clone(), self.path.clone());
         if !path.join("Cargo.toml").is_file() {
@@ -190,7 +193,7 @@ impl Patch {
         PatchError::NotResolved { package: self.package.clone(), reason: first_error(printed) }
     }
 
-    /// Fits the lock file, and says whether a build would take the package from a folder of the tree.
+    /// Updates the lock file, and returns whether a build would take the package from a folder of the tree.
     fn is_used_in(&self, tree: &Path) -> Result<bool, String> {
         let top = tree.canonicalize().unwrap_or_else(|_| tree.into());
         let is_copy = |one: &Package| one.name == self.package && one.folder().starts_with(&top);
@@ -198,7 +201,7 @@ impl Patch {
         if is_used() == Ok(true) {
             return Ok(true);
         }
-        // The lock file may hold it at an older version, though a newer one would do.
+        // The lock file may pin an older version, although a newer one is allowed.
         let mut update = configured_as(tree);
         update.args(["update", "--quiet", &self.package, "--manifest-path"]).arg(top.join("Cargo.toml"));
         update.output().map_err(|error| format!("cargo: {error}"))?;
@@ -220,7 +223,7 @@ impl Patch {
     }
 }
 
-/// Whether one version may stand where the other one does: the first number that is not zero is the same.
+/// Returns whether two versions are compatible, which means that they agree up to the first number that is not zero.
 fn is_compatible(one: &str, other: &str) -> bool {
     let leading = |version: &str| {
         let numbers = version.split(['.', '-', '+']).take(3).map(|number| number.parse::<u64>().unwrap_or(0));
@@ -236,21 +239,21 @@ fn is_compatible(one: &str, other: &str) -> bool {
     leading(one) == leading(other)
 }
 
-/// Copies a library's source. The copies are new files: cargo tells by their times that they have to be built.
+/// Copies a library's source. The copies get new modification times, so that cargo builds them.
 fn copy_source(from: &Path, to: &Path) -> Result<(), PatchError> {
     let is_package = from.join("Cargo.toml").exists();
     fs::create_dir_all(to).map_err(failed_at(to))?;
     for entry in fs::read_dir(from).map_err(failed_at(from))? {
         let entry = entry.map_err(failed_at(from))?;
         let (path, copy) = (entry.path(), to.join(entry.file_name()));
-        // Elsewhere `target` may be a module.
+        // Only a package's top-level `target` is skipped. Elsewhere `target` may be a module.
         if path.ends_with(".git")
             || is_package && path.ends_with("target")
             || path.join("CACHEDIR.TAG").exists()
         {
             continue;
         }
-        // What a link leads to, as it is elsewhere from the copy.
+        // Follow symbolic links, which would point elsewhere from the copy.
         let about = fs::metadata(&path).map_err(failed_at(&path))?;
         if about.is_dir() {
             copy_source(&path, &copy)?;
@@ -272,7 +275,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn versions_go_together_as_cargo_has_it() {
+    fn version_compatibility_follows_cargo() {
         for (one, other, together) in [
             ("0.7.0", "0.7.3", true),
             ("0.7.0", "0.8.0", false),
@@ -288,7 +291,7 @@ mod tests {
         fs::write(path, text).unwrap();
     }
 
-    /// A workspace whose package `library` depends on its sibling `types`.
+    /// Creates a workspace whose package `library` depends on its sibling `types`.
     fn library(root: &Path) {
         write(
             &root.join("Cargo.toml"),
@@ -303,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_workspace_is_patched_as_a_whole_however_many_of_its_packages_are_named() {
+    fn a_library_workspace_is_always_patched_as_a_whole() {
         let folder = tempfile::tempdir().unwrap();
         let top = folder.path().canonicalize().unwrap();
         let (released, changed) = (top.join("released"), top.join("changed"));
@@ -348,7 +351,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_patch_is_told_on_one_line() {
+    fn invalid_patches_give_one_line_errors() {
         let folder = tempfile::tempdir().unwrap();
         let error = |patch: &str| {
             let patch: Patch = patch.parse().unwrap();

@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use toml::{Table, Value};
 
-/// Where the copies of libraries are, within a workspace.
+/// The folder for the copies of libraries within a workspace.
 pub(super) const FOLDER: &str = "patched";
-/// How cargo names the source of most packages.
+/// The prefix of a registry source in cargo's metadata.
 const REGISTRY: &str = "registry+";
 const CRATES_IO: &str = "https://github.com/rust-lang/crates.io-index";
 
@@ -25,7 +25,7 @@ impl Manifest {
         Ok(Manifest { table: fs::read_to_string(&path)?.parse().map_err(invalid)?, path })
     }
 
-    /// Each patch as its source, its key and its entry.
+    /// Returns the source, key and entry of each patch.
     fn patches(&self) -> impl Iterator<Item = (&String, &String, &Value)> {
         let sources = self.table.get("patch").and_then(Value::as_table).into_iter().flatten();
         sources.flat_map(|(source, patches)| {
@@ -33,7 +33,7 @@ impl Manifest {
         })
     }
 
-    /// The source and the key under which a package is patched already.
+    /// Returns the source and the key under which a package is already patched.
     pub(super) fn patch_of(&self, package: &str) -> Option<(String, String)> {
         let is_it = |(_, key, entry): &(&String, &String, &Value)| {
             entry.get("package").and_then(Value::as_str).unwrap_or(key) == package
@@ -41,7 +41,7 @@ impl Manifest {
         self.patches().find(is_it).map(|(source, key, _)| (source.clone(), key.clone()))
     }
 
-    /// Takes a package from a folder: instead of its present patch, or else of its source.
+    /// Patches a package to come from `folder`. This replaces its existing patch, or else its source.
     pub(super) fn patch(&mut self, package: &str, source: Option<&str>, folder: &Path) {
         let usual = || (patched_source(source.unwrap_or_default()), package.into());
         let (source, key) = self.patch_of(package).unwrap_or_else(usual);
@@ -50,7 +50,8 @@ impl Manifest {
         self.insert(&source, &key, entry.into());
     }
 
-    /// Takes over the patches of a library's workspace, which is in a folder of this one. Cargo reads only those of the root.
+    /// Copies the patches of a library's workspace, which is in `folder` within this one. Cargo reads only the patches
+    /// of the root manifest.
     pub(super) fn adopt(&mut self, library: &Manifest, folder: &Path) {
         for (source, key, entry) in library.patches() {
             let mut entry = entry.clone();
@@ -68,7 +69,7 @@ impl Manifest {
         patches.map(|patches| patches.insert(key.into(), entry));
     }
 
-    /// Writes it, with the copies left out of its members.
+    /// Writes the manifest, with the copied libraries excluded from its members.
     pub(super) fn write(mut self) -> Result<(), Error> {
         let excluded = table_in(&mut self.table, "workspace").and_then(|workspace| {
             workspace.entry("exclude").or_insert(Value::Array(Vec::new())).as_array_mut()
@@ -84,7 +85,7 @@ fn table_in<'a>(table: &'a mut Table, key: &str) -> Option<&'a mut Table> {
     table.entry(key).or_insert_with(|| Table::new().into()).as_table_mut()
 }
 
-/// What a table of patches calls the source of a package: `crates-io`, or an address.
+/// Returns the key of a package's source in `[patch]`: `crates-io`, or a URL.
 fn patched_source(source: &str) -> String {
     match source.strip_prefix(REGISTRY) {
         Some(CRATES_IO) => "crates-io".into(),
@@ -101,7 +102,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_copy_takes_the_place_of_a_patch_or_of_a_source_and_other_patches_stay() {
+    fn patching_replaces_one_source_and_keeps_other_patches() {
         let folder = tempfile::tempdir().unwrap();
         let manifest = |text: &str| {
             fs::write(folder.path().join("Cargo.toml"), text).unwrap();

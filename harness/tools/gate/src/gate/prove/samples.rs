@@ -1,4 +1,4 @@
-//! Proofs that tests of verdicts and formats start from.
+//! Sample proofs for the tests of verdicts and formats.
 
 use consensus_bench_data::results::{Better, Machine};
 
@@ -59,7 +59,7 @@ fn speed(verdict: FindingVerdict, relative: f64) -> TierReport {
     TierReport { control: Some(control), ..tier(Tier::Paired, 3, findings) }
 }
 
-/// Without its verdict, like all of these.
+/// Returns a successful proof. As in all samples, its verdict is not computed yet.
 pub(in crate::gate) fn proven() -> Proof {
     let side = |name: &str, commit: &str| Side { name: name.into(), commit: Some(commit.into()) };
     Proof {
@@ -107,7 +107,8 @@ pub(in crate::gate) fn with_count(metric: &str, (base, head): (f64, f64), verdic
     Proof { counts: Some(tier(Tier::Exact, 1173, vec![finding])), ..proven() }
 }
 
-/// Its speed was measured all the same, to show that it does not matter.
+/// Returns a proof with a count below the theoretical minimum. It includes a speed-up, to show that speed does not
+/// matter then.
 pub(in crate::gate) fn below_the_floor() -> Proof {
     let mut proof = with_count("messages_per_commit", (8.08, 3.08), FindingVerdict::Unsafe);
     for finding in proof.counts.iter_mut().flat_map(|counts| &mut counts.findings) {

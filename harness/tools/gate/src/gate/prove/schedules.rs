@@ -1,4 +1,5 @@
-//! The schedules of a proof. The head's own program runs them, and the base's shows whether a violation is the change's.
+//! Runs the fault schedules of a proof with the head's program. The base's program then shows whether the change caused
+//! a violation.
 
 use consensus_bench_explore::ExploreError;
 use consensus_bench_run::suite::Registration;
@@ -10,8 +11,8 @@ use crate::gate::sides::Built;
 use crate::gate::tiers::ran;
 use crate::report::{Effect, FindingVerdict, Tier, TierReport};
 
-/// After a violation the base runs at least this many schedules of its kind: a change of timing moves a fault of the base to
-/// other seeds.
+/// After a violation, the base runs at least this many schedules of the same kind, because a change of timing can move
+/// a bug of the base to other seeds.
 const FEWEST_ON_THE_BASE: u64 = 1_000;
 
 /// Runs `count` schedules of each kind, until one violates a guarantee.

@@ -1,4 +1,4 @@
-//! What a proof is, as plain data, and what follows from it.
+//! The data of a proof, and the rules for its verdict.
 
 use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_UNSAFE};
 use consensus_bench_data::results::Machine;
@@ -11,65 +11,64 @@ use crate::report::{Effect, Finding, FindingVerdict, Shift, Side, TierReport};
 
 /// Version of the schema of [`Proof`].
 pub const PROOF_SCHEMA_VERSION: u32 = 1;
-/// What has to improve.
+/// The metric that has to improve.
 const CPU_TIME: &str = "cpu_ns_per_commit";
 
-/// A change to one protocol, and what was found of it. What is not there was not looked at, because something before it
-/// had decided.
+/// The results for a change to one protocol. A missing result was not checked, because an earlier check had decided.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Proof {
     /// [`PROOF_SCHEMA_VERSION`] of the writer.
     pub schema_version: u32,
-    /// What follows.
+    /// The verdict.
     pub verdict: ProofVerdict,
     /// The protocol, by its name in the suite.
     pub protocol: String,
     /// The library behind it, with its version.
     pub implementation: String,
-    /// What the change is compared with.
+    /// The commit that the change is compared with.
     pub base: Side,
     /// The change.
     pub head: Side,
-    /// Libraries that only the head has changed.
+    /// The libraries that are patched in the head.
     pub libraries: Vec<Library>,
-    /// Where it was measured.
+    /// The machine that ran the measurements.
     pub machine: Machine,
-    /// Whether both commits make the same program.
+    /// Whether both commits build the same program.
     pub same_program: bool,
-    /// Counts of virtual time.
+    /// The results of the counts in virtual time.
     pub counts: Option<TierReport>,
-    /// Tests that every adapter has to pass.
+    /// The results of the conformance tests.
     pub conformance: Option<Conformance>,
-    /// Schedules of faults.
+    /// The results of the fault schedules.
     pub safety: Option<TierReport>,
-    /// How many of them there should be.
+    /// The number of schedules requested.
     pub schedules: u64,
-    /// The plain ones among them that have a Byzantine replica; none where the protocol tolerates none.
+    /// The number of plain schedules with a Byzantine replica, or zero if the protocol tolerates none.
     pub byzantine_schedules: u64,
     /// CPU time, throughput and latency. The largest shift of its control is that of CPU time.
     pub speed: Option<TierReport>,
-    /// What else a reader should know, a sentence each.
+    /// Additional notes, one sentence each.
     pub notes: Vec<String>,
-    /// Commands that do the same again, in order.
+    /// The commands that reproduce the proof, in order.
     pub reproduce: Vec<String>,
 }
 
-/// What follows from a proof.
+/// The verdict of a proof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProofVerdict {
     /// The change is faster, and no test or schedule found a violation.
     Proven,
-    /// It was not shown to be faster, or not looked at long enough.
+    /// The change was not shown to be faster, or not all checks were completed.
     Undecided,
-    /// It is slower, or costs more elsewhere.
+    /// The change is slower, or costs more elsewhere.
     Worse,
-    /// It breaks a promise.
+    /// The change violates a guarantee.
     Unsafe,
 }
 
 impl ProofVerdict {
-    /// The exit code.
+    /// Returns the exit code.
     pub fn exit_code(self) -> u8 {
         match self {
             ProofVerdict::Proven => EXIT_OK,
@@ -81,7 +80,7 @@ impl ProofVerdict {
 }
 
 impl Proof {
-    /// The same with the verdict that follows from all of it.
+    /// Returns the proof with its verdict computed from the results.
     pub(in crate::gate) fn judged(self) -> Proof {
         let verdict = if self.breaks_a_promise() {
             ProofVerdict::Unsafe
@@ -95,7 +94,7 @@ impl Proof {
         Proof { verdict, ..self }
     }
 
-    /// Findings of broken promises.
+    /// Returns the findings of violated guarantees.
     fn broken(&self) -> impl Iterator<Item = &Finding> {
         let tiers = [&self.counts, &self.safety, &self.speed].into_iter().flatten();
         tiers.flat_map(|tier| &tier.findings).filter(|finding| finding.verdict == FindingVerdict::Unsafe)
@@ -106,7 +105,7 @@ impl Proof {
             || self.conformance.as_ref().is_some_and(|tests| !tests.failed.is_empty())
     }
 
-    /// Counts that changed, in plain words.
+    /// Returns the changed counts, with plain names.
     pub(in crate::gate) fn changed_counts(&self) -> Vec<ChangedCount> {
         self.counts.as_ref().map(changed_counts).unwrap_or_default()
     }
@@ -115,27 +114,29 @@ impl Proof {
         self.worse_count().is_some() || self.slower().is_some()
     }
 
-    /// The first count that speaks against the change. Allocations may rise if CPU time, which includes them, falls.
+    /// Returns the first count that got worse and is not excused. Allocations may rise if CPU time, which includes
+    /// them, falls.
     pub(in crate::gate) fn worse_count(&self) -> Option<ChangedCount> {
         let excuses_allocations = self.speed.is_none() || self.is_faster();
         let is_excused = |count: &ChangedCount| count.role == Role::CpuTime && excuses_allocations;
         self.changed_counts().into_iter().find(|count| is_worse(count.verdict) && !is_excused(count))
     }
 
-    /// The first measured value that got worse.
+    /// Returns the first measured value that got worse.
     pub(in crate::gate) fn slower(&self) -> Option<&Finding> {
         let mut measured = self.speed.iter().flat_map(|speed| &speed.findings);
         measured.find(|finding| finding.effect == Effect::Block && is_worse(finding.verdict))
     }
 
-    /// The change of CPU time per commit.
+    /// Returns the change of CPU time per commit.
     pub(in crate::gate) fn cpu_time(&self) -> Option<(&Finding, Shift)> {
         let findings = &self.speed.as_ref()?.findings;
         let finding = findings.iter().find(|finding| finding.metric == CPU_TIME)?;
         Some((finding, finding.shift?))
     }
 
-    /// Whether CPU time surely fell, and by more than two copies of the same program differ here.
+    /// Returns whether CPU time fell significantly, and by more than the difference between two copies of the same
+    /// program.
     pub(in crate::gate) fn is_faster(&self) -> bool {
         let noise = self.speed.as_ref().and_then(|speed| speed.control.as_ref());
         let noise = noise.map_or(0.0, |control| control.largest_shift.abs());
@@ -144,7 +145,7 @@ impl Proof {
         })
     }
 
-    /// Whether all schedules were run and nothing was broken.
+    /// Returns whether all schedules and tests were run without a violation.
     pub(in crate::gate) fn passed_all_checks(&self) -> bool {
         let run = self.safety.as_ref().map_or(0, |safety| safety.judged as u64);
         self.schedules > 0 && run >= self.schedules && self.conformance.is_some() && !self.breaks_a_promise()
@@ -157,26 +158,26 @@ mod tests {
     use crate::gate::prove::samples;
 
     #[test]
-    fn what_is_faster_and_passes_all_checks_is_proven() {
+    fn faster_change_that_passes_all_checks_is_proven() {
         let proof = samples::proven().judged();
         assert_eq!((proof.verdict, proof.verdict.exit_code()), (ProofVerdict::Proven, 0));
     }
 
     #[test]
-    fn a_count_below_what_any_protocol_needs_refuses_what_is_faster() {
+    fn count_below_the_floor_refuses_a_faster_change() {
         let proof = samples::below_the_floor().judged();
         assert!(proof.is_faster() && !proof.passed_all_checks());
         assert_eq!((proof.verdict, proof.verdict.exit_code()), (ProofVerdict::Unsafe, 6));
     }
 
     #[test]
-    fn a_failing_test_refuses_what_is_faster() {
+    fn failing_test_refuses_a_faster_change() {
         let proof = samples::failing_test().judged();
         assert_eq!(proof.verdict.exit_code(), 6);
     }
 
     #[test]
-    fn what_is_slower_is_worse_and_so_is_one_message_more() {
+    fn more_cpu_time_or_more_messages_is_worse() {
         assert_eq!(samples::with_cpu_time(FindingVerdict::Regressed, 0.05).judged().verdict.exit_code(), 3);
         let messages = samples::with_count("messages_per_commit", (8.0, 9.0), FindingVerdict::Regressed);
         assert_eq!(messages.judged().verdict, ProofVerdict::Worse);
@@ -188,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_show_is_undecided() {
+    fn insignificant_speedup_is_undecided() {
         for (verdict, shift) in [
             (FindingVerdict::Inconclusive, -0.01),
             (FindingVerdict::Passed, -0.05),

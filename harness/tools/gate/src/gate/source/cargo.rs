@@ -1,4 +1,4 @@
-//! What cargo alone knows: where a workspace is, which flags a build there has, and where its program is.
+//! Runs cargo to build a workspace, and to find the workspace's folder, its compiler flags and its programs.
 
 use std::io::{BufRead, BufReader, Read, Seek};
 use std::path::{Path, PathBuf};
@@ -8,28 +8,29 @@ use serde::Deserialize;
 
 use super::{SAME_LAYOUT, text};
 
-/// Between flags, where they are one variable.
+/// The separator between flags in `CARGO_ENCODED_RUSTFLAGS`.
 const FLAG_ENDS: char = '\x1f';
 
-/// The workspace that the working folder belongs to.
+/// Returns the workspace that the current folder belongs to.
 pub(super) fn workspace_here() -> Option<PathBuf> {
     let mut command = Command::new("cargo");
     command.args(["locate-project", "--workspace", "--message-format", "plain"]);
     let output = command.stdin(Stdio::null()).output().ok()?;
-    // Without a workspace it prints nothing, which has no folder.
+    // Without a workspace cargo prints nothing, and an empty path has no parent.
     Path::new(&text(&output)).parent().map(Path::to_path_buf)
 }
 
-/// The top of the checkout that a folder is in.
+/// Returns the top folder of the checkout that contains `folder`.
 pub(in crate::gate) fn checkout_of(folder: &Path) -> Option<&Path> {
     folder.ancestors().find(|above| above.join(".git").exists())
 }
 
-/// Cargo with the configuration and the toolchain of a folder. Cargo also reads the configuration of all folders above, and a
-/// commit's folder is within the working tree. So cargo runs outside of the working tree, and is told the commit's own files.
+/// Returns a cargo command with the configuration and the toolchain of a folder. Cargo also reads the configuration of
+/// all parent folders, and a commit's folder is inside the working tree. The command therefore runs outside the working
+/// tree, and gets the commit's own configuration files as arguments.
 pub(in crate::gate) fn configured_as(folder: &Path) -> Command {
     let mut command = Command::new("cargo");
-    // Its errors go into reports.
+    // Disable colours, because cargo's errors go into reports.
     command.stdin(Stdio::null()).env("CARGO_TERM_COLOR", "never");
     let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.into());
     let top = checkout_of(&folder);
@@ -46,8 +47,8 @@ pub(in crate::gate) fn configured_as(folder: &Path) -> Command {
     command
 }
 
-/// The same, with all intermediate files in `target`. In a `build.build-dir` that both sides share, cargo would take the
-/// base's files for the head's.
+/// Returns a configured cargo command that keeps all intermediate files in `target`. In a `build.build-dir` that both
+/// sides share, cargo would mistake the base's files for the head's.
 fn building_in(folder: &Path, target: &Path) -> Command {
     let mut command = configured_as(folder);
     let target = toml::Value::from(target.to_string_lossy().as_ref());
@@ -55,7 +56,7 @@ fn building_in(folder: &Path, target: &Path) -> Command {
     command
 }
 
-/// The toolchain that rustup chooses in a folder; none without rustup.
+/// Returns the toolchain that rustup chooses in a folder, or `None` without rustup.
 fn toolchain_of(folder: &Path) -> Option<String> {
     let mut command = Command::new("rustup");
     let output =
@@ -63,7 +64,7 @@ fn toolchain_of(folder: &Path) -> Option<String> {
     text(&output).split_whitespace().next().filter(|_| output.status.success()).map(String::from)
 }
 
-/// A subcommand that builds the workspace in a folder, optimised, with its lock file as it is.
+/// Returns a cargo subcommand that builds the workspace in `folder`, optimised and with the lock file unchanged.
 pub(in crate::gate) fn optimised(subcommand: &str, folder: &Path, target: &Path) -> Command {
     let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.into());
     let mut command = building_in(folder, &absolute(target));
@@ -75,7 +76,7 @@ pub(in crate::gate) fn optimised(subcommand: &str, folder: &Path, target: &Path)
     command
 }
 
-/// A build whose program counts how often it executes each piece of its code.
+/// Returns a build command that adds coverage counters.
 pub(in crate::gate) fn instrumented(folder: &Path, target: &Path) -> Command {
     let flags = format!("{}{FLAG_ENDS}-Cinstrument-coverage", usual_flags(folder).unwrap_or_default());
     let mut command = optimised("build", folder, target);
@@ -83,9 +84,9 @@ pub(in crate::gate) fn instrumented(folder: &Path, target: &Path) -> Command {
     command
 }
 
-/// The flags of a build in a folder, as `CARGO_ENCODED_RUSTFLAGS` takes them: those of a usual build there, and
-/// [`SAME_LAYOUT`]. Cargo takes flags from one of several places and tells them to build scripts alone, so one is asked. None
-/// when that fails: then the build keeps its usual flags.
+/// Returns the flags of a normal build in `folder` plus [`SAME_LAYOUT`], encoded for `CARGO_ENCODED_RUSTFLAGS`. Cargo
+/// takes flags from one of several places and reveals them only to build scripts, so this runs one. Returns `None` if
+/// that fails, and the build then keeps its normal flags.
 pub(super) fn flags(folder: &Path) -> Option<String> {
     let usual = usual_flags(folder)?;
     Some(match has_layout(&usual) {
@@ -94,7 +95,7 @@ pub(super) fn flags(folder: &Path) -> Option<String> {
     })
 }
 
-/// Whether usual builds in a folder have the flags of the gate's, so that each can use what the other made.
+/// Returns whether normal builds in a folder have the same flags as the gate's, so that they can share artifacts.
 pub(in crate::gate) fn builds_alike(folder: &Path) -> bool {
     usual_flags(folder).is_some_and(|usual| has_layout(&usual))
 }
@@ -107,7 +108,8 @@ fn layout() -> String {
     SAME_LAYOUT.replace(' ', &FLAG_ENDS.to_string())
 }
 
-/// None when even an empty package can't be built; then the build itself says why.
+/// Returns the flags of a normal build in `folder`, or `None` if even an empty package can't be built. The real build
+/// then reports the reason.
 fn usual_flags(folder: &Path) -> Option<String> {
     let package = tempfile::tempdir().ok()?;
     let write = |file: &str, text: &str| std::fs::write(package.path().join(file), text).ok();
@@ -127,7 +129,7 @@ fn usual_flags(folder: &Path) -> Option<String> {
     std::fs::read_to_string(package.path().join("flags")).ok()
 }
 
-/// Runs a build that prints JSON messages, and gives the programs that it made; or its errors, if it failed.
+/// Runs a build that prints JSON messages. Returns the programs that it built, or its errors if it failed.
 pub(super) fn programs_of(
     mut build: Command,
     progress: &dyn Fn(&str),

@@ -1,8 +1,8 @@
-//! Whether a change touches nothing but comments and documents, so that nothing has to be built to judge it.
+//! Detects changes that touch only comments and documents, and so need no build.
 
 use proc_macro2::{Delimiter, TokenStream, TokenTree};
 
-/// Whether two versions of a file make the same program. `None` is a file that does not exist.
+/// Returns whether two versions of a file build the same program. A version is `None` if the file does not exist.
 pub(in crate::gate) fn is_same_code(file: &str, versions: impl FnOnce() -> [Option<Vec<u8>>; 2]) -> bool {
     const NEVER_BUILT: [&str; 5] = [".git", ".editorconfig", ".mailmap", "LICENSE", "COPYING"];
     let name = file.rsplit('/').next().unwrap_or(file);
@@ -14,7 +14,7 @@ pub(in crate::gate) fn is_same_code(file: &str, versions: impl FnOnce() -> [Opti
         Some("md" | "png" | "jpg" | "svg" | "schedule") => return true,
         Some("rs") => |text| Some(tokens(text.parse().ok()?)),
         Some("c" | "h") => |text| Some(lines_of_code(text, "//", &[])),
-        // The comment before this import is C.
+        // In Go, the comment before this import is C code.
         Some("go") => |text| (!text.contains("import \"C\"")).then(|| lines_of_code(text, "//", &["`"])),
         Some("py" | "toml") => |text| Some(lines_of_code(text, "#", &["\"\"\"", "'''"])),
         _ => return false,
@@ -23,15 +23,15 @@ pub(in crate::gate) fn is_same_code(file: &str, versions: impl FnOnce() -> [Opti
     before.is_some() && before == after
 }
 
-/// The lines that hold more than a comment. `quotes` enclose text of several lines. A comment behind code, or of several lines
-/// without this `start`, counts as code: that costs a measurement, and hides nothing.
+/// Returns the lines that contain more than a comment. `quotes` are the delimiters of multi-line strings. Trailing
+/// comments and multi-line block comments count as code, which may cost a measurement but never hides a change.
 fn lines_of_code(text: &str, start: &str, quotes: &[&str]) -> Vec<String> {
     const DIRECTIVES: [&str; 4] = ["//go:", "// +build", "#!", "# -*-"];
     let (mut open, mut is_continued) = (vec![false; quotes.len()], false);
     let mut is_in_comment = false;
     let is_code = |line: &&str| {
         let words = line.trim();
-        // Within a comment of several lines, such a line ends that comment.
+        // Inside a multi-line comment, a line `/* … */` ends that comment, and so counts as code.
         let is_enclosed = start == "//"
             && !is_in_comment
             && words.starts_with("/*")
@@ -52,7 +52,7 @@ fn lines_of_code(text: &str, start: &str, quotes: &[&str]) -> Vec<String> {
     text.lines().filter(is_code).map(String::from).collect()
 }
 
-/// The tokens as text, without the attributes that doc comments are read as.
+/// Returns the tokens as text, without the `doc` attributes that doc comments are parsed into.
 fn tokens(stream: TokenStream) -> Vec<String> {
     let mut all: Vec<String> = Vec::new();
     for token in stream {
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_no_program_is_built_from_is_no_code_and_the_end_of_a_comment_is() {
+    fn unbuilt_files_are_ignored_but_comment_terminators_are_code() {
         let same = |file| is_same_code(file, || [None, Some(Vec::new())]);
         assert!(
             [".gitignore", "a/LICENSE-MIT", ".github/workflows/a.yml", "ci/schedules/a.schedule"].map(same)
@@ -98,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_of_comments_in_other_languages_are_not_code_unless_they_do_something() {
+    fn comment_lines_are_ignored_unless_they_affect_the_build() {
         for (file, before, after, is_same) in [
             ("a.c", "int a;", "// Why.\n\n/* And how. */\nint a;", true),
             ("a.c", "int a;", "/* Why. */ int b;\nint a;", false),
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn comments_and_layout_are_not_code_and_text_in_quotes_is() {
+    fn rust_comments_and_whitespace_are_ignored_but_strings_count() {
         let before = "fn f(a: bool) -> &'static str { if a && a { \"// x\" } else { \"\" } }";
         let same = |after: &str| is_same_code("a.rs", || [Some(before.into()), Some(after.into())]);
         assert!(same(&format!(

@@ -1,5 +1,5 @@
-//! What one side's build made of the dependencies, for the other side: with the same flags they are the same, and
-//! most of what a first build takes.
+//! Reuses the dependencies that the other side compiled. With the same flags they are identical, and they take most of
+//! the time of a first build.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -9,34 +9,33 @@ use std::path::{Path, PathBuf};
 use super::cargo::checkout_of;
 use super::metadata::Metadata;
 
-/// Where cargo builds with optimisations, within a target folder or that of a platform in it.
+/// The folder of optimised builds, within a target directory or one of its platform folders.
 const OPTIMISED: &str = "release";
-/// What cargo knows of all that it made there, by package.
+/// The folder of cargo's fingerprints, by package.
 const KNOWN: &str = ".fingerprint";
-/// The libraries and programs that it made.
+/// The folder of compiled libraries and programs.
 const COMPILED: &str = "deps";
-/// Build scripts, and what they made.
+/// The folder of build scripts and their output.
 const SCRIPTS: &str = "build";
-/// The compiler replaces such files and never writes into them, so two folders can share them.
+/// The extensions of files that the compiler replaces but never modifies, so two folders can share them as hard links.
 const LIBRARIES: [&str; 3] = ["rlib", "rmeta", "so"];
 
-/// Begins a target folder that is not there yet with what the other one has of dependencies. `tree` is what is to be
-/// built there: its own packages are left out, as cargo would tell by the times of their files alone whether what was
-/// made of the other side's is up to date. Without it, or when it fails, everything is built: that takes longer, and
-/// nothing else is wrong.
+/// Initialises a new target directory with the compiled dependencies of `other`. The own packages of `tree`, the
+/// sources to be built, are left out, because cargo would judge the other side's artifacts only by file times. If this
+/// step fails, everything is built, which only takes longer.
 pub(in crate::gate) fn lend(other: &Path, target: &Path, tree: &Path) {
     if target.exists() || !other.exists() {
         return;
     }
     let Some(own) = own_packages(tree) else { return };
-    // A target folder that is cut in half would look like one that someone damaged.
+    // Copy under a temporary name, because an incomplete target directory would look damaged.
     let begun = target.with_extension("begun");
     fs::remove_dir_all(&begun).ok();
     let is_lent = |entry: &str| entry.rsplit_once('-').is_none_or(|(package, _)| !own.contains(package));
     let lend_folder = |folder: PathBuf| {
         let (from, to) = (other.join(&folder), begun.join(&folder));
         copy(&from.join(KNOWN), &to.join(KNOWN), &is_lent)?;
-        // Programs have no extension, and no dependency is one.
+        // Skip programs, which have no extension and are never dependencies.
         copy(&from.join(COMPILED), &to.join(COMPILED), &|entry| entry.contains('.'))?;
         copy(&from.join(SCRIPTS), &to.join(SCRIPTS), &|_| true)
     };
@@ -48,7 +47,7 @@ pub(in crate::gate) fn lend(other: &Path, target: &Path, tree: &Path) {
     }
 }
 
-/// Folders of optimised builds: the usual one, and one for each platform that was asked for by name.
+/// Returns the folders of optimised builds: the default one, and one for each explicitly requested platform.
 fn optimised_in(target: &Path) -> io::Result<Vec<PathBuf>> {
     let mut folders = vec![PathBuf::from(OPTIMISED)];
     for entry in fs::read_dir(target)? {
@@ -60,7 +59,7 @@ fn optimised_in(target: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(folders)
 }
 
-/// Names of the packages whose sources are part of the commit; none when cargo can't tell.
+/// Returns the names of the packages whose sources are part of the commit, or `None` if cargo fails.
 fn own_packages(tree: &Path) -> Option<BTreeSet<String>> {
     let metadata = Metadata::of(tree, &["--locked"]).ok()?;
     let top = checkout_of(tree).unwrap_or(tree).canonicalize().ok()?;
@@ -72,7 +71,7 @@ fn own_packages(tree: &Path) -> Option<BTreeSet<String>> {
     Some(own.map(|package| package.name).collect())
 }
 
-/// What is wanted of a folder, with its times, by which cargo tells what is out of date.
+/// Copies the wanted entries of a folder with their modification times, which cargo uses to detect outdated files.
 fn copy(from: &Path, to: &Path, is_wanted: &dyn Fn(&str) -> bool) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
@@ -107,7 +106,7 @@ mod tests {
         fs::write(path, text).unwrap();
     }
 
-    /// A package called `own` that prints a word.
+    /// Creates a package called `own` that prints a word.
     fn package(tree: &Path, word: &str) {
         write(&tree.join("Cargo.toml"), "[package]\nname = \"own\"\nedition = \"2024\"\n[workspace]\n");
         write(&tree.join("Cargo.lock"), "version = 4\n[[package]]\nname = \"own\"\nversion = \"0.0.0\"\n");
@@ -115,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_target_folder_begins_with_what_the_other_one_has_and_an_old_one_stays_as_it_is() {
+    fn only_a_new_target_directory_reuses_the_other_sides_dependencies() {
         let folder = tempfile::tempdir().unwrap();
         let [other, target, tree] =
             ["base-target", "head-target", "head"].map(|name| folder.path().join(name));
@@ -152,7 +151,7 @@ mod tests {
     fn each_side_is_built_from_its_own_sources() {
         let folder = tempfile::tempdir().unwrap();
         let path = |name: &str| folder.path().join(name);
-        // Both are there before either is built, so that no time tells them apart.
+        // Create both before building either, so that file times cannot distinguish them.
         package(&path("base"), "base");
         package(&path("head"), "head");
         let printed = |side: &str, other: &str| {

@@ -1,4 +1,4 @@
-//! What cargo knows of a workspace: its packages, where they are from, and what depends on what.
+//! Cargo's metadata of a workspace: its packages, their sources and their dependencies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -19,21 +19,21 @@ pub(in crate::gate) struct Unit {
     /// `None` for a package from a registry or from git.
     pub(in crate::gate) folder: Option<PathBuf>,
     pub(in crate::gate) features: Vec<String>,
-    /// Without those of its tests.
+    /// The dependencies, without dev-dependencies.
     pub(in crate::gate) dependencies: BTreeSet<String>,
 }
 
-/// A workspace with all that its packages depend on.
+/// A workspace with all its dependencies.
 #[derive(Clone, Debug, Deserialize)]
 pub(in crate::gate) struct Metadata {
     pub(in crate::gate) packages: Vec<Package>,
     pub(in crate::gate) workspace_root: PathBuf,
     #[serde(default)]
     target_directory: PathBuf,
-    /// Older versions of cargo build in the target folder.
+    /// The build directory. Older versions of cargo report none, and build in the target directory.
     build_directory: Option<PathBuf>,
     workspace_members: Vec<String>,
-    /// None where only the workspace itself was asked for.
+    /// The dependency graph, or `None` with `--no-deps`.
     resolve: Option<Resolve>,
 }
 
@@ -42,7 +42,7 @@ pub(in crate::gate) struct Package {
     pub(in crate::gate) id: String,
     pub(in crate::gate) name: String,
     pub(in crate::gate) version: String,
-    /// None of a folder.
+    /// The registry or git source, or `None` for a path dependency.
     pub(in crate::gate) source: Option<String>,
     manifest_path: PathBuf,
     pub(in crate::gate) dependencies: Vec<Dependency>,
@@ -59,7 +59,7 @@ struct Target {
 #[derive(Clone, Debug, Deserialize)]
 pub(in crate::gate) struct Dependency {
     pub(in crate::gate) name: String,
-    /// Versions that will do.
+    /// The version requirement.
     pub(in crate::gate) req: String,
 }
 
@@ -90,19 +90,19 @@ struct EdgeKind {
 }
 
 impl Metadata {
-    /// Of a folder's workspace; `flags` such as `--locked`. The error is what cargo prints.
+    /// Reads the metadata of a folder's workspace, with `flags` such as `--locked`. The error is cargo's output.
     pub(in crate::gate) fn of(folder: &Path, flags: &[&str]) -> Result<Metadata, String> {
         Metadata::seen_from(folder, folder, flags)
     }
 
-    /// The same without packages for other platforms, which a build has not downloaded.
+    /// Reads the metadata without the packages for other platforms, which a build has not downloaded.
     pub(in crate::gate) fn of_host(folder: &Path) -> Result<Metadata, String> {
         let host = std::process::Command::new("rustc").args(["--print", "host-tuple"]).output();
         let host = super::text(&host.map_err(|error| format!("rustc: {error}"))?);
         Metadata::of(folder, &["--filter-platform", &host])
     }
 
-    /// The same with the toolchain and the configuration of another folder.
+    /// Reads the metadata of `folder` with the toolchain and the configuration of `other`.
     pub(in crate::gate) fn seen_from(
         other: &Path,
         folder: &Path,
@@ -126,7 +126,7 @@ impl Metadata {
         self.build_directory.as_ref().unwrap_or(&self.target_directory)
     }
 
-    /// Returns the packages as programs are built from them, by names that two checkouts share.
+    /// Returns the build graph, with keys that are the same in any checkout.
     pub(in crate::gate) fn graph(&self) -> Graph {
         let by_id = BTreeMap::from_iter(self.packages.iter().map(|package| (package.id.as_str(), package)));
         let key =
@@ -151,12 +151,12 @@ impl Metadata {
         self.resolve.iter().flat_map(|resolve| &resolve.nodes).filter_map(unit).collect()
     }
 
-    /// Packages of the workspace itself.
+    /// Returns the members of the workspace.
     pub(in crate::gate) fn members(&self) -> impl Iterator<Item = &Package> {
         self.packages.iter().filter(|package| self.workspace_members.contains(&package.id))
     }
 
-    /// A package and all that it depends on, except by way of those that are `left_out`.
+    /// Returns a package and all its dependencies, without following the packages in `left_out`.
     pub(in crate::gate) fn reachable<'a>(&'a self, id: &'a str, left_out: &[&str]) -> BTreeSet<&'a str> {
         let (mut found, mut next) = (BTreeSet::new(), vec![id]);
         while let Some(id) = next.pop() {

@@ -1,14 +1,14 @@
-//! Submodules of a commit in a folder of its own.
+//! Checks out the submodules of a worktree.
 
 use std::path::Path;
 
 use super::{SourceError, git};
 
-/// How git lists one.
+/// The file mode with which git lists a submodule.
 const SUBMODULE: &str = "160000";
 
-/// Gives a new worktree the submodules that the working tree has, from there: without the network, unless a commit is
-/// missing. What is not checked out in the working tree is not needed here either.
+/// Clones the working tree's submodules into a new worktree, using the network only if a commit is missing. Submodules
+/// that are not checked out in the working tree are skipped.
 pub(super) fn check_out(working: &Path, tree: &Path) -> Result<(), SourceError> {
     if !tree.join(".gitmodules").is_file() {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Repositories in folders of their own, with git and cargo as they are installed.
+//! Tests on temporary repositories, with the installed git and cargo.
 
 use super::*;
 
@@ -23,7 +23,7 @@ fn commit(repository: &Repository, file: &str, text: &str) -> String {
 }
 
 #[test]
-fn a_worktree_has_the_files_of_its_commit_and_goes_with_its_value() {
+fn worktree_has_its_commit_and_is_removed_on_drop() {
     let folder = tempfile::tempdir().unwrap();
     let repository = repository(folder.path());
     let first = commit(&repository, "a", "1");
@@ -44,7 +44,7 @@ fn a_worktree_has_the_files_of_its_commit_and_goes_with_its_value() {
 }
 
 #[test]
-fn a_change_is_held_against_the_commit_that_it_left() {
+fn a_change_is_compared_with_its_merge_base() {
     let folder = tempfile::tempdir().unwrap();
     let repository = repository(folder.path());
     let left = commit(&repository, "a", "1");
@@ -52,7 +52,7 @@ fn a_change_is_held_against_the_commit_that_it_left() {
     git(&repository.root, &["checkout", "--quiet", "-b", "change", &left]).unwrap();
     let change = commit(&repository, "b", "1");
     assert_eq!(repository.left_at(&tip, &change).as_ref(), Some(&left));
-    // A base that the change has in its history is where it left, and so is one that came out of the change.
+    // If the base is an ancestor or a descendant of the change, the result is the base itself.
     assert_eq!(repository.left_at(&left, &change).as_ref(), Some(&left));
     assert_eq!(repository.left_at(&change, &left).as_ref(), Some(&change));
     git(&repository.root, &["checkout", "--quiet", "--orphan", "other"]).unwrap();
@@ -61,7 +61,7 @@ fn a_change_is_held_against_the_commit_that_it_left() {
 }
 
 #[test]
-fn what_did_not_change_keeps_its_time_and_what_did_gets_a_new_one() {
+fn only_changed_files_get_a_new_modification_time() {
     let folder = tempfile::tempdir().unwrap();
     let repository = repository(folder.path());
     commit(&repository, "same", "1");
@@ -77,12 +77,12 @@ fn what_did_not_change_keeps_its_time_and_what_did_gets_a_new_one() {
     let changed = times(&second);
     assert!(changed[0] == begin[0] && changed[1] > begin[1], "{begin:?} {changed:?}");
     assert_eq!(times(&second), changed);
-    // What it was before the last time is newer than all that was built since.
+    // A reverted file must be newer than everything that was built in the meantime.
     assert!(times(&first)[1] > changed[1]);
 }
 
 #[test]
-fn files_and_commits_that_are_not_there_and_changes_are_told() {
+fn missing_files_unknown_commits_and_dirty_trees_are_reported() {
     let folder = tempfile::tempdir().unwrap();
     let repository = repository(folder.path());
     let first = commit(&repository, "a", "1");
@@ -99,7 +99,7 @@ fn files_and_commits_that_are_not_there_and_changes_are_told() {
 }
 
 #[test]
-fn a_commit_that_does_not_build_is_told_with_the_end_of_what_cargo_says() {
+fn build_failure_names_the_side_and_the_cause() {
     let folder = tempfile::tempdir().unwrap();
     let repository = repository(folder.path());
     let only = commit(&repository, "a", "1");
@@ -109,7 +109,7 @@ fn a_commit_that_does_not_build_is_told_with_the_end_of_what_cargo_says() {
     assert!(error.starts_with("base does not build:\n") && error.contains("Cargo.toml"), "{error}");
 }
 
-/// A workspace in a folder of the repository, whose program prints a word.
+/// Commits a workspace in a folder of the repository, whose program prints a word.
 fn program(repository: &Repository, folder: &str, word: &str) -> String {
     let manifest = "[package]\nname = \"own\"\nedition = \"2024\"\n[workspace]\n";
     commit(repository, &format!("{folder}/Cargo.toml"), manifest);
@@ -135,7 +135,8 @@ fn a_workspace_keeps_its_place_within_the_repository() {
     assert_eq!(found.place_of(&workspace), place);
     assert_eq!([folder.path(), Path::new("/")].map(|path| found.place_of(path)), ["", ""].map(PathBuf::from));
 
-    // Within the working tree, as target folders are: there cargo finds the manifest of the working tree too.
+    // Check out inside the working tree, like real target directories. There cargo can also find the working tree's
+    // manifest.
     let (top, target) = (workspace.join("target/base"), workspace.join("target/base-target"));
     let tree = repository.worktree_of(place, &base, &top).unwrap();
     assert_eq!(tree.folder, top.join(place));
@@ -203,7 +204,7 @@ fn submodules_are_those_of_the_commit_and_come_from_the_working_tree() {
     commit(&library, "a", "2");
     git(&repository.root.join("lib"), &["pull", "--quiet"]).unwrap();
     let head = commit(&repository, "b", "2");
-    // Nothing but the working tree has it any more.
+    // Now only the working tree has the library.
     std::fs::remove_dir_all(&library.root).unwrap();
     let path = folder.path().join("target/base");
     for (commit, text) in [(&base, "1"), (&head, "2")] {
@@ -211,14 +212,14 @@ fn submodules_are_those_of_the_commit_and_come_from_the_working_tree() {
         assert_eq!(std::fs::read_to_string(tree.folder.join("lib/a")).unwrap(), text, "{first}");
     }
     assert!(!path.exists());
-    // One that is not checked out here is not needed there.
+    // A submodule that is not checked out in the working tree is skipped.
     git(&repository.root, &["submodule", "--quiet", "deinit", "--force", "lib"]).unwrap();
     let tree = repository.worktree(&head, &path).unwrap();
     assert_eq!(tree.folder.join("lib").read_dir().unwrap().count(), 0);
 }
 
 #[test]
-fn of_a_failure_of_git_its_cause_and_remedy_are_shown_and_not_its_progress() {
+fn git_errors_keep_cause_and_remedy_without_progress_output() {
     let printed = "Preparing worktree (detached HEAD 1a2b3c)\nfatal: detected dubious ownership in repository at '/a'\n\
                    To add an exception for this directory, call:\n\n\tgit config --global --add safe.directory /a\n";
     let shown = "fatal: detected dubious ownership in repository at '/a'\nTo add an exception for this directory, call:\n\
@@ -229,7 +230,7 @@ fn of_a_failure_of_git_its_cause_and_remedy_are_shown_and_not_its_progress() {
 }
 
 #[test]
-fn a_merge_of_github_is_told_from_one_that_someone_made() {
+fn github_merge_is_distinguished_from_a_manual_merge() {
     let folder = tempfile::tempdir().unwrap();
     let repository = repository(folder.path());
     let left = commit(&repository, "a", "1");

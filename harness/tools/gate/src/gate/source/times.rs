@@ -1,5 +1,5 @@
-//! Times of files over worktrees: cargo builds again whatever is newer than its last build, and git gives every file
-//! of a new worktree the time of its making.
+//! Preserves modification times across worktrees. Cargo rebuilds any file that is newer than its last build, and git
+//! gives every file of a new worktree the current time.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -9,33 +9,33 @@ use std::time::SystemTime;
 use consensus_bench_data::files::write_atomically;
 use serde::{Deserialize, Serialize};
 
-/// What is kept of a worktree.
+/// The stored modification times of a worktree.
 #[derive(Debug, Serialize, Deserialize)]
 struct Times {
     schema_version: u32,
-    /// By path.
+    /// The files, by path.
     files: BTreeMap<String, Known>,
 }
 
 const VERSION: u32 = 1;
 
-/// A file as git knows it, and its time.
+/// A file's git blob hash and modification time.
 #[derive(Debug, Serialize, Deserialize)]
 struct Known {
     blob: String,
     modified: SystemTime,
 }
 
-/// Gives files of a new worktree the times they had in the last one of the same folder, where they hold the same;
-/// `listed` is what `git ls-files --stage -z` says of it. Any other file keeps its own time, which is newer than all that
-/// was built. Where times can't be kept more is built than has to be, and nothing else is wrong.
+/// Gives the unchanged files of a new worktree the times that they had in the last worktree in the same folder.
+/// `listed` is the output of `git ls-files --stage -z`. Other files keep their new times, which are later than any
+/// build. A failure only causes unnecessary rebuilds.
 pub(super) fn keep(tree: &Path, listed: &str) {
     let path = record_of(tree);
     let before = std::fs::read(&path).ok().and_then(|bytes| files_in(&bytes)).unwrap_or_default();
     let mut now = BTreeMap::new();
     for (name, blob) in listed.split('\0').filter_map(entry) {
         let file = tree.join(name);
-        // A link has no time of its own that a build looks at.
+        // Builds ignore the time of a symbolic link itself.
         if !file.symlink_metadata().is_ok_and(|metadata| metadata.is_file()) {
             continue;
         }
@@ -52,20 +52,21 @@ pub(super) fn keep(tree: &Path, listed: &str) {
     }
 }
 
-/// The first of these records were the files alone.
+/// Parses a record. The earliest format had only the map of files.
 fn files_in(record: &[u8]) -> Option<BTreeMap<String, Known>> {
     let files = serde_json::from_slice(record).map(|times: Times| times.files);
     files.or_else(|_| serde_json::from_slice(record)).ok()
 }
 
-/// Beside the worktree, as its target folder is: both go together when someone cleans up.
+/// Returns the path of the record. It is beside the worktree like the target directory, so that a clean-up removes
+/// both.
 fn record_of(tree: &Path) -> PathBuf {
     let mut name = tree.file_name().unwrap_or_default().to_os_string();
     name.push("-files.json");
     tree.with_file_name(name)
 }
 
-/// `<mode> <hash> <stage>\t<path>` as path and hash.
+/// Parses `<mode> <hash> <stage>\t<path>` into the path and the hash.
 fn entry(line: &str) -> Option<(&str, &str)> {
     let (about, name) = line.split_once('\t')?;
     Some((name, about.split(' ').nth(1)?))
