@@ -1,20 +1,20 @@
-//! Ctrl-C and termination: asked once, a run ends at the next chance and keeps what it has.
+//! Handles Ctrl-C and termination signals. After the first signal, a run stops as soon as it can and keeps its results.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
-/// Exit status after an interrupt, as shells have it.
+/// The exit status that shells use after an interrupt.
 pub const EXIT_INTERRUPTED: u8 = 130;
 
 static REQUESTED: AtomicBool = AtomicBool::new(false);
 static REQUESTED_AT: OnceLock<Instant> = OnceLock::new();
-/// How often a wait looks for an interrupt.
+/// The interval at which a wait checks for an interrupt.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Listens for Ctrl-C, termination and the end of the terminal from now on, but for those that this process was started to
-/// ignore. The second one ends the process at once.
+/// Installs a handler for Ctrl-C, termination and hang-up, except for signals that were ignored when this process
+/// started. A second signal ends the process immediately.
 pub fn listen() -> Result<(), ctrlc::Error> {
     dispositions::listen(|| {
         if requested() {
@@ -25,12 +25,12 @@ pub fn listen() -> Result<(), ctrlc::Error> {
     })
 }
 
-/// The same for a part of a run, whose parent says so.
+/// Installs the handler without printing anything, for a child process whose parent reports the interrupt.
 pub fn listen_silently() -> Result<(), ctrlc::Error> {
     dispositions::listen(request)
 }
 
-/// What becomes of signals.
+/// Signal dispositions.
 #[expect(unsafe_code, reason = "what a signal does is asked and said through the C library")]
 mod dispositions {
     use std::mem::zeroed;
@@ -38,11 +38,11 @@ mod dispositions {
 
     use nix::libc::{SIG_IGN, SIGHUP, SIGINT, SIGTERM, c_int, sigaction, signal};
 
-    /// Those that `ctrlc` listens for.
+    /// The signals that `ctrlc` handles.
     const HEARD: [c_int; 3] = [SIGINT, SIGTERM, SIGHUP];
 
-    /// Listens for signals. Those that were ignored stay so: `nohup` does that with the end of the terminal, and a
-    /// shell's script with Ctrl-C for what runs in the background.
+    /// Installs the handler. Ignored signals stay ignored: `nohup` ignores hang-ups, and a shell script ignores Ctrl-C
+    /// for its background jobs.
     pub(super) fn listen(handler: impl FnMut() + Send + 'static) -> Result<(), ctrlc::Error> {
         let ignored = HEARD.map(|heard| (heard, is_ignored(heard)));
         ctrlc::set_handler(handler)?;
@@ -54,7 +54,7 @@ mod dispositions {
     }
 
     fn is_ignored(heard: c_int) -> bool {
-        // SAFETY: all zero is an action, and without a new one the call only fills in the present one.
+        // SAFETY: an all-zero `sigaction` is valid, and without a new action the call only reads the current one.
         unsafe {
             let mut present: sigaction = zeroed();
             sigaction(heard, null(), &raw mut present) == 0 && present.sa_sigaction == SIG_IGN
@@ -62,23 +62,23 @@ mod dispositions {
     }
 }
 
-/// Asks this process to stop at the next chance.
+/// Asks this process to stop as soon as it can.
 pub fn request() {
     REQUESTED_AT.get_or_init(Instant::now);
     REQUESTED.store(true, Relaxed);
 }
 
-/// Whether someone asked to stop.
+/// Returns whether a stop was requested.
 pub fn requested() -> bool {
     REQUESTED.load(Relaxed)
 }
 
-/// Whether someone asked to stop longer than this ago: what was to end by itself has had its chance.
+/// Returns whether a stop was requested more than `grace` ago, so that work has had time to end by itself.
 pub fn is_overdue(grace: Duration) -> bool {
     requested() && REQUESTED_AT.get().is_some_and(|at| at.elapsed() > grace)
 }
 
-/// Waits for a message, but no longer than `limit`, nor than `grace` once someone has asked to stop.
+/// Waits for a message for at most `limit`, and for at most `grace` after a stop was requested.
 pub fn receive<T>(from: &Receiver<T>, limit: Duration, grace: Duration) -> Result<T, RecvTimeoutError> {
     let started = Instant::now();
     loop {
@@ -98,7 +98,7 @@ mod tests {
 
     use super::*;
 
-    /// Says that this test was started by itself.
+    /// The environment variable that is set when this test re-executes itself.
     const STARTED: &str = "CONSENSUS_BENCH_TEST_HANG_UP";
 
     #[test]
@@ -114,7 +114,7 @@ mod tests {
             assert!(has("SigCgt:", SIGTERM));
             return;
         }
-        // As `nohup` starts programs.
+        // Ignores `SIGHUP` as `nohup` does.
         let script =
             "trap '' HUP; exec \"$0\" --exact interrupt::tests::what_was_ignored_at_the_start_stays_ignored";
         let mut again = Command::new("sh");

@@ -1,6 +1,6 @@
-//! What runs while requests are timed: the load generator, its clocks and counts.
+//! The code that runs while requests are timed: the load generator, its clocks and its counters.
 //!
-//! It is a crate of its own so that it alone is built with all optimisations.
+//! It is a separate crate so that only this code is built with full optimisation.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 

@@ -1,21 +1,22 @@
-//! The two ways in which clients send requests. Released types and files that say the same convert to and from this one.
+//! The two ways in which clients send requests. Equivalent released types and file formats convert to and from
+//! `LoadKind`.
 
-/// When clients send their requests.
+/// The way in which clients send their requests.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum LoadKind {
-    /// This many clients, each with one request in flight.
+    /// A fixed number of clients, each with one request in flight.
     Closed {
-        /// How many.
+        /// The number of clients.
         clients: usize,
     },
-    /// So many requests per second, whatever is answered.
+    /// A fixed request rate, independent of the answers.
     Open {
-        /// How many.
+        /// The rate in requests per second.
         rate_per_s: f64,
     },
 }
 
-/// A load as tables and messages name it: `64 clients`, or `500 requests/s`.
+/// Formats a load for tables and messages: `64 clients` or `500 requests/s`.
 pub fn in_words(load: LoadKind) -> String {
     match load {
         LoadKind::Closed { clients: 1 } => "1 client".into(),

@@ -1,9 +1,9 @@
-//! A protocol that does nothing. Its response time and CPU time are the instrument's own, and are part of every other
-//! row: the generator, the hand-over to the cluster's thread, the driver and the application. It is in this crate
-//! because its driver has to be optimised like those of the protocols.
+//! A protocol that does nothing. Its response time and CPU time are the harness's overhead, which every other row
+//! includes: the generator, the hand-over to the cluster's thread, the driver and the application. It is in this crate
+//! because its driver must be optimised like those of the protocols.
 //!
-//! Where a scenario has sockets or a log, it uses them as little as a replicated commit can: one round trip to a second
-//! replica, and one flush beside it.
+//! If a scenario has sockets or a log, it makes the minimum use of them that a replicated commit needs: one round trip
+//! to a second replica, and one concurrent flush.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,7 +22,8 @@ pub const NO_OP: &str = "no-op";
 const LEADER: ReplicaId = ReplicaId(0);
 const FOLLOWER: ReplicaId = ReplicaId(1);
 
-/// One replica that applies each command at once, or two over sockets, whatever size a scenario asks for.
+/// The protocol that does nothing. Regardless of the scenario's cluster size, it has one replica that applies each
+/// command immediately, or two replicas if the network uses sockets.
 pub struct NoOp;
 
 #[async_trait]
@@ -48,7 +49,7 @@ impl Protocol for NoOp {
     }
 }
 
-/// The replica. Its numbers count commands since the launch.
+/// The no-op replica. Its counters count commands since the launch.
 #[derive(Default)]
 struct Floor {
     has_socket: bool,

@@ -1,11 +1,11 @@
-//! Sleeps until exact instants. On Linux by an absolute `clock_nanosleep` with a timer slack of
-//! 1 ns, elsewhere by the standard library's sleep, which is coarser.
+//! Sleeps until exact instants. Linux uses an absolute `clock_nanosleep` with a timer slack of 1 ns. Other systems use
+//! the standard library's sleep, which is coarser.
 //!
-//! A pacer never spins; a load may [do that](crate::spin) just before a request.
+//! A pacer never spins, but a load may [spin](crate::spin) just before a request.
 
 use std::time::{Duration, Instant};
 
-/// The sleeping side of a load generator; belongs to the thread that made it.
+/// The clock and timer of a load generator. It belongs to the thread that created it.
 #[derive(Clone, Debug)]
 pub struct Pacer {
     epoch: Instant,
@@ -14,7 +14,7 @@ pub struct Pacer {
 }
 
 impl Pacer {
-    /// A pacer whose offsets count from now. Makes this thread's timers fine.
+    /// Creates a pacer whose offsets count from now, and minimises this thread's timer slack.
     pub fn start() -> Self {
         make_timers_fine();
         #[cfg(target_os = "linux")]
@@ -26,23 +26,23 @@ impl Pacer {
         Pacer { epoch: Instant::now() }
     }
 
-    /// The same epoch for the thread that calls, whose timers become fine too.
+    /// Returns a pacer with the same epoch for the calling thread, and minimises that thread's timer slack.
     pub fn on_this_thread(&self) -> Self {
         make_timers_fine();
         self.clone()
     }
 
-    /// The instant that offsets count from.
+    /// Returns the instant from which offsets count.
     pub fn epoch(&self) -> Instant {
         self.epoch
     }
 
-    /// Nanoseconds since the epoch.
+    /// Returns the nanoseconds since the epoch.
     pub fn now_ns(&self) -> u64 {
         self.epoch.elapsed().as_nanos() as u64
     }
 
-    /// Returns at `offset_ns` after the epoch, or at once when that is past.
+    /// Sleeps until `offset_ns` after the epoch. Returns immediately if that time has passed.
     pub fn sleep_until(&self, offset_ns: u64) {
         if offset_ns <= self.now_ns() {
             return;
@@ -55,7 +55,7 @@ impl Pacer {
         let due = self.epoch_on_monotonic + Duration::from_nanos(offset_ns);
         let due =
             rustix::time::Timespec { tv_sec: due.as_secs() as i64, tv_nsec: i64::from(due.subsec_nanos()) };
-        // A signal ends the sleep early; sleeping on to the same instant costs nothing.
+        // A signal ends the sleep early, so sleep again until the same absolute time.
         while rustix::thread::clock_nanosleep_absolute(rustix::thread::ClockId::Monotonic, &due)
             == Err(rustix::io::Errno::INTR)
         {}
@@ -74,8 +74,8 @@ fn monotonic() -> Duration {
     Duration::new(now.tv_sec as u64, now.tv_nsec as u32)
 }
 
-/// One instant on both clocks. This thread may lose its core between two readings, for milliseconds on a busy machine:
-/// of a few tries the quickest counts, and of its readings the later one, so that no sleep ends early.
+/// Returns the same instant on both clocks. On a busy machine the thread may lose its core for milliseconds between two
+/// readings, so the fastest of a few tries is used. Its later reading is returned, so that no sleep ends early.
 #[cfg(target_os = "linux")]
 fn one_instant(mut read: impl FnMut() -> (Duration, Instant, Duration)) -> (Instant, Duration) {
     const TRIES: usize = 10;
@@ -90,7 +90,7 @@ fn one_instant(mut read: impl FnMut() -> (Duration, Instant, Duration)) -> (Inst
 }
 
 fn make_timers_fine() {
-    // Refused only by seccomp; then sleeps are 50 µs coarser and lateness shows it.
+    // Only seccomp refuses this call. Sleeps are then 50 µs coarser, which shows in the generator's lateness.
     #[cfg(target_os = "linux")]
     rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1)).ok();
 }
@@ -100,13 +100,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thread_that_lost_its_core_between_two_clocks_reads_them_again() {
+    fn epoch_uses_the_least_interrupted_clock_reading() {
         let start = Instant::now();
         let micros = Duration::from_micros;
         let mut readings = 0;
         let (epoch, on_monotonic) = one_instant(|| {
             readings += 1;
-            // All but the third are cut in two by 5 ms, before or after the instant.
+            // Every try except the third is interrupted for 5 ms, before or after reading the `Instant`.
             let at = micros(10_000 * readings);
             match readings {
                 3 => (at, start + at + micros(1), at + micros(2)),

@@ -1,4 +1,4 @@
-//! Phases of an open loop, as scenarios have them.
+//! The phases of an open loop, as scenarios define them.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -51,7 +51,7 @@ pub enum PhaseKind {
 }
 
 impl PhaseKind {
-    /// The name in tables and file names.
+    /// Returns the name used in tables and file names.
     pub fn name(self) -> &'static str {
         match self {
             PhaseKind::WarmUp => "warm_up",
@@ -76,7 +76,7 @@ pub struct Ramp {
 }
 
 impl Phase {
-    /// A phase of this many requests lasts as long as these take.
+    /// Derives the duration from the request count and the rate, if the phase has a count but no duration.
     pub fn settle_duration(&mut self) {
         if let (Some(requests), true) = (self.requests, self.duration_s == 0.0) {
             self.duration_s = requests as f64 / self.rate_per_s;

@@ -1,7 +1,7 @@
-//! What a run is doing right now: one live line on a terminal, one plain line elsewhere.
+//! Progress reporting: a live line on a terminal, and one plain line otherwise.
 //!
-//! The load's thread only leaves its numbers here; a thread of the line draws them, so that a slow
-//! terminal delays no request.
+//! The generator thread only stores its numbers here. A separate thread draws them, so that a slow terminal delays no
+//! request.
 
 use std::io::IsTerminal;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -17,14 +17,14 @@ use serde::{Deserialize, Serialize};
 use crate::quantity;
 use crate::recorder::Recorder;
 
-/// How often the line is drawn.
+/// The interval at which the line is redrawn.
 const DRAW_EVERY: Duration = Duration::from_millis(200);
 
-/// Where a measurement reports its progress. Clones share it.
+/// The handle through which a measurement reports its progress. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
     state: Arc<Mutex<State>>,
-    /// Whether phases have names that say more than those of the load.
+    /// Whether the current step's name is kept instead of the less informative names of the load's phases.
     keeps_step: bool,
 }
 
@@ -34,47 +34,47 @@ struct State {
     seen: Seen,
 }
 
-/// What is known of a measurement while it runs.
+/// A snapshot of a running measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Seen {
-    /// What it does.
+    /// The name of the current phase or step.
     pub phase: String,
-    /// What the last interval came to; none before the first.
+    /// The results of the last interval, or `None` before the first.
     pub last: Option<LastInterval>,
-    /// Requests acknowledged so far.
+    /// The number of requests acknowledged so far.
     pub succeeded: u64,
-    /// Requests that failed so far.
+    /// The number of requests that have failed so far.
     pub failed: u64,
-    /// Who leads, where someone does.
+    /// The current leader, if any.
     pub leader: Option<ReplicaId>,
 }
 
-/// What an interval came to.
+/// The results of the most recent interval.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct LastInterval {
-    /// Requests per second that were to be sent.
+    /// The offered rate in requests per second.
     pub offered_per_s: f64,
-    /// Requests per second that were acknowledged.
+    /// The rate of acknowledged requests per second.
     pub achieved_per_s: f64,
-    /// Median response time.
+    /// The median response time.
     pub p50_ns: u64,
-    /// Its 99th percentile.
+    /// The 99th percentile of the response time.
     pub p99_ns: u64,
 }
 
-/// Measurements that run, by their names.
+/// The running measurements with their names.
 static RUNNING: Mutex<Vec<(String, Progress)>> = Mutex::new(Vec::new());
 
 fn running() -> MutexGuard<'static, Vec<(String, Progress)>> {
     locked(&RUNNING)
 }
 
-/// What is known of all measurements that run now, each with its name.
+/// Returns the name and a snapshot of every running measurement.
 pub fn now() -> Vec<(String, Seen)> {
     running().iter().map(|(id, progress)| (id.clone(), progress.seen())).collect()
 }
 
-/// Keeps a measurement among those that run [now] until it is dropped.
+/// A guard that keeps a measurement in the list that [now] returns, until it is dropped.
 #[derive(Debug)]
 pub struct Listed(Progress);
 
@@ -85,35 +85,35 @@ impl Drop for Listed {
 }
 
 impl Progress {
-    /// Shows the measurement under this name to those who ask what runs [now].
+    /// Adds the measurement to the list that [now] returns, under the name `id`.
     pub fn listed_as(&self, id: &str) -> Listed {
         running().push((id.into(), self.clone()));
         Listed(self.clone())
     }
 
-    /// What is known so far.
+    /// Returns a snapshot of the progress.
     pub fn seen(&self) -> Seen {
         self.state().seen.clone()
     }
 
-    /// Takes over what the process that measures knows.
+    /// Replaces the snapshot with one from the measuring process.
     pub fn take_over(&self, seen: Seen) {
         self.state().seen = seen;
     }
 
-    /// The same for a load whose phases are not worth a name: it goes on under what was said last.
+    /// Returns a handle that ignores the names of the load's phases and keeps showing the current step.
     pub fn of_load(&self) -> Progress {
         Progress { keeps_step: true, ..self.clone() }
     }
 
-    /// A phase begins that is to last so long.
+    /// Begins a phase with a known duration.
     pub fn phase(&self, name: &str, lasts: Duration) {
         if !self.keeps_step {
             self.begin(name, Some(Instant::now() + lasts));
         }
     }
 
-    /// Something begins whose end is not known.
+    /// Begins a step of unknown duration.
     pub fn step(&self, name: &str) {
         self.begin(name, None);
     }
@@ -123,12 +123,12 @@ impl Progress {
         (state.seen.phase, state.ends, state.seen.last) = (name.into(), ends, None);
     }
 
-    /// Who leads now.
+    /// Records the current leader.
     pub fn led_by(&self, leader: Option<ReplicaId>) {
         self.state().seen.leader = leader;
     }
 
-    /// What the last interval came to.
+    /// Records the results of an interval.
     pub fn interval(&self, offered_per_s: f64, recorder: &Recorder, duration_ns: u64) {
         let achieved_per_s = recorder.succeeded as f64 * 1e9 / duration_ns.max(1) as f64;
         let [p50_ns, p99_ns] = [0.5, 0.99].map(|quantile| recorder.response.value_at_quantile(quantile));
@@ -158,17 +158,17 @@ impl Progress {
     }
 }
 
-/// How much a run says while it goes on.
+/// The amount of output during a run.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Verbosity {
-    /// A live line on a terminal, otherwise a line at each start.
+    /// A live line on a terminal, and otherwise one line when each measurement starts.
     #[default]
     Normal,
-    /// Nothing but failures.
+    /// Only failures are printed.
     Quiet,
 }
 
-/// The line of one measurement; it goes when it is dropped.
+/// The progress line of one measurement. It is cleared when dropped.
 #[derive(Debug)]
 pub struct Line {
     done: Arc<AtomicBool>,
@@ -189,7 +189,7 @@ impl Line {
             }
             Verbosity::Normal => {
                 let (id, progress, done) = (id.to_string(), progress.clone(), done.clone());
-                // Without a thread there is no line, and the run is as good.
+                // If the thread cannot be spawned, the run continues without a progress line.
                 std::thread::Builder::new()
                     .name("progress".into())
                     .spawn(move || draw(id, &progress, &done))
@@ -229,7 +229,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_text_tells_phase_time_left_rates_and_p99() {
+    fn text_shows_phase_time_left_rates_and_p99() {
         let progress = Progress::default();
         progress.phase("steady", Duration::from_secs(3_600));
         assert!(

@@ -1,44 +1,44 @@
-//! Numbers as people read them: three significant digits, a unit that fits, and the ends of an
-//! interval in the same unit.
+//! Formats numbers for display, with three significant digits and a suitable unit. An interval's bounds use the same
+//! unit.
 
-/// Factors of a time in nanoseconds, smallest first.
+/// The scale factors and suffixes for a time in nanoseconds, smallest first.
 const TIMES: [(f64, &str); 4] = [(1.0, " ns"), (1e3, " µs"), (1e6, " ms"), (1e9, " s")];
 
-/// Factors of a number of bytes, smallest first.
+/// The scale factors and suffixes for a number of bytes, smallest first.
 const BYTES: [(f64, &str); 5] = [(1.0, " B"), (1e3, " kB"), (1e6, " MB"), (1e9, " GB"), (1e12, " TB")];
 
-/// Factors of a count, smallest first.
+/// The scale factors and suffixes for a count, smallest first.
 const COUNTS: [(f64, &str); 4] = [(1.0, ""), (1e3, "k"), (1e6, "M"), (1e9, "G")];
 
-/// What a cell shows where there is no number.
+/// The text of a cell that has no number.
 pub const NOTHING: &str = "-";
 
-/// A number with three significant digits: `1.23k`.
+/// Formats a number with three significant digits: `1.23k`.
 pub fn count(value: f64) -> String {
     scaled(value, &COUNTS)
 }
 
-/// How many there are of something: `1 result`, `2 results`.
+/// Formats a count with its noun: `1 result`, `2 results`.
 pub fn counted(count: usize, what: &str) -> String {
     if count == 1 { format!("1 {what}") } else { format!("{count} {what}s") }
 }
 
-/// A number in the unit of its metric, whatever fits: `12.3 µs`, `24.0k/s`, `390 B`.
+/// Formats a number in its metric's unit, suitably scaled: `12.3 µs`, `24.0k/s`, `390 B`.
 pub fn in_unit(value: f64, unit: &str) -> String {
     match unit {
         "ns" => scaled(value, &TIMES),
         "1/s" => format!("{}/s", count(value)),
         "bytes" => scaled(value, &BYTES),
         "bytes/s" => format!("{}/s", scaled(value, &BYTES)),
-        // Ratios and counts per commit need no unit: their names say what they are.
+        // Ratios and counts per commit need no unit, because the metric's name explains them.
         "" | "1" => count(value),
         other => format!("{} {other}", count(value)),
     }
 }
 
-/// A share as `99.99 %`. It is cut and not rounded: 100 % means that nothing failed.
+/// Formats a share as `99.99 %`. It is truncated rather than rounded, so 100 % means that nothing failed.
 pub fn share(value: f64) -> String {
-    // The little more keeps 0.57, which has no exact binary form, from becoming 56.99 %.
+    // The epsilon keeps 0.57, which has no exact binary form, from becoming 56.99 %.
     let cut = (value * 1e4 + 1e-6).floor();
     let hundredths = if value < 1.0 { cut.min(9_999.0) } else { cut };
     if value > 0.0 && hundredths < 1.0 {
@@ -50,8 +50,8 @@ pub fn share(value: f64) -> String {
     }
 }
 
-/// The ends of an interval, to stand behind its value: `356` and `546` behind `451 ms`. They have units only where
-/// one differs from the value's. None when both round to the value.
+/// Formats an interval's bounds for display after its value: `356` and `546` after `451 ms`. The bounds have units only
+/// if one differs from the value's unit. Returns `None` if both bounds round to the value.
 pub fn ends_as(text: impl Fn(f64) -> String, value: f64, ends: [f64; 2]) -> Option<[String; 2]> {
     let is_digit = |letter: char| letter.is_ascii_digit() || ".-<".contains(letter);
     let value = text(value);
@@ -69,17 +69,17 @@ pub fn ends_as(text: impl Fn(f64) -> String, value: f64, ends: [f64; 2]) -> Opti
     Some(bare(&ends[0]).zip(bare(&ends[1])).map_or(ends, <[String; 2]>::from))
 }
 
-/// A 95 % interval, to stand behind its value: `[356, 546]`. None when both ends round to the value.
+/// Formats a 95 % interval for display after its value: `[356, 546]`. Returns `None` if both bounds round to the value.
 pub fn interval(value: f64, lower: f64, upper: f64, unit: &str) -> Option<String> {
     ends_as(|value| in_unit(value, unit), value, [lower, upper])
         .map(|[lower, upper]| format!("[{lower}, {upper}]"))
 }
 
-/// An interval in per cent of its value: `±4.0 %`, or `-8 +41 %` when one side is more than twice
-/// the other; ± gives the wider side. None when the value is not a measure for it.
+/// Formats an interval in per cent of its value: `±4.0 %` for the wider side, or `-8 +41 %` if one side is more than
+/// twice as wide as the other. Returns `None` if the value is not positive, or the bounds are reversed or not finite.
 pub fn spread(value: f64, lower: f64, upper: f64) -> Option<String> {
     let (below, above) = ((value - lower) / value, (upper - value) / value);
-    // Written so that what is not a number is none either.
+    // The comparisons are written so that NaN also gives `None`.
     let is_measure = value > 0.0 && upper >= lower && (upper - lower).is_finite();
     if !is_measure {
         return None;
@@ -88,18 +88,18 @@ pub fn spread(value: f64, lower: f64, upper: f64) -> Option<String> {
     Some(if narrow >= 0.0 && narrow * 2.0 >= wide {
         format!("±{} %", percent(wide))
     } else {
-        // With their signs: the bootstrap may leave the estimate outside.
+        // The signs are explicit, because a bootstrap interval may exclude the estimate.
         format!("{:+.0} {:+.0} %", -below * 100.0, above * 100.0)
     })
 }
 
-/// A relative change with its sign: `+1.6 %`.
+/// Formats a relative change with its sign: `+1.6 %`.
 pub fn change(value: f64) -> String {
     let sign = if value < 0.0 { '-' } else { '+' };
     format!("{sign}{} %", percent(value.abs()))
 }
 
-/// Per cent without the sign and the word: two digits are all that an interval is good for.
+/// Formats a percentage without sign or `%`. Two digits are all the precision that an interval has.
 fn percent(value: f64) -> String {
     match value * 100.0 {
         0.0 => "0".into(),
@@ -111,7 +111,7 @@ fn percent(value: f64) -> String {
 
 fn scaled(value: f64, factors: &[(f64, &str)]) -> String {
     let size = value.abs();
-    // From 999.5 on three digits round up to a thousand, which the next factor says better.
+    // From 999.5 upwards, three digits round to 1000, so the next factor is used.
     let fits = |(factor, _): &&(f64, &str)| size / factor < 999.5;
     let Some((factor, suffix)) = factors.iter().find(fits).or(factors.last()) else {
         return NOTHING.into();
@@ -134,7 +134,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn three_digits_and_the_unit_that_fits() {
+    fn formats_three_digits_with_a_suitable_unit() {
         for (value, unit, expected) in [
             (0.0, "ns", "0 ns"),
             (12.0, "ns", "12.0 ns"),
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_share_is_only_whole_when_it_is() {
+    fn share_is_never_rounded_to_100_or_0_percent() {
         for (value, expected) in [
             (1.0, "100 %"),
             (0.999_999, "99.99 %"),
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn ends_have_a_unit_only_where_it_differs() {
+    fn interval_bounds_show_a_unit_only_if_it_differs() {
         for (value, lower, upper, unit, expected) in [
             (451e6, 356e6, 546e6, "ns", Some("[356, 546]")),
             (951e6, 856e6, 1.2e9, "ns", Some("[856 ms, 1.20 s]")),

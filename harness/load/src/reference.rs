@@ -1,7 +1,7 @@
-//! A protocol whose CPU time, response times, memory and outage are planted by its settings. It runs through the same
-//! driver, load and statistics as any library, so the instrument can be checked against known answers.
+//! A protocol whose CPU time, response times, memory and outage are planted, that is, fixed by its settings. It runs
+//! through the same driver, load and statistics as any library, so the harness can be checked against known answers.
 //!
-//! It is no consensus protocol: its replicas share their log and their view in memory, and send no messages.
+//! It is not a consensus protocol: its replicas share their log and their view in memory, and send no messages.
 
 mod replica;
 
@@ -16,42 +16,42 @@ use replica::{Planted, ReferenceReplica};
 /// The name of the protocol with planted properties.
 pub const REFERENCE: &str = "reference";
 
-/// CPU time per command.
+/// The CPU time per command.
 pub const WORK: Tunable = Tunable::logarithmic("work_us", (0.0, 1e4), 0.0)
     .about("CPU time that the leader spends on each command, in real time");
-/// Response time of most commands.
+/// The response time of ordinary commands.
 pub const DELAY: Tunable =
     Tunable::logarithmic("delay_us", (0.0, 5e5), 0.0).about("how long a command is held back");
-/// Response time of the others.
+/// The response time of commands in the tail.
 pub const TAIL: Tunable = Tunable::logarithmic("tail_us", (0.0, 5e5), 0.0)
     .about("how long a command of the tail is held back instead");
-/// How many those are.
+/// The percentage of commands in the tail.
 pub const TAIL_SHARE: Tunable =
     Tunable::linear("tail_percent", (0.0, 100.0), 0.0).about("the share of commands that are in the tail");
-/// Memory per command.
+/// The memory retained per command.
 pub const KEPT: Tunable = Tunable::logarithmic("kept_bytes", (0.0, 65_536.0), 0.0)
     .about("memory that the leader keeps of each command");
-/// The outage.
+/// The length of the outage after the leader's crash.
 pub const SILENCE: Tunable = Tunable::logarithmic("silence_ms", (0.0, 5_000.0), 0.0)
     .about("how long nothing is committed after the leader's crash");
-/// How the outage recurs.
+/// The period with which the outage recurs.
 pub const SILENCE_PERIOD: Tunable = Tunable::logarithmic("silence_period_ms", (0.0, 10_000.0), 0.0)
     .about("the time after which the silence begins again while the former leader is down; 0 for never");
 
-/// A pause.
+/// The length of the leader's periodic pause.
 pub const PAUSE: Tunable = Tunable::logarithmic("pause_ms", (0.0, 5_000.0), 0.0)
     .about("CPU time that the leader spends once in every 100,000 commands, on either clock");
-/// The commands between two pauses.
+/// The number of commands between two pauses.
 pub const PAUSE_EVERY: u64 = 100_000;
-/// Ageing.
+/// The growth of the CPU time per command with age.
 pub const AGEING: Tunable = Tunable::linear("ageing_percent", (0.0, 10_000.0), 0.0)
     .about("growth of work_us after 200,000 commands; unless it is 0, the work is done in virtual time too");
-/// The commands after which the work has grown.
+/// The number of commands after which the CPU time per command grows.
 pub const OLD_AFTER: u64 = 200_000;
-/// Memory that settles.
+/// The number of commands after which memory stops growing.
 pub const KEPT_COMMANDS: Tunable = Tunable::logarithmic("kept_commands", (0.0, 1e9), 0.0)
     .about("the number of commands after which the leader keeps no more; 0 for no limit");
-/// Flushes in sequence.
+/// The number of sequential flushes that a command waits for.
 pub const FLUSHES: Tunable = Tunable::linear("flushes", (0.0, 10.0), 0.0)
     .about("flushes of the leader's log that a command waits for, one after the other");
 

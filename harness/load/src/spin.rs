@@ -1,6 +1,6 @@
-//! Spinning before a request is due. A thread that sleeps takes tens of microseconds to wake up, first the generator's and
-//! then the cluster's, and both delays would count as the protocol's response time. So both threads are woken early, and
-//! spin until the request is handed over. The CPU time of the spinning is counted apart.
+//! Spins before a request is due. A sleeping thread takes tens of microseconds to wake up. The generator's thread and
+//! then the cluster's thread would each add this delay to the protocol's response time. Both threads are therefore
+//! woken early, and spin until the request is handed over. The CPU time of spinning is counted separately.
 
 use std::hint::spin_loop;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
@@ -15,26 +15,28 @@ use crate::machine::quota::CpuQuota;
 use crate::machine::{CpuTimes, idle_cores, thread_cpu_ns};
 use crate::pacer::Pacer;
 
-/// `0` makes generator and cluster sleep until a request is due, and `1` makes them spin on a busy machine too.
+/// The environment variable that overrides spinning. `0` makes the generator and the cluster sleep until a request is
+/// due, and `1` makes them spin even on a busy machine.
 pub const SPIN_VARIABLE: &str = "CONSENSUS_BENCH_SPIN";
-/// Above this rate the gaps between requests are too short for threads to fall asleep deeply, and spinning would fill them.
+/// The highest rate at which threads spin. At higher rates the gaps between requests are too short for deep sleep, and
+/// spinning would fill them.
 pub const SPINS_UP_TO_PER_S: f64 = 5_000.0;
 
-/// How long before a request the generator wakes up: enough for both threads to wake up, one after the other.
+/// The time by which the generator wakes up early. It is enough for both threads to wake up in sequence.
 const LEAD_NS: u64 = 200_000;
-/// Reading the CPU clock takes less than this, so it is not read when a request is due sooner.
+/// The CPU clock is not read if a request is due sooner than this. A reading takes less time than this.
 const LAST_READING_NS: u64 = 2_000;
-/// The cluster's thread checks this many times for the request between two readings of its CPU clock.
+/// The number of times that the cluster's thread checks for the request between two readings of its CPU clock.
 const CHECKS_PER_READING: usize = 128;
-/// If these checks take longer than this, the thread has lost its core meanwhile.
+/// If one batch of checks takes longer than this, the thread has lost its core.
 const LONGEST_CHECKS: Duration = Duration::from_micros(15);
 
-/// Two cores count as free when this much of them is idle.
+/// The idle capacity, in cores, from which two cores count as free.
 const IDLE_CORES: f64 = 1.5;
 
-/// Whether this process spins: where two cores are free, unless [`SPIN_VARIABLE`] says otherwise. A scheduler makes a thread
-/// that spins wait behind other programs, which it would preempt if it slept. It is decided once, so that all rows of a
-/// run are measured alike.
+/// Returns whether this process spins. It does if two cores are free, unless [`SPIN_VARIABLE`] overrides that. On a
+/// busy machine a spinning thread would wait behind other programs, which a sleeping thread would preempt. The decision
+/// is made once, so that all rows of a run are measured alike.
 pub fn spins() -> bool {
     static SPINS: OnceLock<bool> = OnceLock::new();
     *SPINS.get_or_init(|| {
@@ -47,7 +49,7 @@ pub fn spins() -> bool {
     })
 }
 
-/// The spinning of one generator and its cluster.
+/// The shared state with which a generator and its cluster spin.
 #[derive(Debug, Default)]
 pub struct Spin {
     announced: Notify,
@@ -57,7 +59,8 @@ pub struct Spin {
 }
 
 impl Spin {
-    /// Prepares the runtime of a cluster in this process; none where this process [does not spin](spins).
+    /// Sets up spinning on the runtime of an in-process cluster, or returns `None` if this process [does not
+    /// spin](spins).
     pub fn beside(runtime: &Handle) -> Option<Arc<Spin>> {
         if !spins() {
             return None;
@@ -67,10 +70,10 @@ impl Spin {
         Some(spin)
     }
 
-    /// Keeps the cluster's thread awake from each announcement until the request is there.
+    /// Keeps the cluster's thread awake from each announcement until the request arrives.
     async fn await_requests(self: Arc<Self>) {
         let runtime = Handle::current().metrics();
-        // The generator's wake-up call to the runtime is a system call, for whose end nobody has to wait.
+        // Stop as soon as a task is queued, without waiting for the generator's wake-up system call to return.
         let waits = |_| {
             spin_loop();
             self.is_expected.load(Acquire) && runtime.global_queue_depth() == 0
@@ -78,7 +81,7 @@ impl Spin {
         loop {
             self.announced.notified().await;
             let (begin, mut spent, mut read_at) = (thread_cpu_ns().unwrap_or(0), 0, Instant::now());
-            // A generator that loses its core must not hold up the cluster.
+            // The spin is bounded, so that a generator that loses its core cannot block the cluster.
             while spent < LEAD_NS && (0..CHECKS_PER_READING).all(waits) {
                 (spent, read_at) = (thread_cpu_ns().map_or(LEAD_NS, |now| now - begin), Instant::now());
             }
@@ -88,7 +91,7 @@ impl Spin {
         }
     }
 
-    /// Returns when a request is due. The cluster's thread spins too if it `is_idle`; otherwise it has work to do.
+    /// Waits until a request is due. The cluster's thread also spins if it `is_idle`; otherwise it has work to do.
     pub(crate) fn until(&self, pacer: &Pacer, due_ns: u64, is_idle: impl FnOnce() -> bool) {
         pacer.sleep_until(due_ns.saturating_sub(LEAD_NS));
         if is_idle() {
@@ -104,12 +107,12 @@ impl Spin {
         self.generator_ns.fetch_add(spent, Relaxed);
     }
 
-    /// Lets the cluster's thread go on: the request is there.
+    /// Tells the cluster's thread to stop spinning, because the request has been handed over.
     pub(crate) fn handed_over(&self) {
         self.is_expected.store(false, Release);
     }
 
-    /// The CPU time of all spinning so far, with the generator's as the thread's.
+    /// Returns the CPU time of all spinning so far. The thread time is the generator's.
     pub fn spent(&self) -> CpuTimes {
         let thread_ns = self.generator_ns.load(Relaxed);
         CpuTimes { process_ns: thread_ns + self.cluster_ns.load(Relaxed), thread_ns }
@@ -121,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_request_is_never_early_and_one_that_does_not_come_does_not_block_the_cluster() {
+    fn spin_never_ends_early_and_never_blocks_the_cluster() {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let (spin, pacer) = (Arc::new(Spin::default()), Pacer::start());
         runtime.spawn(spin.clone().await_requests());

@@ -1,6 +1,6 @@
-//! What clients ask for. Every load of the harness takes its commands from one `Workload`, on both clocks.
+//! The commands that clients send. Every load takes its commands from a `Workload`, in real and in virtual time.
 //!
-//! A command's id decides whether it reads or writes, which key, and how large it is (see [`Operation`]). Generators,
+//! A command's id determines whether it reads or writes, its key and its size (see [`Operation`]). Generators,
 //! replicas, the clients of servers and the safety check therefore agree on a command without communicating.
 
 use protocol_core::{
@@ -9,7 +9,7 @@ use protocol_core::{
 
 use crate::safety::Registers;
 
-/// Every byte of a payload, unless a load has its own.
+/// The byte that fills a payload, unless a load has its own payload.
 const FILLER: u8 = 0x5A;
 
 /// The commands of a run: their payloads, and which of them read and write which keys.
@@ -17,14 +17,14 @@ const FILLER: u8 = 0x5A;
 pub struct Workload {
     payload: Vec<u8>,
     sizes: Sizes,
-    /// The sizes that replicas apply, which differ from those that are sent where the protocol cuts payloads itself.
+    /// The sizes that replicas apply. They differ from the sent sizes if the protocol truncates payloads itself.
     applied_sizes: Sizes,
     /// Whether clients may append a proof to their commands.
     may_be_sealed: bool,
     registers: Option<Registers>,
 }
 
-/// How much of the largest payload each command has.
+/// The rule for payload sizes: every command has the largest payload, or a part of it that depends on its id.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Sizes {
     Equal,
@@ -42,9 +42,9 @@ impl Sizes {
 }
 
 impl Workload {
-    /// The commands that these settings ask of a protocol.
+    /// Creates the workload that `settings` define for a protocol.
     pub fn of(protocol: &Descriptor, settings: &Settings, payload_bytes: usize) -> Workload {
-        // The clients of servers cut payloads by the same rule, also for programs that submit commands themselves.
+        // The clients of servers truncate payloads by the same rule, even for programs that submit commands themselves.
         let applied_sizes = if settings.get(&Operation::SIZES) != 0.0 { Sizes::Varied } else { Sizes::Equal };
         Workload {
             sizes: if protocol.lists(&Operation::SIZES) { Sizes::Equal } else { applied_sizes },
@@ -55,7 +55,7 @@ impl Workload {
         }
     }
 
-    /// Commands of one size, whose answers nobody checks.
+    /// Creates a workload whose commands have one size and whose answers are not checked.
     pub fn plain(payload_bytes: usize) -> Workload {
         Workload {
             payload: vec![FILLER; payload_bytes],
@@ -66,7 +66,7 @@ impl Workload {
         }
     }
 
-    /// The same commands with another payload.
+    /// Replaces the payload.
     pub fn with_payload(self, payload: &[u8]) -> Workload {
         Workload { payload: payload.into(), ..self }
     }
@@ -75,7 +75,7 @@ impl Workload {
         Workload { registers, ..self }
     }
 
-    /// The payload of the largest command.
+    /// Returns the payload of the largest command.
     pub fn payload(&self) -> &[u8] {
         &self.payload
     }
@@ -84,17 +84,18 @@ impl Workload {
         self.sizes
     }
 
-    /// Empty registers, which check what clients read; none where no command reads.
+    /// Returns empty registers for checking the clients' reads, or `None` if no command reads.
     pub fn registers(&self) -> Option<Registers> {
         self.registers.clone()
     }
 
-    /// The command with this id, in a buffer of its own.
+    /// Returns the command with this id, in its own buffer.
     pub fn command(&self, id: CommandId) -> Command {
         Command::new(id, self.sizes.payload_of(id, &self.payload))
     }
 
-    /// What a replica did wrong, if the [sample](AppliedLog::sample) of its log is not what the client sent.
+    /// Describes the violation if the [sample](AppliedLog::sample) of a replica's log differs from the payload that the
+    /// client sent.
     pub fn other_payload(&self, log: &AppliedLog) -> Option<String> {
         let (id, bytes, digest) = log.sample()?;
         let sent = self.applied_sizes.payload_of(id, &self.payload);
@@ -102,14 +103,14 @@ impl Workload {
         (!is_sealed && Command::new(id, sent).digest() != digest).then(|| not_sent(id, bytes, sent.len()))
     }
 
-    /// The same of a command that is at hand.
+    /// Describes the violation if the payload of `applied` differs from the payload that the client sent.
     pub fn other_payload_of(&self, applied: &Command) -> Option<String> {
         let (payload, sent) = (applied.payload(), self.applied_sizes.payload_of(applied.id(), &self.payload));
         let is_sent = payload == sent || self.may_be_sealed && payload.starts_with(sent);
         (!is_sent).then(|| not_sent(applied.id(), payload.len(), sent.len()))
     }
 
-    /// The same command in a shared buffer, for loads that send many.
+    /// Returns the command with this id in a shared buffer, for loads that send many commands.
     #[inline]
     pub fn command_from(&self, source: &mut CommandSource, id: CommandId) -> Command {
         source.command(id, self.sizes.payload_of(id, &self.payload))
@@ -130,7 +131,7 @@ mod tests {
 
     use super::*;
 
-    /// How many of 10,000 commands have each size of payload, from 0 to 4 bytes.
+    /// Counts how many of 10,000 commands have each payload size from 0 to 4 bytes.
     fn sizes(protocol: &Descriptor, flag: f64) -> [u32; 5] {
         let settings = Settings::checked([(Operation::SIZES.name.into(), flag)].into(), protocol).unwrap();
         let (workload, mut source) = (Workload::of(protocol, &settings, 4), CommandSource::default());
@@ -144,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn payloads_of_all_sizes_come_alike_and_are_cut_once() {
+    fn payload_sizes_are_uniform_and_truncated_only_once() {
         let library = Descriptor::new("toy", Family::Raft);
         let varied = sizes(&library, 1.0);
         assert!(varied.iter().all(|count| (1_900..2_100).contains(count)), "{varied:?}");

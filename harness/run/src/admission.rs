@@ -1,4 +1,4 @@
-//! From plans to the jobs that run: every protocol of a suite under every plan, checked before anything starts.
+//! Turns plans into jobs, one for every protocol of a suite under every plan, and checks them before anything starts.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -11,8 +11,8 @@ use crate::place::{is_program, is_server};
 use crate::run::needs::Needs;
 use crate::suite::{Registration, Suite, SuiteError, checked_job, job_of};
 
-/// Every protocol under every plan, plan by plan: at the plan's place, and in each way of reading where the plan reads.
-/// Sizes, payloads and settings that a protocol can't have are errors.
+/// Returns a job for every protocol under every plan, ordered by plan. Jobs use the plan's place, and a plan with reads
+/// gets a job for each read mode. A size, payload or setting that a protocol does not support is an error.
 pub fn jobs_of(suite: &Suite, plans: &[Plan], limits: Limits) -> Result<Vec<Job>, SuiteError> {
     let mut jobs = Vec::new();
     for plan in plans {
@@ -23,7 +23,8 @@ pub fn jobs_of(suite: &Suite, plans: &[Plan], limits: Limits) -> Result<Vec<Job>
     Ok(jobs)
 }
 
-/// The job that shows the instrument's floor beside the protocols of a suite; none where the plan has no such row.
+/// Returns the job that measures the instrument's floor beside a suite's protocols, or `None` if the plan has no such
+/// row.
 pub fn floor_of(suite: &Suite, plan: &Plan, limits: Limits) -> Option<Job> {
     let is_here = |one: &Registration| {
         !is_server(&*one.protocol) && !is_program(&*one.protocol) && one.place().is_none()
@@ -32,7 +33,8 @@ pub fn floor_of(suite: &Suite, plan: &Plan, limits: Limits) -> Option<Job> {
     suite.get(NO_OP).ok().filter(|_| is_wanted).map(|no_op| job_of(no_op, plan, limits))
 }
 
-/// Whether the instrument's floor is a row of this plan's table: under a constant load in this process.
+/// Returns whether the plan's table has a row for the instrument's floor, which requires a constant load in this
+/// process.
 fn has_floor(plan: &Plan) -> bool {
     let scenario = &plan.scenario;
     matches!(plan.work, Work::Load | Work::Latency | Work::Resources)
@@ -42,7 +44,7 @@ fn has_floor(plan: &Plan) -> bool {
         && plan.placement == Where::default()
 }
 
-/// The protocols of a suite as a plan runs them.
+/// Returns the suite adapted to a plan's place, reads and hosts.
 pub fn suite_for(suite: &Suite, plan: &Plan) -> Result<Suite, SuiteError> {
     let mut suite = plan.placement.place.map_or(Ok(suite.clone()), |place| suite.at(place))?;
     if let Some(percent) = plan.read_percent {
@@ -51,21 +53,21 @@ pub fn suite_for(suite: &Suite, plan: &Plan) -> Result<Suite, SuiteError> {
     Ok(suite.on_hosts(plan.placement.hosts.as_deref()))
 }
 
-/// Jobs, sorted into those that run and those that are refused.
+/// The jobs of a run, divided into admitted and refused jobs.
 #[derive(Default)]
 pub struct Admission {
     /// The jobs that run, each with its id.
     pub admitted: Vec<(String, Job)>,
-    /// The others, each with the reason.
+    /// The refused jobs, each with the reason.
     pub refused: Vec<Refused>,
     /// Whether a job was refused because it does not fit this machine.
     pub exceeds_machine: bool,
-    /// The least that all admitted jobs take.
+    /// The minimum resources that the admitted jobs need.
     pub needs: Needs,
 }
 
 impl Admission {
-    /// Checks jobs with their ids, whose logs would be in `folder`.
+    /// Checks jobs, given with their ids. `folder` is the folder that would hold their logs.
     pub fn of(jobs: impl IntoIterator<Item = (String, Job)>, folder: &Path) -> Admission {
         let mut admission = Admission::default();
         for (id, job) in jobs {
@@ -90,8 +92,8 @@ impl Admission {
         admission
     }
 
-    /// Only threads of this process can spin before a request. That would favour libraries over the other rows of their
-    /// table, so they sleep too where there are any.
+    /// Disables spinning in every scenario that has a job outside this process. Only threads of this process can spin
+    /// before a request, which would favour libraries over the other rows of their table.
     fn spin_alike(&mut self) {
         let elsewhere = self.admitted.iter().filter(|(_, job)| !job.is_in_this_process());
         let sleeping = BTreeSet::from_iter(elsewhere.map(|(_, job)| job.pair.scenario.name.clone()));
@@ -100,7 +102,7 @@ impl Admission {
         }
     }
 
-    /// What is refused and why: one line for all protocols of a scenario that have the same reason.
+    /// Describes the refusals, with one line for all protocols of a scenario that have the same reason.
     pub fn refusals(&self) -> Vec<String> {
         let mut lines = Vec::new();
         for of_scenario in self.refused.chunk_by(|a, b| a.scenario == b.scenario) {

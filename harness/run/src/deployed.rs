@@ -1,5 +1,5 @@
-//! A protocol whose simulated clusters run on the machines of a deployment. Whatever simulates a job's protocol, be it a
-//! scenario, the tuner or a trial of advice, then gets the same machines.
+//! Wraps a protocol so that its simulated clusters run on the machines of a deployment. Scenarios, the tuner and trials
+//! of advice then all simulate a job's protocol on the same machines.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use protocol_core::{
     Change, Costs, Descriptor, LaunchError, Protocol, Settings, Simulation, SimulationSpec, Timing,
 };
 
-/// Longer ones would give time-outs beyond those that a scenario may have.
+/// The longest assumed one-way delay. A longer delay would give timeouts above a scenario's limit.
 const LONGEST_ONE_WAY: Duration = Duration::from_secs(10);
 
-/// The protocol for work in virtual time, on the machines of a deployment if there is one.
+/// Returns the protocol to use in virtual time, placed on the machines of `deployment` if there is one.
 pub fn deployed(
     protocol: Arc<dyn Protocol>,
     deployment: Option<&Deployment>,
@@ -27,8 +27,9 @@ pub fn deployed(
     Arc::new(Deployed { protocol, deployment, topology })
 }
 
-/// Stretches the default time-outs of closed loops, so that a heartbeat may wait on its card for a copy of every open
-/// command to every peer. Otherwise the elections of an overloaded leader would be measured instead of its bandwidth.
+/// Lengthens the default timeouts of closed loops, so that a heartbeat can queue on its network card behind a copy of
+/// every open command for every peer. Otherwise the run would measure an overloaded leader's elections instead of its
+/// bandwidth.
 pub(crate) fn outlast_backlog(plan: &mut Plan) {
     let card = plan.deployment.as_ref().and_then(Deployment::card).filter(|_| plan.scenario.timing.is_none());
     let (Some(card), Work::Exact(exact)) = (card, &plan.work) else { return };
@@ -46,8 +47,8 @@ pub(crate) fn outlast_backlog(plan: &mut Plan) {
     }
 }
 
-/// What is added to the reason of a failure. Time-outs grow neither under faults nor for a topology's links, so a backlog may
-/// outlast them.
+/// Returns a hint to append to the reason for a failure. Timeouts are not lengthened for faults or for a topology's
+/// links, so a backlog may outlast them.
 pub(crate) fn hint_after_failure(deployment: Option<&Deployment>, work: &Work) -> &'static str {
     let has_limited_links =
         |name: &str| topology::resolve(name).is_ok_and(|topology| topology.bandwidth_bytes_per_s.is_some());
@@ -64,7 +65,7 @@ pub(crate) fn hint_after_failure(deployment: Option<&Deployment>, work: &Work) -
 struct Deployed {
     protocol: Arc<dyn Protocol>,
     deployment: Deployment,
-    /// A scenario that names regions of clients has only one.
+    /// The first topology. A scenario that names client regions has only one.
     topology: Option<Topology>,
 }
 
@@ -84,7 +85,8 @@ impl Deployed {
     }
 }
 
-/// A replica's steps run on one core. Only bytes and cryptography spread over more, and at best evenly.
+/// Scales the costs to a machine with `cores` cores. A replica's steps run on one core. Only the costs of bytes and
+/// cryptography are divided among the cores, at best evenly.
 fn on_cores(costs: Costs, cores: usize) -> Costs {
     let [byte_ns, sign_ns, verify_ns, mac_ns] =
         [costs.byte_ns, costs.sign_ns, costs.verify_ns, costs.mac_ns].map(|ns| ns / cores as f64);

@@ -1,16 +1,16 @@
-//! The search for the highest rate of gossip.
+//! Adapts the search for the highest sustainable rate to gossip protocols.
 
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::scenario::Target;
 
-/// Gossip spreads an update in rounds, so its target is this many milliseconds and not that of a commit.
+/// The p99 latency target for gossip. Gossip spreads an update in rounds, so the target for a commit does not apply.
 const GOSSIP_P99_MS: f64 = 1_000.0;
-/// Its search starts at no more than this rate,
+/// The maximum rate at which a search over gossip starts.
 const GOSSIP_START_PER_S: f64 = 200.0;
-/// and its probes last at least this many seconds, as answers must come within them.
+/// The minimum length of a probe in seconds, because answers must arrive within the probe.
 const GOSSIP_PROBE_S: f64 = 2.0;
 
-/// Gives a search over gossip a target and a load of its kind, unless the plan has a target of its own.
+/// Gives a search over gossip a suitable latency target and load, unless the plan sets its own latency target.
 pub(crate) fn suit_gossip(plan: &mut Plan) {
     let Work::Throughput(mut search) = plan.work else { return };
     let scenario = &mut plan.scenario;

@@ -1,5 +1,5 @@
-//! Histograms as an HdrHistogram interval log, the format that HdrHistogram's own tools read: one
-//! line per interval and histogram, distinguished by tags.
+//! Reads and writes HdrHistogram interval logs, the format of HdrHistogram's own tools. A log has one tagged line per
+//! interval and histogram.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
@@ -18,24 +18,24 @@ use thiserror::Error;
 
 use crate::measure::{GeneratorRecord, OF};
 
-/// Tags of the lines: what each histogram holds, in nanoseconds.
+/// The tags that identify the histograms in a log. All values are in nanoseconds.
 pub const TAGS: [&str; 3] = ["response", "service", "queue_delay"];
-/// One more, where control threads watched the machine: how late they woke up in the whole phase.
+/// The tag of the control threads' wake-up delays over the whole phase, if control threads watched the machine.
 pub const MACHINE_TAG: &str = "machine";
 
-/// The tag of a generator's own response times, where several send one load.
+/// Returns the tag of one generator's response times, for loads with several generators.
 pub fn tag_of(generator: &str) -> String {
     format!("{}{OF}{generator}", TAGS[0])
 }
 
-/// Why a log was not written.
+/// The reason why a log could not be read or written.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum LogError {
-    /// The system refused the file.
+    /// The file could not be written.
     #[error(transparent)]
     File(#[from] FileError),
-    /// The histograms have no encoding.
+    /// The histograms could not be encoded.
     #[error("{}: {reason}", path.display())]
     Encoding { path: PathBuf, reason: String },
     /// The file can't be read.
@@ -45,12 +45,12 @@ pub enum LogError {
     #[error("{}: not a histogram log: {reason}", path.display())]
     Malformed {
         path: PathBuf,
-        /// What is the matter, on one line.
+        /// The problem, in one line.
         reason: String,
     },
 }
 
-/// All histograms of a log that hold the same, as one; none when the log has none of this tag.
+/// Reads and merges all histograms with this tag, or returns `None` if the log has none.
 pub fn read(path: &Path, tag: &str) -> Result<Option<Histogram<u64>>, LogError> {
     let text = std::fs::read(path).map_err(|source| LogError::Unreadable { path: path.into(), source })?;
     let malformed = |reason: String| LogError::Malformed { path: path.into(), reason };
@@ -75,7 +75,7 @@ pub fn read(path: &Path, tag: &str) -> Result<Option<Histogram<u64>>, LogError> 
     Ok(all)
 }
 
-/// The same as the text that a line of a log ends with.
+/// Returns the merged histogram of `read` in the text encoding of a log line.
 pub fn read_encoded(path: &Path, tag: &str) -> Result<Option<String>, LogError> {
     let Some(histogram) = read(path, tag)? else { return Ok(None) };
     let mut bytes = Vec::new();
@@ -84,12 +84,12 @@ pub fn read_encoded(path: &Path, tag: &str) -> Result<Option<String>, LogError> 
     Ok(Some(STANDARD.encode(bytes)))
 }
 
-/// Writes one phase, whole or not at all. Times in the log are seconds since the run's start.
+/// Writes one phase atomically. Times in the log are seconds since the run's start.
 pub fn write(path: &Path, record: &PhaseRecord) -> Result<(), LogError> {
     write_with_machine(path, record, None, &[])
 }
 
-/// The same with how late control threads woke up, where there were some, and with each generator of several.
+/// Writes one phase, with the control threads' wake-up delays and each generator's response times, if any.
 pub(crate) fn write_with_machine(
     path: &Path,
     record: &PhaseRecord,
@@ -126,7 +126,7 @@ fn write_to(
     all.extend(record.tail.iter().map(|tail| (end, Duration::ZERO, tail)));
     for generator in generators {
         let tag = tag_of(&generator.name);
-        // What came after the last interval ended then.
+        // Histograms after the last interval are stamped with its end.
         let times = all.iter().map(|(start, duration, _)| (*start, *duration));
         let times = times.chain(std::iter::repeat((end, Duration::ZERO)));
         for (responses, (start, duration)) in generator.responses.iter().zip(times) {
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_log_is_an_error_of_one_line() {
+    fn invalid_log_gives_a_one_line_error() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("phase.hlog");
         assert!(read(&path, "response").unwrap_err().to_string().contains("can't be read"));

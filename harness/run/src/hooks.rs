@@ -1,4 +1,4 @@
-//! Commands of the user's around each protocol of a scenario.
+//! Hooks: the user's commands that run before and after each protocol of a scenario.
 
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -11,35 +11,35 @@ use thiserror::Error;
 
 use crate::run::Pair;
 
-/// How often a running command is looked at.
+/// The interval at which a running command is polled.
 const LOOK_EVERY: Duration = Duration::from_millis(5);
 
-/// Why a hook failed. Its output is in the message, because nothing else shows it.
+/// The reason why a hook failed. The message includes the hook's output, which is not shown anywhere else.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum HookError {
-    /// It could not be started, or its output not be kept.
+    /// The hook could not be started, or its output could not be captured.
     #[error("{when} hook `{command}`: {source}")]
     Io { when: &'static str, command: String, source: std::io::Error },
-    /// It ended with a failure.
+    /// The hook exited with a failure.
     #[error("{when} hook `{command}` ended with {status}{}", shown(output))]
     Failed {
         when: &'static str,
         command: String,
         status: ExitStatus,
-        /// What it printed, errors included.
+        /// The hook's standard output and standard error.
         output: String,
     },
-    /// It took too long and was killed.
+    /// The hook timed out and was killed.
     #[error("{when} hook `{command}` did not end within {limit:?} (hooks.timeout_s){}", shown(output))]
     TimedOut {
         when: &'static str,
         command: String,
         limit: Duration,
-        /// What it printed until then.
+        /// The hook's output until it was killed.
         output: String,
     },
-    /// Someone stopped the run while it was under way, and it was killed.
+    /// The run was interrupted, and the hook was killed.
     #[error("{when} hook `{command}` was killed: the run was interrupted")]
     Interrupted { when: &'static str, command: String },
 }
@@ -59,8 +59,7 @@ pub fn before(pair: &Pair, folder: &Path) -> Result<(), HookError> {
     })
 }
 
-/// Runs the commands after a pair whose results are in `results`; all of them, and the first failure
-/// is reported.
+/// Runs all commands after a pair whose results are in `results`, and returns the first failure.
 pub fn after(pair: &Pair, folder: &Path, results: &Path, result: &ScenarioResult) -> Result<(), HookError> {
     let hooks = &pair.scenario.hooks;
     let outcome = match &result.outcome {
@@ -94,7 +93,7 @@ fn run(
 ) -> Result<(), HookError> {
     let io = |source| HookError::Io { when, command: command.into(), source };
     let limit = Duration::from_secs_f64(hooks.timeout_s);
-    // Into a file and not a pipe: a command that leaves a child behind would keep a pipe open.
+    // Use a file, because a child process that outlives the command would keep a pipe open.
     let printed = tempfile::NamedTempFile::new().map_err(io)?;
     let output = || {
         // Output that can't be read back is shown as empty; the failure itself is always reported.
@@ -120,13 +119,13 @@ fn run(
     }
 }
 
-/// Ends a command and, where it has its own process group, all that it started.
+/// Kills a command and, if it has its own process group, all processes that it started.
 fn kill(child: &mut Child) {
     #[cfg(target_os = "linux")]
     if let Some(group) = rustix::process::Pid::from_raw(child.id() as i32) {
         rustix::process::kill_process_group(group, rustix::process::Signal::KILL).ok();
     }
-    // Either fails only when the command ended by itself meanwhile.
+    // These calls fail only if the command has already exited.
     child.kill().ok();
     child.wait().ok();
 }
@@ -143,7 +142,7 @@ fn shell(command: &str) -> Command {
     process
 }
 
-/// Waits for a command's end; none when it took too long, or the run was interrupted.
+/// Waits for a command to exit. Returns `None` after the timeout, or if the run was interrupted.
 fn wait(child: &mut Child, limit: Duration) -> std::io::Result<Option<ExitStatus>> {
     let deadline = Instant::now() + limit;
     loop {
@@ -169,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failing_command_is_told_with_what_it_printed() {
+    fn failing_command_is_reported_with_its_output() {
         assert!(run("pre", "exit 0", &hooks(60.0), |_| {}).is_ok());
         let reported = message("echo to stdout; echo to stderr >&2; exit 3", 60.0);
         for part in ["pre hook", "exit status: 3", "\n    to stdout", "\n    to stderr"] {
@@ -184,7 +183,7 @@ mod tests {
         let reported = message("sleep 600 & echo child $!; wait", 0.5);
         assert!(reported.contains("hooks.timeout_s"), "{reported}");
         let child: u32 = reported.rsplit("child ").next().and_then(|pid| pid.trim().parse().ok()).unwrap();
-        // Gone, or dead and not yet collected by the process that inherits orphans here.
+        // The child is gone, or is a zombie that has not been reaped yet.
         let dead = || match std::fs::read_to_string(format!("/proc/{child}/stat")) {
             Ok(stat) => stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with('Z')),
             Err(_) => true,

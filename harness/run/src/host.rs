@@ -1,7 +1,7 @@
-//! A cluster on its own thread and runtime, so that one that hangs can be left behind.
+//! Runs a cluster on its own thread and runtime, so that a cluster that hangs can be abandoned.
 //!
-//! The runtime has one thread. Several workers would wake each other for tiny batches, which is slower for state machines in
-//! memory.
+//! The runtime has one thread. Several workers would wake each other for tiny batches, which is slower for in-memory
+//! state machines.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -19,35 +19,34 @@ use tokio::sync::oneshot;
 use crate::resources::CLUSTER_THREAD;
 use consensus_bench_load::machine::thread_id;
 
-/// A cluster that may take longer to stop has something to see to.
+/// The usual time limit for stopping. A cluster that asks for longer has cleanup to do.
 const USUAL_STOP: Duration = Duration::from_secs(5);
-/// How long a cluster may take for anything after Ctrl-C, counted from then.
+/// The time that any cluster operation may still take after Ctrl-C.
 const GRACE: Duration = Duration::from_millis(1_300);
 
-/// Why a cluster did not do what it was asked.
+/// The reason why an operation on a cluster failed.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum HostError {
-    /// It did not start.
+    /// The cluster did not start.
     #[error(transparent)]
     Launch(#[from] LaunchError),
-    /// It gave no sign of life.
+    /// The operation did not end in time.
     #[error("{what} did not end within {limit:?}")]
     Hung {
         what: &'static str,
-        /// How long it was waited for.
+        /// The time limit.
         limit: Duration,
     },
-    /// It panicked; the message is on standard error.
+    /// The operation panicked. The panic message is on standard error.
     #[error("{what} panicked")]
     Panicked { what: &'static str },
-    /// The system gave no thread or runtime.
+    /// The thread or the runtime could not be created.
     #[error("the cluster's thread can't be started: {0}")]
     Thread(#[from] std::io::Error),
 }
 
-/// A running cluster with its thread. One current-thread runtime: for state machines in memory that
-/// is faster than several workers, which wake each other for tiny batches.
+/// A running cluster with its thread and its single-threaded runtime.
 pub struct Host {
     cluster: Arc<dyn Cluster>,
     runtime: Handle,
@@ -67,7 +66,7 @@ impl Host {
             keep_to_cores_of(Side::Cluster);
             tell_id.send(thread_id()).ok();
             runtime.block_on(async { quitting.await.ok() });
-            // Tasks that block must not block the end.
+            // Blocking tasks must not delay the shutdown.
             runtime.shutdown_background();
         })?;
         let launched =
@@ -82,17 +81,17 @@ impl Host {
         }
     }
 
-    /// The cluster.
+    /// Returns the cluster.
     pub fn cluster(&self) -> &Arc<dyn Cluster> {
         &self.cluster
     }
 
-    /// The runtime that the cluster lives on.
+    /// Returns the cluster's runtime.
     pub fn runtime(&self) -> &Handle {
         &self.runtime
     }
 
-    /// The kernel's number of the cluster's thread; none where it is not known.
+    /// Returns the kernel's id of the cluster's thread, if known.
     pub(crate) fn thread_id(&self) -> Option<i32> {
         self.thread_id
     }
@@ -112,13 +111,13 @@ impl Drop for Host {
     fn drop(&mut self) {
         let cluster = self.cluster.clone();
         let limit = self.cluster.slowest_stop();
-        // What has to be removed from a cluster of others is removed after Ctrl-C too.
+        // Cleanup in an external cluster must complete even after Ctrl-C.
         let grace = if limit > USUAL_STOP { limit } else { GRACE };
         let stopped = wait_for(&self.runtime, "stop", (limit, grace), async move { cluster.stop().await });
         if let Some(quit) = self.quit.take() {
             quit.send(()).ok();
         }
-        // A thread that hangs can't be joined; it is left behind, and the process goes on.
+        // A thread that hangs cannot be joined, so it is abandoned and the process continues.
         if let (Ok(()), Some(thread)) = (stopped, self.thread.take()) {
             thread.join().ok();
         }

@@ -1,9 +1,9 @@
-//! Runs of consensus-bench: hosts, load, faults, safety checks and what is measured.
+//! Runs the jobs of consensus-bench: hosts, load, faults, safety checks and metrics.
 //!
 //! This crate is not for direct use and may change in any way: programs use `consensus_bench`.
 
 mod admission;
-/// The one measured block, and the open loop. They are for the crates of the harness, and not exported to programs.
+/// Measured blocks and the open loop. They are for the crates of the harness, and not exported to programs.
 pub mod block {
     pub use crate::run::block::*;
     pub use crate::run::core_use::CoreUse;
@@ -24,7 +24,7 @@ pub mod job {
     pub use crate::run::needs::Needs;
     pub use crate::suite::job_of;
 }
-/// Long lives. They are for the crates of the harness, and not exported to programs.
+/// Long-life runs. They are for the crates of the harness, and not exported to programs.
 pub mod life {
     pub use crate::run::life::{Life, Pause, simulated_life};
 }

@@ -12,7 +12,7 @@ use crate::suite::Suite;
 
 const LARGEST_FILE_BYTES: u64 = 1 << 20;
 
-/// Reads and checks a manifest, and runs nothing. An error is one line without the file's name.
+/// Reads and validates a manifest without running anything. An error is one line without the file's name.
 pub fn read(path: &Path) -> Result<Located, String> {
     let file = path.metadata().map_err(|error| error.to_string())?;
     if !file.is_file() || file.len() > LARGEST_FILE_BYTES {
@@ -27,7 +27,7 @@ pub fn read(path: &Path) -> Result<Located, String> {
     Ok(Located { manifest, folder: path.parent().unwrap_or(&path).into() })
 }
 
-/// The suite together with these manifests, whose programs are built already.
+/// Returns the suite extended by these manifests, whose programs must already be built.
 pub fn added_to(suite: &Suite, manifests: &[NamedManifest]) -> Result<Suite, String> {
     let mut suite = suite.clone();
     for NamedManifest { name, typed, path } in manifests {

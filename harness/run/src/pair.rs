@@ -1,4 +1,4 @@
-//! What is run: a protocol under a scenario, with its settings and limits.
+//! The unit that is run: a protocol under a scenario, with its settings and limits.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use consensus_bench_data::plan::{Deployment, Where, Work};
 use consensus_bench_data::scenario::Scenario;
 use protocol_core::{Protocol, patient};
 
-/// What to run.
+/// A protocol paired with a scenario.
 #[derive(Clone)]
 pub struct Pair {
     /// The name under which the protocol runs.
@@ -17,14 +17,14 @@ pub struct Pair {
     pub protocol: Arc<dyn Protocol>,
     /// The scenario.
     pub scenario: Scenario,
-    /// Values for the protocol's tunables.
+    /// The values of the protocol's tunables.
     pub settings: BTreeMap<String, f64>,
-    /// How long to wait for it.
+    /// The time limits for the cluster.
     pub limits: Limits,
 }
 
 impl Pair {
-    /// How the pair is called: `scenario/protocol`.
+    /// Returns the pair's id: `scenario/protocol`.
     pub fn id(&self) -> String {
         format!("{}/{}", self.scenario.name, self.name)
     }
@@ -33,34 +33,34 @@ impl Pair {
 /// One protocol under one plan.
 #[derive(Clone)]
 pub struct Job {
-    /// The protocol with its settings, and the scenario with the sizes that the protocol can have.
+    /// The protocol with its settings, and the scenario with the cluster sizes that the protocol supports.
     pub pair: Pair,
-    /// What is done to its clusters. It changes only through [`Job::change_work`].
+    /// The work done on the job's clusters. It changes only through [`Job::change_work`].
     pub work: Work,
-    /// The machines that its protocol is simulated on, where the plan has any.
+    /// The machines on which the protocol is simulated, if the plan has any.
     pub deployment: Option<Deployment>,
-    /// Where its replicas and generators run.
+    /// The placement of the replicas and generators.
     pub placement: Where,
     /// Whether generator and cluster may spin just before each request of a low, constant load, instead of sleeping.
     pub may_spin: bool,
 }
 
 impl Job {
-    /// Changes the work, and with it what the scenario says of the work.
+    /// Changes the work, and updates the scenario to match.
     pub fn change_work(&mut self, change: impl FnOnce(&mut Work)) {
         change(&mut self.work);
         self.work.write_into(&mut self.pair.scenario);
     }
 }
 
-/// How long a cluster may go without a sign of life. By default longer on a [busy machine](patient).
+/// The time limits after which a cluster counts as hung. The defaults are longer on a [busy machine](patient).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// For the launch, and then for the first commit.
+    /// The limit for the launch, and then again for the first commit.
     pub start: Duration,
-    /// For replicas that are behind to catch up after the last request.
+    /// The limit for lagging replicas to catch up after the last request.
     pub settle: Duration,
-    /// For anything else, beyond the time that it should take, before it counts as hung.
+    /// The time that any other operation may take beyond its expected duration.
     pub grace: Duration,
 }
 
@@ -72,7 +72,7 @@ impl Default for Limits {
 }
 
 impl Limits {
-    /// The same, with time for replicas that take this long to start.
+    /// Raises the limits to at least `slowest`, for replicas that take that long to start.
     pub fn for_start_of(self, slowest: Duration) -> Self {
         let longer = |limit: Duration| limit.max(slowest);
         Limits { start: longer(self.start), settle: longer(self.settle), grace: longer(self.grace) }

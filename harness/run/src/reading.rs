@@ -1,32 +1,32 @@
-//! The ways in which a protocol answers reads, as settings.
+//! The read modes of a protocol, and the settings that select them.
 
 use std::collections::BTreeMap;
 
 use protocol_core::{Descriptor, Operation, Order, Protocol, Settings, Tunable};
 
-/// One way of answering reads.
+/// A read mode.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Reading {
-    /// What names of rows and metrics call it.
+    /// The mode's name in the names of rows and metrics.
     pub name: &'static str,
-    /// What asks for it.
+    /// The settings that select the mode.
     pub settings: BTreeMap<String, f64>,
 }
 
 impl Reading {
-    /// What a protocol is called that reads so: `raft-rs:lease`.
+    /// Returns the name of a protocol in this mode: `raft-rs:lease`.
     pub fn name_of(&self, protocol: &str) -> String {
         format!("{protocol}:{}", self.name)
     }
 
-    /// The settings that also have this share of commands read.
+    /// Returns the mode's settings with `percent` of the commands as reads.
     pub fn with_reads(&self, percent: f64) -> BTreeMap<String, f64> {
         let share = (Operation::READ_PERCENT.name.to_string(), percent);
         self.settings.clone().into_iter().chain([share]).collect()
     }
 }
 
-/// All that a protocol has, the usual one first; none when its commands only write.
+/// Returns a protocol's read modes, the default first. The list is empty if its commands only write.
 pub fn ways_of_reading(protocol: &Descriptor) -> Vec<Reading> {
     if protocol.order == Order::Set || !protocol.lists(&Operation::READ_PERCENT) {
         return Vec::new();
@@ -36,7 +36,7 @@ pub fn ways_of_reading(protocol: &Descriptor) -> Vec<Reading> {
     let others = [("lease", Operation::LEASE_READS), ("log", Operation::LOG_READS)];
     let others: Vec<_> = others.into_iter().filter(|(_, flag)| protocol.lists(flag)).collect();
     let names = [usual].into_iter().chain(others.iter().map(|(name, _)| *name));
-    // Each says no to the others, whatever was set before.
+    // Each mode switches the other modes off, regardless of earlier settings.
     let settings = |chosen| {
         let flag =
             |(name, flag): &(&str, Tunable)| (flag.name.to_string(), f64::from(u8::from(*name == chosen)));
@@ -45,8 +45,8 @@ pub fn ways_of_reading(protocol: &Descriptor) -> Vec<Reading> {
     names.map(|name| Reading { name, settings: settings(name) }).collect()
 }
 
-/// What clients are promised under these settings. Reads by a lease are not linearizable without further conditions, so
-/// they are not ranked with those that are.
+/// Returns the protocol's guarantee under these settings. Lease reads are linearizable only under further conditions,
+/// so they are not ranked with linearizable reads.
 pub(crate) fn promise_under(protocol: &dyn Protocol, settings: &BTreeMap<String, f64>) -> &'static str {
     let descriptor = protocol.descriptor();
     let by_lease = Settings::checked(settings.clone(), &descriptor).is_ok_and(|settings| {
@@ -59,19 +59,19 @@ pub(crate) fn promise_under(protocol: &dyn Protocol, settings: &BTreeMap<String,
     }
 }
 
-/// Whether every request is a read.
+/// Returns whether every request is a read.
 pub(crate) fn only_reads(protocol: &Descriptor, settings: &Settings) -> bool {
     protocol.order == Order::Total && settings.get(&Operation::READ_PERCENT_OF_LOG) >= 100.0
 }
 
-/// Whether a protocol with a log has reads that it answers without a place in the log.
+/// Returns whether a protocol with a log answers reads without appending them to the log.
 pub(crate) fn reads_bypass_log(protocol: &Descriptor, settings: &Settings) -> bool {
     let has_choice = protocol.lists(&Operation::LOG_READS);
     let reads = protocol.order == Order::Total && settings.get(&Operation::READ_PERCENT_OF_LOG) > 0.0;
     reads && has_choice && settings.get(&Operation::LOG_READS) == 0.0
 }
 
-/// Whether no request reaches the log.
+/// Returns whether no request reaches the log.
 pub(crate) fn writes_nothing(protocol: &Descriptor, settings: &Settings) -> bool {
     only_reads(protocol, settings) && reads_bypass_log(protocol, settings)
 }
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_suite_has_a_row_for_each_way_or_the_one_that_is_named() {
+    fn suite_has_a_row_per_read_mode_unless_one_is_named() {
         let suite = Suite::of([Arc::new(Toy(ALL)) as Arc<dyn Protocol>]).unwrap();
         let names = |suite: Suite| {
             let reading = suite.reading(30.0).unwrap();
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_of_a_protocol_hold_at_every_place_and_in_every_way_of_reading() {
+    fn settings_apply_to_every_place_and_read_mode() {
         let mut suite = Suite::of([Arc::new(Toy(ALL)) as Arc<dyn Protocol>]).unwrap();
         let values = |name: &str, value| BTreeMap::from([(name.to_string(), value)]);
         suite
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn only_reads_by_a_lease_promise_less() {
+    fn only_lease_reads_weaken_the_guarantee() {
         let suite = Suite::of([Arc::new(Toy(ALL)) as Arc<dyn Protocol>]).unwrap();
         let promises_less = |name: &str| {
             let one = suite.get(name).unwrap();
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flag_that_is_off_can_be_asked_for_as_a_row_beside_the_default() {
+    fn disabled_flag_can_be_selected_as_an_extra_row() {
         const WITH_FLAG: &[Tunable] = &[ALL[0], ALL[1], ALL[2], Tunable::flag("wait_flag", false)];
         let mut suite = Suite::of([Arc::new(Toy(WITH_FLAG)) as Arc<dyn Protocol>]).unwrap();
         suite
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ways_follow_from_the_tunables() {
+    fn read_modes_follow_from_the_tunables() {
         let names = |order, tunables| {
             let protocol = Descriptor { order, tunables, ..Descriptor::new("toy", Family::Raft) };
             ways_of_reading(&protocol).into_iter().map(|way| way.name).collect::<Vec<_>>()

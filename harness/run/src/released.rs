@@ -1,4 +1,4 @@
-//! What released types mean in terms of jobs.
+//! Converts released types to jobs.
 
 use consensus_bench_data::plan::{Where, Work, placement_of};
 
@@ -11,7 +11,7 @@ impl From<Pair> for Job {
     }
 }
 
-/// Where a protocol of this name runs, and the hosts and generators that the program chose for all of its runs.
+/// Returns the placement of the named protocol, with the hosts and generators that the program chose for all its runs.
 pub(crate) fn registered_at(name: &str) -> Where {
     placement_of(name)
 }

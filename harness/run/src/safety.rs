@@ -1,14 +1,13 @@
-//! The safety check of every run: no number without it.
+//! The safety check of every run. No number is reported without it.
 //!
-//! Agreement: live replicas applied the same commands in the same slots (by digest chain).
-//! Durability: every acknowledged command is applied on every live replica. Exactly once: a slot is
-//! delivered once, and a command delivered again must be one that a client had sent again.
-//! Validity: nothing is applied that no client sent, and a sample of each log has the payload that was sent.
+//! - Agreement: live replicas applied the same commands in the same slots (checked by a chain of digests).
+//! - Durability: every acknowledged command is applied on every live replica.
+//! - Exactly once: a slot is delivered once, and a command is delivered again only if a client resent it.
+//! - Validity: nothing is applied that no client sent, and a sample of each log has the payload that was sent.
 //!
-//! Where replicas share no order ([`Order::Set`], gossip), an update is acknowledged once every live
-//! replica has it, and it is not guaranteed for later ones: a replica that came back after a crash
-//! may lack it, and one that never crashed may not. Updates that reached some only were not
-//! acknowledged; how many those are is a metric (completeness) and no violation.
+//! If replicas share no order ([`Order::Set`], gossip), an update is acknowledged once every live replica has it. A
+//! replica that restarted after a crash may lack it, but a replica that never crashed must have it. Updates that
+//! reached only some replicas were not acknowledged. Their number is a metric (completeness), not a violation.
 //!
 //! Registers are checked by their reads: see [`Registers`].
 
@@ -24,22 +23,22 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::workload::Workload;
 
 const POLL: Duration = Duration::from_millis(2);
-/// How long replicas may catch up after Ctrl-C.
+/// The time that replicas get to catch up after Ctrl-C.
 const GRACE: Duration = Duration::from_millis(1_000);
-/// Ids that a message names, at most.
+/// The maximum number of ids that a message lists.
 const NAMED_IDS: usize = 5;
 
-/// What clients know of a run.
+/// The clients' record of a run: the commands that were sent and acknowledged.
 #[derive(Clone, Debug)]
 pub struct Claims {
-    /// Ids 0 to this were sent.
+    /// The exclusive upper bound of the ids that were sent.
     pub submitted: u64,
-    /// Those that were acknowledged.
+    /// The ids that were acknowledged.
     pub acknowledged: IdSet,
 }
 
-/// Waits until all live replicas stand at the same point, and checks what they applied against what clients know. Replicas
-/// that are behind have `limit`, and more for as long as they make progress.
+/// Waits until all live replicas have caught up with each other, and checks their logs against the clients' record.
+/// Lagging replicas get `limit`, and more for as long as they make progress.
 pub async fn settle_and_check(cluster: Arc<dyn Cluster>, claims: Claims, limit: Duration) -> Safety {
     loop {
         match settle(cluster.clone(), claims.clone(), 0, limit).await {
@@ -53,27 +52,27 @@ pub async fn settle_and_check(cluster: Arc<dyn Cluster>, claims: Claims, limit: 
     }
 }
 
-/// How a wait for replicas that are behind ended.
+/// The outcome of a wait for lagging replicas.
 pub(crate) enum Settling {
-    /// They stand at the same point, and delivered enough.
+    /// The replicas are at the same point, and have delivered enough.
     Level,
-    /// They stand still, or there is nothing to wait for.
+    /// The replicas make no progress, or there is nothing to wait for.
     Over,
-    /// They are still catching up.
+    /// The replicas are still catching up.
     Progresses,
-    /// They had no time, and so say nothing about safety.
+    /// The wait was interrupted, so the logs cannot be judged.
     Interrupted,
 }
 
-/// Waits at most `limit` until all live replicas stand at the same point, which is at least so many deliveries.
+/// Waits at most `limit` until all live replicas are at the same point, with at least `deliveries` deliveries.
 pub(crate) async fn settle(
     cluster: Arc<dyn Cluster>,
     claims: Claims,
     deliveries: u64,
     limit: Duration,
 ) -> Settling {
-    // What was acknowledged of a set was everywhere then, and what was not may never be; where logs show
-    // nothing there is nothing to wait for.
+    // Without a total order there is nothing to wait for. A set's acknowledged updates had already reached every
+    // replica, and its other updates may never do so. Registers are not checked by their logs.
     if cluster.order() != Order::Total {
         return Settling::Over;
     }
@@ -104,21 +103,21 @@ pub(crate) async fn settle(
     }
 }
 
-/// Whether all live replicas stand at the same point, which is at least so many deliveries.
+/// Returns whether all live replicas are at the same point, with at least `deliveries` deliveries.
 pub(crate) fn settled(observation: &Observation, deliveries: u64) -> bool {
     let mut live = observation.replicas.iter().filter(|replica| replica.live && !replica.corrupted);
     let Some(first) = live.next() else { return true };
     first.delivered >= deliveries && live.all(|replica| replica.delivered == first.delivered)
 }
 
-/// A count that rises while replicas catch up. It is bounded, also for a replica that delivers commands for ever.
+/// Returns a count that rises while replicas catch up. It is bounded even if a replica delivers commands forever.
 pub(crate) fn progress(observation: &Observation, submitted: u64) -> u64 {
     let most = submitted.saturating_add(observation.resubmissions);
     observation.replicas.iter().map(|replica| replica.delivered.min(most)).sum()
 }
 
-/// As [`check`], but replicas that only lack the end of what another one applied are an error and no violation: they
-/// stopped catching up, and nothing is lost.
+/// Runs [`check`], but returns an error instead of a violation if replicas only lack the end of another replica's log.
+/// Such replicas have stopped catching up, but nothing is lost.
 pub fn check_unless_behind(
     logs: &[(ReplicaId, AppliedLog)],
     observation: &Observation,
@@ -146,7 +145,7 @@ pub fn check_unless_behind(
     }
 }
 
-/// The first replica that stopped by itself, such as one whose disk is full, and why.
+/// Describes the first replica that stopped by itself, for example because its disk is full.
 pub fn stopped(observation: &Observation) -> Option<String> {
     let failures = observation.replicas.iter().map(|replica| &replica.failure).enumerate();
     failures.filter_map(|(id, failure)| Some(format!("replica {id} stopped: {}", failure.as_ref()?))).next()
@@ -163,7 +162,7 @@ pub fn check(logs: &[(ReplicaId, AppliedLog)], observation: &Observation, claims
             violations.extend(disagreement(*id, log, *reference_id, reference));
         }
         if must_have_all(log, *id, observation) {
-            // A read may have been answered without a place in the log.
+            // A read may have been answered without a log entry.
             let missing = || claims.acknowledged.difference(log.ids()).filter(|id| !log.is_read(*id));
             lost = lost.max(missing().count() as u64);
             if let Some(names) = named(missing()) {
@@ -197,7 +196,7 @@ pub fn check(logs: &[(ReplicaId, AppliedLog)], observation: &Observation, claims
     }
 }
 
-/// The first replica whose log has another payload than the workload sent.
+/// Describes the first replica whose log has a payload that the workload did not send.
 pub(crate) fn other_payload<'a>(
     logs: impl IntoIterator<Item = &'a (ReplicaId, AppliedLog)>,
     workload: &Workload,
@@ -205,7 +204,7 @@ pub(crate) fn other_payload<'a>(
     logs.into_iter().find_map(|(id, log)| Some(format!("replica {id} {}", workload.other_payload(log)?)))
 }
 
-/// What these logs of one order contradict each other in. Replicas may be behind, so they need not have settled.
+/// Returns the conflicts between totally ordered logs. Replicas may lag, so they need not have settled.
 pub(crate) fn conflicts(logs: &[(ReplicaId, AppliedLog)]) -> Vec<String> {
     let Some((longest_id, longest)) = logs.iter().max_by_key(|(_, log)| log.delivered()) else {
         return Vec::new();
@@ -219,7 +218,7 @@ pub(crate) fn conflicts(logs: &[(ReplicaId, AppliedLog)]) -> Vec<String> {
     logs.iter().filter(|(_, log)| log.order() == Order::Total).filter_map(conflict).collect()
 }
 
-/// Whether a replica has to have applied everything that was acknowledged.
+/// Returns whether a replica must have applied every acknowledged command.
 fn must_have_all(log: &AppliedLog, id: ReplicaId, observation: &Observation) -> bool {
     match log.order() {
         Order::Total => true,
@@ -247,7 +246,7 @@ fn disagreement(id: ReplicaId, log: &AppliedLog, other: ReplicaId, reference: &A
     ))
 }
 
-/// The first few ids and how many more there are; none when there is none.
+/// Formats the first few ids and the number of the rest, or returns `None` if there are no ids.
 fn named(ids: impl Iterator<Item = CommandId>) -> Option<String> {
     let (mut names, mut count) = (Vec::new(), 0usize);
     for id in ids {
@@ -268,7 +267,8 @@ mod tests {
     use super::*;
     use protocol_core::{Command, ReplicaStatus, Slot};
 
-    /// Slots and ids per replica, acknowledged ids, resubmissions, and what must be reported.
+    /// A test case: the slots and ids of each replica, the acknowledged ids, the resubmissions, and the expected
+    /// message.
     type Case<'a> = (&'a [&'a [(u64, u64)]], &'a [u64], u64, &'a str);
 
     fn log(entries: &[(u64, u64)]) -> AppliedLog {
@@ -294,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn each_broken_rule_is_told_with_what_differs() {
+    fn each_violation_is_reported_with_the_difference() {
         let cases: [Case; 5] = [
             (&[&[(1, 0), (2, 1)], &[(1, 1), (2, 0)]], &[], 0, "same commands in another order"),
             (&[&[(1, 0), (2, 1)], &[(1, 0), (2, 2)]], &[], 0, "only on 0: command 1; only on 1: command 2"),
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_set_only_a_replica_that_came_back_may_lack_what_was_acknowledged() {
+    fn only_restarted_gossip_replicas_may_lack_acknowledged_updates() {
         let set = |ids: &[u64]| {
             let mut log = AppliedLog::new(Order::Set);
             for &id in ids {
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_only_lacks_the_end_is_behind_and_one_with_a_gap_is_unsafe() {
+    fn missing_end_is_lag_but_a_gap_is_unsafe() {
         let claims = Claims { submitted: 4, acknowledged: (0..3).map(CommandId).collect() };
         let verdict = |whole: &[(u64, u64)], other: &[(u64, u64)]| {
             let logs = [(ReplicaId(0), log(whole)), (ReplicaId(1), log(other))];
@@ -350,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_failed_is_told() {
+    fn failed_replica_is_reported() {
         let status = ReplicaStatus { failure: Some("disk full".into()), ..ReplicaStatus::default() };
         let observation = Observation { replicas: vec![status], ..Observation::default() };
         assert_eq!(stopped(&observation).as_deref(), Some("replica 0 stopped: disk full"));

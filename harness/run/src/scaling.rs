@@ -1,5 +1,5 @@
-//! Loads that are scaled to what a protocol carries: a ramp that is written for one library is idle time for another and
-//! overload from the start for a third.
+//! Scales loads to a protocol's capacity. A ramp written for one library would leave a faster library idle, and
+//! overload a slower library from the start.
 
 use std::path::Path;
 
@@ -10,23 +10,24 @@ use protocol_core::Order;
 use crate::pair::Job;
 use crate::run::estimate_capacity;
 
-/// A ramp ends at this many times the capacity.
+/// A ramp ends at this multiple of the capacity.
 const OVERLOAD: f64 = 1.5;
-/// The same for a stress phase, which ends by itself soon after the breaking point. The estimate may be half the capacity.
+/// The multiple for a stress phase, which ends by itself soon after the breaking point. It is higher because the
+/// estimate may be only half the capacity.
 const OVERLOAD_OF_STRESS: f64 = 3.0;
-/// A constant load takes at most this share of the capacity.
+/// The largest share of the capacity that a constant load uses.
 const UTILISATION: f64 = 0.5;
-/// Constant loads up to this rate are the same for all protocols, so that their response times compare.
+/// Constant loads up to this rate are the same for all protocols, so that their response times are comparable.
 const LIGHT_PER_S: f64 = 10_000.0;
-/// Gossip that spreads this many updates per second does so at once, and not in rounds.
+/// Gossip with at least this capacity spreads updates immediately, and not in rounds.
 const PROMPT_PER_S: f64 = 2_000.0;
-/// Factors are these times a power of ten, so that most runs on one machine get the same load.
+/// Scale factors are these steps times a power of ten, so that most runs on one machine get the same load.
 const STEPS: [f64; 7] = [1.0, 1.5, 2.0, 3.0, 5.0, 7.0, 10.0];
 const FACTORS: (f64, f64) = (1e-4, 100.0);
 
 impl Job {
-    /// The job under a load that suits its protocol. `earlier` is the scenario of a
-    /// result that it will be compared with, whose load it takes over. A cluster that fails here fails again in the run.
+    /// Returns the job with a load that suits its protocol. If the job will be compared with an `earlier` result, it
+    /// uses the load of that result's scenario. Failures are ignored, because the cluster fails again in the run.
     pub fn scaled(mut self, plan: &Plan, earlier: Option<&Scenario>, folder: &Path) -> Job {
         let (pair, written) = (&self.pair, &plan.scenario);
         let capacity = |enough_per_s| estimate_capacity(pair, enough_per_s, folder).ok();
@@ -50,7 +51,8 @@ impl Job {
     }
 }
 
-/// The capacity that these phases suit, and whether a faster protocol gets more load; none for loads that stay as they are.
+/// Returns the capacity that these phases are written for, and whether a faster protocol gets more load. Returns `None`
+/// for loads that are not scaled.
 fn needed_capacity(phases: &[Phase]) -> Option<(f64, bool)> {
     let last_rate = |phase: &Phase| {
         let rise = |ramp: Ramp| ramp.increment_per_s * ((phase.duration_s / ramp.interval_s).round() - 1.0);
@@ -77,7 +79,7 @@ fn nearest_step(factor: f64) -> f64 {
         .unwrap_or(1.0)
 }
 
-/// Phases keep their lengths.
+/// Multiplies the rates by `factor`. The phases keep their lengths.
 fn scale(phases: &mut [Phase], factor: f64) {
     let scaled = |value: f64| (value * factor).round().max(1.0);
     for phase in phases {
@@ -99,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn ramps_go_beyond_the_capacity_and_only_heavy_constant_loads_are_lowered() {
+    fn only_ramps_and_heavy_constant_loads_are_scaled() {
         let needed = |name| needed_capacity(&quick(name).phases);
         assert_eq!(needed("high_load"), Some((25_000.0, true)));
         assert_eq!(needed("resources"), Some((40_000.0, false)));
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_job_takes_the_load_of_the_result_that_it_is_compared_with() {
+    fn job_reuses_the_load_of_the_compared_result() {
         let written = quick("stress");
         let suite = Suite::of([]).unwrap();
         let job = Job::from(suite.get("no-op").unwrap().pair(&written, Default::default()));

@@ -1,4 +1,5 @@
-//! What other hosts are asked, and what this program does there: one replica, or all nodes of a protocol on that host.
+//! The tasks that this program performs as a child process, on this or another host: running one replica, or all of a
+//! protocol's nodes on that host.
 
 use std::io;
 use std::path::Path;
@@ -11,20 +12,20 @@ use serde_json::json;
 use crate::place::{Place, asked, hosts, is_server, starting};
 use crate::suite::Suite;
 
-/// Looks for so long at what the hosts of a place can do.
+/// Surveys the capabilities of a place's hosts for the time `lasts`.
 pub fn survey_hosts(
     suite: &Suite,
     place: Place,
     folder: Option<&Path>,
     lasts: Duration,
 ) -> io::Result<Survey> {
-    // A host may have none of the servers yet, but libraries are part of this program.
+    // Prefer a library, which is part of this program, because a host may not have any server installed yet.
     let known = suite.all().iter().find(|one| !is_server(&*one.protocol)).or(suite.all().first());
     let question = json!({ "part": "host", "protocol": known.map(|one| &one.name) }).to_string();
     survey(&hosts::of(place, None)?, &asked(question), folder, lasts)
 }
 
-/// One replica, as a child is asked to run it.
+/// The request to a child process to run one replica.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ReplicaPart {
     protocol: String,
@@ -32,21 +33,21 @@ pub struct ReplicaPart {
 }
 
 impl ReplicaPart {
-    /// Runs it until the program that asked is gone.
+    /// Runs the replica until the parent program exits.
     pub fn serve(self, suite: &Suite) -> Result<(), String> {
         let protocol = suite.get(&self.protocol).map_err(|error| error.to_string())?.protocol.clone();
         serve(&*protocol, self.assignment).map_err(|error| error.to_string())
     }
 }
 
-/// The nodes of one protocol on a host.
+/// The request to a child process to manage one protocol's nodes on a host.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct HostPart {
     protocol: String,
 }
 
 impl HostPart {
-    /// Starts and stops them as it is told, until the program that asked is gone.
+    /// Starts and stops the nodes on request, until the parent program exits.
     pub fn serve(self, suite: &Suite) -> Result<(), String> {
         let protocol = suite.get(&self.protocol).map_err(|error| error.to_string())?.protocol.clone();
         let served = match Server::behind(&*protocol) {

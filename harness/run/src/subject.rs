@@ -1,9 +1,9 @@
-//! Trials and profiles load one cluster without faults, and ask here whether that says anything about a plan.
+//! Decides whether one cluster under a load without faults, as trials and profiles use it, represents a plan.
 
 use consensus_bench_data::plan::{Plan, Work};
 
-/// Gives a sweep of one size that size and the most clients that it lists. Its keys `replicas` and `clients` are otherwise
-/// values that it never runs.
+/// Sets a sweep's `clients` to its largest client count, and its `replicas` to its size if it has only one. Otherwise
+/// these keys would hold values that the sweep never runs.
 pub fn at_its_own_size(mut plan: Plan) -> Plan {
     if let Work::Scalability(sweep) = &plan.work {
         plan.scenario.clients = sweep.clients.iter().copied().max().unwrap_or(plan.scenario.clients);
@@ -14,8 +14,8 @@ pub fn at_its_own_size(mut plan: Plan) -> Plan {
     plan
 }
 
-/// Why one cluster under a load without faults does not stand for this work, with the remedy; none if it does. `measurement`
-/// is what would be made of it, as in "a trial".
+/// Returns the reason, with a remedy, why one cluster under a load without faults does not represent this work, or
+/// `None` if it does. `measurement` names the intended use in the message, as in "a trial".
 pub fn beyond_one_load(work: &Work, measurement: &str) -> Option<String> {
     let one_size = |sizes: &[usize]| {
         let known = sizes.iter().map(usize::to_string).collect::<Vec<_>>().join(", ");

@@ -1,4 +1,4 @@
-//! The registry: protocols by name, each with its configuration, run in any set against any set of
+//! The registry of protocols by name, each with its configuration. Any set of them can run against any set of
 //! scenarios.
 
 use std::collections::BTreeMap;
@@ -22,20 +22,20 @@ use crate::place::{Place, protocol_at};
 use crate::reading::{Reading, ways_of_reading};
 use crate::released::registered_at;
 
-/// A protocol as it is registered.
+/// A registered protocol.
 #[derive(Clone)]
 pub struct Registration {
     /// The name in `--protocol`, in results and in tables.
     pub name: String,
     /// The protocol.
     pub protocol: Arc<dyn Protocol>,
-    /// Values for its tunables; those missing have their defaults.
+    /// The values of the protocol's tunables. Missing tunables have their defaults.
     pub settings: BTreeMap<String, f64>,
-    /// How to time the cryptography that it uses; none when it uses none.
+    /// The microbenchmarks for the protocol's cryptography. The list is empty if it uses none.
     pub microbenchmarks: Vec<Microbenchmark>,
 }
 
-/// A computation that a protocol counts and does not do in virtual time.
+/// A cryptographic operation that a protocol counts instead of performing in virtual time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Primitive {
     /// Making a signature.
@@ -46,16 +46,17 @@ pub enum Primitive {
     Mac,
 }
 
-/// How to time a primitive.
+/// A microbenchmark that times a primitive.
 #[derive(Clone, Copy, Debug)]
 pub struct Microbenchmark {
-    /// Which.
+    /// The primitive to time.
     pub primitive: Primitive,
-    /// Computes it this many times, over a message of the size that the protocol signs.
+    /// The function that runs the primitive the given number of times, on a message of the size that the protocol
+    /// signs.
     pub run: fn(u64),
 }
 
-/// Why a protocol is not registered, not found, or can't run a scenario.
+/// The reason why a protocol cannot be registered or found, or cannot run a scenario.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum SuiteError {
@@ -65,33 +66,34 @@ pub enum SuiteError {
     /// The name is taken.
     #[error("protocol `{0}` is registered already; register it under another name")]
     Taken(String),
-    /// The configuration, or the size of a cluster, is not the protocol's.
+    /// The protocol does not support the configuration or the cluster size.
     #[error(transparent)]
     Launch(#[from] LaunchError),
-    /// A scenario's commands are larger than the protocol takes.
+    /// A scenario's commands are larger than the protocol accepts.
     #[error("scenario `{scenario}`: payload_bytes: {source}")]
     Payload {
         scenario: String,
-        /// What the protocol takes.
+        /// The error that states the protocol's limit.
         source: LaunchError,
     },
 }
 
-/// Reads among the commands of a protocol that is asked for by its way of reading, in percent.
+/// The default percentage of reads for a protocol that is selected by its read mode.
 const HALF: f64 = 50.0;
 
-/// Protocols by name, in the order of tables.
+/// A set of protocols by name, in the order in which tables show them.
 #[derive(Clone)]
 pub struct Suite {
     registered: Vec<Registration>,
-    /// The same protocols with each flag, at other places, and in each way of reading; found by name only.
+    /// The same protocols with each flag, at each place and in each read mode. They can only be found by name.
     variants: Vec<Variant>,
     /// The servers whose clients a manifest can name.
     pub(crate) clients: Vec<Arc<dyn Service>>,
 }
 
 impl Default for Suite {
-    /// No protocols. `no-op` and `reference`, which measure the instrument, are found by their names in every suite.
+    /// Creates an empty suite. `no-op` and `reference`, which measure the harness itself, can be found by name in every
+    /// suite.
     fn default() -> Suite {
         Suite { registered: Vec::new(), variants: Vec::new(), clients: Vec::new() }
             .knowing(NO_OP, NoOp)
@@ -99,7 +101,7 @@ impl Default for Suite {
     }
 }
 
-/// A protocol with one flag turned on, in one way of reading, at one place, or several of these.
+/// A protocol with one flag turned on, in one read mode, at one place, or any combination of these.
 #[derive(Clone)]
 struct Variant {
     registration: Registration,
@@ -141,7 +143,7 @@ impl Variant {
         self.way.as_ref().map_or(name.clone(), |way| way.name_of(&name))
     }
 
-    /// Has its replicas run at its place, on these hosts.
+    /// Makes the variant's replicas run at its place, on these hosts.
     fn move_to(&mut self, hosts: Option<&str>) {
         if let Some(place) = self.place {
             self.registration.protocol =
@@ -149,7 +151,7 @@ impl Variant {
         }
     }
 
-    /// Whether settings for `other` hold for this one too.
+    /// Returns whether settings for `other` also apply to this variant.
     fn is_covered_by(&self, other: &Variant) -> bool {
         let same_way = other.way.is_none() || other.way == self.way;
         let same_flag = other.flag.is_none() || other.flag == self.flag;
@@ -161,7 +163,7 @@ impl Variant {
 }
 
 impl Suite {
-    /// A suite of protocols under their own names, with their default settings.
+    /// Creates a suite of protocols under their own names, with their default settings.
     pub fn of(protocols: impl IntoIterator<Item = Arc<dyn Protocol>>) -> Result<Suite, SuiteError> {
         let mut suite = Suite::default();
         for protocol in protocols {
@@ -171,8 +173,8 @@ impl Suite {
         Ok(suite)
     }
 
-    /// Adds a protocol with its configuration. One protocol may come several times, under different
-    /// names and with different settings.
+    /// Adds a protocol with its configuration. A protocol may be added several times, under different names and with
+    /// different settings.
     pub fn register(
         &mut self,
         name: &str,
@@ -202,7 +204,7 @@ impl Suite {
         Ok(self)
     }
 
-    /// Also finds this protocol by this name, which is in no list and in no run of all.
+    /// Makes a protocol available by name, without adding it to lists or to runs of all protocols.
     pub fn knowing(mut self, name: &str, protocol: impl Protocol + 'static) -> Suite {
         let (name, protocol) = (name.to_string(), Arc::new(protocol));
         let (settings, microbenchmarks) = (BTreeMap::new(), Vec::new());
@@ -220,7 +222,7 @@ impl Suite {
         Suite { clients, ..self }
     }
 
-    /// Says how to time the cryptography of a protocol that is registered, for `calibrate`.
+    /// Sets the microbenchmarks with which `calibrate` times a registered protocol's cryptography.
     pub fn time_primitives(
         &mut self,
         name: &str,
@@ -232,25 +234,25 @@ impl Suite {
         Ok(self)
     }
 
-    /// All protocols.
+    /// Returns all registered protocols.
     pub fn all(&self) -> &[Registration] {
         &self.registered
     }
 
-    /// One protocol, where its name says and reading as it says: `raft-rs`, `raft-rs@processes`, or `raft-rs:lease`.
-    /// A flag that is off by default is turned on by its name: `raft-rs+messages_wait`.
+    /// Returns the protocol with this name, which may include a place or a read mode: `raft-rs`, `raft-rs@processes` or
+    /// `raft-rs:lease`. A name can also turn on a flag that is off by default: `raft-rs+messages_wait`.
     pub fn get(&self, name: &str) -> Result<&Registration, SuiteError> {
         let mut all = self.registered.iter().chain(self.variants.iter().map(|variant| &variant.registration));
         all.find(|known| known.name == name).ok_or_else(|| self.unknown(name))
     }
 
-    /// Every protocol at this place.
+    /// Returns the suite with every protocol at this place.
     pub fn at(&self, place: Place) -> Result<Suite, SuiteError> {
         let names: Vec<String> = self.registered.iter().map(|one| place.name_of(&one.name)).collect();
         self.select(&names)
     }
 
-    /// The same protocols, whose replicas run on these hosts where their place takes a list.
+    /// Returns the suite with replicas on these hosts, for places that take a host list.
     pub(crate) fn on_hosts(mut self, hosts: Option<&str>) -> Suite {
         for variant in self.variants.iter_mut().filter(|variant| hosts.is_some() && variant.place.is_some()) {
             variant.move_to(hosts);
@@ -272,7 +274,7 @@ impl Suite {
         SuiteError::UnknownProtocol { name: name.into(), known: known.join(", ") }
     }
 
-    /// The protocols of these names, or all when none is given.
+    /// Returns the suite with only the named protocols, or with all if `names` is empty.
     pub fn select(&self, names: &[String]) -> Result<Suite, SuiteError> {
         if names.is_empty() {
             return Ok(self.clone());
@@ -281,7 +283,7 @@ impl Suite {
         Ok(Suite { registered, ..self.clone() })
     }
 
-    /// Changes settings of every protocol; each must have all of them.
+    /// Changes the settings of every protocol. Each protocol must have all of these settings.
     pub fn with_settings(mut self, settings: &BTreeMap<String, f64>) -> Result<Suite, SuiteError> {
         for registration in self.registered.clone() {
             self.set(&registration.name, settings)?;
@@ -289,8 +291,8 @@ impl Suite {
         Ok(self)
     }
 
-    /// The protocols that can read, each once for [every way](ways_of_reading) in which it does, as `raft-rs:lease`, with
-    /// this share of their commands read.
+    /// Returns the protocols that can read, once for [every read mode](ways_of_reading), with names such as
+    /// `raft-rs:lease` and with `percent` of their commands as reads.
     pub fn reading(&self, percent: f64) -> Result<Suite, SuiteError> {
         let mut reading = Suite { registered: Vec::new(), ..self.clone() };
         for known in &self.registered {
@@ -316,7 +318,7 @@ impl Suite {
         Ok(reading)
     }
 
-    /// Changes settings of one protocol, at every place and in every way of reading that its name leaves open.
+    /// Changes the settings of one protocol, at every place and in every read mode that `name` does not fix.
     pub fn set(&mut self, name: &str, settings: &BTreeMap<String, f64>) -> Result<&mut Self, SuiteError> {
         let asked = self.variant(name)?.clone();
         let mut all = self.get(name)?.settings.clone();
@@ -352,21 +354,22 @@ impl Suite {
         Ok(self)
     }
 
-    /// Every protocol under every scenario, scenario by scenario. A protocol that can't have the size of a
-    /// scenario's cluster gets the next larger one that it can, and its results say so. What is larger than
-    /// any, and commands that are too large, are refused before anything runs.
+    /// Returns every protocol under every scenario, ordered by scenario. A protocol that does not support a scenario's
+    /// cluster size gets its next larger size, and its results say so. Clusters and commands that are too large for a
+    /// protocol are refused before anything runs.
     pub fn pairs(&self, scenarios: &[Scenario], limits: Limits) -> Result<Vec<Pair>, SuiteError> {
         let plans: Vec<Plan> = scenarios.iter().cloned().map(Plan::from).collect();
         let all = plans.iter().flat_map(|plan| self.registered.iter().map(move |one| (plan, one)));
         all.map(|(plan, one)| Ok(checked_job(one, plan, limits)?.pair)).collect()
     }
 
-    /// Which sizes of scenarios are left out because they are too large for a protocol, a line each.
+    /// Describes the scenarios' cluster sizes that are skipped because they are too large for a protocol, one line
+    /// each.
     pub fn sizes_left_out(&self, scenarios: &[Scenario]) -> Vec<String> {
         scenarios.iter().flat_map(|scenario| self.sizes_left_out_of(&scenario.clone().into())).collect()
     }
 
-    /// The same of a plan.
+    /// Describes the skipped cluster sizes of one plan.
     #[doc(hidden)]
     pub fn sizes_left_out_of(&self, Plan { scenario, work, .. }: &Plan) -> Vec<String> {
         let mut lines = Vec::new();
@@ -390,7 +393,7 @@ impl Suite {
 }
 
 impl Registration {
-    /// The sizes of `wanted`, each as the next larger one that the protocol can have.
+    /// Returns the sizes in `wanted`, each rounded up to a size that the protocol supports.
     pub fn sizes_near(&self, wanted: &[usize]) -> Vec<usize> {
         let protocol = self.protocol.descriptor();
         let mut sizes: Vec<usize> = wanted.iter().map(|&size| protocol.size_for(size)).collect();
@@ -398,25 +401,25 @@ impl Registration {
         sizes
     }
 
-    /// Where its replicas run; none when they are threads of this process.
+    /// Returns the place of the replicas, or `None` if they are threads of this process.
     #[doc(hidden)]
     pub fn place(&self) -> Option<Place> {
         registered_at(&self.name).place
     }
 
-    /// Whether the protocol runs in virtual time; the error is the reason why not.
+    /// Checks that the protocol can run in virtual time. The error gives the reason if it cannot.
     pub fn simulates(&self) -> Result<(), LaunchError> {
         let smallest = self.protocol.descriptor().size_for(3);
         self.protocol.simulate(&SimulationSpec::uniform(smallest, Duration::ZERO, 1)).map(drop)
     }
 
-    /// The protocol under a scenario, whose clusters grow to the sizes that it can have.
+    /// Pairs the protocol with a scenario, rounding cluster sizes up to sizes that the protocol supports.
     pub fn pair(&self, scenario: &Scenario, limits: Limits) -> Pair {
         job_of(self, &scenario.clone().into(), limits).pair
     }
 }
 
-/// A protocol under a plan, whose clusters grow to the sizes that the protocol can have.
+/// Creates the job of a protocol under a plan, rounding cluster sizes up to sizes that the protocol supports.
 #[doc(hidden)]
 pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
     let mut plan = with_sizes_for(&one.protocol.descriptor(), plan.clone());
@@ -432,7 +435,7 @@ pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
         hosts: placement.hosts.or(own.hosts),
         generators: placement.generators.or(own.generators),
     };
-    // Processes have no channels between them.
+    // Processes cannot communicate through in-memory channels.
     if placement.place.is_some() && !work.is_virtual() {
         scenario.network.kind = TransportKind::Tcp;
     }
@@ -448,7 +451,7 @@ pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
     }
 }
 
-/// The same, unless the protocol can't have the plan's sizes, payloads or settings.
+/// Creates the job, or fails if the protocol does not support the plan's sizes, payloads or settings.
 pub(crate) fn checked_job(one: &Registration, plan: &Plan, limits: Limits) -> Result<Job, SuiteError> {
     let (protocol, job) = (one.protocol.descriptor(), job_of(one, plan, limits));
     let scenario = &job.pair.scenario;
@@ -459,8 +462,8 @@ pub(crate) fn checked_job(one: &Registration, plan: &Plan, limits: Limits) -> Re
     Ok(job)
 }
 
-/// The plan with every cluster as large as the protocol needs it, and no size twice. Where there are several sizes, those
-/// that are too large are left out. No replicas at all stay none, which is a mistake.
+/// Rounds every cluster size up to a size that the protocol supports, and removes duplicates. If there are several
+/// sizes, those that are too large are dropped. A size of 0 is a mistake, and is left unchanged.
 fn with_sizes_for(protocol: &Descriptor, mut plan: Plan) -> Plan {
     let raise = |size: &mut usize| *size = if *size == 0 { 0 } else { protocol.size_for(*size) };
     let fits = |size: usize| size == 0 || protocol.fits(size);

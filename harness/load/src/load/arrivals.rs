@@ -1,11 +1,11 @@
-//! When requests are due: a seeded sequence of offsets, decided before the first is sent.
+//! The arrival times of requests: a sequence of offsets that the seed determines before the first request is sent.
 
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use crate::phase::Arrivals;
 
-/// Offsets in nanoseconds at which requests are due, ascending, all below the duration.
+/// The offsets in nanoseconds at which requests are due. They are ascending and less than the duration.
 #[derive(Clone, Debug)]
 pub struct Schedule {
     arrivals: Arrivals,
@@ -16,7 +16,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// Arrivals at `rate_per_s` for `duration_s`. The same seed gives the same offsets anywhere.
+    /// Creates a schedule at `rate_per_s` for `duration_s`. The same seed gives the same offsets on every machine.
     pub fn new(arrivals: Arrivals, rate_per_s: f64, duration_s: f64, seed: u64) -> Self {
         let mut schedule = Schedule {
             arrivals,
@@ -31,8 +31,8 @@ impl Schedule {
         schedule
     }
 
-    /// Goes on from its end to a later one, at another rate. What is left of the gap that reaches beyond the old end
-    /// is stretched to the new rate, so that a low rate is kept over any number of short stretches.
+    /// Extends the schedule to `end_ns` at a new rate. The part of the current gap that lies beyond the old end is
+    /// scaled to the new rate, so that a low rate stays correct over any number of short extensions.
     pub fn go_on(&mut self, rate_per_s: f64, end_ns: u64) {
         let old_end = self.end_ns as f64;
         if rate_per_s != self.rate_per_s {
@@ -42,16 +42,16 @@ impl Schedule {
         self.end_ns = end_ns;
     }
 
-    /// Leaves out what is still due before the end.
+    /// Skips the remaining arrivals before the end.
     pub fn leave_out_rest(&mut self) {
         self.next_ns = self.end_ns as f64;
         if self.arrivals == Arrivals::Poisson {
-            // The process has no memory, so a fresh gap is as good as the one that reaches beyond the end.
+            // A Poisson process is memoryless, so a new gap can replace the gap that crosses the end.
             self.next_ns += self.gap();
         }
     }
 
-    /// The next offset, if it is due by `now_ns`.
+    /// Returns the next offset if it is due by `now_ns`.
     pub(super) fn next_by(&mut self, now_ns: u64) -> Option<u64> {
         if self.next_ns <= now_ns as f64 { self.next() } else { None }
     }
@@ -71,7 +71,7 @@ impl Iterator for Schedule {
 
     fn next(&mut self) -> Option<u64> {
         let due = match self.arrivals {
-            // The sum of equal gaps may lie a trifle before the end that it should hit.
+            // Floating-point error may put a sum of equal gaps just before the end instead of on it.
             Arrivals::Constant => self.next_ns.round() as u64,
             Arrivals::Poisson => self.next_ns as u64,
         };
@@ -94,9 +94,9 @@ mod tests {
     }
 
     #[test]
-    fn poisson_arrivals_have_the_rate_and_the_spread_of_their_process() {
+    fn poisson_arrivals_have_the_expected_rate_and_variance() {
         let due: Vec<u64> = Schedule::new(Arrivals::Poisson, 10_000.0, 10.0, 1).collect();
-        // 100,000 expected; the standard deviation of a Poisson count is its root, 316.
+        // 100,000 are expected. The standard deviation of a Poisson count is its square root, 316.
         assert!(due.len().abs_diff(100_000) < 1_600, "{}", due.len());
         let gaps: Vec<f64> = due.windows(2).map(|pair| (pair[1] - pair[0]) as f64).collect();
         let mean = gaps.iter().sum::<f64>() / gaps.len() as f64;
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_schedule_in_pieces_is_the_schedule_in_one() {
+    fn extending_a_schedule_gives_the_same_offsets() {
         for arrivals in [Arrivals::Constant, Arrivals::Poisson] {
             for (rate, seconds) in [(1.0, 4), (3.0, 4), (10.0, 4), (4.0, 4), (2_500.0, 2)] {
                 let whole: Vec<u64> = Schedule::new(arrivals, rate, seconds as f64, 3).collect();
@@ -132,8 +132,8 @@ mod tests {
     }
 
     #[test]
-    fn a_gap_goes_on_at_the_new_rate() {
-        // One each second; after 1.5 s the half that is left of the gap takes a quarter at twice the rate.
+    fn remaining_gap_is_scaled_to_the_new_rate() {
+        // At 1/s, 0.5 s of the gap remain after 1.5 s. At twice the rate they take 0.25 s.
         let mut schedule = Schedule::new(Arrivals::Constant, 1.0, 1.5, 1);
         assert_eq!(schedule.by_ref().collect::<Vec<_>>(), [0, 1_000_000_000]);
         schedule.go_on(2.0, 3_000_000_000);

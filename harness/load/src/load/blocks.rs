@@ -2,18 +2,18 @@
 
 use hdrhistogram::Histogram;
 
-/// Histograms of blocks as the values that occur, so that the quantile of a resample is a walk over a few of them and not
-/// a sum of whole histograms.
+/// The histograms of blocks, stored as a list of their recorded values. The quantile of a resample then needs only a
+/// short scan instead of a sum of whole histograms.
 #[derive(Clone, Debug)]
 pub struct BlockCounts {
-    /// Values with how often a block has them and which block, the smallest value first.
+    /// The entries `(value, count, block)`, sorted by value.
     steps: Vec<(u64, u64, usize)>,
-    /// How many values each block has.
+    /// The number of values in each block.
     totals: Vec<u64>,
 }
 
 impl BlockCounts {
-    /// What these blocks have.
+    /// Collects the recorded values of `blocks`.
     pub fn of(blocks: &[&Histogram<u64>]) -> Self {
         let of_block = |(block, histogram): (usize, &&Histogram<u64>)| {
             let steps = histogram.iter_recorded();
@@ -24,13 +24,13 @@ impl BlockCounts {
         BlockCounts { steps, totals: blocks.iter().map(|histogram| histogram.len()).collect() }
     }
 
-    /// The quantile of the drawn blocks together; not a number when they are empty.
+    /// Returns the quantile of the drawn blocks combined, or NaN if they are empty.
     pub fn quantile(&self, quantile: f64, drawn: &[&usize]) -> f64 {
         let mut times = vec![0; self.totals.len()];
         drawn.iter().for_each(|&&block| times[block] += 1);
         let total: u64 = self.totals.iter().zip(&times).map(|(total, times)| total * times).sum();
         let wanted = ((quantile * total as f64).ceil() as u64).max(1);
-        // From the nearer end: as many values as wanted are at or below the quantile, and the others above.
+        // Scan from the nearer end: `wanted` values are at or below the quantile, and the rest are above it.
         let from_below = wanted <= total / 2;
         let needed = if from_below { wanted } else { (total + 1).saturating_sub(wanted) };
         let mut seen = 0;
@@ -52,7 +52,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_of_blocks_are_those_of_their_sum() {
+    fn block_quantiles_match_the_summed_histogram() {
         let histogram = |values: std::ops::Range<u64>| {
             let mut histogram = Histogram::<u64>::new_with_bounds(1, 1_000_000_000, 3).unwrap();
             values.for_each(|value| histogram.record(value * 997).unwrap());
@@ -60,7 +60,7 @@ mod tests {
         };
         let (low, high) = (histogram(1..3_000), histogram(2_000..9_000));
         let counts = BlockCounts::of(&[&low, &high]);
-        // The high block drawn twice, as a resample may.
+        // The high block is drawn twice, as can happen in a resample.
         let mut sum = low.clone();
         sum.add(&high).unwrap();
         sum.add(&high).unwrap();

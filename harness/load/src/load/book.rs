@@ -1,5 +1,4 @@
-//! The clients' book: every request that was sent, until it was answered or given up, and what was
-//! recorded about it.
+//! Tracks every request from when it is sent until it is answered or times out, and records its outcome.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -19,11 +18,11 @@ use crate::safety::Registers;
 use crate::spin::Spin;
 use crate::workload::{Sizes, Workload};
 
-/// Times of the requests in flight, by dense id.
+/// The times of the requests in flight, indexed by consecutive ids.
 #[derive(Debug, Default)]
 pub struct Window {
     first: u64,
-    /// Intended and sent, in nanoseconds; none once it ended.
+    /// The due time and the send time in nanoseconds, or `None` once the request has ended.
     slots: VecDeque<Option<(u64, u64)>>,
     open: usize,
 }
@@ -43,7 +42,7 @@ impl Window {
         Some(times)
     }
 
-    /// Takes the oldest request if it was sent before `limit`, and gives when it was due.
+    /// Removes the oldest request if it was sent before `limit`, and returns its id and due time.
     fn take_sent_before(&mut self, limit: u64) -> Option<(CommandId, u64)> {
         let &(intended, sent) = self.slots.front()?.as_ref()?;
         if sent >= limit {
@@ -76,7 +75,7 @@ struct Pages {
     reads: ReadTimes,
 }
 
-/// Response times of reads, a histogram for each recorder; none without registers.
+/// The response times of reads, in one histogram for each recorder. It stays empty without registers.
 #[derive(Default)]
 struct ReadTimes {
     now: Option<Histogram<u64>>,
@@ -88,8 +87,8 @@ impl Pages {
         self.registers.as_ref().is_some_and(|registers| registers.is_read(id))
     }
 
-    /// Notes the end of a request, whose response time is in the recorder already. One that was not sent has no id, and
-    /// counts as a write.
+    /// Records the end of a request whose response time is already in the recorder. A request that was never sent has
+    /// no id and counts as a write.
     fn ended(&mut self, id: Option<CommandId>, end: Ended, counts_as_ns: u64) {
         let is_asked = self.trace.is_some() || self.reads.now.is_some();
         let is_read = is_asked && id.is_some_and(|id| self.is_read(id));
@@ -105,14 +104,14 @@ impl Pages {
         }
     }
 
-    /// The same of one that failed.
+    /// Records the response time and the end of a failed request.
     fn failed(&mut self, id: Option<CommandId>, intended_ns: u64, ended_ns: u64, counts_as_ns: u64) {
         self.recorder.response.saturating_record(counts_as_ns);
         self.ended(id, Ended { intended_ns, ended_ns, acknowledged: false }, counts_as_ns);
     }
 }
 
-/// The book of one run. Shared by the thread that sends and those that answer.
+/// The request tracker of one run. The sending thread shares it with the threads that answer.
 pub struct Book {
     epoch: Instant,
     timeout: Duration,
@@ -120,7 +119,7 @@ pub struct Book {
     pages: Mutex<Pages>,
     submitted: AtomicU64,
     stalls: Option<Arc<Stalls>>,
-    /// None when all requests are sent here.
+    /// This generator's share of the load, or `None` if it sends all requests.
     share: Option<Share>,
     spin: Mutex<Option<Arc<Spin>>>,
     records_parts: bool,
@@ -128,7 +127,7 @@ pub struct Book {
 }
 
 impl Book {
-    /// An empty book; times count from `epoch`.
+    /// Creates an empty book whose times count from `epoch`.
     pub fn new(epoch: Instant, timeout: Duration, max_in_flight: usize) -> Self {
         let pages = Pages {
             window: Window::default(),
@@ -154,32 +153,32 @@ impl Book {
         }
     }
 
-    /// The book of these commands, which checks what they read.
+    /// Configures the book with the payload sizes of `workload`, and with the registers that check its reads.
     #[doc(hidden)]
     pub fn of_workload(self, workload: &Workload) -> Self {
         Book { sizes: workload.sizes(), ..self }.watched(workload.registers())
     }
 
-    /// The part of the largest payload that a command has.
+    /// Returns the payload of command `id`, as a part of the largest payload.
     #[doc(hidden)]
     pub fn payload_of<'a>(&self, id: CommandId, largest: &'a [u8]) -> &'a [u8] {
         self.sizes.payload_of(id, largest)
     }
 
-    /// The book of one generator of several, which sends only its share.
+    /// Configures the book for one of several generators, which sends only its share of the requests.
     pub fn of_share(mut self, share: Share) -> Self {
         self.share = Some(share);
         self
     }
 
-    /// Whether the parts of each service time are recorded. Their six histograms take time from the cluster's thread
-    /// for every request.
+    /// Sets whether the parts of each service time are recorded. Updating their six histograms costs the cluster's
+    /// thread time for every request.
     #[doc(hidden)]
     pub fn recording_parts(self, records_parts: bool) -> Self {
         Book { records_parts, ..self }
     }
 
-    /// Has the next phases spin before each request, or not.
+    /// Sets whether the following phases spin before each request.
     pub fn spin_with(&self, spin: Option<Arc<Spin>>) {
         *locked(&self.spin) = spin;
     }
@@ -192,7 +191,7 @@ impl Book {
         locked(&self.spin).clone()
     }
 
-    /// Whether the request with this number in the schedule is sent here.
+    /// Returns whether this generator sends the request with this number in the schedule.
     pub(super) fn sends(&self, number: u64) -> bool {
         self.share.is_none_or(|share| share.sends(number))
     }
@@ -201,18 +200,18 @@ impl Book {
         self.share.is_some()
     }
 
-    /// The id for others, of a request that is counted here.
+    /// Converts this generator's sequence number of a request to its global id.
     fn id(&self, counted: CommandId) -> CommandId {
         self.share.map_or(counted, |share| share.id(counted.0))
     }
 
-    /// Also keeps the end of every single request, for [`take_trace`](Book::take_trace).
+    /// Makes the book keep the end of every request, for [`take_trace`](Book::take_trace).
     pub fn traced(self) -> Self {
         self.pages().trace = Some(Trace::default());
         self
     }
 
-    /// Also reports every operation to these registers, for [`take_registers`](Book::take_registers).
+    /// Makes the book report every operation to `registers`, for [`take_registers`](Book::take_registers).
     pub fn watched(self, registers: Option<Registers>) -> Self {
         let reads = registers.is_some().then(|| response_times(self.timeout));
         {
@@ -222,7 +221,7 @@ impl Book {
         self
     }
 
-    /// Also records response times without those that a stall of the machine touched, for
+    /// Makes the book also record response times without the requests that a machine stall affected, for
     /// [`take_outside_stalls`](Book::take_outside_stalls).
     pub fn beside(mut self, stalls: Option<Arc<Stalls>>) -> Self {
         self.pages().outside_stalls = stalls.clone().map(|stalls| Windows::new(stalls, self.timeout));
@@ -230,58 +229,59 @@ impl Book {
         self
     }
 
-    /// The load's own thread reports its CPU time to the watchers of the machine.
+    /// Reports the generator thread's CPU time to the stall detector.
     pub fn generator_ran(&self) {
         if let (Some(stalls), Some(cpu)) = (&self.stalls, CpuTimes::as_of_last_ticks()) {
             stalls.generator_ran(cpu.thread_ns);
         }
     }
 
-    /// Those who watch the machine rest while this load waits for its turn.
+    /// Pauses or resumes the stall detector, which is paused while this load waits for its turn.
     pub fn rest(&self, rests: bool) {
         self.stalls.iter().for_each(|stalls| stalls.rest(rests));
     }
 
-    /// How long the machine stood still in a stretch of time, as far as it is known.
+    /// Returns how long the machine is known to have stalled between `from_ns` and `to_ns`.
     pub fn stalled_ns(&self, from_ns: u64, to_ns: u64) -> u64 {
         self.stalls.as_ref().map_or(0, |stalls| stalled_ns(&stalls.after(from_ns), from_ns, to_ns))
     }
 
-    /// Makes room for this many windows between two turns.
+    /// Preallocates `count` recording windows. A window is the time between two calls of `turn`.
     pub fn reserve_windows(&self, count: usize) {
         if let Some(windows) = &mut self.pages().outside_stalls {
             windows.reserve(count);
         }
     }
 
-    /// What was recorded outside stalls between the turns since the last call; nothing if nothing watches the
-    /// machine.
+    /// Takes the response times outside stalls of the windows that ended since the last call. The list is empty without
+    /// a stall detector.
     pub fn take_outside_stalls(&self) -> Vec<OutsideStalls> {
         self.pages().outside_stalls.as_mut().map(Windows::take).unwrap_or_default()
     }
 
-    /// The registers, with every operation so far; none when the protocol has none.
+    /// Takes the registers with all operations so far, or returns `None` if the protocol has no registers.
     pub fn take_registers(&self) -> Option<Registers> {
         self.pages().registers.take()
     }
 
-    /// The ends of requests so far, in the order in which they came; none when they are not kept.
+    /// Takes the ends of requests so far, in chronological order. The list is empty unless tracing is on.
     pub fn take_trace(&self) -> Vec<Ended> {
         self.take_trace_apart().together()
     }
 
-    /// The same with reads apart from what changes something.
+    /// Takes the ends of requests so far, with reads separate from writes.
     pub fn take_trace_apart(&self) -> Trace {
         self.pages().trace.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
-    /// Enters a request that is sent now; none when too many are in flight, and then it counts as
-    /// failed. Times in nanoseconds since the epoch.
+    /// Records a request that is sent now and returns its id. If too many requests are in flight, counts it as failed
+    /// and returns `None`. Times are in nanoseconds since the epoch.
     pub fn send(&self, intended: u64, now: u64) -> Option<CommandId> {
         self.enter(&mut self.pages(), intended, now)
     }
 
-    /// The same for several requests, whose ids are appended. The lock passes between two cores, so it is taken once.
+    /// Records several requests and appends their ids to `ids`. The lock is taken only once, because it moves between
+    /// two cores.
     pub(super) fn send_all(&self, intended: &[u64], now: u64, ids: &mut Vec<CommandId>) {
         let mut pages = self.pages();
         ids.extend(intended.iter().filter_map(|&intended| self.enter(&mut pages, intended, now)));
@@ -305,7 +305,7 @@ impl Book {
         Some(id)
     }
 
-    /// Gives up requests that were sent longer ago than the time-out.
+    /// Fails the requests that were sent longer ago than the timeout.
     pub fn give_up_overdue(&self) {
         let now = self.now_ns();
         let Some(limit) = now.checked_sub(self.timeout_ns()) else { return };
@@ -320,12 +320,13 @@ impl Book {
         }
     }
 
-    /// Response times of reads by the recorders that ended since the last call; none where nothing reads.
+    /// Takes the read response times of the recorders that ended since the last call. The list is empty if the workload
+    /// has no reads.
     pub fn take_reads(&self) -> Vec<Histogram<u64>> {
         std::mem::take(&mut self.pages().reads.before)
     }
 
-    /// Starts a new recorder and returns the one until now.
+    /// Switches to the recorder `fresh` and returns the previous recorder.
     pub fn turn(&self, fresh: Recorder) -> Recorder {
         let mut pages = self.pages();
         if let Some(windows) = &mut pages.outside_stalls {
@@ -338,39 +339,39 @@ impl Book {
         std::mem::replace(&mut pages.recorder, fresh)
     }
 
-    /// Counts of the current recorder: sent, succeeded, failed.
+    /// Returns the current recorder's counts of sent, successful and failed requests.
     pub fn counts(&self) -> (u64, u64, u64) {
         let pages = self.pages();
         (pages.recorder.sent, pages.recorder.succeeded, pages.recorder.failed())
     }
 
-    /// Answers of the current recorder that came after the time-out.
+    /// Returns the current recorder's count of answers that arrived after the timeout.
     pub fn late(&self) -> u64 {
         self.pages().recorder.late
     }
 
-    /// For how long an answer is waited for.
+    /// Returns the request timeout.
     pub fn timeout(&self) -> Duration {
         self.timeout
     }
 
-    /// Requests in flight.
+    /// Returns the number of requests in flight.
     pub fn open(&self) -> usize {
         self.pages().window.open
     }
 
-    /// Ids handed out so far; they are 0 to this.
+    /// Returns the exclusive upper bound of the ids assigned so far.
     pub fn submitted(&self) -> u64 {
         let counted = self.submitted.load(Relaxed);
         self.share.map_or(counted, |share| share.reach(counted))
     }
 
-    /// The commands that were acknowledged.
+    /// Returns the ids of the acknowledged commands.
     pub fn acknowledged(&self) -> IdSet {
         self.pages().acknowledged.clone()
     }
 
-    /// How many of them change something.
+    /// Returns the number of acknowledged writes.
     pub fn writes_acknowledged(&self) -> u64 {
         self.pages().writes_acknowledged
     }
@@ -404,7 +405,7 @@ impl Answers for Book {
             return;
         };
         let response = now.saturating_sub(intended);
-        // An answer that comes after the client stopped waiting is none, whether or not anyone noticed the time-out.
+        // An answer after the timeout counts as a timeout, even if `give_up_overdue` has not noticed it yet.
         let in_time = now.saturating_sub(sent) <= self.timeout_ns();
         match outcome {
             Ok(committed) if in_time => {
@@ -425,7 +426,7 @@ impl Answers for Book {
                     SubmitError::TimedOut => pages.recorder.timed_out += 1,
                     _ => pages.recorder.refused += 1,
                 }
-                // What nobody was asked is refused sooner than any answer comes, and must not pass for a fast one.
+                // An unsupported request is refused without reaching a replica, and must not count as a fast response.
                 let was_asked = !matches!(error, SubmitError::Unsupported(_));
                 let counts_as = if was_asked { response } else { response + self.timeout_ns() };
                 pages.failed(Some(id), intended, now, counts_as);
@@ -483,7 +484,7 @@ mod tests {
     }
 
     #[test]
-    fn what_nobody_was_asked_is_not_a_fast_answer() {
+    fn unsupported_requests_do_not_count_as_fast_responses() {
         let book = Book::new(Instant::now() - Duration::from_secs(5), Duration::from_secs(1), 10);
         let now = book.now_ns();
         for (error, is_slow) in [(SubmitError::Unavailable, false), (SubmitError::Unsupported("limit"), true)]
@@ -495,7 +496,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_after_the_time_out_is_not_a_success_although_no_one_had_given_up_yet() {
+    fn answer_after_an_unnoticed_timeout_counts_as_timed_out() {
         let book = Book::new(Instant::now() - Duration::from_secs(5), Duration::from_millis(90), 10);
         let now = book.now_ns();
         let late = book.send(now - 100_000_000, now - 100_000_000).unwrap();

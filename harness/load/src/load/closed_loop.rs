@@ -1,5 +1,5 @@
-//! The closed loop: c clients, each with one request in flight. A client is not a task: its next
-//! request is sent where its last was answered, so the loop costs almost nothing.
+//! The closed loop: a fixed number of clients, each with one request in flight. Clients are not tasks. The code that
+//! receives an answer sends the next request, so the loop has almost no overhead.
 
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use std::time::{Duration, Instant};
@@ -17,10 +17,10 @@ use crate::machine::CpuTimes;
 use crate::safety::Registers;
 use crate::workload::Workload;
 
-/// After a failure a client pauses this long, so that a cluster without a leader is not flooded.
+/// The time that a client waits after a failure, so that a cluster without a leader is not flooded.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(1);
 
-/// Why a closed loop did not end.
+/// The reason why a round of a closed loop did not complete.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[allow(missing_docs)]
 pub enum ClosedLoopError {
@@ -35,7 +35,7 @@ pub enum ClosedLoopError {
     },
 }
 
-/// A closed loop on one cluster. Rounds may follow each other; ids go on.
+/// A closed loop on one cluster. It can run several rounds, and ids continue from one round to the next.
 pub struct ClosedLoop {
     shared: Arc<Shared>,
 }
@@ -50,32 +50,32 @@ struct Shared {
     round: Mutex<Round>,
 }
 
-/// Where the loop stands. One lock, taken once per command: a loop of atomics costs more.
+/// The state of the loop. One lock, taken once per command, is cheaper than several atomics.
 #[derive(Default)]
 struct Round {
     next_id: u64,
-    /// Commands of this round still to be sent, and still to be acknowledged.
+    /// The numbers of commands that this round still has to send and to get acknowledged.
     to_send: u64,
     to_acknowledge: u64,
     commands: CommandSource,
     acknowledged: IdSet,
     last_error: Option<SubmitError>,
-    /// How long commands took; none if they were not asked for.
+    /// The latencies of commands, if they were requested.
     timed: Option<Timed>,
-    /// Where the time of commands went; none if they were not asked for.
+    /// The total time in each part of the service time, if it was requested.
     spans: Option<SpanTotals>,
-    /// Iterations of a loop that does nothing, for every acknowledged command.
+    /// The number of busy-loop iterations to run for every acknowledged command.
     burn: u64,
-    /// Those that were not done yet.
+    /// The number of iterations that have not been run yet.
     burn_later: u64,
-    /// With the epoch of their times; none when the protocol has none.
+    /// The registers with the epoch of their timestamps, or `None` if the protocol has no registers.
     registers: Option<(Instant, Registers)>,
 }
 
-/// When commands were sent, and how long those took that were acknowledged.
+/// The send times of commands, and the latencies of the acknowledged commands.
 #[derive(Default)]
 struct Timed {
-    /// Id of the first one.
+    /// The id of the first command.
     first: u64,
     sent: Vec<Instant>,
     took: Vec<Duration>,
@@ -83,7 +83,7 @@ struct Timed {
 
 impl Timed {
     fn acknowledged(&mut self, id: CommandId) {
-        // What an earlier round left behind is none of it.
+        // Commands left over from an earlier round are ignored.
         let index = id.0.checked_sub(self.first).and_then(|index| usize::try_from(index).ok());
         if let Some(sent) = index.and_then(|index| self.sent.get(index)) {
             self.took.push(sent.elapsed());
@@ -92,7 +92,8 @@ impl Timed {
 }
 
 impl Round {
-    /// Burns for many commands at once: next to the work of a command the processor would hide a few iterations.
+    /// Runs the busy loop for many commands at once, because the processor would overlap a few iterations with the
+    /// command's own work.
     fn burn(&mut self) {
         const AT_ONCE: u64 = 5_000;
         self.burn_later += self.burn;
@@ -125,8 +126,8 @@ impl Round {
 }
 
 impl ClosedLoop {
-    /// Clients of `cluster`, which lives on `runtime`, with commands of `payload_bytes`; they tell the
-    /// registers of every operation, where there are some.
+    /// Creates clients that send commands of `payload_bytes` to `cluster`, which runs on `runtime`. They report every
+    /// operation to `registers`, if given.
     pub fn new(
         cluster: Arc<dyn Cluster>,
         runtime: Handle,
@@ -137,7 +138,7 @@ impl ClosedLoop {
         Self::of_workload(cluster, runtime, Workload::plain(payload_bytes).checked_by(registers), deadline)
     }
 
-    /// Clients that send these commands, and check what they read.
+    /// Creates clients that send the commands of `workload` and check the values that they read.
     #[doc(hidden)]
     pub fn of_workload(
         cluster: Arc<dyn Cluster>,
@@ -159,8 +160,8 @@ impl ClosedLoop {
         }
     }
 
-    /// Commits `commands` with `clients` requests in flight, and returns how long that took. A
-    /// refused command is replaced by another; only acknowledged ones count.
+    /// Commits `commands` commands with `clients` requests in flight, and returns how long that took. Only acknowledged
+    /// commands count, so a refused command is replaced by another.
     pub async fn round(
         &self,
         clients: usize,
@@ -193,7 +194,7 @@ impl ClosedLoop {
         })
     }
 
-    /// The same; also how long each of the commands took, which costs two readings of the clock for each.
+    /// Runs a round and also returns the latency of each command, which costs two clock readings per command.
     pub async fn timed_round(
         &self,
         clients: usize,
@@ -209,34 +210,34 @@ impl ClosedLoop {
         ended.map(|took| (took, timed.map(|timed| timed.took).unwrap_or_default()))
     }
 
-    /// From now on acknowledged commands cost this many iterations of a loop more each, on the thread that
-    /// answers them: a slow-down on purpose, to see whether it is found.
+    /// Adds `iterations` of a busy loop to every command acknowledged from now on, on the thread that answers it. This
+    /// deliberate slowdown tests whether a slowdown is detected.
     pub fn burn(&self, iterations: u64) {
         self.shared.round().burn = iterations;
     }
 
-    /// From now on sums up where the time of acknowledged commands goes.
+    /// Starts summing the parts of the service time of acknowledged commands.
     pub fn watch_spans(&self) {
         self.shared.round().spans = Some(SpanTotals::default());
     }
 
-    /// The sums since [`watch_spans`](ClosedLoop::watch_spans), without the service time; none if they were
-    /// not asked for. Watching is over.
+    /// Stops summing and returns the sums since [`watch_spans`](ClosedLoop::watch_spans), or `None` if it was not
+    /// called. The sums do not include the total service time.
     pub fn take_spans(&self) -> Option<SpanTotals> {
         self.shared.round().spans.take()
     }
 
-    /// Ids handed out so far; they are 0 to this.
+    /// Returns the exclusive upper bound of the ids assigned so far.
     pub fn submitted(&self) -> u64 {
         self.shared.round().next_id
     }
 
-    /// The registers, with every operation so far; none when the protocol has none.
+    /// Returns the registers with all operations so far, or `None` if the protocol has no registers.
     pub fn registers(&self) -> Option<Registers> {
         self.shared.round().registers.as_ref().map(|(_, registers)| registers.clone())
     }
 
-    /// The commands that were acknowledged.
+    /// Returns the ids of the acknowledged commands.
     pub fn acknowledged(&self) -> IdSet {
         self.shared.round().acknowledged.clone()
     }
@@ -255,7 +256,8 @@ impl Shared {
         self.cluster.submit(Request::new(command, sent, sent + self.deadline, reply));
     }
 
-    /// On the runtime and not here: a cluster that refuses at once must not recurse.
+    /// Submits the next command from a new task after a pause. A direct call would recurse if the cluster refuses
+    /// immediately.
     fn submit_after_pause(&self) {
         let Some(again) = self.me.upgrade() else { return };
         self.runtime.spawn(async move {
@@ -303,8 +305,8 @@ impl Answers for Shared {
     }
 }
 
-/// Iterations that the compiler can neither shorten nor leave out. Never inline: crates are optimised differently, and an
-/// iteration has to take the same time wherever it is called.
+/// Runs a busy loop that the compiler can neither shorten nor remove. It is never inlined, because crates are optimised
+/// differently and an iteration must take the same time for every caller.
 #[inline(never)]
 pub fn burn(iterations: u64) {
     for iteration in 0..iterations {
@@ -312,8 +314,8 @@ pub fn burn(iterations: u64) {
     }
 }
 
-/// Nanoseconds that an iteration of the loop takes by which blocks are slowed down on purpose: the fastest of a
-/// few tries, in CPU time where the system reports it.
+/// Returns the nanoseconds per iteration of `burn`, the loop that slows blocks down deliberately. The result is the
+/// fastest of a few tries, in CPU time if the system reports it.
 pub fn burn_ns() -> f64 {
     const ITERATIONS: u64 = 2_000_000;
     let timed = |_| {

@@ -1,10 +1,8 @@
-//! The load: when requests are due, the thread that sends them on time, and the book in which every
-//! one of them ends.
+//! Load generation: the arrival schedule, the thread that sends requests on time, and the `Book` that tracks them.
 //!
-//! Open loop first: arrivals are scheduled ahead, each request is stamped with its *intended* time
-//! and its latency counts from there, so a system that stalls can't hide the requests it kept
-//! waiting (coordinated omission). The closed loop, where a client sends its next request when the
-//! last was answered, is for saturation and for Criterion.
+//! The open loop is the main mode. Arrivals are scheduled in advance and latency counts from each request's *intended*
+//! time, so a stalled system cannot hide the requests that it delayed (coordinated omission). The closed loop, in which
+//! a client sends its next request after the previous answer, is for saturation and for Criterion.
 
 mod arrivals;
 mod blocks;

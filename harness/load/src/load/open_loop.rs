@@ -1,4 +1,4 @@
-//! One phase of the open loop, on the thread that calls it.
+//! Runs one phase of the open loop on the calling thread.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,93 +15,94 @@ use crate::progress::Progress;
 use crate::recorder::Recorder;
 use crate::resources::{HeapCounts, HeapSpent};
 
-/// A phase without a ramp is cut into this many intervals, the blocks of its statistics.
+/// The number of intervals in a phase without a ramp. The statistics treat each interval as a block.
 const BLOCKS: f64 = 12.0;
-/// One in this many requests is cut finer: they divide evenly, and its percentiles are what it is for.
+/// The number of intervals in a phase that is defined by a request count. Such a phase exists to measure percentiles,
+/// and its requests divide evenly among this many intervals.
 const BLOCKS_OF_REQUESTS: f64 = 20.0;
-/// Recovery is looked for in time, so its intervals are short.
+/// The number of intervals in a recovery phase. Short intervals give the recovery time a finer resolution.
 const BLOCKS_OF_RECOVERY: f64 = 40.0;
-/// Requests that are due together are sent together, this many at most.
+/// The maximum number of due requests that are sent together.
 const BURST: usize = 64;
-/// Time-outs are looked for this often, and the generator's own CPU time.
+/// The interval at which the generator checks for timeouts and reads its own CPU time.
 const LOOK_EVERY_NS: u64 = 1_000_000;
-/// The cluster is asked this often whether it takes more.
+/// The interval at which the generator checks whether the cluster still accepts requests.
 const ASK_EVERY_NS: u64 = 500_000_000;
-/// Share of an interval for which its last requests are waited for before the turn is passed on.
+/// The longest wait for an interval's last requests before the next load's turn, as a share of the interval.
 const PATIENCE: f64 = 0.1;
-/// A steady phase goes on until this much of its length was outside the machine's stalls …
+/// A steady phase is extended until the time outside machine stalls reaches this share of its planned length.
 const ENOUGH_OUTSIDE_STALLS: f64 = 0.9;
-/// … but by no more than this share of its length.
+/// The maximum extension for stalls, as a share of the planned length.
 const MORE_FOR_STALLS: f64 = 0.5;
-/// The ramp rises above this share of success, and falls below that one.
+/// The success ratios above which the ramp raises the rate and below which it lowers the rate.
 const RAMP_UP_ABOVE: f64 = 0.95;
 const RAMP_DOWN_BELOW: f64 = 0.8;
 /// The ramp of a stress phase ends after this many overloaded intervals in a row.
 const OVERLOADED_FOR: usize = 3;
 
-/// What was recorded in one interval.
+/// The measurements of one interval.
 pub struct IntervalRecord {
-    /// Start, in nanoseconds since the run's epoch.
+    /// The start, in nanoseconds since the run's epoch.
     pub start_ns: u64,
-    /// Length in nanoseconds.
+    /// The length in nanoseconds.
     pub duration_ns: u64,
-    /// How much of the schedule was sent, as time; less than the length when the generator fell behind.
+    /// The time span of the schedule that was sent. It is less than the length if the generator fell behind.
     pub covered_ns: u64,
-    /// Requests per second that were to be sent.
+    /// The offered rate in requests per second.
     pub offered_per_s: f64,
-    /// What happened to requests.
+    /// The outcomes and latencies of the requests.
     pub recorder: Recorder,
-    /// The cluster at the start and at the end.
+    /// The cluster's state at the start and at the end.
     pub observed: (Observation, Observation),
-    /// CPU time spent, with the sending thread as the thread; none where the system does not report it.
+    /// The CPU time spent, or `None` if the system does not report it. The thread time is the sending thread's.
     pub cpu: Option<CpuTimes>,
-    /// What was taken from the heap, with the sending thread as the thread; none where nothing counts.
+    /// The heap use, or `None` without a counting allocator. The thread counts are the sending thread's.
     pub heap: Option<HeapSpent>,
 }
 
-/// What was recorded in one phase.
+/// The measurements of one phase.
 pub struct PhaseRecord {
-    /// Its intervals.
+    /// The intervals of the phase.
     pub intervals: Vec<IntervalRecord>,
-    /// What ended after the phase's end, when nothing was sent any more.
+    /// The requests that ended after the phase had stopped sending.
     pub tail: Option<Recorder>,
-    /// Sent against intended, in nanoseconds.
+    /// The delay from each request's due time to its send time, in nanoseconds.
     pub lateness: Histogram<u64>,
-    /// Time that threads of this process were ready and waited for a core, over the phase's time;
-    /// none where the system does not report it.
+    /// The time that this process's runnable threads waited for a core, divided by the phase's duration, or `None` if
+    /// the system does not report it.
     pub run_delay_ratio: Option<f64>,
 }
 
-/// What a phase needs.
+/// The inputs of an open-loop phase.
 pub struct OpenLoop<'a> {
     /// The system under test.
     pub cluster: &'a Arc<dyn Cluster>,
-    /// Where requests are entered.
+    /// The tracker that records the requests.
     pub book: &'a Arc<Book>,
-    /// Arrival process.
+    /// The arrival process.
     pub arrivals: Arrivals,
-    /// Payload of every command.
+    /// The payload of every command.
     pub payload: &'a [u8],
-    /// When clients stop waiting.
+    /// The request timeout.
     pub timeout: Duration,
-    /// Seed of the arrivals.
+    /// The seed of the arrivals.
     pub seed: u64,
-    /// Who wants to know how it goes.
+    /// The handle to which progress is reported.
     pub progress: &'a Progress,
 }
 
 /// Lets several loads take turns: each sends in one interval and then waits for the others.
 pub trait Turns {
-    /// Returns when it is this load's turn. What it sent before has ended.
+    /// Blocks until it is this load's turn. All of the load's earlier requests have ended when this is called.
     fn wait(&mut self);
 }
 
-/// Runs one phase on this thread. Ends early, with what it has, when the run is interrupted.
+/// Runs one phase on this thread. If the run is interrupted, returns early with the measurements so far.
 pub fn run_phase(pacer: &Pacer, load: &OpenLoop<'_>, phase: &Phase) -> PhaseRecord {
     run_phase_in_turns(pacer, load, phase, None)
 }
 
-/// The same, with other loads in between when there are turns to take.
+/// Runs one phase, alternating with other loads if `turns` is given.
 pub fn run_phase_in_turns(
     pacer: &Pacer,
     load: &OpenLoop<'_>,
@@ -111,7 +112,7 @@ pub fn run_phase_in_turns(
     run(pacer, load, phase, turns, None)
 }
 
-/// The same as one of several generators, of which the book says which requests it sends.
+/// Runs one phase as one of several generators. The book determines which requests this generator sends.
 pub fn run_phase_with_others(
     pacer: &Pacer,
     load: &OpenLoop<'_>,
@@ -130,11 +131,11 @@ fn run(
 ) -> PhaseRecord {
     let mut intervals = Intervals::of(phase);
     if load.book.is_shared() {
-        // All have to end together, whatever their machines do.
+        // All generators must end together, so the phase is not extended for stalls.
         intervals.most = intervals.planned;
     }
     load.progress.phase(phase.kind.name(), Duration::from_secs_f64(phase.duration_s));
-    // Allocated ahead: an interval must not begin with a page fault.
+    // Preallocate the recorders, so that no interval begins with a page fault.
     let mut spare: Vec<Recorder> = (0..=intervals.planned).map(|_| Recorder::new(load.timeout)).collect();
     let mut fresh = || spare.pop().unwrap_or_else(|| Recorder::new(load.timeout));
     load.book.reserve_windows(intervals.planned + 1);
@@ -145,7 +146,7 @@ fn run(
         schedule: Schedule::new(load.arrivals, phase.rate_per_s, 0.0, load.seed),
         origin_ns: 0,
         due: 0,
-        // Loads that take turns, or send one load together, end together.
+        // Loads that take turns, and generators that share a load, must end together.
         ask_at_ns: if turns.is_none() && others.is_none() { Some(0) } else { None },
         is_refused: false,
         lateness: Recorder::new(load.timeout).queue_delay,
@@ -159,7 +160,7 @@ fn run(
     let phase_start_ns = start.at_ns;
     load.book.turn(fresh());
     while records.len() < intervals.planned || intervals.goes_on(&records, load.book) {
-        // A warm-up is one block: nothing of it counts.
+        // A warm-up takes a single turn, because its results are not used.
         if let Some(turns) = turns.as_mut().filter(|_| phase.kind != PhaseKind::WarmUp || records.is_empty())
         {
             if intervals.is_idle(pacer, load.book) {
@@ -168,7 +169,7 @@ fn run(
                 load.book.rest(false);
             }
             let now = Moment::now(pacer, load);
-            // The schedule stands still meanwhile.
+            // The schedule is paused during the wait.
             sending.origin_ns += now.at_ns - start.at_ns;
             waited_for_turns_ns += now.at_ns - start.at_ns;
             start = now;
@@ -205,11 +206,11 @@ fn run(
         if let (Some(others), Some(_)) = (&mut others, adapts) {
             succeeded = success(others.sum(asked));
             let now = Moment::now(pacer, load);
-            // The schedule stands still meanwhile.
+            // The schedule is paused during the wait.
             sending.origin_ns += now.at_ns - start.at_ns;
             start = now;
         }
-        // A stress phase that backed off would hover at the capacity, and leave nothing to recover from.
+        // A stress phase that backed off would stay near the capacity and leave no backlog to recover from.
         let rises_until_broken = phase.kind == PhaseKind::Stress && adapts.is_some();
         overloaded = if rises_until_broken && succeeded <= RAMP_UP_ABOVE { overloaded + 1 } else { 0 };
         if overloaded == OVERLOADED_FOR {
@@ -227,7 +228,7 @@ fn run(
     }
 }
 
-/// Waits until every request ended, by an answer or its time-out; after Ctrl-C not for long.
+/// Waits until every request has been answered or has timed out. After Ctrl-C it waits only briefly.
 pub fn drain(pacer: &Pacer, book: &Book) {
     const GRACE: Duration = Duration::from_millis(300);
     while book.open() > 0 && !interrupt::is_overdue(GRACE) {
@@ -236,7 +237,7 @@ pub fn drain(pacer: &Pacer, book: &Book) {
     }
 }
 
-/// What is read between two intervals.
+/// The readings taken between two intervals.
 struct Moment {
     at_ns: u64,
     observed: Observation,
@@ -256,11 +257,11 @@ impl Moment {
     }
 }
 
-/// How a phase is cut into intervals.
+/// The division of a phase into intervals.
 struct Intervals {
     length_ns: f64,
     planned: usize,
-    /// With what the machine's stalls may add.
+    /// The maximum number of intervals, including the extension for machine stalls.
     most: usize,
 }
 
@@ -279,8 +280,8 @@ impl Intervals {
         Intervals { length_ns: length_s * 1e9, planned, most }
     }
 
-    /// Whether all requests ended soon after an interval. A cluster that has a backlog keeps its turn: a rest would let
-    /// it catch up, and look as if it could hold the load.
+    /// Returns whether all requests ended soon after an interval. A cluster with a backlog keeps its turn, because a
+    /// pause would let it catch up and appear to sustain the load.
     fn is_idle(&self, pacer: &Pacer, book: &Book) -> bool {
         let patience_ns = pacer.now_ns() + (PATIENCE * self.length_ns) as u64;
         while book.open() > 0 && pacer.now_ns() < patience_ns {
@@ -289,13 +290,13 @@ impl Intervals {
         book.open() == 0
     }
 
-    /// Start and end within the schedule.
+    /// Returns the start and the end of an interval within the schedule.
     fn bounds(&self, index: usize) -> (u64, u64) {
         let at = |index: usize| (self.length_ns * index as f64).round() as u64;
         (at(index), at(index + 1))
     }
 
-    /// Whether too much of the time so far was stalled, and the budget allows for more.
+    /// Returns whether the phase should be extended: too much of it was stalled, and the limit is not yet reached.
     fn goes_on(&self, records: &[IntervalRecord], book: &Book) -> bool {
         let wanted_ns = ENOUGH_OUTSIDE_STALLS * self.length_ns * self.planned as f64;
         let calm = |record: &IntervalRecord| {
@@ -307,31 +308,32 @@ impl Intervals {
     }
 }
 
-/// The sending side of a phase: one schedule from its start to its end, whatever it is cut into.
+/// The sender's state in a phase. One schedule spans all of the phase's intervals.
 struct Sending<'a> {
     pacer: &'a Pacer,
     load: &'a OpenLoop<'a>,
     commands: CommandSource,
     schedule: Schedule,
-    /// When the schedule began, on the pacer's clock.
+    /// The start of the schedule, on the pacer's clock.
     origin_ns: u64,
-    /// How many requests were due so far, those of other generators included.
+    /// The number of requests due so far, including those of other generators.
     due: u64,
-    /// When the cluster is asked next whether it takes more; never where others send too.
+    /// The next time to check whether the cluster still accepts requests, or `None` if other loads or generators also
+    /// send.
     ask_at_ns: Option<u64>,
     is_refused: bool,
     lateness: Histogram<u64>,
 }
 
 impl Sending<'_> {
-    /// Sends what is due in an interval, on time or as soon after as possible, but for no longer than twice the
-    /// interval: a rate beyond the generator must not make the run endless. Returns how much of the schedule it
-    /// sent, in nanoseconds of the schedule.
+    /// Sends the requests that are due in an interval, on time or as soon as possible. Stops after twice the interval's
+    /// length, so that a rate beyond the generator's capacity cannot make the run endless. Returns the time span of the
+    /// schedule that was sent, in nanoseconds.
     fn send(&mut self, from_ns: u64, to_ns: u64) -> u64 {
         let Sending { pacer, load, commands, schedule, origin_ns, due, ask_at_ns, is_refused, lateness } =
             self;
         let answers: Arc<dyn Answers> = load.book.clone();
-        // The book is in the cache of the core that answers, so it is not read for every command.
+        // Read these once, not for every command, because the book is in the cache of the answering core.
         let (spin, sizes) = (load.book.spin(), load.book.sizes());
         let give_up_ns = *origin_ns + from_ns + 2 * (to_ns - from_ns);
         let (mut burst, mut ids) = (Vec::with_capacity(BURST), Vec::with_capacity(BURST));
@@ -377,8 +379,8 @@ impl Sending<'_> {
             load.book.send_all(&burst, now, &mut ids);
             let sent = pacer.epoch() + Duration::from_nanos(now);
             let deadline = sent + load.timeout;
-            // Each step is done for all requests before the next, so that the counts which the cluster's thread shares
-            // stay in this core's cache meanwhile.
+            // Each step handles all requests before the next step begins, so that the counters shared with the
+            // cluster's thread stay in this core's cache.
             requests.extend(ids.drain(..).map(|id| {
                 Request::new(
                     commands.command(id, sizes.payload_of(id, load.payload)),
@@ -394,13 +396,13 @@ impl Sending<'_> {
         to_ns - from_ns
     }
 
-    /// Whether nothing more is to be sent.
+    /// Returns whether sending must stop.
     fn is_over(&self) -> bool {
         interrupt::requested() || self.is_refused
     }
 
-    /// Begins the next interval now when this one ended far too late: a generator that can't keep up would else owe
-    /// ever more. A little lateness is made up for.
+    /// Shifts the schedule so that the next interval begins now, if this interval ended far too late. Otherwise a slow
+    /// generator would fall further and further behind. A small delay is made up instead.
     fn forgive(&mut self, now_ns: u64, (from_ns, to_ns): (u64, u64)) {
         let late_ns = now_ns.saturating_sub(self.origin_ns + to_ns);
         if late_ns > (to_ns - from_ns) / 2 {
@@ -409,8 +411,8 @@ impl Sending<'_> {
     }
 }
 
-/// Share of what was due that succeeded within the interval: a backlog that grows shows at once,
-/// long before the first time-out.
+/// Returns the share of due requests that succeeded within the interval. This reveals a growing backlog long before the
+/// first timeout.
 fn success((succeeded, due): (u64, u64)) -> f64 {
     if due == 0 {
         return 1.0;

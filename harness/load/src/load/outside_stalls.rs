@@ -1,5 +1,5 @@
-//! Response times of requests to which the machine's stalls did not matter. Whether one did is known only a little after the
-//! request ended, when all control threads have woken up again; until then it waits here.
+//! Records the response times of the requests that no machine stall affected. A stall is known only after all control
+//! threads have woken up again, so requests that have ended are buffered until then.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,22 +10,22 @@ use serde::{Deserialize, Serialize};
 use crate::machine::stalls::{Stalls, matter};
 use crate::recorder::response_times;
 
-/// Requests that wait are looked at in portions, so that each costs next to nothing.
+/// The number of buffered requests that are processed together, to keep the cost per request low.
 const PORTION: usize = 512;
 
-/// What was recorded in one window of time.
+/// The response times outside stalls in one window of time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct OutsideStalls {
-    /// Of those to which no stall mattered.
+    /// The response times of the requests that no stall affected.
     #[serde(with = "crate::recorder::encoded")]
     pub response: Histogram<u64>,
-    /// Those that were under way during one that did.
+    /// The number of requests that were excluded because a stall affected them.
     pub left_out: u64,
     #[serde(skip)]
     waiting: Vec<Response>,
 }
 
-/// A request that ended: when it was due, when it ended, and the response time that counts.
+/// A request that has ended, with its due time, its end and the response time to record.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Response {
     pub(super) intended_ns: u64,
@@ -35,7 +35,7 @@ pub(super) struct Response {
 }
 
 impl OutsideStalls {
-    /// Nothing yet, of requests with this time-out.
+    /// Creates an empty window for requests with this timeout.
     pub(super) fn new(timeout: Duration) -> Self {
         OutsideStalls {
             response: response_times(timeout),
@@ -51,14 +51,14 @@ impl OutsideStalls {
         }
     }
 
-    /// Decides about those that ended before all stalls were known. Requests wait in the order in which they ended, so
-    /// those that have to go on waiting are not looked at: their number has no limit while a control thread gets no core.
+    /// Classifies the requests that ended by `known_until_ns`. The buffer is ordered by end time, so later requests are
+    /// not scanned. Their number is unbounded while a control thread gets no core.
     fn settle(&mut self, stalls: &Stalls, known_until_ns: u64) {
         let known = self.waiting.iter().take_while(|one| one.ended_ns <= known_until_ns).count();
         let Some(first) = self.waiting[..known].iter().map(|one| one.intended_ns).min() else { return };
         let recent = stalls.after(first);
         for one in self.waiting.drain(..known) {
-            // Failing must not improve a percentile, whatever the machine did.
+            // Failures are always recorded, even during a stall, so that failing cannot improve a percentile.
             if one.acknowledged && matter(&recent, one.intended_ns, one.ended_ns) {
                 self.left_out += 1;
             } else {
@@ -68,14 +68,14 @@ impl OutsideStalls {
     }
 }
 
-/// The windows of a run, for the book that enters every request.
+/// The recording windows of a run, into which the book enters every request.
 #[derive(Debug)]
 pub(super) struct Windows {
     stalls: Arc<Stalls>,
     timeout: Duration,
-    /// The last is the present one.
+    /// The windows so far. The last is the current window.
     windows: Vec<OutsideStalls>,
-    /// Made ahead: a window must not begin with a page fault.
+    /// Preallocated windows, so that no window begins with a page fault.
     spare: Vec<OutsideStalls>,
 }
 
@@ -90,7 +90,7 @@ impl Windows {
         }
     }
 
-    /// Makes room for this many windows.
+    /// Preallocates `count` windows.
     pub(super) fn reserve(&mut self, count: usize) {
         self.spare.resize_with(count, || OutsideStalls::new(self.timeout));
     }
@@ -100,7 +100,7 @@ impl Windows {
         self.windows.push(next);
     }
 
-    /// All windows but the present one. The caller waits until all stalls are known that touch them.
+    /// Takes all windows except the current one. The caller must first wait until all stalls in them are known.
     pub(super) fn take(&mut self) -> Vec<OutsideStalls> {
         let present = self.windows.len().saturating_sub(1);
         let mut ended: Vec<OutsideStalls> = self.windows.drain(..present).collect();
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_under_way_during_a_stall_are_counted_apart() {
+    fn requests_affected_by_a_stall_are_counted_separately() {
         let stalls = Arc::new(Stalls::new(1));
         let mut windows = Windows::new(stalls.clone(), Duration::from_secs(1));
         for wake in 1..=50 {
@@ -133,10 +133,10 @@ mod tests {
             counts_as_ns: took_ns,
             acknowledged: true,
         };
-        // Ends before the control thread has woken from the stall that it fell into.
+        // This request ends during a stall that the control thread has not reported yet.
         windows.enter(request(51, 2 * MS));
         windows.enter(request(40, 50_000));
-        // The one was slow by itself, and the other failed.
+        // The first of these requests was slow regardless of the stall, and the second failed.
         windows.enter(request(40, 20 * MS));
         windows.enter(Response { acknowledged: false, ..request(51, 2 * MS) });
         windows.turn();
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn many_requests_do_not_wait_for_the_end() {
+    fn buffered_requests_are_processed_before_the_window_ends() {
         let stalls = Arc::new(Stalls::new(1));
         let mut windows = Windows::new(stalls.clone(), Duration::from_secs(1));
         for request in 0..10 * PORTION as u64 {

@@ -1,4 +1,4 @@
-//! One load that several generators send: which requests are whose, and how what each recorded is put together.
+//! Splits one load among several generators, and merges their measurements.
 
 use std::time::Duration;
 
@@ -9,22 +9,22 @@ use serde::{Deserialize, Serialize};
 use super::{OutsideStalls, PhaseRecord, Recorder};
 use crate::recorder::add;
 
-/// The part of a load that one generator sends. All compute the same schedule.
+/// The part of a load that one generator sends. All generators compute the same schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Share {
-    /// Which generator it is, counted from 0. One behind the last sends nothing of the schedule, and watches.
+    /// The generator's index, from 0. The index `of` denotes an observer that sends none of the scheduled requests.
     pub generator: u64,
-    /// How many there are.
+    /// The number of sending generators.
     pub of: u64,
 }
 
 impl Share {
-    /// Whether the request with this number in the schedule is sent here.
+    /// Returns whether this generator sends the request with this number in the schedule.
     pub(super) fn sends(self, number: u64) -> bool {
         number % self.of == self.generator
     }
 
-    /// Ids that no other generator has, from ones that are counted.
+    /// Converts a local sequence number to an id that no other generator uses.
     pub(super) fn id(self, counted: u64) -> CommandId {
         CommandId(counted * self.stride() + self.generator)
     }
@@ -33,7 +33,7 @@ impl Share {
         id.0 / self.stride()
     }
 
-    /// What this many ids reach up to.
+    /// Returns the exclusive upper bound of the first `counted` ids.
     pub(super) fn reach(self, counted: u64) -> u64 {
         counted * self.stride()
     }
@@ -43,13 +43,14 @@ impl Share {
     }
 }
 
-/// Generators that send one load together, as one of them sees the others.
+/// One generator's connection to the other generators of the same load.
 pub trait Others {
-    /// What all came to in an interval of a ramp, from what this one did: acknowledged, and due to be sent.
+    /// Takes this generator's counts of acknowledged and due requests in a ramp interval, and returns the sums over all
+    /// generators.
     fn sum(&mut self, own: (u64, u64)) -> (u64, u64);
 }
 
-/// What a generator recorded in a phase, for the one that puts it together.
+/// One generator's measurements of a phase, in the form that is sent for merging.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct PartOfPhase {
     intervals: Vec<PartOfInterval>,
@@ -62,14 +63,14 @@ pub struct PartOfPhase {
 #[derive(Debug, Serialize, Deserialize)]
 struct PartOfInterval {
     recorder: Recorder,
-    /// Share of the schedule that was sent.
+    /// The share of the schedule that was sent.
     covered: f64,
-    /// CPU time of the thread that sends.
+    /// The CPU time of the sending thread.
     cpu_ns: u64,
 }
 
 impl PartOfPhase {
-    /// Response times by interval, and of what ended after the last one.
+    /// Returns the response times of each interval, followed by those of requests that ended after the last interval.
     pub fn responses(&self) -> Vec<Histogram<u64>> {
         let recorders = self.intervals.iter().map(|interval| &interval.recorder).chain(&self.tail);
         recorders.map(|recorder| recorder.response.clone()).collect()
@@ -93,8 +94,8 @@ impl From<PhaseRecord> for PartOfPhase {
 }
 
 impl PhaseRecord {
-    /// The record of a generator that only watched, with what the others recorded. Intervals begin at the same points
-    /// of the schedule everywhere, and histograms are added.
+    /// Merges the sending generators' measurements into the observer's record by adding the histograms. Intervals begin
+    /// at the same points of the schedule in all generators.
     pub fn together(mut self, parts: Vec<PartOfPhase>, timeout: Duration) -> Self {
         let generators = parts.len().max(1) as f64;
         for interval in &mut self.intervals {
@@ -114,7 +115,7 @@ impl PhaseRecord {
                     cpu.process_ns += theirs.cpu_ns;
                 }
             }
-            // One that was interrupted a moment later than this one has an interval more.
+            // A generator that was interrupted slightly later than the observer has an extra interval.
             let rest = theirs.map(|interval| interval.recorder).chain(part.tail);
             let tail = self.tail.get_or_insert_with(|| Recorder::new(timeout));
             rest.for_each(|recorder| tail.add(&recorder));
@@ -127,7 +128,7 @@ impl PhaseRecord {
 }
 
 impl OutsideStalls {
-    /// Windows of one generator with those of another.
+    /// Merges the windows of two generators.
     pub fn together(mut mine: Vec<OutsideStalls>, theirs: Vec<OutsideStalls>) -> Vec<OutsideStalls> {
         let mut theirs = theirs.into_iter();
         for (window, theirs) in mine.iter_mut().zip(theirs.by_ref()) {
@@ -144,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_request_is_sent_once_and_no_id_is_there_twice() {
+    fn every_request_is_sent_once_with_a_unique_id() {
         let shares: Vec<Share> = (0..5).map(|generator| Share { generator, of: 4 }).collect();
         for number in 0..20 {
             let senders: Vec<u64> =

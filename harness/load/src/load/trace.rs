@@ -1,22 +1,22 @@
-//! The end of every single request, where a recorder's histograms do not say enough: around a fault.
+//! The end of every single request. It is recorded around faults, where histograms are not detailed enough.
 
 /// The end of one request, in nanoseconds since the book's epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ended {
-    /// When it was due.
+    /// The time at which the request was due.
     pub intended_ns: u64,
-    /// When it was answered or given up.
+    /// The time at which the request was answered or timed out.
     pub ended_ns: u64,
-    /// Whether it was acknowledged.
+    /// Whether the request was acknowledged.
     pub acknowledged: bool,
 }
 
-/// The ends of requests, in the order in which they came.
+/// The ends of requests, in chronological order.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trace {
-    /// Those of commands that change something: all, where there are no registers.
+    /// The ends of writes. Without registers, all commands count as writes.
     pub writes: Vec<Ended>,
-    /// Those of reads.
+    /// The ends of reads.
     pub reads: Vec<Ended>,
 }
 
@@ -25,7 +25,7 @@ impl Trace {
         if is_read { &mut self.reads } else { &mut self.writes }.push(end);
     }
 
-    /// All of them.
+    /// Merges reads and writes into one chronological list.
     pub fn together(mut self) -> Vec<Ended> {
         if !self.reads.is_empty() {
             self.writes.append(&mut self.reads);

@@ -1,4 +1,4 @@
-//! What the kernel says about this process while it runs, and which cores its threads keep to.
+//! The kernel's statistics about this process, and the CPU affinity of its threads.
 
 mod own_clock;
 #[cfg(target_os = "linux")]
@@ -20,22 +20,22 @@ pub use threads::{ThreadTimes, Threads, parse_schedstat};
 /// CPU time spent, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct CpuTimes {
-    /// By all threads of this process.
+    /// The time of all threads of this process.
     pub process_ns: u64,
-    /// By the calling thread.
+    /// The time of the calling thread.
     pub thread_ns: u64,
 }
 
 impl CpuTimes {
-    /// Reads both clocks, to the microsecond; none where the system does not report it.
+    /// Reads both clocks to the microsecond, or returns `None` if the system does not report CPU time.
     pub fn now() -> Option<Self> {
         #[cfg(target_os = "linux")]
         thread_clocks::bring_up_to_date();
         Self::as_of_last_ticks()
     }
 
-    /// The same in less time. What other threads spend without a pause is missing until the kernel's next timer tick,
-    /// for up to 10 ms.
+    /// Reads both clocks faster than `now`. The time of other threads that run continuously is missing until the
+    /// kernel's next timer tick, for up to 10 ms.
     #[cfg(target_os = "linux")]
     pub(crate) fn as_of_last_ticks() -> Option<Self> {
         use rustix::time::{ClockId, clock_gettime};
@@ -44,7 +44,7 @@ impl CpuTimes {
             time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
         };
         Some(CpuTimes {
-            // Control threads are there for the measurement, and not a cost of the run.
+            // Control threads belong to the measurement, so their time is not a cost of the run.
             process_ns: nanos(ClockId::ProcessCPUTime).saturating_sub(stall_watch::watch_cpu_ns()),
             thread_ns: nanos(ClockId::ThreadCPUTime),
         })
@@ -57,7 +57,8 @@ impl CpuTimes {
 }
 
 impl CpuTimes {
-    /// The same with the time of other processes in place of this one's, for a cluster that has some; unchanged without.
+    /// Replaces the time of this process's other threads with the time of the cluster's `processes`. Returns the times
+    /// unchanged if the cluster has no processes.
     pub fn with_processes(self, processes: &[ProcessUse]) -> Self {
         if processes.is_empty() {
             return self;
@@ -66,8 +67,8 @@ impl CpuTimes {
         CpuTimes { process_ns: self.thread_ns + others, thread_ns: self.thread_ns }
     }
 
-    /// By all threads but the calling one. The two clocks are read one after the other, so what others spent
-    /// may come out a little too small, and never below nothing.
+    /// Returns the time of all threads except the calling thread. The two clocks are read one after the other, so the
+    /// result may be slightly too small, but it is never negative.
     pub fn others_ns(self) -> u64 {
         self.process_ns.saturating_sub(self.thread_ns)
     }
@@ -84,7 +85,7 @@ impl Sub for CpuTimes {
     }
 }
 
-/// The CPU time of the calling thread; none where the system does not report it.
+/// Returns the CPU time of the calling thread, or `None` if the system does not report it.
 pub(crate) fn thread_cpu_ns() -> Option<u64> {
     #[cfg(target_os = "linux")]
     {
@@ -95,8 +96,8 @@ pub(crate) fn thread_cpu_ns() -> Option<u64> {
     None
 }
 
-/// How many of the cores that this thread may use are idle during the next 200 ms; none where the system does not
-/// report it.
+/// Returns how many of the cores that this thread may use are idle during the next 200 ms, or `None` if the system does
+/// not report it.
 pub(crate) fn idle_cores() -> Option<f64> {
     #[cfg(target_os = "linux")]
     {
@@ -119,8 +120,8 @@ pub(crate) fn idle_cores() -> Option<f64> {
     None
 }
 
-/// Nanoseconds that this process's threads were ready to run and had no core; none where the system does not
-/// report it. The best sign of a disturbed run.
+/// Returns the nanoseconds that this process's runnable threads waited for a core, or `None` if the system does not
+/// report it. This is the best indicator of a disturbed run.
 pub fn run_delay_ns() -> Option<u64> {
     let mut threads = Threads::default();
     let times = threads.read(None);
@@ -128,18 +129,18 @@ pub fn run_delay_ns() -> Option<u64> {
     (!times.is_empty()).then(|| measured.map(|times| times.run_delay_ns).sum())
 }
 
-/// Whose thread a thread is, where there are cores enough to keep the two apart.
+/// The owner of a thread. The two sides run on separate cores if there are enough cores.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     /// The load generator, alone on the last core.
     Generator,
-    /// The system under test, on all other cores; threads it starts stay there too.
+    /// The system under test, on all other cores. Threads that it starts inherit these cores.
     Cluster,
 }
 
-/// Keeps the calling thread to its side's cores. Without it the kernel likes to wake the cluster on
-/// the core of the generator that woke it, where it waits until the generator sleeps. Does nothing
-/// with a single core, or where the system has no such call.
+/// Pins the calling thread to its side's cores. Otherwise the kernel tends to wake the cluster on the generator's core,
+/// where the cluster waits until the generator sleeps. Does nothing with a single core, or if the system does not
+/// support CPU affinity.
 pub fn keep_to_cores_of(side: Side) {
     #[cfg(target_os = "linux")]
     {
@@ -156,14 +157,15 @@ pub fn keep_to_cores_of(side: Side) {
                 allowed.set(last);
             }
         }
-        // Refused only by seccomp; then the run continues as it was, and its run delay shows the effect.
+        // Only seccomp refuses this call. The run then continues unpinned, and its run delay shows the effect.
         sched_setaffinity(None, &allowed).ok();
     }
     #[cfg(not(target_os = "linux"))]
     let _ = side;
 }
 
-/// Keeps the calling thread to one core. One that it may not have, or a system without such a call, leaves it as it is.
+/// Pins the calling thread to one core. Does nothing if the core is not allowed, or if the system does not support CPU
+/// affinity.
 pub fn keep_to_core(core: usize) {
     #[cfg(not(target_os = "linux"))]
     let _ = core;
@@ -175,7 +177,7 @@ pub fn keep_to_core(core: usize) {
     }
 }
 
-/// Returns the cores that the calling thread may use; the list is empty where threads cannot be kept to a core.
+/// Returns the cores that the calling thread may use. The list is empty if the system does not support CPU affinity.
 pub fn allowed_cores() -> Vec<usize> {
     #[cfg(target_os = "linux")]
     if let Ok(allowed) = rustix::thread::sched_getaffinity(None) {
@@ -184,7 +186,7 @@ pub fn allowed_cores() -> Vec<usize> {
     Vec::new()
 }
 
-/// The kernel's number of the calling thread; none where the system has no such call.
+/// Returns the kernel's id of the calling thread, or `None` if the system has no such call.
 pub fn thread_id() -> Option<i32> {
     #[cfg(target_os = "linux")]
     {
@@ -204,17 +206,17 @@ mod tests {
         let before = CpuTimes::now().unwrap();
         let mut sum = 0u64;
         let spent = || CpuTimes::now().unwrap() - before;
-        // The process's has less in it for a while, when control threads of other tests are taken off.
+        // The process time can lag for a while, because the time of other tests' control threads is subtracted.
         while spent().thread_ns < 1_000_000 || spent().process_ns < 1_000_000 {
             sum = std::hint::black_box(sum + 1);
         }
         assert!(run_delay_ns().is_some());
     }
 
-    /// Between timer ticks the process's clock alone would lack what a thread that never sleeps has spent.
+    /// Between timer ticks, the process clock alone would miss the time of a thread that never sleeps.
     #[test]
     #[cfg(target_os = "linux")]
-    fn what_a_busy_thread_has_spent_is_counted_at_once() {
+    fn cpu_time_of_a_busy_thread_is_counted_immediately() {
         use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
         let (spent_ns, over) = (AtomicU64::new(0), AtomicBool::new(false));
         std::thread::scope(|scope| {

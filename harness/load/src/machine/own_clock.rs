@@ -1,4 +1,4 @@
-//! The time that a thread spends on its own work, whatever else the machine does, and the machine's speed.
+//! Measures the time that a thread spends on its own work regardless of other load, and the machine's speed.
 
 use std::hint::black_box;
 use std::time::Instant;
@@ -7,11 +7,11 @@ use std::time::Instant;
 use super::proc_file::ProcFile;
 use super::thread_cpu_ns;
 
-/// A shorter time without CPU time and without a wait for a core is the kernel's, and no sleep.
+/// The shortest sleep. A shorter time that is neither CPU time nor a wait for a core is attributed to the kernel.
 const SHORTEST_SLEEP_NS: u64 = 500_000;
 
-/// A clock of the thread that created it. It counts CPU time and sleeps, but no waits for a core. Where the system does not
-/// report those, it is the wall clock.
+/// A clock for the thread that created it. It counts CPU time and sleeps, but not waits for a core. If the system does
+/// not report those times, it is the wall clock.
 pub struct OwnClock {
     #[cfg(target_os = "linux")]
     statistics: Option<ProcFile>,
@@ -26,7 +26,7 @@ impl OwnClock {
         }
     }
 
-    /// Does the work, and returns the nanoseconds that it took.
+    /// Runs `work` and returns the nanoseconds that it took.
     pub fn time(&mut self, work: impl FnOnce()) -> u64 {
         let (started, before) = self.read();
         work();
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn work_and_sleep_both_count_and_never_more_than_the_wall_clock() {
+    fn counts_work_and_sleep_without_exceeding_wall_time() {
         let (mut clock, started) = (OwnClock::of_this_thread(), Instant::now());
         let spin = || {
             let until = thread_cpu_ns().unwrap() + 3_000_000;

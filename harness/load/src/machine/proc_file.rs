@@ -1,11 +1,11 @@
-//! A file of `/proc` that is read again and again. It stays open and its text goes to the same buffer,
-//! so that looking neither takes long nor allocates in the process that is looked at.
+//! A file in `/proc` that is read repeatedly. The file stays open and its buffer is reused, so that reading is fast and
+//! does not allocate in the measured process.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-/// Longer files make the buffer grow, once.
+/// The initial buffer size. The buffer grows on the first read of a longer file.
 const FIRST_BUFFER: usize = 1024;
 
 /// An open file of `/proc`.
@@ -16,19 +16,19 @@ pub struct ProcFile {
 }
 
 impl ProcFile {
-    /// Opens it; none where there is no such file, or no permission.
+    /// Opens the file, or returns `None` if it does not exist or access is denied.
     pub fn open(path: impl AsRef<Path>) -> Option<Self> {
         Some(ProcFile { file: File::open(path).ok()?, text: vec![0; FIRST_BUFFER] })
     }
 
-    /// Its text now; none once its subject is gone.
+    /// Returns the file's current text, or `None` once its process or thread has ended.
     pub fn read(&mut self) -> Option<&str> {
         let mut end = 0;
         loop {
             if end == self.text.len() {
                 self.text.resize(2 * end, 0);
             }
-            // A short read is not the end: the kernel gives whole records, as many as fit.
+            // A short read is not the end of the file: the kernel returns only as many whole records as fit.
             match self.file.read_at(&mut self.text[end..], end as u64).ok()? {
                 0 => return std::str::from_utf8(&self.text[..end]).ok(),
                 more => end += more,
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_longer_than_the_buffer_is_read_whole_and_again() {
+    fn long_file_is_read_completely_every_time() {
         let path = "/proc/self/smaps";
         let mut file = ProcFile::open(path).unwrap();
         for _ in 0..2 {

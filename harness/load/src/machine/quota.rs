@@ -1,5 +1,5 @@
-//! The CPU quota of the container or service that this process runs in, and how often it was used up. Linux keeps both in
-//! control groups: a process is in one, which is in others, and the limits of all of them hold.
+//! The CPU quota of the container or service that this process runs in, and how often it was exhausted. Linux keeps
+//! both in control groups. Groups are nested, and the limits of all enclosing groups apply.
 
 use std::path::{Component, Path, PathBuf};
 
@@ -11,40 +11,40 @@ pub struct CpuQuota {
     groups: Vec<PathBuf>,
 }
 
-/// Periods of a quota, most often of 100 ms.
+/// Counts of a quota's periods, which usually last 100 ms.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Periods {
-    /// Those in which the group ran at all.
+    /// The number of periods in which the group ran.
     pub all: u64,
-    /// Those in which it used its quota up, and waited for the next one.
+    /// The number of periods in which the group exhausted its quota and had to wait for the next period.
     pub throttled: u64,
 }
 
 impl CpuQuota {
-    /// That of this process; nothing limits it where the system has no control groups.
+    /// Returns the quota of this process. It has no limit if the system has no control groups.
     pub fn of_this_process() -> Self {
         let read = |file| std::fs::read_to_string(Path::new("/proc/self").join(file)).unwrap_or_default();
         CpuQuota { groups: groups(&read("cgroup"), &read("mountinfo")) }
     }
 
-    /// As many cores as threads of this process may keep busy; none without a limit.
+    /// Returns the number of cores that this process may keep busy, or `None` if there is no limit.
     pub fn cores(&self) -> Option<f64> {
         self.groups.iter().filter_map(|group| cores(group)).min_by(f64::total_cmp)
     }
 
-    /// The periods of each group until now.
+    /// Returns each group's period counts so far.
     pub(super) fn periods(&self) -> Vec<Periods> {
         self.groups.iter().map(|group| periods(group).unwrap_or_default()).collect()
     }
 }
 
 impl Periods {
-    /// Share of the periods in which the quota was used up; none while it never was.
+    /// Returns the share of periods in which the quota was exhausted, or `None` if it never was.
     pub fn throttled_share(self) -> Option<f64> {
         (self.throttled > 0).then(|| (self.throttled as f64 / self.all.max(self.throttled) as f64).min(1.0))
     }
 
-    /// Of two groups or stretches of time the one that was throttled for more of it.
+    /// Returns whichever counts have the larger share of throttled periods.
     pub fn worse(self, other: Periods) -> Periods {
         if other.throttled_share() > self.throttled_share() { other } else { self }
     }
@@ -57,8 +57,8 @@ impl Periods {
     }
 }
 
-/// The folders of the groups that a process is in, from `/proc/PID/cgroup` and `/proc/PID/mountinfo`. Version 1 has a
-/// hierarchy for each kind of limit, version 2 one for all, and a system may have both.
+/// Returns the folders of the groups that contain a process, given `/proc/PID/cgroup` and `/proc/PID/mountinfo`.
+/// Version 1 has a hierarchy for each kind of limit, version 2 has a single hierarchy, and a system may have both.
 fn groups(of_process: &str, mounts: &str) -> Vec<PathBuf> {
     let mut groups = Vec::new();
     for line in of_process.lines() {
@@ -71,7 +71,7 @@ fn groups(of_process: &str, mounts: &str) -> Vec<PathBuf> {
         let Some((root, mounted_on)) = mounts.lines().find_map(|mount| hierarchy(mount, is_for_cpu)) else {
             continue;
         };
-        // A container sees its own group as the top, whatever the path begins with.
+        // A container sees its own group as the root, whatever prefix the path has.
         let below = Path::new(path).strip_prefix(root).ok();
         let below = below.filter(|below| !below.components().any(|part| part == Component::ParentDir));
         let own: PathBuf = Path::new(mounted_on).join(below.unwrap_or(Path::new(""))).components().collect();
@@ -80,7 +80,8 @@ fn groups(of_process: &str, mounts: &str) -> Vec<PathBuf> {
     groups
 }
 
-/// Which part of a hierarchy a line of `mountinfo` mounts, and where; none for other file systems.
+/// Returns the mounted subtree of the hierarchy and its mount point from a line of `mountinfo`, or `None` for other
+/// file systems.
 fn hierarchy(mount: &str, version_1: bool) -> Option<(&str, &str)> {
     let (place, system) = mount.split_once(" - ")?;
     let mut system = system.split(' ');
@@ -93,7 +94,7 @@ fn hierarchy(mount: &str, version_1: bool) -> Option<(&str, &str)> {
     is_it.then_some((place.next()?, place.next()?))
 }
 
-/// How many cores a group may keep busy; none without a limit of its own.
+/// Returns the number of cores that a group may keep busy, or `None` if the group itself has no limit.
 fn cores(group: &Path) -> Option<f64> {
     let read = |file: &str| std::fs::read_to_string(group.join(file)).ok();
     let (quota, period) = match read("cpu.max") {
@@ -102,7 +103,7 @@ fn cores(group: &Path) -> Option<f64> {
         }
         None => (read("cpu.cfs_quota_us")?, read("cpu.cfs_period_us")?),
     };
-    // Without a limit version 2 says `max`, and version 1 a negative number.
+    // Without a limit, version 2 reports `max` and version 1 reports a negative number.
     let (quota, period): (f64, f64) = (quota.trim().parse().ok()?, period.trim().parse().ok()?);
     (quota > 0.0 && period > 0.0).then_some(quota / period)
 }
@@ -120,7 +121,7 @@ fn periods(group: &Path) -> Option<Periods> {
 pub(crate) mod tests {
     use super::*;
 
-    /// A group in a folder, as the kernel would show it.
+    /// A folder that imitates a control group.
     pub(crate) struct FakeGroup(tempfile::TempDir);
 
     impl FakeGroup {
@@ -140,7 +141,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_quota_is_read_from_both_versions_and_the_least_holds() {
+    fn smallest_quota_of_both_cgroup_versions_applies() {
         let of = |files: &[(&str, &str)]| FakeGroup::new(files);
         let second = of(&[("cpu.max", "20000 100000\n")]);
         let first = of(&[("cpu.cfs_quota_us", "150000\n"), ("cpu.cfs_period_us", "100000\n")]);
@@ -165,7 +166,7 @@ pub(crate) mod tests {
         );
         let later = group.quota().periods()[0];
         assert_eq!(later.since(Periods { all: 40, throttled: 10 }).throttled_share(), Some(0.25));
-        // A hierarchy without limits on CPU time says only what was used.
+        // A hierarchy without CPU limits reports only the usage.
         group.write("cpu.stat", "usage_usec 9\n");
         assert_eq!(group.quota().periods()[0].throttled_share(), None);
     }
@@ -183,7 +184,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn the_own_group_comes_first_and_then_those_that_it_is_in() {
+    fn groups_are_listed_innermost_first() {
         let v1 = "5:cpuset:/elsewhere\n4:cpu,cpuacct:/pods/one\n1:name=systemd:/x\n0::/\n";
         let cpu = "/sys/fs/cgroup/cpu,cpuacct";
         let expected =
@@ -194,7 +195,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn in_a_container_its_own_group_is_what_is_mounted() {
+    fn container_group_is_the_mount_point() {
         let named = "33 30 0:29 /docker/4f /sys/fs/cgroup/cpu ro - cgroup cgroup rw,cpu\n";
         assert_eq!(found("4:cpu:/docker/4f\n", named), ["/sys/fs/cgroup/cpu"]);
         assert_eq!(
@@ -203,7 +204,7 @@ pub(crate) mod tests {
         );
         let private = "29 24 0:26 / /sys/fs/cgroup ro - cgroup2 cgroup rw\n";
         assert_eq!(found("0::/\n", private), ["/sys/fs/cgroup"]);
-        // Moved out of what its namespace shows.
+        // The process was moved to a group outside its namespace.
         assert_eq!(found("0::/../other\n", private), ["/sys/fs/cgroup"]);
         assert_eq!(found("0::/\n", ""), [""; 0]);
     }

@@ -1,5 +1,5 @@
-//! Control threads that know when the machine stands still. Each sleeps for a millisecond on a core that the run
-//! uses, and is late when it does not get that core back (Gil Tene's jHiccup does the same for a virtual machine).
+//! Control threads that detect machine stalls. Each repeatedly sleeps for a millisecond on a core that the run uses,
+//! and wakes up late if it does not get that core back (Gil Tene's jHiccup does the same for a virtual machine).
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -14,37 +14,37 @@ use super::{CpuTimes, Side, keep_to_cores_of, thread_id};
 use super::{keep_to_core, proc_file::ProcFile, threads::parse_schedstat};
 use crate::pacer::Pacer;
 
-/// Its name in `/proc`.
+/// The name of a control thread in `/proc`.
 pub(super) const WATCH_THREAD: &str = "stall-watch";
-/// Between two wake-ups.
+/// The time between two wake-ups.
 const EVERY_NS: u64 = 1_000_000;
 
-/// A control thread is waited for no longer than this.
+/// The longest wait for a control thread.
 const LONGEST_WAIT_NS: u64 = 100_000_000;
 
-/// CPU time of all control threads of this process, which only the harness causes.
+/// The CPU time of all control threads of this process, which is overhead of the harness.
 static WATCHED_FOR_NS: AtomicU64 = AtomicU64::new(0);
 
-/// CPU time that control threads have taken from this process.
+/// Returns the CPU time that the control threads of this process have used.
 pub(super) fn watch_cpu_ns() -> u64 {
     WATCHED_FOR_NS.load(Relaxed)
 }
 
-/// The control threads of a run. They end when it is dropped.
+/// The control threads of a run. They end when this value is dropped.
 #[derive(Debug)]
 pub struct StallWatch {
     stalls: Arc<Stalls>,
     over: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
     quota: CpuQuota,
-    /// Periods of the quota's groups until they were last asked for.
+    /// The period counts of the quota's groups at the last call of `take_periods`.
     periods: Mutex<Vec<Periods>>,
 }
 
 impl StallWatch {
-    /// Watches the cores of both sides from now on; times count from the pacer's epoch. None where the system does
-    /// not report CPU times, without which a busy system under test would look like a stalled machine, or
-    /// gives no threads.
+    /// Starts watching the cores of both sides. Times count from the pacer's epoch. Returns `None` if no thread can be
+    /// spawned, or if the system does not report CPU times, without which a busy system under test would look like a
+    /// stalled machine.
     pub fn start(pacer: &Pacer, cluster_thread: Option<i32>) -> Option<StallWatch> {
         CpuTimes::as_of_last_ticks()?;
         let sides = [(Side::Generator, thread_id()), (Side::Cluster, cluster_thread)];
@@ -68,8 +68,8 @@ impl StallWatch {
         Some(watch)
     }
 
-    /// Returns once all stalls until now are known. A control thread that gets no core for long is not waited for: a run
-    /// must not end for it.
+    /// Waits until all stalls up to now are known. Gives up if a control thread gets no core for a long time, because
+    /// that must not stop the run.
     pub fn know_until_now(&self, pacer: &Pacer) {
         let now_ns = pacer.now_ns();
         while self.stalls.known_until_ns() < now_ns && pacer.now_ns() < now_ns + LONGEST_WAIT_NS {
@@ -77,8 +77,8 @@ impl StallWatch {
         }
     }
 
-    /// What the CPU quota did to this process since the last call. A process that waits for its next period looks
-    /// like one on a stalled machine, but it is the quota that it waits for.
+    /// Returns the CPU quota's period counts since the last call. They distinguish a throttled process from a stalled
+    /// machine, which otherwise look the same.
     pub fn take_periods(&self) -> Periods {
         let now = self.quota.periods();
         let mut before = locked(&self.periods);
@@ -88,7 +88,7 @@ impl StallWatch {
         worst
     }
 
-    /// What they found.
+    /// Returns the stalls that the control threads have found.
     pub fn stalls(&self) -> &Arc<Stalls> {
         &self.stalls
     }
@@ -134,7 +134,7 @@ fn observe(
     }
 }
 
-/// A thread of the run, beside which a control thread stays.
+/// A thread of the run whose core a control thread follows.
 #[cfg(target_os = "linux")]
 struct Watched {
     stat: ProcFile,
@@ -144,7 +144,7 @@ struct Watched {
     run_delay_ns: u64,
 }
 
-/// Elsewhere the system does not report it.
+/// Other systems do not report these thread statistics.
 #[cfg(not(target_os = "linux"))]
 enum Watched {}
 
@@ -169,9 +169,9 @@ impl Watched {
         Some(watched)
     }
 
-    /// Moves the calling thread to the core on which the other ran last, and gives how long that one was ready since
-    /// the last look and had no core, less what other threads of its side had of the cores meanwhile: logs and the
-    /// cluster share them, and wait for each other by their own doing. `ours_ns` is the CPU time of the whole side.
+    /// Moves the calling thread to the core on which the watched thread last ran, and returns the watched thread's run
+    /// delay since the last call. The CPU time of the side's other threads is subtracted, because the logs and the
+    /// cluster share the cores and delay each other. `ours_ns` is the CPU time of the whole side.
     fn look(&mut self, ours_ns: u64) -> u64 {
         let core = self.stat.read().and_then(last_core);
         if core.is_some() && core != self.core {
@@ -185,14 +185,14 @@ impl Watched {
     }
 }
 
-/// The core on which a thread ran last, from its `stat`.
+/// Returns the core on which a thread last ran, given its `stat` file.
 #[cfg(target_os = "linux")]
 fn last_core(stat: &str) -> Option<usize> {
-    // The name, in brackets, may hold anything. After it, the state is field 3 of proc(5), and the core field 39.
+    // The name in parentheses may contain anything. After it, the state is field 3 of proc(5) and the core is field 39.
     stat.rsplit_once(')')?.1.split_ascii_whitespace().nth(39 - 3)?.parse().ok()
 }
 
-/// CPU time that the threads of a side have had.
+/// Returns the CPU time that a side's threads have used.
 fn ours_ns(side: Side, now: CpuTimes, stalls: &Stalls) -> u64 {
     match side {
         Side::Generator => stalls.generator_cpu_ns(),
@@ -206,10 +206,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn control_threads_wake_up_again_and_again_at_no_ones_cost() {
+    fn control_threads_wake_repeatedly_and_track_their_cpu_time() {
         let pacer = Pacer::start();
         let watch = StallWatch::start(&pacer, thread_id()).unwrap();
-        // However seldom a busy machine lets them.
+        // Keep waiting, however rarely a busy machine schedules the control threads.
         let mut wake_ups = 0;
         while wake_ups < 20 {
             watch.know_until_now(&pacer);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_quota_did_is_told_once() {
+    fn throttled_periods_are_reported_once() {
         let group = FakeGroup::new(&[("cpu.stat", "nr_periods 40\nnr_throttled 10\n")]);
         let watch = StallWatch {
             quota: group.quota(),

@@ -1,9 +1,9 @@
-//! When the machine itself stood still: stretches in which a core was held by another program, or taken away by the
-//! host. What a request took then is the machine's time and not that of the system under test.
+//! Machine stalls: periods in which another program held a core, or the host took it away. A request's delay in such a
+//! period is caused by the machine and not by the system under test.
 //!
-//! There are two signs: a control thread that wakes up far later than usual, and a thread of the run that was
-//! ready and got no core. A scheduler treats a thread that hardly ever runs better than one that works, so
-//! the first alone would miss most of what a busy machine does.
+//! There are two signs of a stall: a control thread wakes up far later than usual, or a runnable thread of the run gets
+//! no core. Schedulers favour a thread that rarely runs over a busy thread, so the first sign alone would miss most
+//! stalls on a busy machine.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -11,63 +11,64 @@ use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use hdrhistogram::Histogram;
 use protocol_core::locked;
 
-/// A wake-up that is this many times as late as the usual one is a stall. Delays have two humps with little
-/// between them: some ten microseconds, and the milliseconds for which a scheduler gives a core away.
+/// A wake-up delay above this multiple of the usual delay is a stall. The distribution of delays has two well-separated
+/// peaks: tens of microseconds, and the milliseconds of a scheduler's time slice.
 const TIMES_THE_USUAL: u64 = 10;
-/// So many wake-ups show what is usual.
+/// The number of wake-ups needed to estimate the usual delay.
 const ENOUGH_WAKE_UPS: u64 = 50;
-/// Longer delays count as this.
+/// Longer delays are clamped to this value.
 const LONGEST_NS: u64 = 60_000_000_000;
 
-/// A stretch in which a core did nothing for this process, in nanoseconds since the run's epoch.
+/// A period in which a core was unavailable to this process, in nanoseconds since the run's epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stall {
-    /// Its start.
+    /// The start of the period.
     pub from_ns: u64,
-    /// Its end.
+    /// The end of the period.
     pub to_ns: u64,
-    /// How much of the stretch it was: of a wait it is not known when it was.
+    /// The stalled time within the period. It can be shorter than the period, because only the length of a run delay is
+    /// known and not its position.
     pub lasted_ns: u64,
 }
 
-/// What a control thread saw when it woke up, in nanoseconds.
+/// A control thread's readings at one wake-up, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct WakeUp {
-    /// When it last woke up.
+    /// The time of the previous wake-up.
     pub before_ns: u64,
-    /// When it was due.
+    /// The time at which the wake-up was due.
     pub due_ns: u64,
-    /// When it woke up.
+    /// The actual time of the wake-up.
     pub now_ns: u64,
-    /// CPU time that threads of this process had of its core since it last woke up.
+    /// The CPU time that this process's threads used on the core since the previous wake-up.
     pub ours_ns: u64,
-    /// How long the thread that it watches was ready since then and had no core.
+    /// The watched thread's run delay since the previous wake-up.
     pub waited_ns: u64,
 }
 
-/// What control threads have found so far, for those who record requests.
+/// The stalls that the control threads have found so far, shared with the threads that record requests.
 #[derive(Debug)]
 pub struct Stalls {
     found: Mutex<Found>,
-    /// When each control thread last woke up.
+    /// The time of each control thread's last wake-up.
     woke_ns: Vec<AtomicU64>,
     generator_cpu_ns: AtomicU64,
-    /// While the load waits for its turn, control threads would only be in the way of others.
+    /// Whether the control threads are paused. While this load waits for its turn, they would only disturb other loads.
     rests: Mutex<bool>,
     goes_on: Condvar,
 }
 
 #[derive(Debug)]
 struct Found {
-    /// Ordered by their ends.
+    /// The stalls, ordered by end time.
     stalls: Vec<Stall>,
-    /// How late wake-ups were.
+    /// The delays of wake-ups.
     delays: Histogram<u64>,
     usual_ns: Option<u64>,
 }
 
 impl Stalls {
-    /// Nothing found yet, by this many control threads.
+    /// Creates an empty record for `watchers` control threads.
     pub fn new(watchers: usize) -> Self {
         let found = Found { stalls: Vec::new(), delays: delays(), usual_ns: None };
         Stalls {
@@ -79,7 +80,7 @@ impl Stalls {
         }
     }
 
-    /// A control thread woke up.
+    /// Records a control thread's wake-up.
     pub fn woke(&self, watcher: usize, wake_up: WakeUp) {
         let WakeUp { before_ns, due_ns, now_ns, ours_ns, waited_ns } = wake_up;
         let late_ns = now_ns.saturating_sub(due_ns);
@@ -90,9 +91,9 @@ impl Stalls {
                 found.usual_ns = Some(found.delays.value_at_quantile(0.5));
             }
             let limit_ns = found.usual_ns.map_or(u64::MAX, |usual| usual.saturating_mul(TIMES_THE_USUAL));
-            // What kept the thread waiting may have been the load itself.
+            // The load itself may have delayed the control thread, so its CPU time is subtracted.
             let was_late = late_ns.saturating_sub(ours_ns) > limit_ns;
-            // The wait is somewhere in between, or began before and ended there.
+            // The wait lies between the two wake-ups, or began earlier and ended between them.
             let waited = (waited_ns > limit_ns).then(|| before_ns.min(now_ns.saturating_sub(waited_ns)));
             let from_ns = waited.into_iter().chain(was_late.then_some(due_ns)).min();
             if let Some(from_ns) = from_ns {
@@ -104,34 +105,34 @@ impl Stalls {
         self.woke_ns[watcher].store(now_ns, Relaxed);
     }
 
-    /// Until when all stalls are known.
+    /// Returns the time up to which all stalls are known.
     pub fn known_until_ns(&self) -> u64 {
         self.woke_ns.iter().map(|woke| woke.load(Relaxed)).min().unwrap_or(u64::MAX)
     }
 
-    /// The control threads have ended, so no request needs to wait for them any more.
+    /// Records that the control threads have ended, so that requests no longer wait for them.
     pub(super) fn end(&self) {
         self.woke_ns.iter().for_each(|woke| woke.store(u64::MAX, Relaxed));
     }
 
-    /// Those that end after an instant.
+    /// Returns the stalls that end after `from_ns`.
     pub fn after(&self, from_ns: u64) -> Vec<Stall> {
         let found = self.found();
         found.stalls[found.stalls.partition_point(|stall| stall.to_ns <= from_ns)..].to_vec()
     }
 
-    /// How late wake-ups were since the last call.
+    /// Takes the wake-up delays since the last call.
     pub fn take_delays(&self) -> Histogram<u64> {
         std::mem::replace(&mut self.found().delays, delays())
     }
 
-    /// Lets control threads rest, or go on.
+    /// Pauses or resumes the control threads.
     pub fn rest(&self, rests: bool) {
         *locked(&self.rests) = rests;
         self.goes_on.notify_all();
     }
 
-    /// Returns once control threads are to go on; whether they rested until now.
+    /// Blocks while the control threads are paused, and returns whether they were paused.
     pub fn wait_while_resting(&self) -> bool {
         let rests = locked(&self.rests);
         let rested = *rests;
@@ -139,12 +140,12 @@ impl Stalls {
         rested
     }
 
-    /// The load's own thread says how much CPU time it has had: it has its own core.
+    /// Records the CPU time of the generator thread, which has its own core.
     pub fn generator_ran(&self, cpu_ns: u64) {
         self.generator_cpu_ns.store(cpu_ns, Relaxed);
     }
 
-    /// As it last said.
+    /// Returns the CPU time that the generator thread last reported.
     pub fn generator_cpu_ns(&self) -> u64 {
         self.generator_cpu_ns.load(Relaxed)
     }
@@ -154,8 +155,8 @@ impl Stalls {
     }
 }
 
-/// Whether stalls may have been more than half of a stretch of time. With less a request that is slow by itself would count
-/// as the machine's: the longer it takes, the more stalls it meets.
+/// Returns whether stalls may have covered more than half of a period. A lower threshold would blame the machine for
+/// requests that are slow anyway, because a longer request overlaps more stalls.
 pub fn matter(stalls: &[Stall], from_ns: u64, to_ns: u64) -> bool {
     let within = stalls.iter().filter(|stall| stall.from_ns < to_ns && from_ns < stall.to_ns);
     let most = |stall: &Stall| {
@@ -164,7 +165,7 @@ pub fn matter(stalls: &[Stall], from_ns: u64, to_ns: u64) -> bool {
     2 * within.map(most).sum::<u64>() > to_ns.saturating_sub(from_ns)
 }
 
-/// How much of a stretch of time was stalled on any core.
+/// Returns how much of a period was stalled on at least one core.
 pub fn stalled_ns(stalls: &[Stall], from_ns: u64, to_ns: u64) -> u64 {
     let mut within: Vec<(u64, u64)> = stalls
         .iter()
@@ -181,7 +182,7 @@ pub fn stalled_ns(stalls: &[Stall], from_ns: u64, to_ns: u64) -> u64 {
     })
 }
 
-/// An empty histogram of delays.
+/// Creates an empty histogram of delays.
 fn delays() -> Histogram<u64> {
     match Histogram::new_with_bounds(1, LONGEST_NS, 3) {
         Ok(histogram) => histogram,
@@ -195,12 +196,12 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// A wake-up that was due, and one after which nothing of ours had the core.
+    /// Returns a wake-up before which no thread of this process used the core.
     fn late(due_ns: u64, now_ns: u64) -> WakeUp {
         WakeUp { before_ns: due_ns.saturating_sub(MS), due_ns, now_ns, ours_ns: 0, waited_ns: 0 }
     }
 
-    /// Two control threads that wake up each millisecond, 20 µs late.
+    /// Returns the record of two control threads that wake up every millisecond, 20 µs late.
     fn usual() -> Stalls {
         let stalls = Stalls::new(2);
         for wake in 1..=ENOUGH_WAKE_UPS {
@@ -210,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wake_up_far_later_than_usual_is_a_stall_unless_the_load_had_the_core() {
+    fn late_wake_up_is_a_stall_unless_caused_by_load() {
         let stalls = usual();
         assert_eq!(stalls.after(0), []);
         stalls.woke(1, late(51 * MS, 54 * MS));
@@ -231,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thread_that_was_ready_and_had_no_core_is_a_stall_although_the_control_thread_is_in_time() {
+    fn run_delay_is_a_stall_despite_punctual_wake_up() {
         let stalls = usual();
         stalls.woke(0, WakeUp { waited_ns: 150_000, ..late(51 * MS, 51 * MS + 20_000) });
         assert_eq!(stalls.after(0), [], "less than ten times the usual delay");
@@ -243,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_usual_is_measured() {
+    fn stall_threshold_follows_the_measured_median_delay() {
         let stalls = Stalls::new(1);
         for wake in 1..=2 * ENOUGH_WAKE_UPS {
             stalls.woke(0, late(wake * 10 * MS, wake * 10 * MS + 2 * MS));
@@ -255,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn time_that_two_cores_stood_still_counts_once() {
+    fn overlapping_stalls_count_once() {
         let stall = |from_ns, to_ns| Stall { from_ns, to_ns, lasted_ns: to_ns - from_ns };
         let stalls = [stall(10, 20), stall(15, 30), stall(40, 50), stall(12, 18)];
         assert_eq!(stalled_ns(&stalls, 0, 100), 30);
@@ -264,7 +265,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stall_matters_to_what_it_can_have_been_most_of() {
+    fn stall_matters_if_it_may_cover_half_a_request() {
         let stalls = [Stall { from_ns: 1_000, to_ns: 2_000, lasted_ns: 300 }];
         assert!(matter(&stalls, 1_500, 1_600), "it may have been just then");
         assert!(matter(&stalls, 1_500, 2_050) && !matter(&stalls, 1_500, 2_150));

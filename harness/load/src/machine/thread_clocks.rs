@@ -1,16 +1,16 @@
-//! The clocks of single threads. The kernel adds what a thread spends to its process's clock when the thread leaves its
-//! core, at a timer tick, or when someone reads the clock of that very thread.
+//! The CPU clocks of individual threads. The kernel adds a thread's time to the process clock only when the thread
+//! leaves its core, at a timer tick, or when the thread's own clock is read.
 
 use std::mem::MaybeUninit;
 
 use nix::time::{ClockId, clock_gettime};
 use rustix::fs::{CWD, Mode, OFlags, RawDir, openat};
 
-/// Names of a few dozen threads at a time.
+/// The buffer size, which fits the directory entries of a few dozen threads.
 const BUFFER: usize = 2_048;
 
-/// Has the kernel add what every thread of this process has spent until now to the process's clock. It allocates
-/// nothing, because it is called in processes whose allocations are counted.
+/// Makes the kernel add the time of all threads of this process to the process clock. It does not allocate, because it
+/// is called in processes whose allocations are counted.
 pub(super) fn bring_up_to_date() {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let Ok(folder) = openat(CWD, c"/proc/self/task", flags, Mode::empty()) else { return };
@@ -18,12 +18,12 @@ pub(super) fn bring_up_to_date() {
     let mut threads = RawDir::new(folder, &mut buffer);
     while let Some(Ok(thread)) = threads.next() {
         let number = thread.file_name().to_str().ok().and_then(|name| name.parse().ok());
-        // One that has ended is in the process's clock already.
+        // If the thread has ended, its time is already in the process clock.
         number.map(|thread| clock_gettime(clock_of(thread)));
     }
 }
 
-/// The clock of a thread by the kernel's number, as glibc's `pthread_getcpuclockid` makes it.
+/// Returns the clock id for a kernel thread id, computed as in glibc's `pthread_getcpuclockid`.
 fn clock_of(thread: i32) -> ClockId {
     const SCHEDULER: i32 = 2;
     const OF_A_THREAD: i32 = 4;

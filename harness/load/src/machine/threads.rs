@@ -1,23 +1,23 @@
-//! What each thread of this process got of the cores, by the thread's name.
+//! The CPU time and run delay of this process's threads, by thread name.
 
 #[cfg(target_os = "linux")]
 use super::proc_file::ProcFile;
 
-/// What the threads of one name got since they started, in nanoseconds. Both only grow.
+/// The total times of all threads with one name since they started, in nanoseconds. The times never decrease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ThreadTimes {
-    /// Name, of which Linux keeps 15 bytes.
+    /// The thread name, which Linux truncates to 15 bytes.
     pub name: String,
-    /// Time on a core.
+    /// The time spent on a core.
     pub cpu_ns: u64,
-    /// Time ready to run and without a core.
+    /// The time spent runnable and waiting for a core.
     pub run_delay_ns: u64,
 }
 
-/// The threads of this process, looked at again and again.
+/// A reader that samples the threads of this process repeatedly.
 ///
-/// What threads that ended got stays counted, but for what came after the last look at them. The
-/// kernel updates a running thread's time at its timer tick, so one look is a few milliseconds behind.
+/// A thread that has ended stays counted up to its last sample. The kernel updates a running thread's time at timer
+/// ticks, so a sample lags by a few milliseconds.
 #[derive(Debug, Default)]
 pub struct Threads {
     #[cfg(target_os = "linux")]
@@ -36,9 +36,9 @@ struct Watched {
 }
 
 impl Threads {
-    /// What threads got until now, by name in the order in which names were first seen; nothing where
-    /// the system does not report it. `running` is how many threads there are now, if that is known: then
-    /// they are listed again only if it differs from what was seen before, which is faster.
+    /// Returns the threads' times so far, in the order in which their names were first seen. `running` is the current
+    /// number of threads, if known. If it is unchanged and no thread has ended, the threads are not listed again, which
+    /// is faster.
     #[cfg(target_os = "linux")]
     pub fn read(&mut self, running: Option<usize>) -> &[ThreadTimes] {
         let before = self.watched.len();
@@ -50,13 +50,13 @@ impl Threads {
         &self.times
     }
 
-    /// What threads got until now; nothing where the system does not report it.
+    /// Returns an empty list, because this system does not report thread times.
     #[cfg(not(target_os = "linux"))]
     pub fn read(&mut self, _running: Option<usize>) -> &[ThreadTimes] {
         &self.times
     }
 
-    /// The names seen until now, in the order in which they were first seen.
+    /// Returns the thread names in the order in which they were first seen.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.times.iter().map(|times| times.name.as_str())
     }
@@ -68,7 +68,7 @@ impl Threads {
             if self.watched.iter().any(|known| known.tid == tid) {
                 continue;
             }
-            // A thread that ends while we look has nothing to say.
+            // Skip a thread that has ended since it was listed.
             let Some(mut thread) = Watched::open(tid) else { continue };
             if thread.look(&mut self.times).is_some() {
                 self.watched.push(thread);
@@ -84,8 +84,8 @@ impl Watched {
         Some(Watched { tid, schedstat: file("schedstat")?, comm: file("comm")?, cpu_ns: 0, run_delay_ns: 0 })
     }
 
-    /// Adds what the thread got since the last look to its name's; none once it ended. The name is read
-    /// each time: a thread is born with its parent's, and names itself.
+    /// Adds the thread's times since the last sample to the totals of its name, or returns `None` if it has ended. The
+    /// name is read each time, because a new thread inherits its parent's name and then renames itself.
     fn look(&mut self, times: &mut Vec<ThreadTimes>) -> Option<()> {
         let (cpu_ns, run_delay_ns) = parse_schedstat(self.schedstat.read()?)?;
         let name = self.comm.read()?.trim_end_matches('\n');
@@ -114,7 +114,7 @@ mod tests {
     use crate::machine::CpuTimes;
 
     #[test]
-    fn a_threads_time_is_under_its_name_and_stays_after_its_end() {
+    fn thread_time_is_kept_by_name_after_thread_exit() {
         let (spent, spent_ns) = channel();
         let (end, ending) = sync_channel::<()>(0);
         let mut threads = Threads::default();
@@ -129,7 +129,7 @@ mod tests {
         let of_name = |times: &[ThreadTimes]| {
             times.iter().find(|times| times.name == "spins-for-tests").map(|times| times.cpu_ns)
         };
-        // The kernel counts what ran until a thread last left its core, so wait for it to wait.
+        // The kernel reports a thread's time up to when it last left its core, so wait until the thread blocks.
         let mut seen = of_name(threads.read(None)).unwrap();
         while seen < spent_ns {
             std::thread::yield_now();
@@ -141,8 +141,8 @@ mod tests {
     }
 
     #[test]
-    fn known_threads_are_not_listed_again_while_their_number_stays() {
-        // Other tests start threads of their own: the number given decides, not that of threads.
+    fn threads_are_not_relisted_while_their_count_is_unchanged() {
+        // Other tests start threads too, but only the `running` argument matters here.
         let mut threads = Threads::default();
         threads.read(None);
         let seen = threads.watched.len();

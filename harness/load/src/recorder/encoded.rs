@@ -1,4 +1,4 @@
-//! Histograms within JSON: HdrHistogram's own compressed encoding, as text.
+//! Serializes histograms in JSON, as Base64 text of HdrHistogram's compressed encoding.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,7 +8,7 @@ use serde::de::Error as _;
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serializer};
 
-/// Writes a histogram.
+/// Serializes a histogram.
 pub fn serialize<S: Serializer>(histogram: &Histogram<u64>, serializer: S) -> Result<S::Ok, S::Error> {
     let mut bytes = Vec::new();
     let encoded = V2DeflateSerializer::new().serialize(histogram, &mut bytes);
@@ -16,14 +16,14 @@ pub fn serialize<S: Serializer>(histogram: &Histogram<u64>, serializer: S) -> Re
     serializer.serialize_str(&STANDARD.encode(bytes))
 }
 
-/// Reads one.
+/// Deserializes a histogram.
 pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Histogram<u64>, D::Error> {
     let text = String::deserialize(deserializer)?;
     let bytes = STANDARD.decode(text).map_err(D::Error::custom)?;
     Decoder::new().deserialize(&mut bytes.as_slice()).map_err(|error| D::Error::custom(error.to_string()))
 }
 
-/// Several, as a list.
+/// Serializes an array of histograms as a list.
 pub(super) mod all {
     use super::{Deserialize, Deserializer, Histogram, Serializer};
     use serde::Serialize;

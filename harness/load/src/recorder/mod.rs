@@ -1,4 +1,4 @@
-//! What happened to requests, in histograms.
+//! Histograms and counts of request outcomes.
 
 pub mod encoded;
 mod parts;
@@ -11,42 +11,42 @@ use serde::{Deserialize, Serialize};
 
 pub use parts::{Part, PartTimes, SpanTotals};
 
-/// Significant decimal digits of every histogram.
+/// The number of significant decimal digits of every histogram.
 const PRECISION: u8 = 3;
 
-/// What happened to requests in one window of time.
+/// The outcomes and latencies of requests in one window of time.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Recorder {
-    /// From intended to answered. A request that failed counts with the time until that was known,
-    /// so that failing can't make a percentile look better.
+    /// The time from due to answered. A failed request counts with the time until its failure was known, so that
+    /// failing cannot improve a percentile.
     #[serde(with = "encoded")]
     pub response: Histogram<u64>,
-    /// From sent to answered, of those that succeeded.
+    /// The time from sent to answered, for successful requests.
     #[serde(with = "encoded")]
     pub service: Histogram<u64>,
-    /// Sum of those, exact.
+    /// The exact sum of the service times.
     pub service_total_ns: u64,
-    /// From intended to sent.
+    /// The time from due to sent.
     #[serde(with = "encoded")]
     pub queue_delay: Histogram<u64>,
-    /// Where the service time went.
+    /// The breakdown of the service time.
     pub parts: PartTimes,
-    /// Requests sent.
+    /// The number of requests sent.
     pub sent: u64,
-    /// Requests acknowledged.
+    /// The number of requests acknowledged.
     pub succeeded: u64,
-    /// Requests refused or lost.
+    /// The number of requests refused or lost.
     pub refused: u64,
-    /// Requests that got no answer in time.
+    /// The number of requests that timed out.
     pub timed_out: u64,
-    /// Requests not sent because too many were in flight.
+    /// The number of requests not sent because too many were in flight.
     pub shed: u64,
-    /// Answers to requests already given up.
+    /// The number of answers that arrived after the timeout.
     pub late: u64,
 }
 
 impl Recorder {
-    /// An empty recorder for times up to twice `timeout`; longer ones count as that.
+    /// Creates an empty recorder for times up to twice `timeout`. Longer times are clamped.
     pub fn new(timeout: Duration) -> Self {
         Recorder {
             response: response_times(timeout),
@@ -63,13 +63,13 @@ impl Recorder {
         }
     }
 
-    /// Records a request that was acknowledged; nanoseconds on one clock.
+    /// Records an acknowledged request. The times are nanoseconds on the same clock.
     pub fn succeed(&mut self, intended: u64, sent: u64, now: u64, phases: &Phases) {
         self.succeed_without_parts(intended, sent, now);
         self.parts.record(phases, now.saturating_sub(sent));
     }
 
-    /// The same without the parts of its service time.
+    /// Records an acknowledged request without the parts of its service time.
     pub(crate) fn succeed_without_parts(&mut self, intended: u64, sent: u64, now: u64) {
         self.succeeded += 1;
         let service = now.saturating_sub(sent);
@@ -78,7 +78,7 @@ impl Recorder {
         self.service_total_ns += service;
     }
 
-    /// Adds what another generator recorded of the same load.
+    /// Adds another generator's measurements of the same load.
     pub fn add(&mut self, other: &Recorder) {
         add(&mut self.response, &other.response);
         add(&mut self.service, &other.service);
@@ -93,7 +93,7 @@ impl Recorder {
         self.late += other.late;
     }
 
-    /// Requests that ended without success.
+    /// Returns the number of failed requests.
     pub fn failed(&self) -> u64 {
         self.refused + self.timed_out + self.shed
     }
@@ -103,7 +103,7 @@ fn longest_ns(timeout: Duration) -> u64 {
     (timeout.as_nanos() as u64).saturating_mul(2).max(1_000_000)
 }
 
-/// An empty histogram for times up to twice `timeout`.
+/// Creates an empty histogram for times up to twice `timeout`.
 pub(crate) fn response_times(timeout: Duration) -> Histogram<u64> {
     let highest = longest_ns(timeout);
     match Histogram::new_with_bounds(1, highest, PRECISION) {
@@ -112,7 +112,7 @@ pub(crate) fn response_times(timeout: Duration) -> Histogram<u64> {
     }
 }
 
-/// Adds a histogram to one with the same bounds.
+/// Adds a histogram to another with the same bounds.
 pub(crate) fn add(to: &mut Histogram<u64>, more: &Histogram<u64>) {
     if let Err(error) = to.add(more) {
         unreachable!("histograms of one time-out have the same bounds: {error:?}");

@@ -1,4 +1,4 @@
-//! Where the time of requests went, part by part.
+//! The breakdown of the service time into parts.
 
 use hdrhistogram::Histogram;
 use protocol_core::Phases;
@@ -6,33 +6,32 @@ use serde::{Deserialize, Serialize};
 
 use super::add;
 
-/// Significant decimal digits of these histograms: there are many of them, and means come from exact
-/// sums.
+/// The number of significant decimal digits. It is low because there are many histograms and means use exact sums.
 const PRECISION: u8 = 2;
 
-/// A part of a request's service time. All but the last add up to it.
+/// A part of a request's service time. All parts except `Fsync` add up to the service time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// From sent until a replica took the command up.
+    /// The time from sending until a replica accepted the command.
     Submission,
-    /// Until that replica had sent it to its peers and to its log.
+    /// The time until that replica had sent the command to its peers and to its log.
     Replication,
-    /// Until that replica knew that it was committed.
+    /// The time until that replica knew that the command was committed.
     QuorumWait,
-    /// Until it was applied.
+    /// The time until the command was applied.
     Application,
-    /// Until the client had the answer.
+    /// The time until the client had the answer.
     Answer,
     /// The part of the quorum wait in which that replica's own log was still being flushed.
     Fsync,
 }
 
 impl Part {
-    /// All parts, in the order of time.
+    /// All parts, in chronological order.
     pub const ALL: [Part; 6] =
         [Part::Submission, Part::Replication, Part::QuorumWait, Part::Application, Part::Answer, Part::Fsync];
 
-    /// The name that metrics begin with.
+    /// Returns the prefix of the part's metric names.
     pub fn name(self) -> &'static str {
         match self {
             Part::Submission => "submission",
@@ -54,7 +53,7 @@ pub struct PartTimes {
 }
 
 impl PartTimes {
-    /// Nothing recorded yet; times above `highest` count as that in percentiles.
+    /// Creates empty histograms. Percentiles clamp times to `highest`.
     pub fn new(highest: u64) -> Self {
         let histogram = |_| match Histogram::new_with_bounds(1, highest.max(2), PRECISION) {
             Ok(histogram) => histogram,
@@ -63,7 +62,7 @@ impl PartTimes {
         PartTimes { histograms: std::array::from_fn(histogram), totals: [0; Part::ALL.len()] }
     }
 
-    /// Records one request: the cluster's own phases, and what is left of its service time.
+    /// Records the cluster's phases of one request, and the rest of its service time as the part `Answer`.
     pub fn record(&mut self, phases: &Phases, service_ns: u64) {
         let times = parts_of(phases, service_ns.saturating_sub(phases.total_ns()));
         for (index, time) in times.into_iter().enumerate() {
@@ -72,7 +71,7 @@ impl PartTimes {
         }
     }
 
-    /// Adds what another generator recorded.
+    /// Adds another generator's measurements.
     pub(super) fn add(&mut self, other: &PartTimes) {
         for (mine, theirs) in self.histograms.iter_mut().zip(&other.histograms) {
             add(mine, theirs);
@@ -82,23 +81,23 @@ impl PartTimes {
         }
     }
 
-    /// Times of one part.
+    /// Returns the histogram of one part.
     pub fn histogram(&self, part: Part) -> &Histogram<u64> {
         &self.histograms[part as usize]
     }
 
-    /// Sum of the times of one part, exact.
+    /// Returns the exact sum of the times of one part.
     pub fn total_ns(&self, part: Part) -> u64 {
         self.totals[part as usize]
     }
 }
 
-/// Sums over acknowledged requests by part, without histograms: little enough to be kept by a closed loop.
+/// The total time of acknowledged requests in each part. It has no histograms, so it is cheap enough for a closed loop.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SpanTotals {
     requests: u64,
     service_ns: u64,
-    /// Of [`Phases`], in the order of [`Part::ALL`]; that of the answer stays 0.
+    /// The sums of [`Phases`], in the order of [`Part::ALL`]. The entry for the answer stays 0.
     phases_ns: [u64; Part::ALL.len()],
 }
 
@@ -116,7 +115,7 @@ impl SpanTotals {
         self.service_ns = self.service_ns.saturating_add(service_ns);
     }
 
-    /// Adds what was recorded of requests, service time included.
+    /// Adds the totals of already recorded requests, including their service time.
     pub fn include(&mut self, requests: u64, service_ns: u64, times: &PartTimes) {
         self.requests += requests;
         self.add_service_ns(service_ns);
@@ -125,12 +124,12 @@ impl SpanTotals {
         }
     }
 
-    /// Requests.
+    /// Returns the number of requests.
     pub fn requests(&self) -> u64 {
         self.requests
     }
 
-    /// Sum of the times of one part; the answer has what the others leave of the service time.
+    /// Returns the total time of one part. The answer's time is the service time minus the other parts.
     pub fn total_ns(&self, part: Part) -> u64 {
         match part {
             Part::Answer => {
@@ -143,7 +142,7 @@ impl SpanTotals {
     }
 }
 
-/// Times in the order of [`Part::ALL`].
+/// Returns the times in the order of [`Part::ALL`].
 fn parts_of(phases: &Phases, answer_ns: u64) -> [u64; Part::ALL.len()] {
     [
         phases.submission_ns,
@@ -175,7 +174,7 @@ mod tests {
         assert_eq!(parts.total_ns(Part::Answer), 50_000 - phases.total_ns());
         assert_eq!(parts.histogram(Part::Fsync).len(), 1);
 
-        // Sums alone say the same, wherever they come from.
+        // `SpanTotals` gives the same sums, whichever way it is filled.
         let (mut recorded, mut included) = (SpanTotals::default(), SpanTotals::default());
         recorded.record(&phases);
         recorded.add_service_ns(50_000);

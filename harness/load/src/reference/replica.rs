@@ -14,40 +14,41 @@ use super::{OLD_AFTER, PAUSE_EVERY};
 use crate::machine::{fixed_computation_ns, thread_cpu_ns};
 use crate::no_op::RoundTrip;
 
-/// Followers read the shared log this often.
+/// The interval at which followers read the shared log.
 const CATCH_UP_EVERY: Duration = Duration::from_millis(10);
 const CATCH_UP: TimerId = TimerId(0);
 const RELEASE: TimerId = TimerId(1);
-/// Timers of real time are up to 2 ms late, so the end of a wait is polled for.
+/// The final part of a wait that is polled, because real-time timers are up to 2 ms late.
 const POLLED_NS: u64 = 3_000_000;
 
-/// About how long the fixed computation takes.
+/// The approximate duration of the fixed computation.
 const COMPUTATION_NS: u64 = 35_000;
 
 /// The planted properties.
 #[derive(Clone, Copy)]
 pub(super) struct Planted {
-    /// Of a young replica, and of an old one.
+    /// The work per command of a young replica and of an old replica.
     pub(super) work_ns: [u64; 2],
-    /// Whether the work is a fixed computation, which follows the machine's speed as a long life expects, and not a fixed time.
+    /// Whether the work is a fixed computation instead of a fixed time. A computation scales with the machine's speed,
+    /// which a long-life run expects.
     pub(super) computes: bool,
     pub(super) pause_ns: u64,
     pub(super) flushes: u64,
     pub(super) kept_commands: u64,
-    /// Of ordinary commands, and of those in the tail.
+    /// The delays of ordinary commands and of commands in the tail.
     pub(super) delays_ns: [u64; 2],
     pub(super) tail_share: f64,
     pub(super) kept_bytes: usize,
     pub(super) silence_ns: u64,
-    /// 0 for a single silence.
+    /// The period with which the outage recurs, or 0 for a single outage.
     pub(super) silence_period_ns: u64,
 }
 
-/// What all replicas of a cluster know at once.
+/// The state that all replicas of a cluster share.
 #[derive(Default)]
 pub(super) struct Shared {
     view: u64,
-    /// Stays empty with a single replica, whose memory is only the planted one.
+    /// The log. It stays empty with a single replica, so that the replica uses only the planted memory.
     log: Vec<Command>,
 }
 
@@ -56,12 +57,12 @@ pub(super) struct ReferenceReplica {
     replicas: u64,
     planted: Planted,
     shared: Arc<Mutex<Shared>>,
-    /// None in virtual time, whose timers are exact.
+    /// The waker for polling, or `None` in virtual time, where timers are exact.
     waker: Option<Waker>,
-    /// Ordinary commands and those in the tail, each with the time and the number of completed flushes from which it may be
-    /// applied.
+    /// The queues of ordinary commands and of commands in the tail. Each entry has the time and the number of completed
+    /// flushes from which the command may be applied.
     held: [VecDeque<(u64, u64, Command)>; 2],
-    /// The flushes that were asked for, and those that are complete.
+    /// The numbers of requested and of completed flushes.
     syncs: u64,
     synced: u64,
     /// Planted work that is not done yet.
@@ -100,7 +101,7 @@ impl ReferenceReplica {
         self.leader_of(locked(&self.shared).view)
     }
 
-    /// Enters the shared view, and applies what the shared log has more.
+    /// Enters the shared view and applies the new entries of the shared log.
     fn catch_up(&mut self, effects: &mut Effects<Self>) {
         let shared = locked(&self.shared);
         effects.new_view(View(shared.view), Some(self.leader_of(shared.view)));
@@ -110,7 +111,8 @@ impl ReferenceReplica {
         }
     }
 
-    /// The next replica leads at once, so that the outage is the planted silence and not the clients' search for a leader.
+    /// Takes over immediately if this replica follows the crashed leader `peer`. The outage is then the planted
+    /// silence, and not the clients' search for a leader.
     fn succeed(&mut self, now: Time, peer: ReplicaId, effects: &mut Effects<Self>) {
         let view = locked(&self.shared).view;
         if (self.leader_of(view), self.leader_of(view + 1)) == (peer, self.id) {
@@ -141,10 +143,10 @@ impl ReferenceReplica {
         self.keep(
             self.planted.kept_bytes * count.min(self.planted.kept_commands.saturating_sub(before)) as usize,
         );
-        // A flush that is under way began before these commands came.
+        // A flush in progress began before these commands arrived, so it does not count.
         let flushes = if self.planted.flushes > 0 { self.syncs + self.planted.flushes } else { 0 };
         for command in commands {
-            // The tail is spread evenly, so that every stretch of commands has its exact share.
+            // The tail is spread evenly, so that every range of commands has its exact share.
             let in_tail = |commands: u64| (commands as f64 * self.planted.tail_share) as usize;
             let class = (in_tail(self.taken_up + 1) - in_tail(self.taken_up)).min(1);
             self.held[class].push_back((now.0 + self.planted.delays_ns[class], flushes, command));
@@ -152,7 +154,7 @@ impl ReferenceReplica {
         }
     }
 
-    /// Keeps bytes in pages, whose bookkeeping is negligible beside them.
+    /// Retains `bytes` of memory in pages, so that the bookkeeping overhead is negligible.
     fn keep(&mut self, mut bytes: usize) {
         const PAGE_BYTES: usize = 4096;
         while bytes > 0 {
@@ -167,7 +169,7 @@ impl ReferenceReplica {
         }
     }
 
-    /// The end of the silence, if there is one now.
+    /// Returns the end of the current silence, if any.
     fn silent_until(&self, now: Time) -> Option<u64> {
         let since_crash = now.0 - self.crashed?.1;
         let since_start = since_crash.checked_rem(self.planted.silence_period_ns).unwrap_or(since_crash);
@@ -189,7 +191,7 @@ impl ReferenceReplica {
         }
     }
 
-    /// Begins the next flush if a command needs it, and none is under way.
+    /// Starts the next flush if a command needs one and no flush is in progress.
     fn sync(&mut self, effects: &mut Effects<Self>) {
         let waiting =
             self.held.iter().filter_map(VecDeque::back).find(|(_, flushes, _)| *flushes > self.syncs);
@@ -234,7 +236,7 @@ impl Replica for ReferenceReplica {
     }
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
-        // A leader that was cut off has lost its commands to its successor.
+        // A leader that was cut off and replaced drops its pending commands.
         if self.replicas > 1 && self.leader() != self.id {
             return self.held.iter_mut().for_each(VecDeque::clear);
         }
@@ -250,7 +252,7 @@ impl Replica for ReferenceReplica {
     }
 }
 
-/// Spends CPU time. Time without a core does not count, where the system reports the thread's CPU time.
+/// Spends `cpu_ns` of CPU time. Time without a core does not count if the system reports the thread's CPU time.
 fn work(cpu_ns: u64) {
     if cpu_ns == 0 {
         return;

@@ -1,10 +1,9 @@
-//! Counts what the program takes from the heap, cheaply enough to stay on while latency is measured.
+//! Counts heap allocations cheaply enough to stay enabled while latency is measured.
 //!
-//! A count that all threads share would move one cache line back and forth between the generator and
-//! the cluster with every request. So each thread counts in its own lane, and a look adds the
-//! lanes up.
+//! A counter shared by all threads would move a cache line between the generator and the cluster with every request.
+//! Each thread therefore has its own set of counters, called a lane, and a reader sums the lanes.
 
-// Who is asked for memory: the system, or dhat, which asks the system and notes who did.
+// The inner allocator is the system's, or dhat, which wraps the system's and records the callers.
 #[cfg(not(feature = "dhat"))]
 use std::alloc::System as Inner;
 use std::alloc::{GlobalAlloc, Layout};
@@ -19,18 +18,18 @@ use std::sync::atomic::{
 use dhat::Alloc as Inner;
 use protocol_core::{Caused, caused};
 
-/// Lanes that have one owner each. A thread has to give its lane back by a call, because a thread-local with a destructor would
-/// itself allocate.
+/// The number of lanes that have a single owner. A thread must release its lane explicitly, because a thread-local with
+/// a destructor would itself allocate.
 const OWN_LANES: usize = 2048;
-/// Lanes that all later threads share.
+/// The number of lanes that all later threads share.
 const SHARED_LANES: usize = 64;
-/// A thread that did not count yet.
+/// The lane index of a thread that has not counted anything yet.
 const NO_LANE: usize = usize::MAX;
 
 static LANES: [Lane; OWN_LANES + SHARED_LANES] = [const { Lane::new() }; OWN_LANES + SHARED_LANES];
-/// Threads that ever counted.
+/// The number of threads that were ever assigned a new lane.
 static THREADS: AtomicUsize = AtomicUsize::new(0);
-/// Lanes that were given back.
+/// The indices of released lanes.
 static VACANT: [AtomicUsize; SHARED_LANES] = [const { AtomicUsize::new(NO_LANE) }; SHARED_LANES];
 
 thread_local! {
@@ -38,7 +37,7 @@ thread_local! {
         const { Mine { lane: Cell::new(NO_LANE), allocations: Cell::new(0), bytes: Cell::new(0), freed_besides: Cell::new(0) } };
 }
 
-/// What one thread took and gave back; two cache lines, because processors fetch them in pairs.
+/// One thread's counters. A lane fills two cache lines, because processors fetch them in pairs.
 #[repr(align(128))]
 struct Lane {
     allocations: AtomicU64,
@@ -61,7 +60,7 @@ struct Mine {
     lane: Cell<usize>,
     allocations: Cell<u64>,
     bytes: Cell<u64>,
-    /// The bytes that this thread has freed, less those that its own lane shows.
+    /// The bytes that this thread has freed, minus the freed bytes in its own lane.
     freed_besides: Cell<u64>,
 }
 
@@ -85,8 +84,8 @@ impl Mine {
     }
 }
 
-/// Lets another thread have the lane of the calling thread, which is about to end. Without that, thousands of short threads would
-/// use up the fast lanes.
+/// Releases the lane of the calling thread, which is about to end. Otherwise thousands of short-lived threads would use
+/// up the fast lanes.
 pub fn give_lane_back() {
     MINE.with(|mine| {
         let index = mine.lane.get();
@@ -97,13 +96,13 @@ pub fn give_lane_back() {
     });
 }
 
-/// The lane of the thread that was the `nth` to count.
+/// Returns the lane of the `nth` thread that starts counting.
 fn lane_of(nth: usize) -> usize {
     if nth < OWN_LANES { nth } else { OWN_LANES + (nth - OWN_LANES) % SHARED_LANES }
 }
 
-/// Adds to a count. A lane with one owner needs no locked instruction, which would cost more than
-/// everything else here.
+/// Adds to a counter. A lane with one owner needs no locked instruction, which would cost more than all other work
+/// here.
 fn add(count: &AtomicU64, amount: u64, is_own: bool) {
     if is_own {
         count.store(count.load(Relaxed).wrapping_add(amount), Relaxed);
@@ -157,7 +156,7 @@ pub struct CountingAllocator;
 #[expect(unsafe_code, reason = "the trait is unsafe; every call goes to the system's allocator as it came")]
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller keeps the contract of this function, which is the same.
+        // SAFETY: the caller upholds this function's contract, which is the same as the inner allocator's.
         let block = unsafe { Inner.alloc(layout) };
         if !block.is_null() {
             took(layout.size());
@@ -191,24 +190,24 @@ unsafe impl GlobalAlloc for CountingAllocator {
     }
 }
 
-/// What was taken from the heap since the program started.
+/// The heap counters since the program started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeapCounts {
-    /// Allocations of all threads.
+    /// The number of allocations by all threads.
     pub allocations: u64,
-    /// Bytes of those.
+    /// The bytes allocated by all threads.
     pub allocated_bytes: u64,
-    /// Bytes that are allocated now, but for what threads take and give back during the look.
+    /// The bytes currently allocated. Allocations and frees during the reading may be missed.
     pub live_bytes: u64,
-    /// Allocations of the calling thread.
+    /// The number of allocations by the calling thread.
     pub thread_allocations: u64,
-    /// Bytes of those.
+    /// The bytes allocated by the calling thread.
     pub thread_allocated_bytes: u64,
 }
 
 impl HeapCounts {
-    /// Reads all counts, in nanoseconds for each thread that ever ran; none where no
-    /// [`CountingAllocator`] is installed.
+    /// Reads all counters, or returns `None` if no [`CountingAllocator`] is installed. It takes a few nanoseconds for
+    /// each thread that ever ran.
     pub fn now() -> Option<Self> {
         let (used, of_ending_threads) = match THREADS.load(Relaxed) {
             0 => return None,
@@ -221,7 +220,7 @@ impl HeapCounts {
                 .chain(of_ending_threads)
                 .fold(0_u64, |sum, lane| sum.wrapping_add(count(lane).load(Relaxed)))
         };
-        // In this order, so that a block is hardly ever seen freed and not allocated.
+        // Read the frees first, so that a block's free is almost never counted without its allocation.
         let freed_bytes = sum(|lane| &lane.freed_bytes);
         let allocated_bytes = sum(|lane| &lane.allocated_bytes);
         let (thread_allocations, thread_allocated_bytes) =
@@ -236,18 +235,18 @@ impl HeapCounts {
     }
 }
 
-/// What one thread took from the heap since it started.
+/// One thread's heap counters since it started.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ThreadHeapCounts {
-    /// Allocations.
+    /// The number of allocations.
     pub allocations: u64,
-    /// Bytes of those.
+    /// The bytes allocated.
     pub allocated_bytes: u64,
 }
 
 impl ThreadHeapCounts {
-    /// Reads only the calling thread's counts: of a program on one thread they are the same in
-    /// every run. None where no [`CountingAllocator`] is installed.
+    /// Reads the calling thread's counters, or returns `None` if no [`CountingAllocator`] is installed. A
+    /// single-threaded program has the same counts in every run.
     pub fn now() -> Option<Self> {
         (THREADS.load(Relaxed) > 0).then(|| {
             MINE.with(|mine| ThreadHeapCounts {
@@ -258,7 +257,7 @@ impl ThreadHeapCounts {
     }
 }
 
-/// The bytes that the calling thread has taken from the heap, less those that it has given back. None where no
+/// Returns the bytes that the calling thread has allocated minus the bytes that it has freed, or `None` if no
 /// [`CountingAllocator`] is installed.
 pub fn kept_by_thread() -> Option<i64> {
     let taken = ThreadHeapCounts::now()?.allocated_bytes;
@@ -290,7 +289,7 @@ impl AddAssign for ThreadHeapCounts {
 impl Sub for HeapCounts {
     type Output = HeapSpent;
 
-    /// What was taken between two looks of one thread.
+    /// Returns the heap use between two readings by the same thread.
     fn sub(self, earlier: HeapCounts) -> HeapSpent {
         HeapSpent {
             allocations: self.allocations.saturating_sub(earlier.allocations),
@@ -304,30 +303,29 @@ impl Sub for HeapCounts {
     }
 }
 
-/// What was taken from the heap between two looks of one thread.
+/// The heap use between two readings by the same thread.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct HeapSpent {
-    /// Allocations of all threads.
+    /// The number of allocations by all threads.
     pub allocations: u64,
-    /// Bytes of those.
+    /// The bytes allocated by all threads.
     pub allocated_bytes: u64,
-    /// Bytes that are live at the end and were not at the start; negative when more was given back
-    /// than taken.
+    /// The change in live bytes. It is negative if more was freed than allocated.
     pub live_growth_bytes: i64,
-    /// Allocations of the thread that looked.
+    /// The number of allocations by the reading thread.
     pub thread_allocations: u64,
-    /// Bytes of those.
+    /// The bytes allocated by the reading thread.
     pub thread_allocated_bytes: u64,
 }
 
 impl HeapSpent {
-    /// Allocations of all threads but the one that looked: without the load generator's own when it
-    /// was the generator.
+    /// Returns the number of allocations by all threads except the reading thread. If the load generator took the
+    /// readings, this excludes its own allocations.
     pub fn allocations_of_others(&self) -> u64 {
         self.allocations.saturating_sub(self.thread_allocations)
     }
 
-    /// Bytes of [`allocations_of_others`](HeapSpent::allocations_of_others).
+    /// Returns the bytes of the allocations in [`allocations_of_others`](HeapSpent::allocations_of_others).
     pub fn allocated_bytes_of_others(&self) -> u64 {
         self.allocated_bytes.saturating_sub(self.thread_allocated_bytes)
     }
@@ -338,7 +336,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_is_known_where_no_allocator_counts() {
+    fn counts_are_none_without_the_counting_allocator() {
         drop(vec![1_u8; 100]);
         assert_eq!((HeapCounts::now(), ThreadHeapCounts::now()), (None, None));
     }
@@ -352,7 +350,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_keeps_the_sign_of_the_level_and_can_leave_out_the_one_who_looked() {
+    fn difference_has_signed_growth_and_excludes_the_reading_thread() {
         let before = HeapCounts {
             allocations: 10,
             allocated_bytes: 1_000,

@@ -1,4 +1,4 @@
-//! What the program takes from the heap.
+//! Heap allocation counters.
 
 mod allocator;
 

@@ -1,4 +1,4 @@
-//! What the safety check of a run found, as results have it.
+//! The outcome of a run's safety check, as stored in results.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -32,7 +32,7 @@ pub struct Safety {
 }
 
 impl Safety {
-    /// Takes in the check of another cluster of the same result.
+    /// Merges the check of another cluster of the same result.
     pub fn include(&mut self, other: Safety) {
         let first = !self.checked && self.violations.is_empty();
         self.checked = other.checked && (first || self.checked);
@@ -67,7 +67,7 @@ pub struct RegisterCheck {
 }
 
 impl RegisterCheck {
-    /// Takes in the check of another cluster.
+    /// Merges the check of another cluster.
     pub fn include(&mut self, other: RegisterCheck) {
         self.linearizable |= other.linearizable;
         self.operations += other.operations;

@@ -1,70 +1,68 @@
-//! Whether the operations on one register are linearizable (Herlihy and Wing, 1990).
+//! Checks whether the operations on one register are linearizable (Herlihy and Wing, 1990).
 //!
-//! No two writes of a run write the same value, so every read shows which write it saw, and the question
-//! is no longer hard (Gibbons and Korach, "Testing Shared Memories", 1997, with a read-mapping). The
-//! operations of one value, its write and its reads, stand together in any order that explains the
-//! history. So the value must be there from the first response among them to the last invocation: its
-//! *zone*. A history is linearizable if no read precedes its write and no two values have to be there
-//! both before and after each other.
+//! No two writes of a run write the same value, so every read identifies the write that it saw, which makes the problem
+//! tractable (Gibbons and Korach, "Testing Shared Memories", 1997, with a read-mapping). In any valid order, a value's
+//! write and its reads are adjacent. The register must therefore hold the value from the first response to the last
+//! invocation among these operations. This span is the value's *zone*. A history is linearizable if no read precedes
+//! its write, and no two values must each come before the other.
 //!
-//! A value whose zone is closed by another's, and that no open read can return, is forgotten: a read that
-//! returns it later is wrong whatever else happened. So the whole of a run is checked in memory for what
-//! is going on at once.
+//! A value is forgotten once another value has replaced it and no open read can return it, because any later read of it
+//! is a violation. Memory use therefore depends on the number of concurrent operations, not on the length of the run.
 
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
-/// What a register holds: 0 for nothing, and else what was written. Writes write different values.
+/// A register's value, where 0 means that nothing was written. All writes write different values.
 pub type Value = u64;
 
-/// A register is looked at again when it has twice as many values as were left last time, and at least
-/// this many.
+/// A register is checked again when it holds twice as many values as the last check kept, and at least this many.
 const LOOK_AT: usize = 64;
 const NEVER: u64 = u64::MAX;
 
-/// How a history can't be explained.
+/// The reason why a history is not linearizable.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Broken {
-    /// A read returned a value before anyone wrote it, or one that others had replaced before it began.
+    /// A read returned a value that was not yet written, or that was overwritten before the read began.
     NoSuchValue {
-        /// What it returned.
+        /// The value that the read returned.
         value: Value,
     },
-    /// Of each of two values an operation ended before one of the other began.
+    /// Two values must each come before the other: each has an operation that ended before an operation of the other
+    /// began.
     BothBeforeEachOther {
-        /// The two.
+        /// The two values.
         values: [Value; 2],
     },
 }
 
-/// The operations of one value. Moments are doubled nanoseconds, see [`response`] and [`invocation`].
+/// The time span of one value's operations. Times are doubled nanoseconds; see [`response`] and [`invocation`].
 #[derive(Clone, Copy, Debug)]
 struct Zone {
-    /// Invocation of its write.
+    /// The invocation of the value's write.
     wrote_from: u64,
-    /// Response of its write; never when there was none.
+    /// The response to the value's write, or `NEVER` if there was none.
     wrote_until: u64,
-    /// First response of any of its operations.
+    /// The first response to any of the value's operations.
     first_response: u64,
-    /// Last invocation of any of its operations that had a response, the write always included.
+    /// The last invocation among the value's write and its answered reads.
     last_invocation: u64,
 }
 
-/// What is known of one register.
+/// The checker's state for one register.
 #[derive(Clone, Debug)]
 pub struct Register {
     zones: BTreeMap<Value, Zone>,
     look_at: usize,
     broken: Option<Broken>,
-    /// The write that was answered last: from, until.
+    /// The invocation and the response of the most recently answered write.
     newest_write: Option<(u64, u64)>,
     stale_reads: u64,
 }
 
 impl Default for Register {
-    /// No one wrote yet: as if nothing had been written before all time.
+    /// Creates an unwritten register, modelled as a write of 0 before all other operations.
     fn default() -> Self {
         let nothing = Zone { wrote_from: 0, wrote_until: 0, first_response: 0, last_invocation: 0 };
         Register {
@@ -77,8 +75,8 @@ impl Default for Register {
     }
 }
 
-/// A response comes before the invocations of the same nanosecond: those that it caused. But no
-/// operation ends before it began.
+/// Returns the doubled time of a response. It precedes invocations in the same nanosecond, which the response may have
+/// caused, but never precedes its own invocation.
 fn response(invoked_ns: u64, answered_ns: u64) -> u64 {
     (2 * answered_ns).max(2 * invoked_ns + 2)
 }
@@ -88,7 +86,7 @@ fn invocation(at_ns: u64) -> u64 {
 }
 
 impl Register {
-    /// A write begins. It may take effect from now on, answered or not.
+    /// Records the invocation of a write. The write may take effect from now on, even if it is never answered.
     pub fn write_invoked(&mut self, value: Value, at_ns: u64) {
         let from = invocation(at_ns);
         let zone =
@@ -96,7 +94,7 @@ impl Register {
         self.zones.insert(value, zone);
     }
 
-    /// A write was answered.
+    /// Records the response to a write.
     pub fn write_answered(&mut self, value: Value, invoked_ns: u64, answered_ns: u64) {
         let until = response(invoked_ns, answered_ns);
         self.newest_write = Some((invocation(invoked_ns), until));
@@ -106,7 +104,7 @@ impl Register {
         }
     }
 
-    /// A read was answered.
+    /// Records a completed read.
     pub fn read_answered(&mut self, value: Value, invoked_ns: u64, answered_ns: u64) {
         let (from, until) = (invocation(invoked_ns), response(invoked_ns, answered_ns));
         let zone = self.zones.get_mut(&value).filter(|zone| zone.wrote_from < until);
@@ -126,20 +124,20 @@ impl Register {
         }
     }
 
-    /// Whether it is time to [`look`](Register::look).
+    /// Returns whether enough values have accumulated to call [`look`](Register::look).
     pub fn is_large(&self) -> bool {
         self.zones.len() >= self.look_at
     }
 
-    /// Compares the values, and forgets those that are over: every operation that has no response yet
-    /// began at this time or later.
+    /// Checks the values and forgets those that can no longer be read. No open operation may have begun before
+    /// `oldest_open_ns`.
     pub fn look(&mut self, oldest_open_ns: u64) {
         self.check();
         self.forget(invocation(oldest_open_ns));
         self.look_at = LOOK_AT.max(2 * self.zones.len());
     }
 
-    /// Compares the values; how the history can't be explained, if it can't.
+    /// Checks the values, and returns the violation if the history is not linearizable.
     pub fn check(&mut self) -> Option<Broken> {
         if self.broken.is_none() {
             self.broken = conflict(&self.zones);
@@ -147,8 +145,8 @@ impl Register {
         self.broken
     }
 
-    /// Reads, at the least, that returned a value although a later write had been answered before they
-    /// began.
+    /// Returns a lower bound on the stale reads, which returned a value although a later write had been answered before
+    /// they began.
     pub fn stale_reads(&self) -> u64 {
         self.stale_reads
     }
@@ -158,10 +156,11 @@ impl Register {
         self.zones.len()
     }
 
-    /// A value may be forgotten once another, all of whose operations ended before `open`, had one that
-    /// began after one of its operations ended: a read from `open` on that returned it would put both before
-    /// each other. Values that stay began to be there no earlier than those that go, and so what is yet
-    /// to come can't conflict with one that went.
+    /// Forgets the values that can no longer be read.
+    ///
+    /// A value A can be forgotten if all operations of a value B ended before `open`, and one of them began after an
+    /// operation of A ended. A read of A from `open` on would put each value before the other. The values that are kept
+    /// took effect no earlier than the forgotten values, so future operations cannot conflict with a forgotten value.
     fn forget(&mut self, open: u64) {
         let ended = |zone: &&Zone| zone.first_response.max(zone.last_invocation) < open;
         let mut latest: Vec<u64> =
@@ -177,11 +176,11 @@ impl Register {
     }
 }
 
-/// Two values that have to be there both before and after each other. One of two such zones ends after
-/// it begins (*forward*), and those must not overlap; the other may begin after it ends (*backward*), and
-/// must not lie within a forward one.
+/// Finds two values that must each come before the other. A zone is *forward* if its first response precedes its last
+/// invocation, and *backward* otherwise. Forward zones must not overlap, and a backward zone must not lie within a
+/// forward zone.
 fn conflict(zones: &BTreeMap<Value, Zone>) -> Option<Broken> {
-    // A write without an answer that no read returned may never have happened.
+    // An unanswered write whose value was never read may not have happened.
     let effective = zones.iter().filter(|(_, zone)| zone.first_response != NEVER);
     let zones = effective.map(|(&value, zone)| (zone.first_response, zone.last_invocation, value));
     let (mut forward, backward): (Vec<_>, Vec<_>) = zones.partition(|&(first, last, _)| first < last);

@@ -1,4 +1,4 @@
-//! Whether registers keep their promise, checked while the load runs, or afterwards from a history.
+//! Checks of consistency guarantees, which run during the load or afterwards on a history.
 
 mod check;
 pub mod linearizable;

@@ -1,7 +1,7 @@
-//! The operations of a run on registers, and what they say of its protocol.
+//! Checks a run's operations on registers against the protocol's guarantee.
 //!
-//! Clients are asked and not replicas: a register promises nothing about what replicas hold. Every
-//! operation on every key is checked, from the first to the last.
+//! The check uses the clients' observations, because a register guarantees nothing about the state of its replicas. It
+//! covers every operation on every key.
 
 use std::collections::BTreeMap;
 
@@ -10,24 +10,24 @@ use protocol_core::{CommandId, Descriptor, Operation, Order, Settings};
 use super::check::{RegisterCheck, Safety};
 use super::linearizable::{Broken, Register, Value};
 
-/// Keys that are named when many are broken.
+/// The maximum number of violated keys that are listed individually.
 const NAMED_KEYS: usize = 5;
 
-/// All registers of a run.
+/// The linearizability checker for all registers of a run.
 #[derive(Clone, Debug)]
 pub struct Registers {
     operation: fn(CommandId, &Settings) -> Operation,
     settings: Settings,
-    /// Whether reads must not be stale.
+    /// Whether the protocol guarantees that reads are not stale.
     linearizable: bool,
-    /// Operations under way, and when they began.
+    /// The operations in flight, with their invocation times.
     open: BTreeMap<CommandId, u64>,
     registers: BTreeMap<u64, Register>,
     operations: u64,
 }
 
 impl Registers {
-    /// The registers of a protocol; none when its commands are not reads and writes.
+    /// Creates the checker for a protocol, or returns `None` if its commands are not reads and writes.
     pub fn of(protocol: &Descriptor, settings: &Settings) -> Option<Registers> {
         let beside_log =
             protocol.order == Order::Total && settings.get(&Operation::READ_PERCENT_OF_LOG) > 0.0;
@@ -42,12 +42,12 @@ impl Registers {
         })
     }
 
-    /// Whether a command changes nothing.
+    /// Returns whether a command is a read.
     pub fn is_read(&self, id: CommandId) -> bool {
         matches!((self.operation)(id, &self.settings), Operation::Read { .. })
     }
 
-    /// A client sends a command. Times are nanoseconds on one clock.
+    /// Records that a client sent a command. All times are nanoseconds on the same clock.
     pub fn invoke(&mut self, id: CommandId, at_ns: u64) {
         self.open.insert(id, at_ns);
         if let Operation::Write { key } = (self.operation)(id, &self.settings) {
@@ -55,8 +55,8 @@ impl Registers {
         }
     }
 
-    /// A client has an answer, with what was read, or none to hope for. A write without an answer may
-    /// still take effect; an answer after that is ignored.
+    /// Records a client's answer with the value read. `output` is `None` if the client gave up: such a write may still
+    /// take effect, and a later answer to it is ignored.
     pub fn answer(&mut self, id: CommandId, at_ns: u64, output: Option<Value>) {
         let Some(invoked_ns) = self.open.remove(&id) else { return };
         let Some(output) = output else { return };
@@ -73,12 +73,12 @@ impl Registers {
             }
         };
         if let Some(register) = self.registers.get_mut(&key).filter(|register| register.is_large()) {
-            // Ids ascend with time, so that the first one open is the oldest.
+            // Ids increase with time, so the first open operation is the oldest.
             register.look(self.open.values().next().copied().unwrap_or(at_ns));
         }
     }
 
-    /// How each broken register is broken.
+    /// Returns a description of the violation for each register that is not linearizable.
     pub fn broken(&mut self) -> Vec<String> {
         let broken = self.registers.iter_mut().filter_map(|(key, register)| {
             let why = match register.check()? {
@@ -95,8 +95,8 @@ impl Registers {
         broken.collect()
     }
 
-    /// Enters the verdict into a safety check. What is broken is a violation where the protocol promises
-    /// that it can't be.
+    /// Adds the result to `safety`. A non-linearizable register is a violation only if the protocol guarantees
+    /// linearizability.
     pub fn judge(mut self, safety: &mut Safety) {
         let broken = self.broken();
         safety.registers = Some(RegisterCheck {
@@ -116,7 +116,7 @@ impl Registers {
     }
 }
 
-/// A write writes its own id; 0 is for nothing.
+/// Returns the value that a write writes: its id plus 1, because 0 means unwritten.
 fn value_of(id: CommandId) -> Value {
     id.0 + 1
 }
@@ -133,7 +133,7 @@ mod tests {
     use super::*;
     use protocol_core::Family;
 
-    /// Even commands write the only key, odd ones read it.
+    /// Returns a checker in which even commands write the only key and odd commands read it.
     fn registers(order: Order) -> Option<Registers> {
         let protocol = Descriptor {
             order,
@@ -146,8 +146,8 @@ mod tests {
         Registers::of(&protocol, &Settings::default())
     }
 
-    /// Three operations one after the other, each with its output, and a read of what the first one wrote;
-    /// what a check then says.
+    /// Runs three sequential operations with the given outputs, then a read of the first write's value, and returns the
+    /// result of the check.
     fn verdict(order: Order, outputs: [Option<Value>; 3]) -> Safety {
         let mut registers = registers(order).unwrap();
         for (id, output) in (0..).zip(outputs) {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stale_read_is_a_violation_only_where_it_is_promised_that_there_is_none() {
+    fn stale_read_is_a_violation_only_if_linearizability_is_guaranteed() {
         let stale = [Some(0), Some(1), Some(0)];
         let safety = verdict(Order::Reads, stale);
         assert_eq!(safety.violations.len(), 1);
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_write_without_an_answer_may_have_been_or_not() {
+    fn unanswered_write_may_or_may_not_take_effect() {
         assert_eq!(verdict(Order::Reads, [Some(0), Some(1), None]).violations, [""; 0]);
         assert_eq!(verdict(Order::Reads, [None, Some(0), None]).violations, [""; 0]);
         assert_eq!(verdict(Order::Reads, [None, Some(5), None]).violations.len(), 1, "no one wrote that");

@@ -1,75 +1,75 @@
-//! Whether operations on one register are linearizable where writes may write the same value again, or only if they find
-//! another one (compare-and-set). Then reads don't show which write they saw, and an order has to be searched for; where
-//! they do show it, [`Register`](super::linearizable::Register) needs no search.
+//! Checks linearizability on one register when writes may repeat a value or are conditional (compare-and-set). A read
+//! then does not identify the write that it saw, so an order has to be searched for. If reads do identify their writes,
+//! [`Register`](super::linearizable::Register) needs no search.
 //!
-//! The history is gone through once. What is kept are the states that the register may be in, each with the open operations
-//! that took effect already. An operation takes effect when an answer needs it to, and no earlier (Lowe, "Testing for
+//! The search makes one pass over the history. It keeps the register's possible states, each with the open operations
+//! that have already taken effect. An operation takes effect only when an answer requires it (Lowe, "Testing for
 //! linearizability", 2017).
 
 use std::collections::{BTreeMap, VecDeque};
 
 use super::linearizable::Value;
 
-/// Open operations, a bit each.
+/// A set of open operations, with one bit for each.
 type Bits = u128;
-/// Operations open at once, at most.
+/// The maximum number of concurrently open operations.
 const MOST_OPEN: usize = 128;
-/// States that are kept at once, at most.
+/// The maximum number of states kept at once.
 const MOST_STATES: usize = 200_000;
-/// Times that two states are compared, at most: some seconds.
+/// The maximum number of comparisons between states, which take a few seconds.
 const MOST_COMPARED: u64 = 500_000_000;
-/// States that are kept in a first attempt. Most histories have an order, and those that used the least of what was never
-/// answered lead to one.
+/// The number of states kept in the first attempt. Most histories have a valid order, and the states that used the
+/// fewest unanswered operations lead to it.
 const FEW_STATES: usize = 20;
 
-/// What an operation does, or what it saw.
+/// The effect or the result of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Returned this value.
+    /// A read that returned this value.
     Read(Value),
-    /// Wrote this value.
+    /// A write of this value.
     Write(Value),
-    /// Found the first value, and wrote the second.
+    /// A compare-and-set that found the first value and wrote the second.
     CompareAndSet(Value, Value),
 }
 
-/// One end of an operation, by its place among the effects. One that may have taken effect, but was never answered, only
-/// begins.
+/// The invocation or the response of an operation, identified by its index among the effects. An operation that may
+/// have taken effect but was never answered has only an invocation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
-    /// A client asks.
+    /// A client sends the operation.
     Begins(usize),
-    /// It has its answer.
+    /// The client receives the answer.
     Ends(usize),
 }
 
-/// What a search came to.
+/// The result of a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Found {
     /// There is an order that explains all answers.
     Linearizable,
-    /// No order explains the answer to this operation, together with those before it.
+    /// No order explains the answer to this operation together with the earlier answers.
     Broken(usize),
-    /// Too many operations were open at once to look at all orders.
+    /// Too many operations were open at once to try all orders.
     Undecided,
 }
 
-/// What a register may hold, with the open operations that took effect already: those that will be answered, and those that
-/// never are.
+/// A possible value of the register, and the open operations that have already taken effect: first those that will be
+/// answered, then those that never are.
 type State = (Value, Bits, Bits);
 
-/// States of a register. Of two that differ only in what never is answered, the one with less is enough: it can do all that
-/// the other can.
+/// A set of possible states. If two states differ only in their unanswered operations, the state that has used a subset
+/// is sufficient, because it can do everything that the other can.
 #[derive(Default)]
 struct States {
     by_value: BTreeMap<(Value, Bits), Vec<Bits>>,
     count: usize,
-    /// How often two were compared.
+    /// The number of comparisons between states.
     compared: u64,
 }
 
 impl States {
-    /// Whether it is new, and no other makes it needless.
+    /// Inserts a state, and returns whether it is new and not subsumed by another.
     fn insert(&mut self, (value, done, unanswered): State) -> bool {
         let known = self.by_value.entry((value, done)).or_default();
         self.compared += known.len() as u64;
@@ -90,7 +90,7 @@ impl States {
         self.by_value.iter().flat_map(of)
     }
 
-    /// As many as that, of those that used the least.
+    /// Keeps the `most` states that used the fewest unanswered operations.
     fn least(self, most: usize) -> States {
         if self.count <= most {
             return self;
@@ -105,16 +105,17 @@ impl States {
     }
 }
 
-/// The operations that are under way.
+/// The operations in flight.
 struct Open<'a> {
     effects: &'a [Effect],
-    /// Whether each operation is answered at some time.
+    /// Whether each operation is eventually answered.
     answered: Vec<bool>,
-    /// The operation of each bit.
+    /// The operation that each bit represents.
     places: Vec<Option<usize>>,
 }
 
-/// Looks for an order of the operations on a register that held 0 at first. The moments are in the order of time.
+/// Searches for a valid order of the operations on a register that initially held 0. `moments` must be in chronological
+/// order.
 pub fn search(effects: &[Effect], moments: &[Moment]) -> Found {
     match search_among(effects, moments, FEW_STATES) {
         Found::Linearizable => Found::Linearizable,
@@ -122,7 +123,7 @@ pub fn search(effects: &[Effect], moments: &[Moment]) -> Found {
     }
 }
 
-/// The same with so many states at once. Where some were left out, only an order that is found says something.
+/// Searches while keeping at most `most` states. If states were dropped, only `Linearizable` is conclusive.
 fn search_among(effects: &[Effect], moments: &[Moment], most: usize) -> Found {
     let mut compared = 0;
     let mut answered = vec![false; effects.len()];
@@ -166,11 +167,11 @@ fn search_among(effects: &[Effect], moments: &[Moment], most: usize) -> Found {
 }
 
 impl Open<'_> {
-    /// The states in which the operation of this bit took effect, without the bit, at most about so many; none if there are too
-    /// many to look at.
+    /// Returns up to about `most` states in which the operation `bit` has taken effect, with that bit cleared. Returns
+    /// `None` if there are too many states to explore.
     fn answer(&self, states: States, bit: Bits, most: usize, compared: &mut u64) -> Option<States> {
         let mut after = States::default();
-        // Those with the fewest effects come first, and make most of the others needless.
+        // Breadth-first order visits the states with the fewest effects first, and they subsume most of the others.
         let mut to_try: VecDeque<State> = states.iter().collect();
         let mut seen = States { compared: 0, ..states };
         while let Some((value, done, unanswered)) = to_try.pop_front() {
@@ -181,7 +182,7 @@ impl Open<'_> {
                 after.insert((value, done & !bit, unanswered));
                 continue;
             }
-            // Of those that are never answered and do the same, one is as good as another.
+            // Unanswered operations with the same effect are interchangeable, so only one is tried.
             let mut tried = Vec::new();
             for (place, operation) in self.places.iter().enumerate() {
                 let own = 1 << place;
@@ -215,7 +216,8 @@ impl Open<'_> {
         Some(after)
     }
 
-    /// A state after all open reads that would return its value. They change nothing, so that they may as well be now.
+    /// Applies all open reads that would return the state's value. Reads change nothing, so they can take effect
+    /// immediately.
     fn with_reads(&self, (value, done, unanswered): State) -> State {
         let reads =
             |operation: &Option<usize>| operation.is_some_and(|one| self.effects[one] == Effect::Read(value));
@@ -234,13 +236,13 @@ mod tests {
     use Effect::{CompareAndSet, Read, Write};
     use Moment::{Begins, Ends};
 
-    /// Operations one after the other.
+    /// Checks operations that run sequentially.
     fn in_turn(effects: &[Effect]) -> Found {
         search(effects, &(0..effects.len()).flat_map(|one| [Begins(one), Ends(one)]).collect::<Vec<_>>())
     }
 
     #[test]
-    fn one_after_the_other_each_sees_the_last() {
+    fn sequential_operations_see_the_latest_write() {
         assert_eq!(
             in_turn(&[Read(0), Write(1), Write(2), Write(1), Read(1), CompareAndSet(1, 3), Read(3)]),
             Found::Linearizable
@@ -260,15 +262,15 @@ mod tests {
     }
 
     #[test]
-    fn more_at_once_than_can_be_looked_at_is_not_a_verdict() {
+    fn too_many_concurrent_operations_are_undecided() {
         let effects = vec![Write(1); MOST_OPEN + 1];
         let moments: Vec<Moment> = (0..effects.len()).map(Begins).collect();
         assert_eq!(search(&effects, &moments), Found::Undecided);
     }
 
     #[test]
-    fn many_unanswered_writes_of_few_values_are_not_a_hindrance() {
-        // Each value comes back as often as there are writes of it that may still take effect.
+    fn many_unanswered_writes_of_few_values_are_decidable() {
+        // Each value can reappear once for every unanswered write of that value.
         const UNANSWERED: usize = 60;
         let mut effects: Vec<Effect> = (0..UNANSWERED).map(|one| Write(1 + one as u64 % 3)).collect();
         effects.extend((0..UNANSWERED).map(|one| Read(1 + one as u64 % 3)));
@@ -280,8 +282,8 @@ mod tests {
         assert_eq!(search(&effects, &moments), Found::Broken(2 * UNANSWERED), "none of its writes is left");
     }
 
-    /// Operations that took effect one after the other; of those that change the register some are never answered, and half of
-    /// these never happened.
+    /// Returns a random linearizable history. Some of its updates are never answered, and half of those never take
+    /// effect.
     fn in_some_order(count: usize, random: &mut ChaCha8Rng) -> (Vec<Effect>, Vec<Moment>) {
         let (mut holds, mut effects, mut moments) = (0, Vec::new(), Vec::new());
         for one in 0..count {
@@ -301,7 +303,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_is_found_where_there_are_too_many_to_look_at_all() {
+    fn order_is_found_in_histories_too_large_to_enumerate() {
         let mut random = ChaCha8Rng::seed_from_u64(1);
         for _ in 0..10 {
             let (effects, moments) = in_some_order(400, &mut random);
@@ -309,7 +311,7 @@ mod tests {
         }
     }
 
-    /// All orders tried one by one. What is never answered may be left over.
+    /// Tries all orders by brute force. Unanswered operations may be left out.
     fn by_force(value: Value, effects: &[Effect], spans: &[(usize, usize)], left: &[usize]) -> bool {
         let first_end = left.iter().map(|&one| spans[one].1).min().unwrap_or(usize::MAX);
         first_end == usize::MAX
@@ -341,11 +343,11 @@ mod tests {
         })]
 
         #[test]
-        fn it_finds_an_order_exactly_when_there_is_one(
+        fn search_agrees_with_brute_force(
             operations in prop::collection::vec((any_effect(), 0usize..12, 1usize..6, prop::bool::weighted(0.8)), 0..7)
         ) {
             let effects: Vec<Effect> = operations.iter().map(|one| one.0).collect();
-            // Ends and beginnings of different operations never coincide.
+            // Responses and invocations of different operations never coincide.
             let end = |from, length, answered: bool| if answered { 2 * (from + length) + 1 } else { usize::MAX };
             let spans: Vec<(usize, usize)> = operations
                 .iter()

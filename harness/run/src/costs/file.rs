@@ -1,4 +1,4 @@
-//! The file of a calibration: where it is, and what is refused.
+//! Locates, reads, writes and validates the calibration file.
 
 use std::path::{Path, PathBuf};
 
@@ -12,45 +12,46 @@ use super::{Calibration, ProtocolCosts, SCHEMA_VERSION};
 pub const COSTS_FILE: &str = "costs.json";
 const COSTS: Document = Document { what: "costs", version: SCHEMA_VERSION };
 
-/// Why there are no calibrated costs. One line that says how to go on.
+/// The reason why calibrated costs are unavailable. The message is one line and names the remedy.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum CalibrationError {
     /// Nothing was measured on this machine.
     #[error("{}: no costs were measured on this machine: run `cargo consensus-bench calibrate`", path.display())]
     Missing {
-        /// Where they would be.
+        /// The expected path of the file.
         path: PathBuf,
     },
-    /// Others were measured, and this one was not.
+    /// The calibration has other protocols, but not this one.
     #[error(
         "{protocol}: its costs were not measured: run `cargo consensus-bench calibrate --protocol {protocol}`"
     )]
     NotCalibrated { protocol: String },
-    /// Measured elsewhere, or before this machine's kernel or compiler changed.
+    /// The costs were measured on another machine, or before this machine's kernel or compiler changed.
     #[error(
         "{}: measured on another machine ({measured_on}, this one is {here}): run `cargo consensus-bench calibrate`",
         path.display()
     )]
     OtherMachine { path: PathBuf, measured_on: String, here: String },
-    /// It was not written.
+    /// The file could not be read or written.
     #[error(transparent)]
     File(#[from] FileError),
 }
 
-/// Where the costs of this machine are: with its committed baselines, or outside a workspace in the home.
+/// Returns the path of this machine's costs: beside its committed baselines, or in the home folder when outside a
+/// workspace.
 pub fn costs_path(store: &Store) -> PathBuf {
     store.machine_file(COSTS_FILE)
 }
 
-/// Writes a calibration, whole or not at all; makes its folder.
+/// Writes a calibration atomically, creating its folder if necessary.
 pub fn write(path: &Path, calibration: &Calibration) -> Result<(), CalibrationError> {
     let unwritable = |source| FileError::Unwritable { path: path.into(), source };
     if let Some(folder) = path.parent() {
         std::fs::create_dir_all(folder).map_err(unwritable)?;
     }
     let text = serde_json::to_string_pretty(calibration).map_err(|error| unwritable(error.into()))?;
-    // What would be refused when it is read must not be kept.
+    // Do not write a file that would be refused when it is read.
     parse(path, &text)?;
     Ok(write_atomically(path, (text + "\n").as_bytes())?)
 }
@@ -63,7 +64,7 @@ pub fn read(path: &Path) -> Result<Calibration, CalibrationError> {
     }
 }
 
-/// Reads a calibration, which must be of the machine with this fingerprint.
+/// Reads a calibration, which must come from the machine with this fingerprint.
 pub fn read_for(path: &Path, fingerprint: &str) -> Result<Calibration, CalibrationError> {
     let found = read(path)?;
     if found.machine.fingerprint == fingerprint {
@@ -76,13 +77,13 @@ pub fn read_for(path: &Path, fingerprint: &str) -> Result<Calibration, Calibrati
     })
 }
 
-/// Reads a calibration from text; `path` names it in errors.
+/// Parses a calibration from text. `path` is used only in errors.
 pub fn parse(path: &Path, text: &str) -> Result<Calibration, CalibrationError> {
     check(path, COSTS.parse(path, text.as_bytes())?)
 }
 
-/// Why a file that a command writes anew may be replaced though it can't be read: it is broken or out of date. None when
-/// the system or this version can't read what others can.
+/// Returns the reason why an unreadable file may be overwritten: it is corrupt or outdated. Returns `None` if the file
+/// may be valid, and only this system or this version cannot read it.
 pub fn reason_to_replace(error: &FileError) -> Option<String> {
     match error {
         FileError::CutOff { .. } => Some("it is truncated".into()),
@@ -94,19 +95,19 @@ pub fn reason_to_replace(error: &FileError) -> Option<String> {
     }
 }
 
-/// Makes the folder of a file that is to be written after minutes of measuring, and refuses one that can't be written
-/// into before them.
+/// Creates the folder for `path` and checks that it is writable, so that a command fails before minutes of measuring
+/// instead of afterwards.
 pub fn make_room(path: &Path) -> Result<(), FileError> {
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let tried = std::fs::create_dir_all(folder).and_then(|()| tempfile::tempfile_in(folder));
     tried.map(drop).map_err(|source| FileError::Unwritable { path: path.into(), source })
 }
 
-/// The costs of protocols that are whole in a broken file of this machine, up to where it breaks.
+/// Recovers the intact protocol costs from a corrupt file of this machine, up to the point of corruption.
 pub fn whole_costs(text: &str, fingerprint: &str) -> Vec<ProtocolCosts> {
     let Some((head, mut rest)) = text.split_once("\"protocols\": [") else { return Vec::new() };
     let says = |key: &str, value: String| head.contains(&format!("\"{key}\": {value}"));
-    // In version 1 the rest of the file says what disturbed a protocol.
+    // Version 1 is not recovered, because it stores a protocol's disturbances elsewhere in the file.
     let version = (2..=SCHEMA_VERSION).find(|version| says("schema_version", format!("{version},")));
     let Some(version) = version.filter(|_| says("fingerprint", format!("\"{fingerprint}\""))) else {
         return Vec::new();
@@ -126,7 +127,7 @@ pub fn whole_costs(text: &str, fingerprint: &str) -> Vec<ProtocolCosts> {
 }
 
 impl ProtocolCosts {
-    /// Costs that no machine has are refused.
+    /// Refuses costs that are negative or not finite.
     fn check(&self) -> Result<(), String> {
         let named = self.costs.named().into_iter().chain([("resume_ns", self.resume_ns)]);
         for (name, cost) in named {
@@ -161,8 +162,8 @@ fn bring_up_to_date(found: &mut Calibration) {
     found.schema_version = SCHEMA_VERSION;
 }
 
-/// Until version 2, messages received did not count with libraries that have their own runtime, which are those
-/// without wake-ups. So each message sent seemed to cost twice as much.
+/// Corrects costs from version 2 and earlier. They omitted received messages for libraries with their own runtime
+/// (those without wake-ups), so each sent message seemed to cost twice as much.
 fn count_received_messages(costs: &mut ProtocolCosts) {
     if costs.cells.iter().all(|cell| cell.wake_ups == 0.0) {
         costs.cells.iter_mut().for_each(|cell| cell.messages *= 2.0);
@@ -170,8 +171,8 @@ fn count_received_messages(costs: &mut ProtocolCosts) {
     }
 }
 
-/// Gives each protocol of a file of version 1 what disturbed its measurement, as far as that is not said of
-/// another one by name.
+/// Distributes the disturbances of a version 1 file: each protocol gets all of them, except those that name another
+/// protocol.
 fn share_disturbances(found: &mut Calibration) {
     let prefixes: Vec<String> = found.protocols.iter().map(|costs| format!("{}: ", costs.protocol)).collect();
     let about = |reason: &str| prefixes.iter().position(|prefix| reason.starts_with(prefix));
@@ -237,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_of_version_1_reads_with_what_disturbed_each_protocol() {
+    fn version_1_disturbances_are_assigned_to_protocols() {
         let mut old = sample();
         old.schema_version = 1;
         old.protocols[0].disturbed.clear();
@@ -256,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn received_messages_are_counted_in_files_of_version_2_where_they_were_not() {
+    fn version_2_costs_are_corrected_for_received_messages() {
         let mut old = sample();
         old.schema_version = 2;
         old.protocols[0].costs.message_ns = 5_000.0;
@@ -271,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_broken_file_the_costs_before_the_break_are_left() {
+    fn intact_costs_are_recovered_from_a_corrupt_file() {
         let mut whole = sample();
         whole.protocols.push(ProtocolCosts { protocol: "abd".into(), ..whole.protocols[0].clone() });
         let text = serde_json::to_string_pretty(&whole).unwrap();
@@ -292,7 +293,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_calibration_is_refused_in_one_line() {
+    fn invalid_calibration_is_refused_in_one_line() {
         let good = serde_json::to_string(&sample()).unwrap();
         let later = good.replace("\"schema_version\":3", "\"schema_version\":9");
         let negative = good.replace("812.25", "-3.0");

@@ -1,4 +1,4 @@
-//! From closed loops to what each kind of work costs.
+//! Fits the cost of each kind of work to measurements of closed loops.
 
 use consensus_bench_data::results::Estimate;
 use consensus_bench_data::scenario::WorkCosts;
@@ -8,7 +8,7 @@ use protocol_core::{Counters, MessageKind};
 use super::{FittedCell, ProtocolCosts};
 
 impl FittedCell {
-    /// Enters the work that `commits` took, from what replicas counted.
+    /// Sets the work per commit from the replicas' counters.
     pub fn with_work(mut self, spent: &Counters, deliveries: u64, commits: u64) -> Self {
         let per_commit = |count: u64| count as f64 / commits as f64;
         let all = |of: fn(&Counters, MessageKind) -> u64| {
@@ -17,7 +17,8 @@ impl FittedCell {
         let sent = all(|spent, kind| spent.of(kind).messages);
         self.commits = commits;
         self.wake_ups = per_commit(spent.wake_ups);
-        // In memory nothing is lost: what was sent is received. Not every library lets us count that.
+        // An in-memory network loses nothing, so every sent message is received. Not every library can count received
+        // messages.
         self.messages = per_commit(2 * sent);
         self.bytes = per_commit(2 * all(|spent, kind| spent.of(kind).bytes));
         self.requests = 1.0;
@@ -30,7 +31,7 @@ impl FittedCell {
         vec![self.wake_ups, self.messages, self.bytes, self.requests, self.deliveries]
     }
 
-    /// What the work costs, in nanoseconds per commit. Flushes are the disk's work, and not in it.
+    /// Returns the cost of the work in nanoseconds per commit. Flushes are excluded, because they are the disk's work.
     pub fn cost_ns(&self, costs: &WorkCosts) -> f64 {
         let WorkCosts { wake_up_ns, message_ns, byte_ns, request_ns, delivery_ns, .. } = *costs;
         let each = [wake_up_ns, message_ns, byte_ns, request_ns, delivery_ns];
@@ -44,11 +45,11 @@ impl FittedCell {
     }
 }
 
-/// What cryptography takes at most, as a share of a loop's time: there is always some other work.
+/// The maximum share of a loop's time that is attributed to cryptography, because there is always some other work.
 const CRYPTOGRAPHY_AT_MOST: f64 = 0.9;
 
-/// Costs of cryptography that leave each loop time for its other work. They are timed one by one, and a replica that
-/// checks the signatures of a round together takes less for each.
+/// Scales down the costs of cryptography so that each loop has time left for its other work. The costs were timed
+/// individually, but a replica that verifies a round's signatures as a batch needs less time for each.
 pub fn within(cells: &[FittedCell], timed: WorkCosts) -> WorkCosts {
     let share = |cell: &FittedCell| cell.cryptography_ns(&timed) / cell.measured_ns;
     let most = cells.iter().map(share).fold(0.0, f64::max);
@@ -57,9 +58,9 @@ pub fn within(cells: &[FittedCell], timed: WorkCosts) -> WorkCosts {
     WorkCosts { sign_ns: scale * sign_ns, verify_ns: scale * verify_ns, mac_ns: scale * mac_ns, ..timed }
 }
 
-/// Fits the costs of wake-ups, messages, bytes, requests and deliveries to the cells, and writes into each
-/// what the fit says of it. What cryptography costs is known by itself, and taken off first. None when
-/// there is nothing to fit: no cell, or one that took no time besides cryptography.
+/// Fits the costs of wake-ups, messages, bytes, requests and deliveries to the cells, and stores each cell's fitted
+/// time in it. The `known` costs of cryptography are subtracted first. Returns `None` if there is no cell, or if a cell
+/// has no time besides cryptography.
 pub fn fit(cells: &mut [FittedCell], known: &WorkCosts) -> Option<WorkCosts> {
     let rows: Vec<Vec<f64>> = cells.iter().map(FittedCell::row).collect();
     let rest: Vec<f64> = cells.iter().map(|cell| cell.measured_ns - cell.cryptography_ns(known)).collect();
@@ -74,8 +75,8 @@ pub fn fit(cells: &mut [FittedCell], known: &WorkCosts) -> Option<WorkCosts> {
 }
 
 impl ProtocolCosts {
-    /// Share of a commit's CPU time that signatures and authentication codes take, in the median of the loops; none of a
-    /// protocol without them.
+    /// Returns the median share of a commit's CPU time that signatures and authentication codes take across the loops,
+    /// or `None` if the protocol uses neither.
     pub fn cryptography_share(&self) -> Option<f64> {
         let share = |cell: &FittedCell| cell.cryptography_ns(&self.costs) / cell.measured_ns;
         let mut shares: Vec<f64> = self.cells.iter().map(share).collect();
@@ -83,8 +84,8 @@ impl ProtocolCosts {
         shares.get(shares.len() / 2).copied().filter(|&share| share > 0.0)
     }
 
-    /// CPU time of a commit that takes this much work, in nanoseconds. The interval is a jackknife+ one of the
-    /// cells, each left out of the fit in its turn; none when they are too few to fit the costs to the others.
+    /// Estimates the CPU time of a commit with this much work, in nanoseconds. The interval is a jackknife+ interval
+    /// that leaves each cell out of the fit in turn. It is absent if too few cells would remain for a fit.
     pub fn of_commit(&self, work: &FittedCell) -> Estimate {
         let WorkCosts { sign_ns, verify_ns, mac_ns, .. } = self.costs;
         let known = WorkCosts { sign_ns, verify_ns, mac_ns, ..WorkCosts::default() };
@@ -123,7 +124,7 @@ mod tests {
         fsync_ns: 0.0,
     };
 
-    /// Loops whose commits cost what [`TRUTH`] says.
+    /// Returns cells whose commits have the costs in [`TRUTH`].
     fn cells() -> Vec<FittedCell> {
         let cell = |(index, replicas): (usize, f64)| {
             let batch = 2.0_f64.powi(index as i32);
@@ -150,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn costs_come_back_from_cells_that_they_made_with_cryptography_apart() {
+    fn fit_recovers_the_true_costs_given_cryptography() {
         let mut cells = cells();
         let known = WorkCosts { mac_ns: 66.0, ..WorkCosts::default() };
         let found = fit(&mut cells, &known).unwrap();
@@ -162,11 +163,11 @@ mod tests {
     }
 
     #[test]
-    fn cryptography_that_is_cheaper_together_leaves_time_for_other_work() {
+    fn cryptography_costs_are_scaled_to_leave_other_work_time() {
         let mut cells = cells();
         let timed = |mac_ns| WorkCosts { mac_ns, ..WorkCosts::default() };
         assert_eq!(within(&cells, timed(66.0)), timed(66.0));
-        // More than the loops took altogether.
+        // This cost exceeds the loops' total time.
         assert_eq!(fit(&mut cells, &timed(1e6)), None);
         let known = within(&cells, timed(1e6));
         let found = fit(&mut cells, &known).unwrap();
@@ -175,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn a_commit_costs_what_its_work_does_and_the_interval_is_as_wide_as_the_cells_are_off() {
+    fn commit_cost_interval_widens_with_the_fit_error() {
         let costs = |cells: Vec<FittedCell>| ProtocolCosts {
             protocol: "toy".into(),
             implementation: "toy".into(),

@@ -1,4 +1,4 @@
-//! What a request meets on a machine whatever the protocol.
+//! The delays that a machine adds to a request, independent of the protocol.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub struct MachineTimes {
 }
 
 impl MachineTimes {
-    /// All spreads by name.
+    /// Returns all distributions with their names.
     pub fn spreads(&self) -> [(&'static str, &Spread); 4] {
         [
             ("resume", &self.resume),
@@ -34,10 +34,11 @@ impl MachineTimes {
         ]
     }
 
-    /// A link of real time as it is on this machine. Its lateness goes from what one in ten messages
-    /// stays below to twice the way from there to the median, evenly: so the median is right, and the
-    /// far tail, which other programs cause, is left out. A link without delay passes messages on
-    /// by a call, and is not late.
+    /// Returns `nominal` with the lateness that a real-time link has on this machine.
+    ///
+    /// The lateness is uniform, starts at the measured 10th percentile and is centred on the median. This keeps the
+    /// median right and omits the far tail, which other programs cause. A link without delay delivers by a direct call
+    /// and is never late.
     pub fn link(&self, nominal: LinkSpec) -> LinkSpec {
         if nominal.delay.is_zero() && nominal.jitter.is_zero() {
             return nominal;

@@ -1,5 +1,5 @@
-//! What work costs each protocol on this machine, as it was measured: the file, and the model that virtual time makes of
-//! it.
+//! The measured cost of each protocol's work on this machine: the calibration file, and the cost model that virtual
+//! time derives from it.
 
 mod file;
 mod fit;
@@ -24,8 +24,8 @@ use consensus_bench_data::store::Store;
 
 use crate::pair::Pair;
 
-/// Version of the shape of [`Calibration`]. Files of a later version are refused; what earlier ones meant
-/// otherwise is brought up to date when they are read.
+/// The schema version of [`Calibration`]. Files of a later version are refused, and files of an earlier version are
+/// upgraded when they are read.
 pub const SCHEMA_VERSION: u32 = 3;
 
 /// Everything that was measured.
@@ -106,13 +106,13 @@ pub struct FittedCell {
 }
 
 impl Calibration {
-    /// The costs of one protocol; an error names the command that measures them.
+    /// Returns the costs of one protocol, or an error that names the command that measures them.
     pub fn of(&self, protocol: &str) -> Result<&ProtocolCosts, CalibrationError> {
         let found = self.protocols.iter().find(|costs| costs.protocol == protocol);
         found.ok_or_else(|| CalibrationError::NotCalibrated { protocol: protocol.into() })
     }
 
-    /// Why anything in it is not to be trusted, with the protocol that it is about.
+    /// Returns all disturbances of the calibration, each prefixed with its protocol or with "this machine".
     pub fn disturbances(&self) -> Vec<String> {
         let of_protocols = self.protocols.iter().flat_map(|costs| {
             costs.disturbed.iter().map(move |reason| format!("{}: {reason}", costs.protocol))
@@ -120,7 +120,7 @@ impl Calibration {
         self.disturbed.iter().map(|reason| format!("this machine: {reason}")).chain(of_protocols).collect()
     }
 
-    /// What virtual time needs to stand for a cluster of this protocol on this machine.
+    /// Returns the cost model with which virtual time simulates this protocol on this machine.
     pub fn model(&self, protocol: &str) -> Result<CostModel, CalibrationError> {
         let measured = self.of(protocol)?;
         let work = WorkCosts { fsync_ns: self.machine_times.flush.median(), ..measured.costs };
@@ -130,18 +130,18 @@ impl Calibration {
     }
 }
 
-/// What work costs in virtual time, and on how many cores it is done.
+/// The costs of work in virtual time, and the cores that do the work.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct CostModel {
     /// The costs.
     pub costs: Costs,
-    /// The cores that replicas share; none gives each its own.
+    /// The cores that the replicas share, or `None` if each replica has its own.
     pub cores: Option<SharedCores>,
 }
 
 impl CostModel {
-    /// The model that a plan asks for, for a pair's protocol; an error when that was not measured. One
-    /// without virtual time has no costs, and its run says why.
+    /// Returns the model that `plan` requests for the pair's protocol, or an error if its costs were not measured. A
+    /// protocol that cannot be simulated gets no costs, and its run reports the reason.
     pub fn of_pair(pair: &Pair, plan: &ExactPlan) -> Result<CostModel, CalibrationError> {
         if plan.costs.is_calibrated() {
             let smallest = plan.replicas.first().copied().unwrap_or(1);
@@ -156,7 +156,7 @@ impl CostModel {
         CostModel::of(plan, &pair.name)
     }
 
-    /// The model that a plan asks for, for the protocol of this name.
+    /// Returns the model that `plan` requests for the named protocol.
     pub fn of(plan: &ExactPlan, protocol: &str) -> Result<CostModel, CalibrationError> {
         let shared = |resume_ns| (plan.cores > 0).then_some(SharedCores { count: plan.cores, resume_ns });
         match plan.costs {
@@ -172,7 +172,7 @@ impl CostModel {
     }
 }
 
-/// Refuses pairs whose costs were to be measured and were not, before anything runs.
+/// Checks, before anything runs, that every pair that needs calibrated costs has them.
 pub fn check_costs(pairs: &[Pair]) -> Result<(), CalibrationError> {
     for pair in pairs {
         if let Work::Exact(plan) = &Work::from(&pair.scenario) {
@@ -182,7 +182,7 @@ pub fn check_costs(pairs: &[Pair]) -> Result<(), CalibrationError> {
     Ok(())
 }
 
-/// The costs that were measured on this machine.
+/// Reads the calibration of this machine.
 pub fn of_this_machine() -> Result<Calibration, CalibrationError> {
     let here = machine::describe().fingerprint;
     let path = costs_path(&Store::from_environment(&here));

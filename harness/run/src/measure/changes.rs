@@ -1,4 +1,4 @@
-//! What an operator's procedure took, beside the outage, and the least that it could.
+//! The cost of an operator's procedure apart from the outage, and its theoretical minimum.
 
 use consensus_bench_data::results::Metric;
 use consensus_bench_data::scenario::Procedure;
@@ -6,18 +6,18 @@ use protocol_core::{Counters, MessageKind};
 
 use super::outage::median_metric;
 
-/// The procedures of one cycle.
+/// The measurements of the procedures in one cycle.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ChangeCycle {
-    /// From the beginning of the first procedure until the last one was done.
+    /// The time from the start of the first procedure to the end of the last.
     pub(crate) took_ns: u64,
-    /// By all replicas, from its beginning for as long as the cluster was watched.
+    /// The counters of all replicas, from the start until the end of the observation.
     pub(crate) sent: Counters,
-    /// While it lasted; none where the leader has no process of its own.
+    /// The leader's CPU time during the procedures, or `None` if the leader has no process of its own.
     pub(crate) leader_cpu_ns: Option<u64>,
 }
 
-/// Medians over the cycles.
+/// Returns the medians over the cycles.
 pub(crate) fn change_metrics(has_state: bool, changes: &[ChangeCycle]) -> Vec<Metric> {
     let transfers = changes.iter().filter(|_| has_state);
     let all: [(&str, Vec<f64>); 3] = [
@@ -32,13 +32,14 @@ pub(crate) fn change_metrics(has_state: bool, changes: &[ChangeCycle]) -> Vec<Me
     seen.map(|(name, values)| median_metric(name, values)).collect()
 }
 
-/// The time that the state takes on a link of so many bytes per second.
+/// Returns the time needed to transfer the state over a link with `bandwidth` bytes per second.
 pub(crate) fn transfer_floor(state_bytes: Option<u64>, bandwidth: Option<f64>) -> Option<Metric> {
     Some(Metric::measured("changed_ns_floor", state_bytes? as f64 * 1e9 / bandwidth?, None, 1))
 }
 
-/// Messages and one-way delays in Raft with so many members before, when a new one needs no catching up. An entry goes
-/// to the other live members after it and back; a successor is told to stand, and elected (Ongaro, 2014, §4.1 and §3.10).
+/// Returns the minimum numbers of messages and one-way delays for a procedure in Raft. `members` is the size before the
+/// change, and a new member is assumed to need no catching up. An entry makes a round trip to the other live members of
+/// the new configuration; a successor is told to start an election and is elected (Ongaro, 2014, §4.1 and §3.10).
 pub(crate) fn change_floor(procedure: Procedure, members: u64) -> Option<(u64, u64)> {
     let round = |members: u64| 2 * (members - 1);
     match procedure {

@@ -1,4 +1,4 @@
-//! From looks at a cluster to how it behaved while it was measured.
+//! Derives a cluster's behaviour during a measurement from observations of its state.
 
 use consensus_bench_data::results::{ClusterConduct, ReplicaConduct, TimingUsed};
 use consensus_bench_data::scenario::Scenario;
@@ -7,7 +7,7 @@ use protocol_core::{Floors, MessageKind, Observation, ReplicaId, SimulationSpec,
 
 use super::counts;
 
-/// How far replicas were behind, over several looks.
+/// The lag of each replica, summed over several observations.
 #[derive(Clone, Debug, Default)]
 pub struct Looks {
     behind: Vec<u64>,
@@ -15,7 +15,7 @@ pub struct Looks {
 }
 
 impl Looks {
-    /// Takes in another look.
+    /// Adds an observation.
     pub fn take(&mut self, observed: &Observation) {
         let furthest = observed.replicas.iter().map(|replica| replica.delivered).max().unwrap_or(0);
         self.behind.resize(observed.replicas.len(), 0);
@@ -30,19 +30,19 @@ impl Looks {
     }
 }
 
-/// What the links allow, in nanoseconds.
+/// The minimum times that the links allow, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct LinkTimes {
-    /// There and back over the slowest.
+    /// The round-trip time of the slowest link.
     pub round_trip_ns_max: f64,
     /// See [`ClusterConduct::consensus_floor_ns`].
     pub consensus_floor_ns: Option<f64>,
-    /// There and back between clients and the leader.
+    /// The round-trip time between the clients and the leader.
     pub client_round_trip_ns: f64,
 }
 
 impl LinkTimes {
-    /// Those of a cluster in virtual time under this leader.
+    /// Returns the link times of a simulated cluster with this leader.
     pub fn of_spec(spec: &SimulationSpec, floors: &Floors, leader: Option<ReplicaId>) -> Self {
         let delay = |from: usize, to: usize| spec.links[from][to].delay.as_nanos() as f64;
         let round_trip = |a: usize, b: usize| delay(a, b) + delay(b, a);
@@ -54,7 +54,7 @@ impl LinkTimes {
             let others = (0..spec.replicas).filter(|&other| other != leader.index());
             let mut times: Vec<f64> = others.map(|other| round_trip(leader.index(), other)).collect();
             times.sort_by(f64::total_cmp);
-            // The leader is one of the majority itself.
+            // The leader itself counts towards the majority.
             (spec.replicas / 2).checked_sub(1).and_then(|last| times.get(last)).copied().unwrap_or(0.0)
         });
         let client = leader.map_or(0, ReplicaId::index);
@@ -69,7 +69,7 @@ impl LinkTimes {
         }
     }
 
-    /// Those of a cluster in real time, whose links are alike and whose clients are beside the leader.
+    /// Returns the link times of a real-time cluster, whose links are equal and whose clients are beside the leader.
     pub fn of_scenario(scenario: &Scenario, floors: &Floors) -> Self {
         let one_way_ns = (scenario.network.delay_ms + scenario.network.jitter_ms / 2.0) * 1e6;
         LinkTimes {
@@ -80,7 +80,7 @@ impl LinkTimes {
     }
 }
 
-/// How the cluster behaved between two looks.
+/// Returns the cluster's behaviour between two observations.
 pub fn conduct(
     (before, after): (&Observation, &Observation),
     looks: &Looks,
@@ -109,8 +109,8 @@ pub fn conduct(
     }
 }
 
-/// How the cluster behaved in a phase of real time; none when the phase has no intervals, or when the replicas do not count
-/// what they do and are only asked now and then how far they are.
+/// Returns the cluster's behaviour in a real-time phase. Returns `None` if the phase has no intervals, or if the
+/// replicas have no counters and are only polled occasionally for their progress.
 pub fn conduct_of_phase(
     record: &PhaseRecord,
     scenario: &Scenario,
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_are_behind_the_one_furthest_ahead() {
+    fn lag_is_measured_from_the_most_advanced_replica() {
         let mut looks = Looks::default();
         looks.take(&observed(&[10, 8, 0], 1));
         looks.take(&observed(&[20, 22, 10], 3));
@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn the_floor_of_links_that_differ_is_the_leaders_nearest_majority() {
+    fn floor_of_unequal_links_uses_the_leaders_nearest_majority() {
         let floors = Floors::without_cryptography(8.0, 2.0);
         let mut spec = SimulationSpec::uniform(5, Duration::from_millis(10), 1);
         let alike = LinkTimes::of_spec(&spec, &floors, None);

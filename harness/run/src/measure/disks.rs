@@ -1,26 +1,27 @@
-//! What became of a replica whose disk had a fault.
+//! Metrics of a replica's reaction to a disk fault.
 
 use consensus_bench_data::results::Metric;
 use protocol_core::DiskSeen;
 
 use super::outage::median_metric;
 
-/// One time that a disk was given a fault.
+/// The outcome of one injection of a disk fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DiskCycle {
-    /// The witness.
+    /// The counts of held and failed flushes, which prove that the fault took effect.
     pub seen: DiskSeen,
-    /// Whether it led, and if so whether another replica did before the fault ended.
+    /// Whether another replica became leader before the fault ended, or `None` if the affected replica was not the
+    /// leader.
     pub replaced: Option<bool>,
-    /// Whether it stopped by itself.
+    /// Whether the replica stopped by itself.
     pub stopped: bool,
-    /// Whether it came back only after it was restarted, although it had not stopped.
+    /// Whether the replica recovered only after a restart, although it had not stopped.
     pub restart_needed: bool,
-    /// Whether it still answered reads of what it held when the fault ended; none where clients can't ask it.
+    /// Whether the replica still answered reads of its data when the fault ended, or `None` if clients cannot query it.
     pub answers_reads: Option<bool>,
 }
 
-/// Shares of the cycles in which something happened, of those in which it was looked for.
+/// Returns the share of cycles with each outcome, among the cycles in which that outcome was checked.
 pub fn disk_metrics(cycles: &[DiskCycle], _seed: u64) -> Vec<Metric> {
     let witness = |name: &str, of: fn(&DiskCycle) -> u64| {
         let counts: Vec<f64> = cycles.iter().map(|cycle| of(cycle) as f64).collect();
@@ -39,7 +40,7 @@ pub fn disk_metrics(cycles: &[DiskCycle], _seed: u64) -> Vec<Metric> {
     shares.into_iter().chain(witnesses).flatten().collect()
 }
 
-/// The same of virtual time, over all seeds.
+/// Returns the shares of outcomes in virtual time, over all seeds.
 pub fn virtual_disk_metrics(cycles: &[DiskCycle]) -> Vec<Metric> {
     let shares = [
         share(cycles, "replaced_share", |cycle| cycle.replaced),
@@ -63,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn shares_are_of_the_cycles_in_which_it_was_looked_for() {
+    fn shares_count_only_cycles_that_checked_the_outcome() {
         let seen = DiskSeen { held: 4, failed: 0 };
         let cycle = DiskCycle { seen, replaced: Some(true), ..DiskCycle::default() };
         let cycles = [cycle, DiskCycle { replaced: Some(false), stopped: true, ..cycle }];

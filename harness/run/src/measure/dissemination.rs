@@ -1,11 +1,11 @@
-//! How updates spread that every replica has to have, in virtual time: how fast, at what cost, to how many.
+//! The speed, cost and completeness with which updates spread to all replicas, in virtual time.
 
 use consensus_bench_data::results::Metric;
 use protocol_core::{Answered, MessageKind, Observation};
 
 use super::exact::{ExactRecord, Times};
 
-/// How long updates took to reach this many of all replicas, and how many did not reach all in time.
+/// The times that updates took to reach given shares of the replicas, and the number of updates that were late.
 #[derive(Clone, Debug, Default)]
 pub struct Dissemination {
     half: Times,
@@ -17,7 +17,7 @@ pub struct Dissemination {
 }
 
 impl Dissemination {
-    /// Records the end of one update; commands that are none leave no trace.
+    /// Records the end of one update. Commands that are not updates are ignored.
     pub fn record(&mut self, answered: &Answered) {
         let Some(spread) = answered.spread else { return };
         if answered.outcome.is_err() {
@@ -32,27 +32,27 @@ impl Dissemination {
         self.all.record(since(answered.decided.0));
     }
 
-    /// Updates that did not reach all live replicas before their deadline.
+    /// Returns the number of updates that did not reach all live replicas before their deadline.
     pub fn late(&self) -> u64 {
         self.late
     }
 }
 
-/// What became of a cluster of which some replicas went and came back.
+/// The measurements of a cluster in which some replicas crashed and restarted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Churn {
-    /// From the crash until every live replica held all that crashed to have failed; none without a
-    /// detector, or when that took too long.
+    /// The time from the crash until every live replica had detected all crashed replicas. It is `None` without a
+    /// failure detector, or if detection took too long.
     pub detection_ns: Option<u64>,
-    /// Replicas that were held to have failed while they lived, counted for each that held it; none
-    /// without a detector.
+    /// The number of live replicas that were declared failed, counted once per observer, or `None` without a failure
+    /// detector.
     pub false_suspicions: Option<u64>,
-    /// From the restart until an update sent after it had reached all replicas; none when none did.
+    /// The time from the restart until a later update had reached all replicas, or `None` if no update did.
     pub convergence_ns: Option<u64>,
 }
 
-/// The metrics of one combination, beside those of any protocol. Updates that were late count for the
-/// completeness and for no time.
+/// Returns the dissemination metrics of one combination, which supplement the common metrics. Late updates count
+/// towards completeness, but not towards the times.
 pub fn dissemination_metrics(
     spreading: &Dissemination,
     record: &ExactRecord,
@@ -82,7 +82,7 @@ pub fn dissemination_metrics(
     metrics
 }
 
-/// Deliveries on replicas that had the update from another one, not from its client.
+/// Returns the number of deliveries on replicas that received the update from a peer and not from a client.
 fn from_others(before: &Observation, after: &Observation) -> u64 {
     let delivered = |observation: &Observation| -> u64 {
         observation.replicas.iter().map(|replica| replica.delivered).sum()
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn times_are_of_what_reached_all_and_completeness_of_everything() {
+    fn late_updates_affect_completeness_but_not_times() {
         let mut spreading = Dissemination::default();
         spreading.record(&answered(Ok(Slot(0))));
         spreading.record(&answered(Err(SubmitError::TimedOut)));
@@ -144,7 +144,7 @@ mod tests {
         let shares = [50, 90, 99, 100].map(|share| value(&format!("spread_{share}_ns_p99")).unwrap());
         assert_eq!(shares, [10.0, 30.0, 40.0, 50.0]);
         assert_eq!(value("completeness_ratio"), Some(0.5));
-        // Five deliveries, two of them where the client was.
+        // There are five deliveries, two of them on the client's own replica.
         assert_eq!(value("payload_messages_per_delivery"), Some(2.0));
         assert_eq!((value("convergence_ns"), value("detection_ns")), (Some(9.0), None));
     }

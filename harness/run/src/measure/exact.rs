@@ -1,4 +1,4 @@
-//! From a run in virtual time to its metrics. Nothing is sampled, so nothing has an interval.
+//! Computes the metrics of a run in virtual time. Nothing is sampled, so there are no confidence intervals.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,10 @@ use protocol_core::{Answered, Counters, Floors, MessageKind, Observation};
 
 use crate::resources::ThreadHeapCounts;
 
-/// Sizes of a cluster below which growth is not fitted.
+/// The minimum number of cluster sizes for a growth fit.
 const FEWEST_SIZES: usize = 3;
 
-/// Times by how often they occurred: exact, and small where a simulation repeats itself.
+/// A count for each distinct time. It is exact, and small if a simulation repeats the same times.
 #[derive(Clone, Debug, Default)]
 pub struct Times {
     by_value: BTreeMap<u64, u64>,
@@ -25,7 +25,7 @@ impl Times {
         self.count += 1;
     }
 
-    /// The nearest-rank percentile; not a number when there is no time.
+    /// Returns the nearest-rank percentile, or NaN if nothing was recorded.
     pub(super) fn quantile(&self, quantile: f64) -> f64 {
         let rank = ((quantile * self.count as f64).ceil() as u64).max(1);
         let mut seen = 0;
@@ -37,12 +37,12 @@ impl Times {
     }
 }
 
-/// How long commands took, at the replica that took them up and at the client.
+/// The latencies of commands, at the replica that accepted them and at the client.
 #[derive(Clone, Debug, Default)]
 pub struct Latencies {
     at_leader: Times,
     at_client: Times,
-    /// Those of `at_leader` that wrote a register.
+    /// The subset of `at_leader` for commands that wrote a register.
     of_writes: Times,
 }
 
@@ -53,55 +53,55 @@ impl Latencies {
         self.at_client.record(answered.answered.0 - answered.submitted.0);
     }
 
-    /// Records that a command which was recorded wrote a register.
+    /// Records that an already recorded command wrote a register.
     pub(crate) fn record_write(&mut self, answered: &Answered) {
         self.of_writes.record(answered.decided.0 - answered.taken_up.0);
     }
 
-    /// A quantile of the time from sent to answered, in nanoseconds; not a number when nothing was recorded.
+    /// Returns a quantile of the time from sent to answered in nanoseconds, or NaN if nothing was recorded.
     pub fn at_client(&self, quantile: f64) -> f64 {
         self.at_client.quantile(quantile)
     }
 
-    /// The same of the time at the replica that took them up.
+    /// Returns a quantile of the latency at the replica that accepted the commands.
     pub(crate) fn at_leader(&self, quantile: f64) -> f64 {
         self.at_leader.quantile(quantile)
     }
 
-    /// Commands recorded.
+    /// Returns the number of recorded commands.
     pub fn count(&self) -> u64 {
         self.at_client.count
     }
 }
 
-/// What was counted of one combination.
+/// The raw counts of one combination.
 pub struct ExactRecord<'a> {
-    /// How long the commands took that count.
+    /// The latencies of the measured commands.
     pub latencies: &'a Latencies,
-    /// The cluster before the first of them.
+    /// The cluster's state before the first measured command.
     pub before: &'a Observation,
-    /// The cluster after the last.
+    /// The cluster's state after the last measured command.
     pub after: &'a Observation,
-    /// Virtual time in between, in nanoseconds.
+    /// The virtual time between the two states, in nanoseconds.
     pub virtual_ns: u64,
-    /// From the leader's crash to the next commit, in nanoseconds; none when it did not crash.
+    /// The nanoseconds from the leader's crash to the next commit, or `None` if the leader did not crash.
     pub recovery_ns: Option<u64>,
-    /// What the simulation took from the heap in between; none where it is not counted.
+    /// The simulation's allocations between the two states, or `None` if they are not counted.
     pub heap: Option<ThreadHeapCounts>,
-    /// The least that is possible.
+    /// The protocol's theoretical minimum costs.
     pub floors: Floors,
-    /// One-way delay of every link, when they have the same.
+    /// The one-way delay of the links, if all have the same delay.
     pub one_way_ns: Option<u64>,
 }
 
-/// The metrics of one combination.
+/// Returns the metrics of one combination.
 pub fn exact_metrics(record: &ExactRecord) -> Vec<Metric> {
     exact_metrics_per(record, record.latencies.count())
 }
 
-/// The metrics of a closed loop. Its clients have commands under way when the counting begins and when it ends. Work
-/// is done from the proposal on and not at the answer, so what it costs is shared by the commands that were proposed
-/// in between.
+/// Returns the metrics of a closed loop, which has commands in flight at both ends of the measurement. A command's work
+/// starts at its proposal and not at its answer, so costs are divided by the number of commands proposed during the
+/// measurement.
 pub(crate) fn closed_loop_metrics(record: &ExactRecord) -> Vec<Metric> {
     let spent = record.after.total() - record.before.total();
     // A library that owns its runtime may count no proposals.
@@ -109,7 +109,7 @@ pub(crate) fn closed_loop_metrics(record: &ExactRecord) -> Vec<Metric> {
     exact_metrics_per(record, commands.unwrap_or(record.latencies.count()))
 }
 
-/// Costs are those of this many commands; throughput and latencies those of what was answered.
+/// Returns the metrics with costs divided by `commands`. Throughput and latencies cover the answered commands.
 fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
     let (commits, commands) = (record.latencies.count() as f64, commands as f64);
     let seconds = record.virtual_ns as f64 / 1e9;
@@ -155,7 +155,7 @@ fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
     metrics
 }
 
-/// Splits `messages_per_commit` of these metrics by the variants of the messages: `MsgAppend_sent_per_commit`.
+/// Splits the metric `messages_per_commit` by message variant, for example into `MsgAppend_sent_per_commit`.
 pub(crate) fn shares_of_variants(
     variants: &[(&str, u64)],
     record: &ExactRecord,
@@ -173,7 +173,7 @@ pub(crate) fn shares_of_variants(
     variants.iter().map(metric).filter(|metric| metric.value.is_finite()).collect()
 }
 
-/// A cost and, where it has a floor, how many times that it is.
+/// Returns a cost and, if it has a floor, its ratio to the floor.
 fn over_floor(name: &str, value: f64, floor: f64) -> Vec<Metric> {
     let mut metrics = vec![Metric::exact(name, value)];
     if floor > 0.0 {
@@ -182,10 +182,10 @@ fn over_floor(name: &str, value: f64, floor: f64) -> Vec<Metric> {
     metrics
 }
 
-/// How costs grow with the cluster, for every topology and number of clients with three sizes or more.
+/// Fits the growth of costs with the cluster size, for every topology and client count with at least three sizes.
 ///
-/// Messages are those of a batch, because they don't depend on how many commands share it; bytes are
-/// those of a commit. Loads at a rate have no number of clients, and at another rate they are other loads.
+/// Messages are counted per batch, because their number does not depend on the batch size. Bytes are counted per
+/// commit. Open loops are skipped: they have no client count, and different rates are different loads.
 pub fn growth_fits(cells: &[ExactCell], floors: impl Fn(usize) -> Floors) -> Vec<GrowthFit> {
     let cells = || cells.iter().filter(|cell| cell.offered_per_s.is_none());
     let mut groups: Vec<(&str, usize)> = Vec::new();
@@ -228,7 +228,7 @@ pub fn growth_fits(cells: &[ExactCell], floors: impl Fn(usize) -> Floors) -> Vec
     fits
 }
 
-/// The exponents as metrics.
+/// Returns the exponents as metrics.
 pub fn growth_metrics(fits: &[GrowthFit]) -> impl Iterator<Item = Metric> {
     fits.iter().map(|fit| Metric {
         n: fit.sizes as u64,
@@ -237,12 +237,12 @@ pub fn growth_metrics(fits: &[GrowthFit]) -> impl Iterator<Item = Metric> {
     })
 }
 
-/// Logarithms of different machines differ in the last digits, and exact metrics must not.
+/// Rounds to six decimals. Logarithms differ between machines in the last digits, and exact metrics must not.
 fn six_decimals(value: f64) -> f64 {
     (value * 1e6).round() / 1e6
 }
 
-/// The share of all bytes that the busiest replica sent: of a protocol with a leader, the leader.
+/// Returns the share of all bytes that the busiest replica sent. In a protocol with a leader, that is the leader.
 fn leader_share(record: &ExactRecord) -> f64 {
     let bytes = |counters: Counters| MessageKind::ALL.map(|kind| counters.of(kind).bytes).iter().sum::<u64>();
     let pairs = record.after.replicas.iter().zip(&record.before.replicas);
@@ -257,7 +257,7 @@ mod tests {
 
     use super::*;
 
-    /// Ten commits in five batches on two replicas.
+    /// Returns the metrics of ten commits in five batches on two replicas.
     fn metrics(heap: Option<ThreadHeapCounts>, floors: Floors) -> Vec<Metric> {
         let mut latencies = Latencies::default();
         for id in 0..10 {
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn counts_are_per_commit_and_over_their_floors_where_there_are_some() {
+    fn counts_are_per_commit_and_relative_to_their_floors() {
         let floors = Floors { signatures_per_batch: 2.0, ..Floors::without_cryptography(2.0, 2.0) };
         let heap = ThreadHeapCounts { allocations: 25, allocated_bytes: 1_000 };
         let found = metrics(Some(heap), floors);
@@ -333,7 +333,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_counted_is_absent_and_not_nothing() {
+    fn uncounted_metrics_are_absent_rather_than_zero() {
         let found = metrics(None, Floors::without_cryptography(0.0, 0.0));
         for absent in [
             "allocations_per_commit",
@@ -346,11 +346,11 @@ mod tests {
     }
 
     #[test]
-    fn growth_is_fitted_to_batches_and_set_beside_the_floors() {
+    fn growth_is_fitted_per_batch_and_compared_with_floors() {
         let cell = |replicas: usize, clients: usize| {
             let n = replicas as f64;
             let metrics = vec![
-                // The square of n in a batch, whatever the number of commands in it.
+                // A batch takes n² messages, regardless of its size.
                 Metric::exact("messages_per_commit", n * n / clients as f64),
                 Metric::exact("commands_per_proposal", clients as f64),
                 Metric::exact("bytes_per_commit", 100.0 * n),

@@ -1,5 +1,5 @@
-//! What the requests of each generator were like, where several send one load. One that differs from the others shows a
-//! host or a link that does.
+//! Per-generator metrics for a load with several generators. A generator that differs from the others indicates a host
+//! or a link that differs.
 
 use consensus_bench_data::metric::Part;
 use consensus_bench_data::results::{Better, Metric, STALLED_SHARE};
@@ -8,13 +8,13 @@ use hdrhistogram::Histogram;
 
 use super::{quantile_of_blocks, ratio_of_blocks};
 
-/// One generator in one phase.
+/// The measurements of one generator in one phase.
 pub(crate) struct GeneratorRecord {
-    /// What it is called: after its host.
+    /// The generator's name, which is derived from its host.
     pub(crate) name: String,
-    /// Response times by interval.
+    /// The response times of each interval.
     pub(crate) responses: Vec<Histogram<u64>>,
-    /// The same outside the stalls of its machine; empty if that was not watched.
+    /// The response times outside the stalls of the generator's machine. It is empty if that machine was not watched.
     pub(crate) outside_stalls: Vec<OutsideStalls>,
 }
 
@@ -38,11 +38,11 @@ impl GeneratorRecord {
     }
 }
 
-/// A name for each generator, by their hosts: those of one host are numbered.
+/// Names each generator after its host. Further generators on the same host are numbered.
 pub(crate) fn names(hosts: &[&str]) -> Vec<String> {
     let name = |(index, host): (usize, &&str)| {
         let turn = hosts[..index].iter().filter(|other| *other == host).count() + 1;
-        // It becomes a word of histogram logs.
+        // The name becomes part of a tag in histogram logs.
         let host: String = host
             .chars()
             .map(|letter| if letter.is_whitespace() || letter == ',' { '-' } else { letter })

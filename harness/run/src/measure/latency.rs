@@ -1,4 +1,4 @@
-//! Latency in detail: all percentiles, mean and spread, and the parts that it is made of.
+//! Detailed latency metrics: all percentiles, the mean, the standard deviation and the parts of the service time.
 
 use consensus_bench_data::results::Metric;
 use consensus_bench_load::load::{Part, PhaseRecord, Recorder};
@@ -6,7 +6,7 @@ use consensus_bench_stats::bootstrap_interval;
 
 use super::{PhaseTotals, RESAMPLES};
 
-/// Metrics of one phase beside those that every phase has.
+/// Returns the detailed latency metrics of a phase, which supplement the metrics of every phase.
 pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
     let phase = PhaseTotals { record, seed };
     let mut metrics = Vec::new();
@@ -34,7 +34,7 @@ pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
 }
 
 impl PhaseTotals<'_> {
-    /// Mean over acknowledged requests of a time whose sum is known exactly.
+    /// Returns the mean over acknowledged requests of a time whose exact sum is known.
     fn mean(&self, name: &str, total_ns: impl Fn(&Recorder) -> u64) -> Metric {
         self.ratio_of_ended(name, |recorder| (total_ns(recorder) as f64, recorder.succeeded as f64))
     }

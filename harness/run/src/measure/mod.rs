@@ -1,4 +1,4 @@
-//! From records to numbers: the metrics of a phase, with intervals from its blocks of time.
+//! Computes metrics from records. A phase's confidence intervals come from its blocks of time.
 
 mod changes;
 mod conduct;
@@ -48,11 +48,11 @@ use crate::resources::HeapSpent;
 
 const RESAMPLES: usize = 200;
 
-/// Wall-clock numbers are not to be trusted beyond these.
+/// A phase is disturbed if the generator's p99 lateness exceeds both this time and this share of the median.
 const LATENESS_FLOOR_NS: f64 = 100_000.0;
 const LATENESS_SHARE_OF_P50: f64 = 0.1;
 
-/// The metrics of one phase.
+/// Returns the metrics of one phase.
 pub fn phase_metrics(record: &PhaseRecord, floors: Floors, seed: u64) -> Vec<Metric> {
     let phase = PhaseTotals { record, seed };
     let mut metrics = vec![phase.throughput()];
@@ -70,7 +70,7 @@ pub fn phase_metrics(record: &PhaseRecord, floors: Floors, seed: u64) -> Vec<Met
     metrics
 }
 
-/// Why a phase's wall-clock numbers are not to be trusted, from its metrics.
+/// Returns the reasons why a phase's wall-clock numbers are unreliable, given its metrics.
 pub fn disturbances(metrics: &[Metric]) -> Vec<String> {
     let value = |name: &str| metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value);
     let mut reasons = Vec::new();
@@ -94,7 +94,7 @@ pub fn disturbances(metrics: &[Metric]) -> Vec<String> {
     reasons
 }
 
-/// The interval as results show it.
+/// Converts an interval's record to the form stored in results.
 pub fn interval(record: &IntervalRecord, phase_start_ns: u64) -> Interval {
     let recorder = &record.recorder;
     let spent = spent(record);
@@ -124,7 +124,7 @@ struct PhaseTotals<'a> {
 }
 
 impl PhaseTotals<'_> {
-    /// Sum of `numerator` over sum of `denominator`, with the bootstrap interval of that ratio.
+    /// Returns the sum of `numerator` divided by the sum of `denominator`, with its bootstrap interval.
     fn ratio(
         &self,
         name: &str,
@@ -135,7 +135,7 @@ impl PhaseTotals<'_> {
         ratio_of_blocks(name, &blocks.collect::<Vec<_>>(), self.seed)
     }
 
-    /// The same over all requests that ended: what ended after the phase counts as one more block.
+    /// Returns a ratio over all requests that ended. Requests that ended after the phase form an extra block.
     fn ratio_of_ended(&self, name: &str, of: impl Fn(&Recorder) -> (f64, f64)) -> Metric {
         let within = self.record.intervals.iter().map(|block| &block.recorder);
         let blocks: Vec<(f64, f64)> = within.chain(&self.record.tail).map(of).collect();
@@ -157,7 +157,7 @@ impl PhaseTotals<'_> {
         quantile_of_blocks(name, quantile, &blocks, self.seed)
     }
 
-    /// Share of requests that were acknowledged, of those that ended.
+    /// Returns the share of ended requests that were acknowledged.
     fn success(&self) -> Metric {
         let success = self.ratio_of_ended("success_ratio", |recorder| {
             let succeeded = recorder.succeeded as f64;
@@ -166,14 +166,14 @@ impl PhaseTotals<'_> {
         Metric { upper: success.upper.map(|upper| upper.min(1.0)), ..success }
     }
 
-    /// What a commit costs.
+    /// Returns the costs per commit.
     fn costs(&self, floors: Floors) -> Vec<Metric> {
         let costs = self.counted_costs(floors);
         if self.record.intervals.iter().any(|block| counts(&block.observed.1.total())) {
             return costs;
         }
-        // Servers do not tell what they did: only what can be seen from outside is known, and of those that run elsewhere
-        // not even that.
+        // Servers report no counters, so only externally visible costs are known. For servers that run elsewhere, even
+        // those are unknown.
         const SEEN: [&str; 3] = ["bytes_per_commit", "cpu_ns_per_commit", "generator_cpu_ns_per_request"];
         costs.into_iter().filter(|cost| SEEN.contains(&cost.name.as_str()) && cost.value > 0.0).collect()
     }
@@ -195,7 +195,7 @@ impl PhaseTotals<'_> {
             upper: messages.upper.map(|upper| upper / floor),
             ..messages.clone()
         };
-        // Only gossip has any, and others need not show it.
+        // Only gossip has control messages, so the metric is omitted if it is 0.
         let control = |block: &IntervalRecord| spent(block).of(MessageKind::Control).messages as f64;
         let control = self.ratio("control_messages_per_commit", control, commits);
         let control = Some(control).filter(|control| control.value > 0.0);
@@ -236,13 +236,13 @@ impl PhaseTotals<'_> {
         costs.into_iter().chain(control).collect()
     }
 
-    /// How well the generator kept its promise, and how undisturbed the run was.
+    /// Returns metrics of how well the generator kept its schedule, and of the run delay.
     fn conduct(&self) -> Vec<Metric> {
         let lateness = &self.record.lateness;
         let late = lateness.value_at_quantile(0.99) as f64;
         let mut metrics = vec![
             Metric::measured("lateness_ns_p99", late, None, lateness.len()),
-            // Falling short of the rate shows as taking longer, or as leaving part of the schedule out.
+            // A generator that misses the rate either takes longer or skips part of the schedule.
             self.ratio(
                 "achieved_over_offered",
                 |block| block.covered_ns as f64,
@@ -256,7 +256,7 @@ impl PhaseTotals<'_> {
     }
 }
 
-/// A quantile of all blocks together, with the bootstrap interval over them.
+/// Returns a quantile of all blocks combined, with its bootstrap interval over the blocks.
 fn quantile_of_blocks(name: &str, quantile: f64, blocks: &[&Histogram<u64>], seed: u64) -> Metric {
     let counts = BlockCounts::of(blocks);
     let all: Vec<usize> = (0..blocks.len()).collect();
@@ -266,7 +266,8 @@ fn quantile_of_blocks(name: &str, quantile: f64, blocks: &[&Histogram<u64>], see
     Metric::measured(name, value, bounds, n)
 }
 
-/// The sum of the first numbers over that of the second, with the bootstrap interval over the blocks.
+/// Returns the sum of the numerators divided by the sum of the denominators, with its bootstrap interval over the
+/// blocks.
 fn ratio_of_blocks(name: &str, blocks: &[(f64, f64)], seed: u64) -> Metric {
     let total = |blocks: &[&(f64, f64)]| {
         let (above, below) = blocks.iter().fold((0.0, 0.0), |sum, block| (sum.0 + block.0, sum.1 + block.1));
@@ -278,22 +279,22 @@ fn ratio_of_blocks(name: &str, blocks: &[(f64, f64)], seed: u64) -> Metric {
     Metric::measured(name, value, bounds, n)
 }
 
-/// CPU time of an interval; not a number, and so no metric, where the system does not report it.
+/// Returns an interval's CPU time, or NaN if the system does not report it. NaN drops the metric.
 fn cpu(block: &IntervalRecord, part: impl Fn(&CpuTimes) -> u64) -> f64 {
     block.cpu.as_ref().map_or(f64::NAN, |cpu| part(cpu) as f64)
 }
 
-/// What an interval took from the heap; not a number, and so no metric, where nothing counts.
+/// Returns an interval's heap use, or NaN if it is not counted. NaN drops the metric.
 fn heap(block: &IntervalRecord, part: impl Fn(&HeapSpent) -> u64) -> f64 {
     block.heap.as_ref().map_or(f64::NAN, |heap| part(heap) as f64)
 }
 
-/// Whether replicas count what they do: one that commits at least proposes.
+/// Returns whether the replicas report counters. Those that do count at least their proposals or messages.
 fn counts(total: &Counters) -> bool {
     total.proposals > 0 || total.traffic.iter().any(|traffic| traffic.messages > 0)
 }
 
-/// What the cluster did during an interval.
+/// Returns the change in the cluster's counters during an interval.
 fn spent(block: &IntervalRecord) -> Counters {
     block.observed.1.total() - block.observed.0.total()
 }

@@ -1,4 +1,4 @@
-//! What a fault did to the clients, from the end of every single request.
+//! Computes a fault's effect on the clients from the end of every request.
 
 use std::ops::Range;
 
@@ -7,63 +7,64 @@ use consensus_bench_data::results::{FaultCycle, FaultResult, FaultTimeline, Metr
 use consensus_bench_load::load::Ended;
 use consensus_bench_stats::{self as stats, median_interval, nearest_rank};
 
-/// Back means this much of the rate before …
+/// The share of the rate before the fault that counts as recovered.
 const BACK_AT: f64 = 0.95;
-/// … in two windows of this length, one after the other, so that a burst is not taken for it.
+/// The length of a window. The rate must hold in two consecutive windows, so that a burst does not count as recovery.
 const WINDOW_NS: u64 = 100_000_000;
-/// The windows are tried at every multiple of this.
+/// The step by which the windows are moved.
 const STEP_NS: u64 = 10_000_000;
-/// Cycles from which on a tenth of them is more than one.
+/// The minimum number of cycles for a 90th percentile, so that a tenth of them is more than one cycle.
 const ENOUGH_FOR_P90: usize = 20;
-/// Length of a timeline's bins: several fit into an outage of a tenth of a second …
+/// The length of a timeline's bins. Several fit into an outage of 100 ms.
 const BIN_NS: u64 = 20_000_000;
-/// … and a longer observation has longer ones, so that no timeline has more than this many.
+/// The maximum number of bins in a timeline. A longer observation gets longer bins.
 const MOST_BINS: u64 = 250;
 
-/// When what happened in one cycle, in nanoseconds since the load's epoch.
+/// The key times of one cycle, in nanoseconds since the load's epoch.
 #[derive(Clone, Debug)]
 pub struct FaultMarks {
-    /// Replicas that were hit.
+    /// The affected replicas.
     pub replicas: Vec<u32>,
-    /// Start of the undisturbed time.
+    /// The start of the undisturbed period.
     pub calm_ns: u64,
-    /// Before the fault was given.
+    /// The time just before the fault was injected.
     pub fault_ns: u64,
-    /// The fault is in full force.
+    /// The time from which the fault was fully in force.
     pub held_ns: u64,
-    /// Before it was taken back.
+    /// The time just before the fault was lifted.
     pub end_ns: u64,
-    /// It is over.
+    /// The time at which the fault was completely over.
     pub ended_ns: u64,
-    /// End of the observation.
+    /// The end of the observation.
     pub watched_ns: u64,
-    /// Whether the cluster is to go on during the fault.
+    /// Whether the cluster should keep serving during the fault.
     pub tolerated: bool,
-    /// New views from the fault on.
+    /// The number of new views since the fault.
     pub views: u64,
 }
 
-/// The times between the marks that count, where events come and go.
+/// The periods of a cycle that its metrics refer to, for any number of events.
 #[derive(Clone, Debug)]
 pub(crate) struct Course {
-    /// From when the recovery is timed.
+    /// The time from which recovery is measured.
     pub(crate) since_ns: u64,
-    /// When any event was under way.
+    /// The periods in which any event was in progress.
     pub(crate) during: Vec<Range<u64>>,
-    /// When any was in full force; in a cycle beyond tolerance, when too many were.
+    /// The periods in which any event was fully in force. In a cycle that exceeds the fault tolerance, these are the
+    /// periods with too many faults.
     pub(crate) in_force: Vec<Range<u64>>,
 }
 
-/// One cycle in numbers. `trace` holds the ends of requests in the order in which they came.
+/// Computes the numbers of a cycle with one fault. `trace` holds the ends of requests in chronological order.
 pub fn fault_cycle(trace: &[Ended], marks: &FaultMarks) -> FaultCycle {
-    // A cluster that can't go on during the fault is watched from its end on.
+    // If the cluster cannot serve during the fault, recovery is timed from the fault's end.
     let since_ns = if marks.tolerated { marks.fault_ns } else { marks.end_ns };
     let [during, in_force] =
         [marks.fault_ns, marks.held_ns].map(|from| Vec::from_iter(Some(from..marks.end_ns)));
     cycle_of_course(trace, marks, &Course { since_ns, during, in_force })
 }
 
-/// The same for any number of events.
+/// Computes the numbers of a cycle with any number of events.
 pub(crate) fn cycle_of_course(trace: &[Ended], marks: &FaultMarks, course: &Course) -> FaultCycle {
     let (cycle, since) = (Cycle::of(trace, marks), course.since_ns);
     let outage = cycle.longest_gap();
@@ -95,19 +96,19 @@ pub(crate) fn cycle_of_course(trace: &[Ended], marks: &FaultMarks, course: &Cour
     }
 }
 
-/// How many requests were both due and acknowledged in a time.
+/// Returns the number of requests that were both due and acknowledged within `time`.
 pub(crate) fn acknowledged_in<'a>(requests: impl IntoIterator<Item = &'a Ended>, time: &Range<u64>) -> u64 {
     let counts = |one: &&Ended| one.acknowledged && one.intended_ns >= time.start && one.ended_ns < time.end;
     requests.into_iter().filter(counts).count() as u64
 }
 
-/// When the longest time without an acknowledgement was.
+/// Returns the longest period without an acknowledgement.
 pub(crate) fn longest_outage(trace: &[Ended], marks: &FaultMarks) -> Range<u64> {
     Cycle::of(trace, marks).longest_gap()
 }
 
-/// Takes the timelines of all cycles but the one whose outage is the middle of all: pictures of the others
-/// would say the same, and there may be a thousand.
+/// Removes the timelines of all cycles except the cycle with the median outage. There may be a thousand cycles, and
+/// their charts would look alike.
 pub fn keep_one_timeline(cycles: &mut [FaultCycle]) {
     let mut by_outage: Vec<usize> = (0..cycles.len()).collect();
     by_outage.sort_by_key(|&index| cycles[index].unavailability_ns);
@@ -121,9 +122,9 @@ pub fn keep_one_timeline(cycles: &mut [FaultCycle]) {
 
 struct Cycle<'a> {
     marks: &'a FaultMarks,
-    /// Requests due from the calm time to the end of the observation.
+    /// The requests that were due between the start of the undisturbed period and the end of the observation.
     requests: Vec<Ended>,
-    /// When acknowledgements came in the same time, whenever they were due; ascending.
+    /// The times of all acknowledgements in that period, ascending, regardless of when the requests were due.
     acks: Vec<u64>,
 }
 
@@ -148,8 +149,8 @@ impl<'a> Cycle<'a> {
         self.acks.partition_point(|&at| at < to) - self.acks.partition_point(|&at| at < from)
     }
 
-    /// Acknowledgements from the calm time to the end of the observation. The fault begins a bin, so that no bin
-    /// mixes what was before it with what was after; a last bin that is not whole is left out.
+    /// Bins the acknowledgements from the undisturbed period to the end of the observation. A bin starts at the fault,
+    /// so that no bin mixes the times before and after it. An incomplete last bin is dropped.
     fn timeline(&self) -> FaultTimeline {
         let FaultMarks { calm_ns, fault_ns, watched_ns, .. } = *self.marks;
         let longer = (watched_ns - calm_ns).div_ceil(BIN_NS * MOST_BINS).max(1);
@@ -163,8 +164,8 @@ impl<'a> Cycle<'a> {
         FaultTimeline { from_s: -((before * bin) as f64 / 1e9), bin_s: bin as f64 / 1e9, commits }
     }
 
-    /// The first acknowledgement after `since`; of a command due after it, when the cluster was to go
-    /// on: what was under way may still be answered by a replica that is gone.
+    /// Returns the time of the first acknowledgement after `since`. With `due_after`, which is for tolerated faults,
+    /// only commands due after `since` count, because a failed replica's answers may still be in flight.
     fn first_ack(&self, since: u64, due_after: bool) -> Option<u64> {
         if !due_after {
             return self.acks.get(self.acks.partition_point(|&at| at < since)).copied();
@@ -173,7 +174,7 @@ impl<'a> Cycle<'a> {
         ended.map(|one| one.ended_ns).filter(|&at| at < self.marks.watched_ns).min()
     }
 
-    /// The longest time without an acknowledgement, from the fault to the end of the observation.
+    /// Returns the longest period without an acknowledgement between the fault and the end of the observation.
     fn longest_gap(&self) -> Range<u64> {
         let from = self.acks.partition_point(|&at| at < self.marks.fault_ns);
         let mut last = self.marks.fault_ns;
@@ -196,13 +197,13 @@ impl<'a> Cycle<'a> {
         })
     }
 
-    /// From `first` until no more requests are open than at the worst moment before the fault.
+    /// Returns the time from `first` until the backlog is no larger than its maximum before the fault.
     fn drained_after(&self, first: u64) -> Option<u64> {
         let mut ends: Vec<u64> = self.requests.iter().map(|one| one.ended_ns).collect();
         ends.sort_unstable();
         let mut steps: Vec<(u64, i64)> = self.requests.iter().map(|one| (one.intended_ns, 1)).collect();
         steps.extend(ends.into_iter().map(|at| (at, -1)));
-        // At the same instant an end comes before a beginning.
+        // At equal times, an end sorts before a start.
         steps.sort_unstable();
         let (mut open, mut most_before) = (0, 1);
         for (at, change) in steps {
@@ -223,7 +224,7 @@ pub(crate) fn p99_of<'a>(requests: impl Iterator<Item = &'a Ended>) -> Option<u6
     nearest_rank(&times, 0.99)
 }
 
-/// Medians over the cycles of one fault, with their intervals or ranges.
+/// Returns the medians over the cycles of one fault, with their confidence intervals or ranges.
 pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, _seed: u64) -> Vec<Metric> {
     let median_of = |name: &str, of: &dyn Fn(&FaultCycle) -> Option<f64>| {
         median_metric(name, cycles.iter().filter_map(of).collect())
@@ -241,7 +242,7 @@ pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, _seed: u64) -> Vec<
         median_of("new_views", &|cycle| Some(cycle.views as f64)),
     ];
     if tolerated {
-        // Beyond tolerance every request waits for the end of the fault, however long that is.
+        // If the fault is not tolerated, this p99 would only reflect the fault's duration.
         metrics.push(time("response_ns_p99_during", &|cycle| Some(cycle.p99_during_ns)));
     }
     metrics.extend(worst_outages(cycles));
@@ -249,7 +250,7 @@ pub fn fault_metrics(cycles: &[FaultCycle], tolerated: bool, _seed: u64) -> Vec<
     metrics
 }
 
-/// The same of reads, where the other metrics are those of writes.
+/// Returns the outage metrics of reads, for runs whose other metrics describe writes.
 pub fn read_metrics(cycles: &[FaultCycle], _seed: u64) -> Vec<Metric> {
     let median_of = |name: &str, of: fn(&FaultCycle) -> u64| {
         median_metric(name, cycles.iter().map(|cycle| of(cycle) as f64).collect())
@@ -262,16 +263,17 @@ pub fn read_metrics(cycles: &[FaultCycle], _seed: u64) -> Vec<Metric> {
     metrics
 }
 
-/// When others took over from a leader that was hit, since the fault and as far as it was seen while it lasted.
+/// The times at which other replicas took over from an affected leader. They count from the fault, and are `None`
+/// unless observed while the fault lasted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Succession {
-    /// Replicas had entered a new term: they had noticed.
+    /// The time until replicas entered a new term, which shows that they had detected the fault.
     pub new_term_ns: Option<u64>,
-    /// Another replica led.
+    /// The time until another replica was the leader.
     pub new_leader_ns: Option<u64>,
 }
 
-/// Medians of what was seen of successions, with their intervals or ranges.
+/// Returns the medians of the observed succession times, with their confidence intervals or ranges.
 pub fn succession_metrics(seen: &[Succession], _seed: u64) -> Vec<Metric> {
     let times = |of: fn(&Succession) -> Option<u64>| seen.iter().filter_map(of).map(|ns| ns as f64).collect();
     let all =
@@ -280,13 +282,13 @@ pub fn succession_metrics(seen: &[Succession], _seed: u64) -> Vec<Metric> {
     seen.map(|(name, times)| median_metric(name, times)).collect()
 }
 
-/// How long it took to start crashed replicas again, which for a library is to open and read their logs.
+/// Returns the median time to restart crashed replicas. For a library, that is the time to open and read their logs.
 pub(crate) fn restart_metric(crashes: &[FaultMarks]) -> Option<Metric> {
     let times: Vec<f64> = crashes.iter().map(|marks| (marks.ended_ns - marks.end_ns) as f64).collect();
     (!times.is_empty()).then(|| median_metric("restart_ns", times))
 }
 
-/// The median with its 95 % interval, or with its range where there are too few values for one.
+/// Returns the median with its 95 % interval, or with its range if there are too few values for an interval.
 pub(super) fn median_metric(name: &str, mut values: Vec<f64>) -> Metric {
     let value = median(&values.iter().collect::<Vec<_>>());
     let bounds = median_interval(&mut values).or(match values[..] {
@@ -296,14 +298,14 @@ pub(super) fn median_metric(name: &str, mut values: Vec<f64>) -> Metric {
     Metric::measured(name, value, bounds, values.len() as u64)
 }
 
-/// The longest time without an acknowledgement before a fault, in nanoseconds.
+/// Returns the longest time without an acknowledgement before a fault, in nanoseconds.
 pub(crate) fn gap_before(trace: &[Ended], marks: &FaultMarks) -> f64 {
     let acks = Cycle::of(trace, marks).acks;
     let calm = &acks[..acks.partition_point(|&at| at < marks.fault_ns)];
     calm.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0) as f64
 }
 
-/// The outage that nine of ten cycles stay below, and the longest; of few cycles they would say nothing.
+/// Returns the 90th percentile and the maximum of the outages, or nothing if there are too few cycles.
 fn worst_outages(cycles: &[FaultCycle]) -> Vec<Metric> {
     if cycles.len() < ENOUGH_FOR_P90 {
         return Vec::new();
@@ -320,13 +322,13 @@ fn worst_outages(cycles: &[FaultCycle]) -> Vec<Metric> {
     ]
 }
 
-/// The metrics of all faults under one roof, each with its fault's name in front.
+/// Returns the metrics of all faults in one list, each prefixed with its fault's name.
 pub fn fault_metrics_of_scenario(faults: &[FaultResult]) -> Vec<Metric> {
     let named = |fault: &FaultResult, metric: &Metric| Part::Episode(fault.fault.clone()).listed(metric);
     faults.iter().flat_map(|fault| fault.metrics.iter().map(move |metric| named(fault, metric))).collect()
 }
 
-/// The middle of the values.
+/// Returns the median, or NaN if there are no values.
 pub(super) fn median(values: &[&f64]) -> f64 {
     let mut values: Vec<f64> = values.iter().map(|&&value| value).collect();
     stats::median(&mut values).unwrap_or(f64::NAN)
@@ -352,15 +354,15 @@ mod tests {
         }
     }
 
-    /// A request each millisecond, answered after one; those due in the outage are answered one after
-    /// the other, two per millisecond, when it is over.
+    /// Returns a trace with one request per millisecond, each answered after 1 ms. Requests due during the outage are
+    /// answered after it, two per millisecond.
     fn trace(outage: Range<u64>) -> Vec<Ended> {
         let mut ended: Vec<Ended> = (500..4_500u64)
             .map(|due| {
                 let at = if outage.contains(&due) {
                     outage.end * MS + (due - outage.start + 1) * MS / 2
                 } else {
-                    // Those behind the backlog wait until it is drained.
+                    // Requests behind the backlog wait until it is drained.
                     let drained = outage.end + (outage.end - outage.start);
                     let queued = (outage.end..drained).contains(&due);
                     if queued { outage.end * MS + (due - outage.start + 1) * MS / 2 } else { (due + 1) * MS }
@@ -376,7 +378,7 @@ mod tests {
     fn an_outage_shows_in_every_number() {
         let cycle = fault_cycle(&trace(2_000..2_300), &marks(true));
         assert_eq!(cycle.rate_before_per_s, 1_000.0);
-        // The last answer before came at 2,000 ms, the first after at 2,300.5 ms.
+        // The last answer before the outage came at 2,000 ms, and the first after it at 2,300.5 ms.
         assert_eq!(cycle.unavailability_ns, 300 * MS + MS / 2);
         assert_eq!(cycle.first_commit_ns, Some(300 * MS + MS / 2));
         assert_eq!(cycle.recovered_ns, cycle.first_commit_ns);
@@ -406,16 +408,16 @@ mod tests {
     }
 
     #[test]
-    fn beyond_tolerance_time_counts_from_the_end_and_an_answer_is_a_violation() {
+    fn untolerated_fault_times_recovery_from_its_end_and_counts_answers() {
         let honest = fault_cycle(&trace(2_000..3_100), &marks(false));
         assert_eq!((honest.acknowledged_during, honest.first_commit_ns), (0, Some(100 * MS + MS / 2)));
         let violating = fault_cycle(&trace(0..0), &marks(false));
-        // Due from 2,001 ms on, answered before 3,000 ms.
+        // These requests were due from 2,001 ms on, and answered before 3,000 ms.
         assert_eq!(violating.acknowledged_during, 998);
     }
 
     #[test]
-    fn an_outage_is_a_row_of_empty_bins_that_begins_with_the_fault() {
+    fn outage_appears_as_empty_bins_after_the_fault() {
         let cycle = fault_cycle(&trace(2_000..2_300), &marks(true));
         let timeline = cycle.timeline.unwrap();
         assert_eq!((timeline.from_s, timeline.bin_s), (-1.0, 0.02));
@@ -431,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn the_middle_outage_keeps_its_timeline() {
+    fn only_the_median_outage_keeps_its_timeline() {
         let of = |outage: u64| fault_cycle(&trace(2_000..2_000 + outage), &marks(true));
         let mut cycles = vec![of(500), of(100), of(300), of(400)];
         keep_one_timeline(&mut cycles);
@@ -441,7 +443,7 @@ mod tests {
     }
 
     #[test]
-    fn medians_leave_out_cycles_without_the_number_and_say_how_many_had_it() {
+    fn medians_skip_missing_values_and_report_the_count() {
         let whole = fault_cycle(&trace(2_000..2_300), &marks(true));
         let never = FaultCycle { first_commit_ns: None, ..whole.clone() };
         let metrics = fault_metrics(&[whole.clone(), never, whole], true, 1);
@@ -450,7 +452,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_that_go_on_do_not_hide_that_writes_stopped() {
+    fn successful_reads_do_not_hide_a_write_outage() {
         let (writes, reads) = (trace(2_000..2_300), trace(0..0));
         let of = |ends: &[Ended]| fault_cycle(ends, &marks(true));
         let beside = read_metrics(&[of(&reads)], 1);
@@ -461,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn successions_that_were_not_seen_count_for_nothing() {
+    fn unobserved_successions_are_ignored() {
         let seen = |leader| Succession { new_term_ns: None, new_leader_ns: leader };
         let metrics = succession_metrics(&[seen(Some(30)), seen(None), seen(Some(10)), seen(Some(20))], 1);
         let [leader] = &metrics[..] else { panic!("{metrics:?}") };

@@ -1,5 +1,5 @@
-//! Response times without the stalls of the machine, how many requests were left out for them, and whether even that
-//! leaves something to rely on.
+//! Computes response times without machine stalls, the share of requests that were excluded, and whether the remaining
+//! numbers are reliable.
 
 use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{Metric, STALLED_SHARE, THROTTLED_SHARE, left_out, may_leave_out};
@@ -10,14 +10,16 @@ use hdrhistogram::Histogram;
 
 use super::{ACHIEVED_AT_LEAST, quantile_of_blocks, ratio_of_blocks};
 
-/// With fewer requests there is no 99th percentile, and so nothing is left out.
+/// The minimum number of remaining requests. Fewer give no 99th percentile, so then nothing is excluded.
 const REMAINING_AT_LEAST: u64 = 100;
-/// A generator that is usually this many times as late as a thread that only sleeps is busy itself.
+/// A generator is overloaded if its median lateness exceeds this multiple of a sleeping thread's wake-up delay.
 const TIMES_THE_USUAL: f64 = 10.0;
 
-/// What a phase came to outside the machine's stalls, of which `all` has the metrics of all requests. `delays` are those of
-/// the control threads, `periods` those of the CPU quota. Where that made the process wait it is not known what the machine
-/// did, and nothing is left out: a system with this quota always has these waits.
+/// Returns a phase's metrics outside machine stalls.
+///
+/// `all` holds the metrics of all requests, `delays` the control threads' wake-up delays, and `periods` the CPU quota's
+/// periods. If the quota throttled the process, nothing is excluded: stalls cannot be told from throttling, and a
+/// system with this quota always has these waits.
 pub(crate) fn metrics_outside_stalls(
     all: &[Metric],
     windows: &[OutsideStalls],
@@ -56,7 +58,7 @@ pub(crate) fn metrics_outside_stalls(
     metrics
 }
 
-/// Why a phase's numbers are not to be trusted although its stalls are known.
+/// Returns the reasons why a phase's numbers are unreliable even though its stalls are known.
 pub(crate) fn disturbances_outside_stalls(record: &PhaseRecord, metrics: &[Metric]) -> Vec<String> {
     let found = |name: &str| metrics.iter().find(|metric| metric.name == name);
     let value = |name: &str| found(name).map(|metric| metric.value);
@@ -69,7 +71,7 @@ pub(crate) fn disturbances_outside_stalls(record: &PhaseRecord, metrics: &[Metri
             "machine stalls delayed {share} of the {all} requests, {why}: at least as fast as shown"
         ));
     }
-    // The generator has the same quota as the system that it loads.
+    // The generator shares its quota with the system under test.
     let because =
         if found(THROTTLED_SHARE).is_some() { ": the CPU quota throttled the generator" } else { "" };
     if let Some(achieved) = value("achieved_over_offered").filter(|&achieved| achieved < ACHIEVED_AT_LEAST) {
@@ -95,14 +97,14 @@ mod tests {
     const MS: f64 = 1e6;
     const NEVER: Periods = Periods { all: 30, throttled: 0 };
 
-    /// Times around a value, as many as asked for.
+    /// Returns a histogram of `count` times near `around_ms`.
     fn times(count: u64, around_ms: f64) -> Histogram<u64> {
         let mut times = Histogram::new_with_bounds(1, 10_000_000_000, 3).unwrap();
         (0..count).for_each(|nth| times.record((around_ms * MS) as u64 + nth * 1_000).unwrap());
         times
     }
 
-    /// A window as generators hand it over.
+    /// Builds a window from the serialized form that generators send.
     fn window(response: Histogram<u64>, left_out: u64) -> OutsideStalls {
         #[derive(Serialize)]
         struct Window {
@@ -113,8 +115,8 @@ mod tests {
         serde_json::from_value(serde_json::to_value(Window { response, left_out }).unwrap()).unwrap()
     }
 
-    /// What a phase comes to of whose requests some remain, of 6 ms, and others met stalls, of 317 ms. The result is the
-    /// median that stands for it, the metrics, and why it is disturbed.
+    /// Evaluates a phase with `remaining` requests of 6 ms and `left_out` stalled requests of 317 ms. Returns the
+    /// reported median, the metrics and the disturbances.
     fn phase(remaining: u64, left_out: u64, periods: Periods) -> (f64, Vec<Metric>, Vec<String>) {
         let mut all = times(remaining, 6.0);
         all.add(times(left_out, 317.0)).unwrap();
@@ -148,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn the_fastest_few_never_stand_for_all() {
+    fn nothing_is_excluded_if_too_few_requests_would_remain() {
         for (remaining, others, reason) in [
             (3, 1_451, "99.79 % of the 1454 requests, too many to exclude: at least as fast as shown"),
             (60, 50, "45.45 % of the 110 requests, too few to exclude any: at least as fast as shown"),
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_for_a_cpu_quota_stay_in_and_are_not_the_machines() {
+    fn quota_throttling_is_not_excluded_as_a_stall() {
         let (_, metrics, reasons) = phase(1_000, 400, Periods { all: 30, throttled: 12 });
         let value = |name: &str| metrics.iter().find(|metric| metric.name == name).map(|metric| metric.value);
         assert_eq!(value("response_ns_p99_outside_stalls"), value("response_ns_p99"));

@@ -1,4 +1,4 @@
-//! Response times of reads apart from those of what changes something.
+//! Separate response times for reads and writes.
 
 use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::Metric;
@@ -7,8 +7,8 @@ use hdrhistogram::Histogram;
 
 use super::quantile_of_blocks;
 
-/// The percentiles of both, from the reads in each of a phase's blocks. Nothing where all requests were of one kind, or the
-/// blocks are not known.
+/// Returns the percentiles of reads and of writes, given the reads in each of a phase's blocks. Returns nothing if all
+/// requests were of one kind, or if `reads` does not match the blocks.
 pub(crate) fn reads_apart(record: &PhaseRecord, reads: &[Histogram<u64>], seed: u64) -> Vec<Metric> {
     let within = record.intervals.iter().map(|block| &block.recorder);
     let all: Vec<&Histogram<u64>> = within.chain(&record.tail).map(|recorder| &recorder.response).collect();
@@ -17,7 +17,7 @@ pub(crate) fn reads_apart(record: &PhaseRecord, reads: &[Histogram<u64>], seed: 
     }
     let others = |(all, reads): (&&Histogram<u64>, &Histogram<u64>)| {
         let mut others = Histogram::clone(all);
-        // All have the same bounds, and none has more reads than requests.
+        // This cannot fail: the histograms have the same bounds, and the reads are a subset of the requests.
         others.subtract(reads).ok();
         others
     };
@@ -35,7 +35,7 @@ pub(crate) fn reads_apart(record: &PhaseRecord, reads: &[Histogram<u64>], seed: 
     kinds.into_iter().flat_map(percentiles).collect()
 }
 
-/// Drops the ratios to floors, which are those of writes, where some commits are reads that cost less.
+/// Removes the ratios to floors. Floors describe writes, so they do not apply if some commits are cheaper reads.
 pub(crate) fn without_floors(metrics: &mut Vec<Metric>) {
     metrics.retain(|metric| Key::of(&metric.name).variant != Variant::OverFloor);
 }

@@ -1,4 +1,4 @@
-//! Numbers about a target: how fast, how steady, where it breaks, how it comes back.
+//! Metrics relative to the latency target: throughput, steadiness, the breaking point and recovery.
 
 use consensus_bench_data::results::{
     CurvePoint, Interval, Knee, KneeLimit, Metric, PhaseResult, ScenarioResult, ThroughputSummary,
@@ -6,35 +6,36 @@ use consensus_bench_data::results::{
 use consensus_bench_data::scenario::{PhaseKind, Scenario, Target};
 use consensus_bench_load::load::{BlockCounts, PhaseRecord};
 
-/// The generator kept up when it reached this share of the offered load. Being late for the rest only
-/// makes responses longer, which count from when they were due.
+/// The share of the offered load that the generator must reach to count as keeping up. Sending the rest late only
+/// lengthens response times, which count from the due time.
 const KEPT_UP: f64 = 0.97;
-/// Recovered means within this factor of the steady 99th percentile …
+/// An interval counts as recovered if its p99 is within this factor of the steady p99.
 const RECOVERED_WITHIN: f64 = 1.1;
-/// … for this many intervals in a row, so that one lucky interval is not taken for recovery.
+/// The number of consecutive intervals that must count as recovered, so that one lucky interval is not enough.
 const RECOVERED_FOR: usize = 3;
-/// A higher p99 has settled if it meets the target for at least one part in so many of the recovery phase.
+/// A higher p99 has settled if it meets the latency target for at least the last `1 / SETTLED_FOR` of the recovery
+/// phase.
 const SETTLED_FOR: usize = 4;
 /// The share of the steady intervals whose p99 counts as usual.
 const USUAL_INTERVALS: f64 = 0.9;
 
-/// How a whole phase at one rate went.
+/// A summary of a whole phase at one rate.
 #[derive(Clone, Copy, Debug)]
 pub struct Steadiness {
-    /// Commits per second within the phase.
+    /// The commits per second within the phase.
     pub achieved_per_s: f64,
-    /// Share of what was sent that succeeded within the phase: a backlog that grows counts against it.
+    /// The share of requests that succeeded within the phase. A growing backlog lowers it.
     pub success_within: f64,
-    /// Median of the response time, what ended later included.
+    /// The median response time, including requests that ended after the phase.
     pub p50_ns: u64,
-    /// 99th percentile of the same.
+    /// The 99th percentile of those response times.
     pub p99_ns: u64,
     /// Whether the generator reached the rate.
     pub generator_kept_up: bool,
 }
 
 impl Steadiness {
-    /// Of a record whose tail is in.
+    /// Summarises a record, whose `tail` must already be filled in.
     pub fn of(record: &PhaseRecord) -> Self {
         let blocks = &record.intervals;
         let recorders = || blocks.iter().map(|block| &block.recorder);
@@ -57,8 +58,7 @@ impl Steadiness {
     }
 }
 
-/// Adds what follows from the phases together: the throughput summary, the breaking point, the time
-/// of recovery.
+/// Adds the metrics that depend on several phases: the throughput summary, the breaking point and the recovery time.
 pub fn derived_metrics(
     scenario: &Scenario,
     knee: Option<(Knee, Vec<CurvePoint>)>,
@@ -94,7 +94,8 @@ fn meets(interval: &Interval, target: &Target) -> bool {
     target.holds(interval.p99_ns, within(interval))
 }
 
-/// For how long the stress phase missed the target at its end, if it did. That decides how long the queue is.
+/// Returns how long the stress phase missed the latency target at its end, if it did. This determines the size of the
+/// backlog.
 pub fn overloaded_ns(result: &ScenarioResult) -> Option<f64> {
     let intervals = &result.phases.iter().find(|phase| phase.phase == PhaseKind::Stress)?.intervals;
     let missed = intervals.iter().rev().take_while(|interval| !meets(interval, &result.scenario.target));
@@ -131,7 +132,7 @@ fn summary_metrics(summary: &ThroughputSummary) -> Vec<Metric> {
     metrics.extend(summary.optimal_per_s.map(|value| rate("optimal_per_s", value, None)));
     let knee = &summary.knee;
     metrics.extend(knee.sustainable_per_s.map(|held| {
-        // The bracket is the interval: the knee is somewhere in it.
+        // The knee lies between the highest rate that held and the rate that failed, so these are its bounds.
         let bounds =
             knee.broke_at_per_s.filter(|_| knee.limit == KneeLimit::Target).map(|broke| (held, broke));
         rate("sustainable_per_s", held, bounds)
@@ -139,14 +140,14 @@ fn summary_metrics(summary: &ThroughputSummary) -> Vec<Metric> {
     metrics
 }
 
-/// Whether the generator sent what the interval was to offer.
+/// Returns whether the generator sent the interval's offered load.
 pub fn generator_kept_up(interval: &Interval) -> bool {
     interval.was_sent()
 }
 
-/// The offered rate of the first interval that missed the target, with the highest rate below it that met the target as its
-/// lower end. A miss was only a pause if a later interval met the target at that rate or a higher one. None when none
-/// missed while the generator kept up.
+/// Returns the offered rate of the first interval that missed the latency target. Its lower bound is the highest lower
+/// rate that met the target. A miss is ignored as a pause if a later interval met the target at the same or a higher
+/// rate. Returns `None` if no interval missed while the generator kept up.
 fn breaking_point(intervals: &[Interval], target: &Target) -> Option<Metric> {
     let held = |interval: &&Interval| generator_kept_up(interval) && meets(interval, target);
     let breaks = |&index: &usize| {
@@ -155,7 +156,7 @@ fn breaking_point(intervals: &[Interval], target: &Target) -> Option<Metric> {
             && later.all(|one| one.offered_per_s < intervals[index].offered_per_s)
     };
     let broke = (0..intervals.len()).find(breaks)?;
-    // A stall of the generator says nothing once a later interval has held.
+    // A generator stall is irrelevant if a later interval met the latency target.
     let last_held = intervals[..broke].iter().rposition(|interval| held(&interval)).unwrap_or(0);
     if !intervals[last_held..=broke].iter().all(generator_kept_up) {
         return None;
@@ -166,8 +167,8 @@ fn breaking_point(intervals: &[Interval], target: &Target) -> Option<Metric> {
     Some(Metric::measured("breaking_point_per_s", rate, Some((held, rate)), 1))
 }
 
-/// The 99th percentile to come back to: that of the latest steady phase, or what its own intervals reach. An interval has few
-/// requests, so its p99 varies widely without any overload.
+/// Returns the p99 that recovery must reach: the latest steady phase's p99, or the usual p99 of its intervals if that
+/// is higher. An interval has few requests, so its p99 varies widely even without overload.
 fn steady_p99<'a>(phases: impl Iterator<Item = &'a PhaseResult>) -> Option<f64> {
     let steady = phases.filter(|phase| phase.phase == PhaseKind::Steady).last()?;
     let whole = steady.metrics.iter().find(|metric| metric.name == "response_ns_p99")?.value;
@@ -176,9 +177,9 @@ fn steady_p99<'a>(phases: impl Iterator<Item = &'a PhaseResult>) -> Option<f64> 
     Some(whole.max(consensus_bench_stats::nearest_rank(&of_intervals, USUAL_INTERVALS).unwrap_or(0) as f64))
 }
 
-/// From the start of the recovery phase to the first of several intervals whose 99th percentile is
-/// within a tenth of the steady one. An overload may leave a lasting change, such as another broadcast tree. Then recovery is the
-/// time from which the target is met for good. None when neither happened.
+/// Returns the time from the start of the recovery phase to the first of several intervals whose p99 is within 10 % of
+/// the steady p99. An overload may leave a lasting change, such as a different broadcast tree. In that case recovery is
+/// the time from which the latency target is always met. Returns `None` if neither happened.
 fn recovery(phase: &PhaseResult, steady_p99: Option<f64>, target: &Target) -> Option<Metric> {
     let limit = steady_p99? * RECOVERED_WITHIN;
     let calm = |interval: &Interval| interval.succeeded > 0 && interval.p99_ns as f64 <= limit;
@@ -189,7 +190,8 @@ fn recovery(phase: &PhaseResult, steady_p99: Option<f64>, target: &Target) -> Op
     let for_good = phase.intervals.iter().rposition(misses).map(|last_miss| last_miss + 1);
     let back = back
         .or(for_good.filter(|first| SETTLED_FOR * (phase.intervals.len() - first) >= phase.intervals.len()))?;
-    // Requests count in the interval in which they end, so the queue was gone when the first calm one began.
+    // Requests count in the interval in which they end, so the backlog was gone when the first recovered interval
+    // began.
     let start_ns = |index: usize| phase.intervals[index].start_s * 1e9;
     Some(Metric::measured(
         "recovery_ns",
@@ -249,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn recovery_wants_several_calm_intervals_within_a_tenth_of_steady() {
+    fn recovery_needs_consecutive_intervals_near_the_steady_p99() {
         let p99s = [900, 105, 900, 110, 109, 90, 111];
         let intervals: Vec<Interval> =
             p99s.iter().enumerate().map(|(index, &p99)| interval(index, 100.0, 50, p99)).collect();
@@ -269,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn the_summary_tells_average_maximum_and_optimum_apart() {
+    fn summary_distinguishes_average_maximum_and_optimum() {
         let intervals = [interval(0, 100.0, 50, 1), interval(1, 200.0, 100, 1), interval(2, 400.0, 150, 1)];
         let knee = Knee {
             target_p99_ms: 100.0,

@@ -1,13 +1,13 @@
-//! From the cycles of one fault in virtual time to its metrics. The seeds are all there is, not a sample of
-//! more: their least, middle and most are given, and no interval.
+//! Computes the metrics of one fault from its cycles in virtual time. The seeds are treated as the whole population and
+//! not as a sample, so the metrics give the minimum, median and maximum instead of a confidence interval.
 
 use consensus_bench_data::metric::{Key, Variant};
 use consensus_bench_data::results::{FaultCycle, Metric};
 
 use super::outage::median;
 
-/// The metrics of one fault over its seeds. A number that some seeds did not come to is that of the others,
-/// whose number is the metric's `n`.
+/// Returns the metrics of one fault over its seeds. Seeds that lack a value are skipped, and the metric's `n` counts
+/// the others.
 pub fn virtual_fault_metrics(cycles: &[FaultCycle], tolerated: bool) -> Vec<Metric> {
     if cycles.is_empty() {
         return Vec::new();
@@ -31,7 +31,7 @@ pub fn virtual_fault_metrics(cycles: &[FaultCycle], tolerated: bool) -> Vec<Metr
     time("recovered_ns", &|cycle| cycle.recovered_ns);
     time("caught_up_ns", &|cycle| cycle.caught_up_ns);
     if tolerated {
-        // Beyond tolerance every request waits for the end of the fault, however long that is.
+        // If the fault is not tolerated, this p99 would only reflect the fault's duration.
         time("response_ns_p99_during", &|cycle| Some(cycle.p99_during_ns));
     }
     let mut sum = |name: &str, of: &dyn Fn(&FaultCycle) -> u64| {
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[test]
-    fn seeds_give_least_middle_and_most_and_those_without_the_number_are_not_hidden() {
+    fn seeds_give_minimum_median_maximum_and_a_count() {
         let cycles = [cycle(300, Some(300)), cycle(900, None), cycle(400, Some(1_200))];
         let metrics = virtual_fault_metrics(&cycles, true);
         let value = |name: &str| {

@@ -1,4 +1,4 @@
-//! Hosts that people name, and how a program is started there.
+//! Resolves the hosts that users name, and the commands that start a program on them.
 
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
@@ -8,17 +8,17 @@ use protocol_live::HostSpec;
 
 use super::Place;
 
-/// Hosts for the places that take a list.
+/// The environment variable that lists the hosts, for places that need a list.
 pub const HOSTS: &str = "CONSENSUS_BENCH_HOSTS";
-/// Where this program is on the hosts, if not where it is here.
+/// The environment variable with this program's path on the hosts, if it differs from the local path.
 const PROGRAM: &str = "CONSENSUS_BENCH_REMOTE_PROGRAM";
 
-/// [`HOSTS`] for the environment of a child.
+/// Returns the [`HOSTS`] variable and its value for a child process.
 pub fn hosts_for_children() -> Option<(&'static str, String)> {
     Some((HOSTS, chosen(None)?))
 }
 
-/// The hosts of a plan, or else those that the program chose, or else those of the environment.
+/// Returns the first host list that is set: the plan's, the program's or the environment's.
 fn chosen(planned: Option<&str>) -> Option<String> {
     let list = planned
         .map(String::from)
@@ -32,7 +32,7 @@ pub(super) fn program_there() -> String {
     consensus_bench_data::caller::variable(PROGRAM).unwrap_or_else(here)
 }
 
-/// The hosts of a place, with those that a plan lists.
+/// Returns the hosts of a place. `planned` is the plan's host list.
 pub(crate) fn of(place: Place, planned: Option<&str>) -> io::Result<Vec<HostSpec>> {
     let names = match (place, chosen(planned)) {
         (Place::Processes, _) => return Ok(vec![HostSpec::here()]),
@@ -43,7 +43,7 @@ pub(crate) fn of(place: Place, planned: Option<&str>) -> io::Result<Vec<HostSpec
     names.into_iter().map(|name| host(place, name)).collect()
 }
 
-/// A host with the address that was given for it.
+/// A host's name with its address, if one was given.
 type Named = (String, Option<IpAddr>);
 
 fn named(list: &str) -> io::Result<Vec<Named>> {
@@ -51,7 +51,7 @@ fn named(list: &str) -> io::Result<Vec<Named>> {
     let one = |text: &str| {
         let (name, address) =
             text.split_once('=').map_or((text, None), |(name, ip)| (name.trim(), Some(ip.trim())));
-        // It becomes a word of a command.
+        // The name becomes an argument of a command.
         let is_plain = |letter: char| letter.is_alphanumeric() || "._-@:/[]".contains(letter);
         if name.is_empty() || name.starts_with('-') || !name.chars().all(is_plain) {
             return Err(wrong(text, "is not a host: write NAME, or NAME=ADDRESS"));
@@ -63,7 +63,7 @@ fn named(list: &str) -> io::Result<Vec<Named>> {
     list.split(',').map(str::trim).filter(|text| !text.is_empty()).map(one).collect()
 }
 
-/// The nodes of the Slurm allocation that this process is in.
+/// Returns the nodes of this process's Slurm allocation.
 fn allocated() -> io::Result<Vec<Named>> {
     let Ok(nodes) = std::env::var("SLURM_JOB_NODELIST") else {
         let why = "no Slurm allocation: start it in one, as in `salloc --exclusive --nodes 3 cargo consensus-bench run …`";
@@ -91,7 +91,7 @@ fn host(place: Place, (name, address): Named) -> io::Result<HostSpec> {
 fn address_of(place: Place, name: &str) -> io::Result<IpAddr> {
     let asked = match place {
         Place::Processes => name.to_string(),
-        // Names may be short ones of ssh's configuration.
+        // The name may be an alias from ssh's configuration.
         Place::Ssh => value_of("hostname ", &said_by("ssh", &["-G", "--", name])?),
         Place::Slurm => {
             let node = said_by("scontrol", &["show", "node", name])?;
@@ -107,7 +107,7 @@ fn value_of(key: &str, text: &str) -> String {
     text.lines().find_map(|line| line.trim().strip_prefix(key)).unwrap_or_default().into()
 }
 
-/// What a program prints, or the end of what it complains about.
+/// Runs a program and returns its output. If it fails, the error has the last line of its standard error.
 fn said_by(program: &str, arguments: &[&str]) -> io::Result<String> {
     let output = Command::new(program).args(arguments).output();
     let output = output.map_err(|error| io::Error::new(error.kind(), format!("{program}: {error}")))?;
@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn hosts_are_read_as_people_write_them() {
+    fn host_lists_allow_spaces_and_addresses() {
         let names = named(" a, b = 10.0.0.2 ,,me@c.example=::1").unwrap();
         let expected = [("a", None), ("b", Some("10.0.0.2")), ("me@c.example", Some("::1"))];
         let expected = expected.map(|(name, ip)| (name.to_string(), ip.map(|ip| ip.parse().unwrap())));
@@ -131,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_a_host_never_becomes_a_command() {
+    fn invalid_host_names_are_rejected() {
         for text in ["-oProxyCommand=x", "a;reboot", "a b", "$(x)", "a=next", "=1.2.3.4"] {
             let error = named(text).unwrap_err().to_string();
             assert!(error.starts_with("--hosts: `"), "{text}: {error}");

@@ -1,5 +1,5 @@
-//! Where the replicas of a protocol run. `raft-rs` runs them on one thread of this process, `raft-rs@processes` in a
-//! process each, and `raft-rs@ssh` on other hosts.
+//! The places where a protocol's replicas run. `raft-rs` runs them on one thread of this process, `raft-rs@processes`
+//! in one process each, and `raft-rs@ssh` on other hosts.
 
 pub(crate) mod hosts;
 
@@ -26,9 +26,10 @@ pub use consensus_bench_data::plan::use_hosts;
 pub use hosts::{HOSTS, hosts_for_children};
 pub use protocol_live::{Heard, Overheard, Unknown};
 
-/// The arguments of this program before it took some out for itself and started anew, as JSON.
+/// The environment variable that holds this program's original arguments as JSON, after it has consumed some of them
+/// and re-executed itself.
 pub const ARGUMENTS: &str = "CONSENSUS_BENCH_ARGUMENTS";
-/// A protocol of this name at a place, on the hosts that a plan lists.
+/// Wraps the named protocol so that it runs at `place`, on the plan's `hosts`.
 pub(crate) fn protocol_at(
     place: Place,
     hosts: Option<String>,
@@ -39,23 +40,23 @@ pub(crate) fn protocol_at(
     let (agent, hosts) = (asked(question), Arc::new(move || hosts::of(place, hosts.as_deref())));
     match Server::behind(&**protocol) {
         Some(server) => Arc::new(server.on_hosts(agent, hosts)),
-        // Its jobs are refused.
+        // A replica program is left unchanged, because its jobs at a place are refused.
         None if is_program(&**protocol) => protocol.clone(),
         None => Arc::new(Distributed::new(protocol.clone(), starting(name.into()), agent, hosts)),
     }
 }
 
-/// The arguments that someone typed.
+/// Returns the arguments that the user originally typed.
 pub fn typed_arguments() -> Vec<String> {
     let before = std::env::var(ARGUMENTS).ok().and_then(|text| serde_json::from_str(&text).ok());
     before.unwrap_or_else(|| std::env::args_os().skip(1).map(|one| one.to_string_lossy().into()).collect())
 }
 
-/// Replaces this process, or returns why it could not.
+/// Re-executes this program in place of this process. Returns only on failure, with the reason.
 #[doc(hidden)]
 pub fn start_again(arguments: Vec<OsString>, variables: BTreeMap<String, OsString>) -> String {
     let error = match std::env::current_exe() {
-        // Hints name the program as it was called.
+        // Keep `argv[0]`, because hints name the program as it was invoked.
         Ok(itself) => Command::new(&itself)
             .arg0(std::env::args_os().next().unwrap_or(itself.into()))
             .args(arguments)
@@ -66,27 +67,27 @@ pub fn start_again(arguments: Vec<OsString>, variables: BTreeMap<String, OsStrin
     format!("this program can't start itself again: {error}")
 }
 
-/// The same by what a protocol says of itself: only servers have a proxy.
+/// Returns whether a descriptor belongs to a server. Only servers have the proxy tunable.
 pub fn are_servers(descriptor: &Descriptor) -> bool {
     descriptor.tunables.iter().any(|tunable| tunable.name == PROXY.name)
 }
 
-/// Whether a protocol's nodes are servers that others wrote.
+/// Returns whether a protocol's nodes are third-party servers.
 pub fn is_server(protocol: &dyn Protocol) -> bool {
     Server::behind(protocol).is_some()
 }
 
-/// Whether a protocol's replicas are another program, which this process drives through pipes.
+/// Returns whether a protocol's replicas are another program, which this process drives through pipes.
 pub fn is_program(protocol: &dyn Protocol) -> bool {
     Program::behind(protocol).is_some()
 }
 
-/// Whether others run the protocol's cluster.
+/// Returns whether the protocol's cluster is external, that is, not started by the harness.
 pub(crate) fn runs_already(protocol: &dyn Protocol) -> bool {
     Server::behind(protocol).is_some_and(Server::runs_already)
 }
 
-/// Why the disks of a protocol's nodes can't have a fault at a place; none where they can.
+/// Returns the reason why this disk fault cannot be injected into a protocol's nodes at `place`, or `None` if it can.
 pub(crate) fn no_fault_of(
     protocol: &dyn Protocol,
     place: Option<Place>,
@@ -95,7 +96,7 @@ pub(crate) fn no_fault_of(
     if !is_server(protocol) {
         return None;
     }
-    // Other hosts have programs of their own.
+    // The local `PATH` does not apply to other hosts.
     let path = std::env::var_os("PATH").filter(|_| place.is_none_or(|place| place == Place::Processes));
     let lacks_tracer =
         path.is_some_and(|path| !std::env::split_paths(&path).any(|folder| folder.join("strace").is_file()));
@@ -103,17 +104,17 @@ pub(crate) fn no_fault_of(
     lacks_tracer.then_some(missing).or(out_of_reach(trouble.fault()))
 }
 
-/// Requests per second that a cluster may get which others run; none for clusters of our own.
+/// Returns the maximum request rate for an external cluster, or `None` for clusters that the harness starts.
 pub(crate) fn most_per_s(protocol: &dyn Protocol, settings: &Settings) -> Option<f64> {
     Server::behind(protocol)?.most_per_s(settings)
 }
 
-/// The library with the same protocol inside as a server, by the name of its adapter.
+/// Returns the adapter name of the library that has the same protocol core as this server.
 pub fn core_of(protocol: &dyn Protocol) -> Option<&'static str> {
     Server::behind(protocol)?.core()
 }
 
-/// Listens to clients of a server on its protocol's behalf, as [`Server::overhear`] does; none if it is not a server.
+/// Observes the clients of a server, as [`Server::overhear`] does. Returns `None` if the protocol is not a server.
 pub fn overhear(
     protocol: &dyn Protocol,
     (port, server): (u16, &str),
@@ -123,7 +124,7 @@ pub fn overhear(
     Some(overhear_all(protocol, (port, server), ready, is_over)?.map(|(understood, _)| understood))
 }
 
-/// The same, with the requests that were not understood.
+/// Observes the clients of a server, and also returns the requests that were not understood.
 pub fn overhear_all(
     protocol: &dyn Protocol,
     (port, server): (u16, &str),
@@ -133,7 +134,7 @@ pub fn overhear_all(
     Some(Server::behind(protocol)?.overhear_all(port, server, ready, is_over))
 }
 
-/// This program on some host, with a question.
+/// Returns the agent that starts this program on a host and sends it `question`.
 pub(crate) fn asked(question: String) -> Agent {
     let variables = std::env::vars().filter(|(name, _)| name.starts_with(PROGRAMS));
     let variables = variables.map(|(name, value)| format!("{name}={value}"));
@@ -141,8 +142,8 @@ pub(crate) fn asked(question: String) -> Agent {
     Agent { command: ["env".into()].into_iter().chain(variables).chain(itself).collect(), question }
 }
 
-/// Asks this program something on as many hosts, in turn, as there are questions: those that a protocol's replicas run
-/// on, and else this machine.
+/// Starts this program once for each question, on the hosts in round-robin order. The hosts are those of the replicas,
+/// or this machine if there are none.
 pub(crate) fn ask_on_hosts(placement: &Where, questions: Vec<String>) -> io::Result<Vec<Talk>> {
     let hosts = hosts::of(placement.place.unwrap_or(Place::Processes), placement.hosts.as_deref())?;
     hosts.iter().cycle().zip(questions).map(|(host, question)| Talk::start(host, &asked(question))).collect()
@@ -165,7 +166,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn advice_knows_the_tunables_of_the_bench() {
+    fn findings_use_the_real_tunable_names() {
         assert_eq!([findings::CONNECTIONS, findings::PROXY], [CONNECTIONS.name, PROXY.name]);
     }
 }

@@ -1,14 +1,14 @@
-//! What Linux says, out of `/proc`.
+//! Reads resource usage from Linux's `/proc`.
 
 use consensus_bench_data::machine::{CpuTimes, Threads};
 
 use super::reading::{CoreTime, SystemReading};
 use consensus_bench_load::machine::proc_file::ProcFile;
 
-/// `/proc/meminfo` counts these.
+/// The unit of `/proc/meminfo`.
 const KIB: u64 = 1024;
 
-/// The files that are read, opened once.
+/// A reader that keeps its `/proc` files open.
 pub(super) struct SystemReader {
     machine_stat: Option<ProcFile>,
     process_stat: Option<ProcFile>,
@@ -22,7 +22,7 @@ pub(super) struct SystemReader {
 }
 
 impl SystemReader {
-    /// Opens what there is.
+    /// Opens the files that exist.
     pub(super) fn new() -> Self {
         SystemReader {
             machine_stat: ProcFile::open("/proc/stat"),
@@ -61,7 +61,7 @@ impl SystemReader {
         }
     }
 
-    /// Names of the threads, in the order of [`SystemReading::thread_cpu_ns`].
+    /// Returns the thread names, in the order of [`SystemReading::thread_cpu_ns`].
     pub(super) fn thread_names(&self) -> Vec<String> {
         self.threads.names().map(str::to_string).collect()
     }
@@ -71,8 +71,8 @@ fn parsed<T>(file: &mut Option<ProcFile>, parse: impl Fn(&str) -> Option<T>) -> 
     parse(file.as_mut()?.read()?)
 }
 
-/// Busy time and all time of all cores, in clock ticks. Waiting for storage is idle: the core was
-/// free. Time that the hypervisor took is busy: the core was not.
+/// Parses the busy and total time of all cores, in clock ticks. I/O wait counts as idle, because the core was free.
+/// Time stolen by the hypervisor counts as busy.
 fn machine_stat(text: &str) -> Option<CoreTime> {
     let mut ticks = [0_u64; 8];
     let mut numbers = text.strip_prefix("cpu ")?.lines().next()?.split_ascii_whitespace();
@@ -84,10 +84,10 @@ fn machine_stat(text: &str) -> Option<CoreTime> {
     Some(CoreTime { busy, all: busy + idle + io_wait })
 }
 
-/// Threads, and resident pages.
+/// Parses the numbers of threads and of resident pages.
 fn process_stat(text: &str) -> Option<(u64, u64)> {
-    // The name, in brackets, may hold anything, blanks and brackets included. After it, the state is
-    // field 3 of proc(5).
+    // The name in parentheses may contain anything, even spaces and parentheses. After it, the state is field 3 of
+    // proc(5).
     let (_, fields) = text.rsplit_once(')')?;
     let mut fields = fields.split_ascii_whitespace();
     let threads = fields.nth(20 - 3)?.parse().ok()?;
@@ -99,15 +99,15 @@ fn load_average(text: &str) -> Option<f64> {
     text.split_ascii_whitespace().next()?.parse().ok()
 }
 
-/// What could not be had without swapping.
+/// Parses the bytes of memory that are not available without swapping.
 fn memory_used(text: &str) -> Option<u64> {
     Some((field(text, "MemTotal:")?.checked_sub(field(text, "MemAvailable:")?)?) * KIB)
 }
 
-/// Bytes in and out, of all interfaces.
+/// Parses the bytes received and sent on all interfaces.
 fn network_bytes(text: &str) -> Option<u64> {
     let mut sum = 0_u64;
-    // Two lines of heads, then NAME: and eight numbers of what came in before those of what went out.
+    // After two header lines, each line has `NAME:`, eight receive counters, and then the transmit counters.
     for line in text.lines().skip(2) {
         let mut numbers = line.split_once(':')?.1.split_ascii_whitespace();
         let received: u64 = numbers.next()?.parse().ok()?;
@@ -121,13 +121,13 @@ fn storage_write_bytes(text: &str) -> Option<u64> {
     field(text, "write_bytes:")
 }
 
-/// Microseconds in which some task waited.
+/// Parses the microseconds in which at least one task waited.
 fn pressure_some(text: &str) -> Option<u64> {
     let some = text.lines().find(|line| line.starts_with("some "))?;
     some.rsplit_once("total=")?.1.parse().ok()
 }
 
-/// The number after a name at the start of a line.
+/// Parses the number on the line that starts with `name`.
 fn field(text: &str, name: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     line.split_ascii_whitespace().next()?.parse().ok()
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_cut_off_or_foreign_is_not_a_number() {
+    fn truncated_or_malformed_text_gives_no_value() {
         for text in ["", "cpu 1 2 3", "cpu  a b c d e f g h", "1 (x) R 2", "a b", "h\nh\nlo 5"] {
             assert!(machine_stat(text).is_none() && process_stat(text).is_none(), "{text}");
             assert!(network_bytes(text).is_none_or(|bytes| bytes == 0), "{text}");
@@ -178,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn this_system_tells_all_that_every_linux_tells() {
+    fn reads_the_standard_values_on_this_system() {
         let mut reader = SystemReader::new();
         let reading = reader.read();
         assert!(reading.machine_cpu.unwrap().all >= reading.machine_cpu.unwrap().busy);

@@ -1,4 +1,4 @@
-//! What a run takes from its machine: cores, memory, network and storage, sampled while it runs.
+//! Samples a run's use of the machine's cores, memory, network and storage.
 
 #[cfg(target_os = "linux")]
 mod linux;
@@ -15,9 +15,9 @@ pub(crate) use resident::resident_bytes_in_use;
 pub use sampler::Sampler;
 pub use summary::{MemoryGrowth, memory_growth, resource_metrics, within};
 
-/// Name of the thread that a cluster lives on.
+/// The name of the cluster's thread.
 pub const CLUSTER_THREAD: &str = "cluster";
-/// Name of the thread that generates load.
+/// The name of the load generator's thread.
 pub const GENERATOR_THREAD: &str = "load";
-/// Name of the thread that samples.
+/// The name of the sampler's thread.
 pub const SAMPLER_THREAD: &str = "sampler";

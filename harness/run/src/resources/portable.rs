@@ -1,10 +1,10 @@
-//! What sysinfo says, where there is no `/proc`: less, and slower.
+//! Reads resource usage through sysinfo on systems without `/proc`. It is slower and provides fewer values.
 
 use sysinfo::{Networks, Pid, ProcessRefreshKind, ProcessesToUpdate, System, get_current_pid};
 
 use super::reading::SystemReading;
 
-/// What is asked.
+/// A reader that holds the sysinfo handles.
 pub(super) struct SystemReader {
     system: System,
     networks: Networks,
@@ -21,8 +21,8 @@ impl SystemReader {
         }
     }
 
-    /// Reads everything. The machine's busy time, threads, run delay and pressure are missing: what
-    /// sysinfo calls the CPU's usage is not a count, and depends on when it was last asked.
+    /// Reads all available values. Threads, run delay, pressure and the machine's busy time are missing. sysinfo's CPU
+    /// usage is not a counter, and depends on when it was last queried.
     pub(super) fn read(&mut self) -> SystemReading {
         self.system.refresh_memory();
         self.networks.refresh(true);
@@ -36,7 +36,7 @@ impl SystemReader {
         };
         SystemReading {
             process_cpu_ns: process.map(|process| process.accumulated_cpu_time() * 1_000_000),
-            // Windows has none, and sysinfo says 0 there.
+            // Windows has no load average, and sysinfo reports 0 there.
             load_average_1m: (!cfg!(windows)).then(|| System::load_average().one),
             memory_used_bytes: Some(self.system.used_memory()),
             rss_bytes: process.map(|process| process.memory()),
@@ -46,7 +46,7 @@ impl SystemReader {
         }
     }
 
-    /// Names of the threads: unknown.
+    /// Returns no names, because threads are unknown here.
     pub(super) fn thread_names(&self) -> Vec<String> {
         Vec::new()
     }
@@ -56,7 +56,7 @@ impl SystemReader {
 mod tests {
     use super::*;
 
-    /// Where both readers work, they must tell the same.
+    /// The two readers must agree on a system where both work.
     #[test]
     #[cfg(target_os = "linux")]
     fn sysinfo_and_proc_agree() {

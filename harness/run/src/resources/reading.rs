@@ -1,28 +1,28 @@
-//! One look at everything, and what the difference of two looks says.
+//! Readings of all resource counters, and the samples computed from consecutive readings.
 //!
-//! It reads `/proc` directly, from files that stay open. A library would allocate over two hundred times for each sample,
-//! inside the process whose allocations are counted.
+//! The readings come directly from `/proc` files that stay open. A library would allocate over two hundred times per
+//! sample, inside the process whose allocations are counted.
 
 use std::collections::BTreeMap;
 
 use consensus_bench_data::results::ResourceSample;
 use protocol_core::{Counters, MessageKind, Traffic};
 
-/// Time of all cores, in a unit of the system's own.
+/// The time of all cores, in a system-specific unit.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct CoreTime {
-    /// Spent on something.
+    /// The busy time.
     pub(super) busy: u64,
-    /// Passed.
+    /// The total time.
     pub(super) all: u64,
 }
 
-/// What the system says at one moment: levels, and counts that only grow. None where it does not report it.
+/// The system's gauges and monotonic counters at one moment. A field is `None` if the system does not report it.
 #[derive(Clone, Debug, Default)]
 pub(super) struct SystemReading {
     pub(super) machine_cpu: Option<CoreTime>,
     pub(super) process_cpu_ns: Option<u64>,
-    /// By name; names that came later are at the end, so that two readings agree on the first ones.
+    /// The CPU time by thread name. New names are appended, so that indices are stable between readings.
     pub(super) thread_cpu_ns: Vec<u64>,
     pub(super) run_delay_ns: Option<u64>,
     pub(super) load_average_1m: Option<f64>,
@@ -30,22 +30,22 @@ pub(super) struct SystemReading {
     pub(super) rss_bytes: Option<u64>,
     pub(super) network_bytes: Option<u64>,
     pub(super) storage_write_bytes: Option<u64>,
-    /// Of cpu, io and memory, in microseconds.
+    /// The pressure stall times of CPU, I/O and memory, in microseconds.
     pub(super) pressure_us: [Option<u64>; 3],
 }
 
-/// One look at everything.
+/// A reading of the system, the heap and the cluster's counters.
 #[derive(Clone, Debug)]
 pub(super) struct Reading {
-    /// When, in nanoseconds since the epoch.
+    /// The time of the reading, in nanoseconds since the epoch.
     pub(super) at_ns: u64,
     pub(super) system: SystemReading,
     pub(super) heap_live_bytes: Option<u64>,
     pub(super) counters: Counters,
 }
 
-/// Readings until now. They are cumulative, so any of them can be left out: the difference of its
-/// neighbours is then the mean over the longer time, and nothing is lost but detail.
+/// The readings so far. They are cumulative, so dropping a reading loses only detail: the difference of its neighbours
+/// gives the mean over the longer period.
 #[derive(Debug)]
 pub(super) struct Readings {
     readings: Vec<Reading>,
@@ -53,14 +53,15 @@ pub(super) struct Readings {
 }
 
 impl Readings {
-    /// No readings, and never more than `most`.
+    /// Creates an empty list that keeps at most `most` readings.
     pub(super) fn new(most: usize) -> Self {
-        // One more than stays, and all at once: growing would show as memory of what is measured.
+        // Allocate everything now, with one spare slot, because later growth would count as the measured system's
+        // memory.
         Readings { readings: Vec::with_capacity(most + 1), most }
     }
 
-    /// Keeps a reading. True when every second one was dropped for it, and the next should come after
-    /// twice the time: a run of any length then fits, in equal steps.
+    /// Adds a reading. Returns `true` if every second reading was dropped to make room, in which case the caller should
+    /// double its interval. A run of any length then fits, in equal steps.
     pub(super) fn push(&mut self, reading: Reading) -> bool {
         self.readings.push(reading);
         if self.readings.len() <= self.most {
@@ -74,8 +75,8 @@ impl Readings {
         true
     }
 
-    /// Keeps the last reading of all. One that comes soon after another replaces it: rates over a
-    /// few microseconds say nothing.
+    /// Adds the final reading. It replaces a previous reading that is less than `shortest_ns` old, because rates over a
+    /// few microseconds are meaningless.
     pub(super) fn finish(&mut self, last: Reading, shortest_ns: u64) {
         if let [.., _, previous] = &self.readings[..]
             && last.at_ns.saturating_sub(previous.at_ns) < shortest_ns
@@ -85,13 +86,13 @@ impl Readings {
         self.push(last);
     }
 
-    /// A sample for every two neighbours, with the threads' names.
+    /// Returns a sample for each pair of consecutive readings. `names` are the threads' names.
     pub(super) fn samples(&self, names: &[String]) -> Vec<ResourceSample> {
         self.readings.windows(2).filter_map(|pair| sample(&pair[0], &pair[1], names)).collect()
     }
 }
 
-/// What happened between two readings; none when no time passed.
+/// Returns the sample between two readings, or `None` if no time passed.
 fn sample(before: &Reading, after: &Reading, names: &[String]) -> Option<ResourceSample> {
     let elapsed_ns = after.at_ns.checked_sub(before.at_ns).filter(|&elapsed| elapsed > 0)?;
     let elapsed_s = elapsed_ns as f64 / 1e9;
@@ -129,7 +130,7 @@ fn sample(before: &Reading, after: &Reading, names: &[String]) -> Option<Resourc
     })
 }
 
-/// None where the clock that counts cores' time did not tick in between.
+/// Returns the busy share of the cores, or `None` if the core clock did not tick between the readings.
 fn machine_share(before: Option<CoreTime>, after: Option<CoreTime>) -> Option<f64> {
     let (before, after) = (before?, after?);
     let all = after.all.checked_sub(before.all).filter(|&all| all > 0)?;
@@ -174,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn rates_are_differences_over_the_time_between_and_levels_are_the_later_ones() {
+    fn samples_have_rates_from_differences_and_the_latest_levels() {
         let mut readings = Readings::new(10);
         readings.push(reading(100));
         let mut later = reading(150);
@@ -227,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_reading_takes_the_place_of_one_just_before_it() {
+    fn final_reading_replaces_a_very_recent_reading() {
         let of = |last| {
             let mut readings = Readings::new(8);
             for at in [0, 50, 100] {

@@ -1,12 +1,13 @@
-//! Memory of this process as the kernel counts it. The allocator counts what was reserved, touched or not.
+//! The resident memory of this process, as the kernel counts it. The allocator instead counts all reserved memory,
+//! touched or not.
 
 #[cfg(target_os = "linux")]
 use super::linux::SystemReader;
 #[cfg(not(target_os = "linux"))]
 use super::portable::SystemReader;
 
-/// Resident bytes, after the allocator gave back its free pages: what is allocated later would otherwise reuse them, and
-/// seem to cost nothing.
+/// Returns the resident bytes after making the allocator release its free pages. Later allocations would otherwise
+/// reuse those pages and appear to cost nothing.
 pub(crate) fn resident_bytes_in_use() -> Option<u64> {
     release_free_pages();
     SystemReader::new().read().rss_bytes

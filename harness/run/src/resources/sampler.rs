@@ -1,4 +1,4 @@
-//! A thread that looks at everything in equal steps.
+//! A thread that reads all resource counters at a fixed interval.
 
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
@@ -16,16 +16,15 @@ use super::reading::{Reading, Readings};
 use super::servers::Servers;
 use super::{HeapCounts, SAMPLER_THREAD};
 
-/// Readings kept; beyond it their steps double, in steps of 50 ms after 50 s. Results keep every sample,
-/// in some 600 bytes, and a baseline is committed: more would be useless detail.
+/// The maximum number of readings. Beyond it the interval doubles, which happens after 50 s at 50 ms. Results keep
+/// every sample at about 600 bytes each, and baselines are committed, so more detail is not worth its size.
 const MOST_READINGS: usize = 1_000;
 
-/// Samples what the machine, this process and the cluster do, on its own thread.
+/// Samples the machine, this process and the cluster on a separate thread.
 ///
-/// Start it on a thread that is not kept to one side's cores, because its own thread inherits them. It
-/// works on files that stay open and into memory that is there already: the allocations that it adds
-/// to those of the process are a handful per sample, most of them the caller's `totals`. Dropped without
-/// a stop, it ends by itself, and its samples are lost.
+/// Start it from a thread that is not pinned to one side's cores, because the sampler's thread inherits them. It uses
+/// open files and preallocated memory, so it adds only a few allocations per sample, most of them in the caller's
+/// `totals`. If it is dropped without `stop`, its thread ends and the samples are lost.
 #[derive(Debug)]
 pub struct Sampler {
     stop: SyncSender<()>,
@@ -33,11 +32,10 @@ pub struct Sampler {
 }
 
 impl Sampler {
-    /// Starts sampling at every `interval` from now on. Samples give their time as seconds since
-    /// `epoch`; `totals` gives the counts of all replicas together, such as those of
-    /// [`Observation::total`](protocol_core::Observation::total).
+    /// Starts sampling every `interval`. Sample times are seconds since `epoch`. `totals` returns the summed counters
+    /// of all replicas, as [`Observation::total`](protocol_core::Observation::total) does.
     ///
-    /// Fails when the system gives no thread.
+    /// Fails if the thread cannot be spawned.
     pub fn start(
         epoch: Instant,
         interval: Duration,
@@ -46,8 +44,8 @@ impl Sampler {
         Self::start_with(epoch, interval, move || (totals(), Vec::new(), Vec::new()))
     }
 
-    /// Starts sampling a cluster: where its replicas are processes of their own, what they take counts, and not what this
-    /// process does.
+    /// Starts sampling a cluster. If its replicas are separate processes, their usage is sampled instead of this
+    /// process's.
     pub fn of_cluster(
         epoch: Instant,
         interval: Duration,
@@ -66,7 +64,7 @@ impl Sampler {
         let (stop, stopping) = sync_channel(1);
         let mut looks = Looks { epoch, ask, system: SystemReader::new(), servers: Servers::default() };
         let mut readings = Readings::new(MOST_READINGS);
-        // On this thread, so that nothing that is done after the call goes by unseen.
+        // Take the first reading on this thread, so that nothing after this call is missed.
         readings.push(looks.look());
         let thread = std::thread::Builder::new().name(SAMPLER_THREAD.into()).spawn(move || {
             let mut step = interval;
@@ -77,7 +75,7 @@ impl Sampler {
                 if readings.push(looks.look()) {
                     step *= 2;
                 }
-                // Steps that went by while this thread had no core are left out, not made up for.
+                // Readings that were missed while this thread had no core are skipped.
                 due = (due + step).max(Instant::now());
             }
             readings.finish(looks.look(), step.as_nanos() as u64 / 2);
@@ -91,14 +89,14 @@ impl Sampler {
     ///
     /// # Panics
     ///
-    /// As `totals` did, if it did.
+    /// Panics if `totals` panicked.
     pub fn stop(self) -> Vec<ResourceSample> {
         drop(self.stop);
         self.thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     }
 }
 
-/// Counts of all replicas together, the processes that they have to themselves, and other machines.
+/// The summed counters of all replicas, the usage of their processes, and the usage of other hosts.
 type Answer = (Counters, Vec<ProcessUse>, Vec<HostUse>);
 
 struct Looks<F> {
@@ -130,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_happened_while_it_ran_is_in_the_samples() {
+    fn samples_cover_all_activity_while_the_sampler_ran() {
         let syncs = Arc::new(AtomicU64::new(40));
         let counted = syncs.clone();
         let totals = move || Counters { syncs: counted.load(SeqCst), ..Counters::default() };
@@ -153,7 +151,7 @@ mod tests {
         assert!((sum(&|sample| sample.syncs_per_s) - 50.0).abs() < 1e-6, "of the first look none is new");
         let cpu_ns = sum(&|sample| sample.cpu_process.unwrap()) * 1e9;
         assert!(cpu_ns <= most_ns as f64 + 1.0, "{cpu_ns} of {most_ns}");
-        // The first look is not in it, and of what was burnt nothing else is missing.
+        // The samples include all of the spinning, and only the first reading is outside them.
         assert!(cpu_ns >= 10e6 && least_ns >= 10_000_000, "{cpu_ns} of {least_ns}");
         assert!(samples.is_sorted_by(|a, b| a.at_s < b.at_s));
         let covered = sum(&|_| 1.0);
@@ -163,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn a_count_that_panics_is_not_kept_quiet() {
+    fn panic_in_totals_is_propagated() {
         let looks = AtomicU64::new(0);
         let totals = move || {
             assert_eq!(looks.fetch_add(1, SeqCst), 0, "this panic is on purpose");

@@ -1,4 +1,4 @@
-//! What replicas take that are processes of their own.
+//! The resource usage of replicas that are separate processes.
 
 use std::collections::BTreeMap;
 
@@ -6,24 +6,25 @@ use protocol_core::{HostUse, ProcessUse, ReplicaId};
 
 use super::reading::SystemReading;
 
-/// Before the name of a host, where its busy cores stand beside threads.
+/// The prefix that marks a host's busy time in the list of thread times.
 pub(super) const HOST: &str = "host ";
 
-/// What all processes took that were ever seen. That of one that has ended stays, so that counts only grow.
+/// The usage of all processes seen so far. Processes that have ended are kept, so that counters never decrease.
 #[derive(Debug, Default)]
 pub(super) struct Servers {
     seen: BTreeMap<(ReplicaId, u32), ProcessUse>,
-    /// Those of the first reading: a cluster starts with all.
+    /// The number of replicas in the first reading. A cluster starts with all its replicas.
     replicas: usize,
-    /// Other machines with the time that their cores were busy.
+    /// The busy time of the cores of each other host.
     hosts: BTreeMap<String, u64>,
 }
 
 impl Servers {
-    /// Puts what these processes take in place of what this one does; nothing changes for a cluster without any.
+    /// Replaces this process's usage in `reading` with the usage of `processes`. Does nothing for a cluster without
+    /// processes.
     pub(super) fn read(&mut self, processes: &[ProcessUse], hosts: &[HostUse], reading: &mut SystemReading) {
         if processes.iter().any(|one| one.process == 0) {
-            // They run where nobody can look, and what this process takes is not theirs.
+            // The processes cannot be observed, and this process's usage does not represent them.
             (reading.process_cpu_ns, reading.rss_bytes, reading.storage_write_bytes) = (None, None, None);
             return;
         }
@@ -32,13 +33,13 @@ impl Servers {
             self.replicas = last + 1;
             self.hosts = hosts.iter().map(|host| (host.name.clone(), host.busy_ns)).collect();
         }
-        // One that does not answer now keeps its count.
+        // A host that did not answer this time keeps its previous count.
         for host in hosts {
             if let Some(busy_ns) = self.hosts.get_mut(&host.name) {
                 *busy_ns = host.busy_ns;
             }
         }
-        // Memory is free again once its process is gone.
+        // Processes that have ended use no memory.
         self.seen.values_mut().for_each(|times| times.resident_bytes = 0);
         self.seen.extend(processes.iter().map(|&one| ((one.replica, one.process), one)));
         let sum = |of: fn(&ProcessUse) -> u64| Some(self.seen.values().map(of).sum());
@@ -53,12 +54,12 @@ impl Servers {
         reading.thread_cpu_ns.splice(0..0, all);
     }
 
-    /// Whether the cluster has any.
+    /// Returns whether the cluster has separate processes.
     pub(super) fn are_known(&self) -> bool {
         self.replicas > 0
     }
 
-    /// Names of the replicas and hosts, whose CPU times stand before those of threads.
+    /// Returns the names of the replicas and hosts, whose CPU times precede those of the threads.
     pub(super) fn names(&self) -> impl Iterator<Item = String> {
         let hosts = self.hosts.keys().map(|name| format!("{HOST}{name}"));
         (0..self.replicas).map(|index| format!("node {index}")).chain(hosts)
@@ -70,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_processes_elsewhere_nothing_is_known() {
+    fn usage_of_external_processes_is_unknown() {
         let mut own =
             SystemReading { rss_bytes: Some(5), process_cpu_ns: Some(7), ..SystemReading::default() };
         let elsewhere =
@@ -80,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_process_took_stays_when_it_has_ended_and_its_memory_does_not() {
+    fn ended_process_keeps_its_cpu_time_but_not_its_memory() {
         let mut servers = Servers::default();
         let mut own = SystemReading { rss_bytes: Some(5), ..SystemReading::default() };
         servers.read(&[], &[], &mut own);

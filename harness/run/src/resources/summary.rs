@@ -1,4 +1,4 @@
-//! From samples to the numbers of a phase.
+//! Computes a phase's resource metrics from its samples.
 
 use std::collections::BTreeSet;
 
@@ -9,24 +9,23 @@ use consensus_bench_stats::{Estimate, bootstrap_interval, theil_sen};
 use super::servers::HOST;
 use super::{CLUSTER_THREAD, GENERATOR_THREAD, SAMPLER_THREAD};
 
-/// Samples next to each other are alike: a queue or a full page cache lasts longer than one. So they
-/// are put together into this many stretches of time, which are the blocks of every interval, as the
-/// intervals of a phase are for what clients see.
+/// The number of blocks into which samples are grouped for confidence intervals. Adjacent samples are correlated,
+/// because a queue or a full page cache outlasts one sample. The blocks play the role that a phase's intervals play for
+/// client metrics.
 const BLOCKS: usize = 12;
-/// A stretch holds at least this many samples; fewer samples make fewer stretches.
+/// The minimum number of samples per block. Fewer samples give fewer blocks.
 const SHORTEST_BLOCK: usize = 2;
 const RESAMPLES: usize = 200;
 
-/// The samples that lie within a stretch of time, given in seconds on the samples' own clock.
+/// Returns the samples that lie within a period, given in seconds on the samples' clock.
 pub fn within(samples: &[ResourceSample], from_s: f64, until_s: f64) -> &[ResourceSample] {
     let start = samples.partition_point(|sample| sample.at_s - sample.interval_s < from_s);
     let end = samples.partition_point(|sample| sample.at_s <= until_s);
     samples.get(start..end).unwrap_or_default()
 }
 
-/// The numbers of a phase from its samples: rates and shares as means over time with bootstrap
-/// intervals over stretches of it, levels as their highest sample. What the system does not report is
-/// left out.
+/// Returns a phase's resource metrics. Rates and shares are time-weighted means with bootstrap intervals over blocks,
+/// and levels are the highest sample. Values that the system does not report are omitted.
 pub fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Metric> {
     let phase = Phase { samples, seed };
     let thread = |name: &'static str| move |sample: &ResourceSample| sample.cpu_threads.get(name).copied();
@@ -58,24 +57,23 @@ pub fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Metric> {
         let busy = |sample: &ResourceSample| sample.cpu_threads.get(name).copied();
         Some(phase.mean(&Part::Host(host.into()).name_of("busy_cores"), busy))
     }));
-    // It is itself a mean over a minute, so its samples are not a basis for an interval.
+    // The load average is already a one-minute mean, so its samples cannot give a confidence interval.
     let load = phase.mean("load_average", |sample| sample.load_average_1m);
     metrics.push(load.map(|load| Metric { lower: None, upper: None, ..load }));
     metrics.into_iter().flatten().collect()
 }
 
-/// How fast memory grew.
+/// The growth rate of memory.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct MemoryGrowth {
-    /// The level that grew: the heap where it is counted, resident memory elsewhere.
+    /// The measured level: the heap if it is counted, and resident memory otherwise.
     pub of: MemoryLevel,
-    /// Bytes per second, with the 95 % interval.
+    /// The growth in bytes per second, with its 95 % interval.
     pub bytes_per_s: Estimate,
 }
 
-/// How fast memory grew: the Theil–Sen slope through the means of stretches of time. Logs that a
-/// protocol keeps in memory are in it, and what the harness keeps to check them. None with fewer than
-/// two stretches.
+/// Returns the growth rate of memory as the Theil–Sen slope through the block means, or `None` with fewer than two
+/// blocks. It includes a protocol's in-memory logs and the data that the harness keeps to check them.
 pub fn memory_growth(samples: &[ResourceSample]) -> Option<MemoryGrowth> {
     let slope = |level: fn(&ResourceSample) -> Option<u64>| -> Option<Estimate> {
         let points: Option<Vec<(f64, f64)>> = blocks(samples).map(|block| mean_point(block, level)).collect();
@@ -91,7 +89,7 @@ pub fn memory_growth(samples: &[ResourceSample]) -> Option<MemoryGrowth> {
     }
 }
 
-/// Mean time and mean level of a stretch; none when a sample does not know the level.
+/// Returns the mean time and mean level of a block, or `None` if a sample lacks the level.
 fn mean_point(block: &[ResourceSample], level: fn(&ResourceSample) -> Option<u64>) -> Option<(f64, f64)> {
     let mut sum = (0.0, 0.0);
     for sample in block {
@@ -101,7 +99,7 @@ fn mean_point(block: &[ResourceSample], level: fn(&ResourceSample) -> Option<u64
     Some((sum.0 / count, sum.1 / count))
 }
 
-/// Samples by stretches of time.
+/// Splits samples into blocks.
 fn blocks(samples: &[ResourceSample]) -> impl Iterator<Item = &[ResourceSample]> {
     samples.chunks(samples.len().div_ceil(BLOCKS).max(SHORTEST_BLOCK))
 }
@@ -112,9 +110,9 @@ struct Phase<'a> {
 }
 
 impl Phase<'_> {
-    /// The mean over time; none when no sample knows it.
+    /// Returns the time-weighted mean, or `None` if no sample has the value.
     fn mean(&self, name: &str, of: impl Fn(&ResourceSample) -> Option<f64>) -> Option<Metric> {
-        // Of each stretch: the sum over its time, and that time.
+        // Each block's time-weighted sum and its duration.
         let parts: Vec<(f64, f64)> = blocks(self.samples)
             .map(|block| {
                 block.iter().fold((0.0, 0.0), |sum, sample| match of(sample) {
@@ -146,7 +144,7 @@ impl Phase<'_> {
     }
 }
 
-/// None when the value is not a number.
+/// Returns the metric, or `None` if the value is not finite.
 fn metric(name: &str, value: f64, bounds: Option<(f64, f64)>, n: usize) -> Option<Metric> {
     value.is_finite().then(|| Metric::measured(name, value, bounds, n as u64))
 }
@@ -179,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stretch_of_time_holds_the_samples_that_lie_within_it() {
+    fn within_returns_only_fully_contained_samples() {
         let samples: Vec<_> = (0..10).map(|index| sample(index, 1.0)).collect();
         let ends = |from, until| {
             within(&samples, from, until).iter().map(|sample| sample.at_s as u32).collect::<Vec<_>>()
@@ -191,9 +189,9 @@ mod tests {
     }
 
     #[test]
-    fn means_are_over_time_and_levels_are_the_highest() {
+    fn means_are_time_weighted_and_levels_are_maxima() {
         let mut uneven = samples(60);
-        // Three times as long as the others.
+        // This sample is three times as long as the others.
         uneven.push(ResourceSample {
             at_s: 3.15,
             interval_s: 0.15,
@@ -213,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_the_system_does_not_tell_is_left_out() {
+    fn unreported_values_are_omitted() {
         let metrics = resource_metrics(&samples(60), 1);
         for name in
             ["generator_thread_cores", "heap_live_bytes_max", "io_pressure_share", "cpu_machine_share"]
@@ -228,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn the_interval_is_wider_for_neighbours_that_are_alike() {
+    fn interval_is_wider_for_correlated_samples() {
         let width = |of: fn(u32) -> bool| {
             let wave = (0..120).map(|index| ResourceSample {
                 cpu_process: Some(if of(index) { 2.0 } else { 0.0 }),
@@ -239,13 +237,13 @@ mod tests {
             assert!((cpu.value - 1.0).abs() < 1e-9);
             cpu.upper.unwrap() - cpu.lower.unwrap()
         };
-        // The same values: one after the other, and half a minute of each.
+        // The same values, first alternating and then in runs of 30 samples.
         assert!(width(|index| index % 2 == 0) < 0.01);
         assert!(width(|index| index % 60 < 30) > 0.5);
     }
 
     #[test]
-    fn growth_is_of_the_heap_where_it_is_known_and_of_resident_memory_elsewhere() {
+    fn growth_uses_the_heap_or_falls_back_to_resident_memory() {
         let mut samples = samples(60);
         for (index, sample) in samples.iter_mut().enumerate() {
             sample.rss_bytes = Some(1_000_000);

@@ -1,5 +1,5 @@
-//! A measured block: a short stretch of load on a warm cluster, with its wall time, CPU time and run delay. The gate, trials,
-//! sweeps, calibration, validation and profiles all measure with it, so they count the same work.
+//! A measured block: a short period of load on a warm cluster, with its wall time, CPU time and run delay. The gate,
+//! trials, sweeps, calibration, validation and profiles all measure in blocks, so they count the same work.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -17,29 +17,29 @@ use super::{ClosedStage, Pair, RunError, complete};
 /// A round may take this long before the cluster counts as hung.
 pub const ROUND_LIMIT: Duration = Duration::from_secs(60);
 
-/// The rounds of a closed loop that make a block.
+/// The size of a block, in rounds of a closed loop.
 #[derive(Clone, Copy, Debug)]
 pub struct BlockShape {
-    /// Clients, each with one request in flight.
+    /// The number of clients, each with one request in flight.
     pub clients: usize,
-    /// Commands of each round.
+    /// The number of commands in each round.
     pub commands: u64,
-    /// Rounds, which are timed apart.
+    /// The number of rounds, which are timed separately.
     pub rounds: usize,
     /// Whether each command is timed too, which costs two readings of the clock.
     pub with_latencies: bool,
-    /// How long a round may take.
+    /// The time limit for a round.
     pub limit: Duration,
 }
 
 impl BlockShape {
-    /// One round without latencies.
+    /// Returns a shape of one round without latencies.
     pub fn round(clients: usize, commands: u64) -> BlockShape {
         BlockShape { clients, commands, rounds: 1, with_latencies: false, limit: ROUND_LIMIT }
     }
 
-    /// The same with as many commands as take about `length`, judged by running this shape once. Each client gets at least
-    /// `fewest_each`.
+    /// Runs one round of this shape, and returns a shape whose rounds take about `length`. Each client gets at least
+    /// `fewest_each` commands.
     pub fn sized_to(
         self,
         closed: &ClosedStage,
@@ -52,47 +52,47 @@ impl BlockShape {
     }
 }
 
-/// What a block of a closed loop took.
+/// The measurements of one block of a closed loop.
 #[derive(Clone, Debug)]
 pub struct MeasuredBlock {
-    /// In the order in which they ran.
+    /// The rounds, in the order in which they ran.
     pub rounds: Vec<MeasuredRound>,
-    /// How long each command took, in nanoseconds, ascending; empty unless the shape asked for it.
+    /// The latency of each command in nanoseconds, ascending. It is empty unless the shape requested latencies.
     pub latencies_ns: Vec<u64>,
-    /// Share of the time in which a thread of this process was ready to run and had no core; none where the system does not
-    /// report it, and for a replica program.
+    /// The share of the time in which a runnable thread of this process had no core. It is `None` for a replica
+    /// program, or if the system does not report it.
     pub run_delay: Option<f64>,
     /// Whether the CPU time is that of other processes, which is counted in hundredths of a second.
     pub is_of_processes: bool,
 }
 
-/// What one round took.
+/// The measurements of one round.
 #[derive(Clone, Copy, Debug)]
 pub struct MeasuredRound {
-    /// Commands that were acknowledged.
+    /// The number of acknowledged commands.
     pub commits: u64,
-    /// Wall time.
+    /// The wall time.
     pub took: Duration,
-    /// CPU time of the replicas: of their replay or their processes if they have any, and otherwise of all threads but the waiting one.
-    /// None where the system does not report it, or the replicas are out of sight.
+    /// The replicas' CPU time: of their replay or their processes if they have any, and otherwise of all threads except
+    /// the waiting thread. It is `None` if the system does not report it or the replicas cannot be observed.
     pub cpu_ns: Option<u64>,
 }
 
 impl MeasuredRound {
-    /// Commits per second.
+    /// Returns the commits per second.
     pub fn per_s(&self) -> f64 {
         per_s(self.commits, self.took)
     }
 }
 
 impl MeasuredBlock {
-    /// Commits per second: the median over the rounds.
+    /// Returns the median of the rounds' commits per second.
     pub fn throughput_per_s(&self) -> f64 {
         median(&mut self.rounds.iter().map(MeasuredRound::per_s).collect::<Vec<_>>()).unwrap_or_default()
     }
 
-    /// CPU time per commit, in nanoseconds: the median over the rounds, or that of all together where the clock is too
-    /// coarse for one. None if it is unknown, or too little to be counted.
+    /// Returns the CPU time per commit in nanoseconds: the median over the rounds, or the mean of all rounds if the
+    /// clock is too coarse for a single round. Returns `None` if the time is unknown or too small to measure.
     pub fn cpu_ns_per_commit(&self) -> Option<f64> {
         let of = |rounds: &[MeasuredRound]| {
             let spent: u64 = rounds.iter().map(|round| round.cpu_ns).sum::<Option<u64>>()?;
@@ -106,14 +106,14 @@ impl MeasuredBlock {
     }
 }
 
-/// Launches a cluster with its closed loop, and waits for its first commit, and so for a leader.
+/// Launches a cluster with its closed loop and waits for the first commit, which implies a leader.
 pub fn launch_serving(pair: &Pair, scenario: &Scenario, folder: &Path) -> Result<ClosedStage, RunError> {
     let closed = ClosedStage::launch(pair, scenario, folder)?;
     closed.round(1, 1, pair.limits.start)?;
     Ok(closed)
 }
 
-/// Measures a block of a closed loop. Its numbers count only after [`require_safe`].
+/// Measures a block of a closed loop. Its numbers are valid only after [`require_safe`].
 pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<MeasuredBlock, RunError> {
     let BlockShape { clients, commands, limit, .. } = shape;
     let (mut rounds, mut latencies_ns, mut is_of_processes) = (Vec::new(), Vec::new(), false);
@@ -125,7 +125,8 @@ pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<Measure
             false => (closed.round(clients, commands, limit)?, Vec::new()),
         };
         let cpu_ns = CpuReading::of(closed).since(&before);
-        // The thread of a replica program also waits for its own child, so its run delay says nothing about other work.
+        // A replica program's thread also waits for its own child process, so its run delay does not indicate other
+        // load.
         waited_before = waited_before.filter(|_| !matches!(before, CpuReading::Replayed(_)));
         is_of_processes |= matches!(before, CpuReading::Processes(_));
         rounds.push(MeasuredRound { commits: commands, took, cpu_ns });
@@ -138,7 +139,7 @@ pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<Measure
     Ok(MeasuredBlock { rounds, latencies_ns, run_delay, is_of_processes })
 }
 
-/// Measures a block of an open loop on a fresh cluster, by the run that any scenario gets, which checks its safety too.
+/// Measures a block of an open loop on a fresh cluster. It runs like any scenario, including the safety check.
 pub fn measure_open(
     pair: &Pair,
     rate_per_s: f64,
@@ -155,7 +156,7 @@ pub fn measure_open(
     };
     let mut scenario = Scenario {
         phases: vec![phase(PhaseKind::WarmUp, warm_up), phase(PhaseKind::Steady, length)],
-        // They are for runs whose results are kept.
+        // Hooks run only for runs whose results are kept.
         hooks: Hooks::default(),
         ..pair.scenario.clone()
     };
@@ -172,7 +173,7 @@ fn per_s(commits: u64, took: Duration) -> f64 {
     commits as f64 / took.as_secs_f64().max(f64::MIN_POSITIVE)
 }
 
-/// The CPU time that replicas have taken so far, wherever they run.
+/// The CPU time that the replicas have used so far, wherever they run.
 enum CpuReading {
     Threads(Option<CpuTimes>),
     Processes(Vec<ProcessUse>),
@@ -200,7 +201,7 @@ impl CpuReading {
                 Some(((*now)? - (*before)?).others_ns())
             }
             (CpuReading::Replayed(now), CpuReading::Replayed(before)) => now.checked_sub(*before),
-            // A host that did not answer leaves its processes out, and process 0 is one that nobody can look at.
+            // A host that did not answer omits its processes, and process 0 denotes a process that cannot be observed.
             (CpuReading::Processes(now), CpuReading::Processes(before))
                 if now.len() == before.len() && now.iter().all(|one| one.process != 0) =>
             {
@@ -230,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn the_time_of_processes_is_their_sum_or_unknown() {
+    fn cpu_time_of_processes_is_their_sum_or_unknown() {
         let before = processes(&[(7, 10), (8, 20)]);
         assert_eq!(processes(&[(7, 40), (8, 30)]).since(&before), Some(40));
         assert_eq!(processes(&[(7, 90)]).since(&before), None, "a host did not answer");
@@ -239,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn a_coarse_clock_is_summed_over_rounds_and_a_fine_one_gives_their_median() {
+    fn cpu_cost_uses_the_mean_if_coarse_and_otherwise_the_median() {
         let cost = |cpu_ns: [Option<u64>; 3], is_of_processes| {
             let round = |cpu_ns| MeasuredRound { commits: 10, took: Duration::from_secs(1), cpu_ns };
             let rounds = cpu_ns.map(round).to_vec();

@@ -10,20 +10,21 @@ use protocol_core::Cluster;
 
 use crate::resources::{CLUSTER_THREAD, GENERATOR_THREAD};
 
-/// Returns the share of the time for which a cluster may wait for its core. The kernel's threads that write its log look like
-/// other programs, and take some percent.
+/// Returns the largest acceptable share of time in which a cluster waits for its core. The kernel threads that write
+/// its log look like other programs, and take a few per cent.
 pub(super) fn most_waited(scenario: &Scenario) -> f64 {
     const WITH_LOG: f64 = 0.12;
     if scenario.storage == StorageConfig::Wal { WITH_LOG } else { RUN_DELAY_AT_MOST }
 }
 
-/// A reading of the threads' times. The kernel forgets a thread that has ended, so both readings need the cluster to be running.
+/// A reading of the threads' times. The kernel forgets a thread that has ended, so the cluster must be running at both
+/// readings of a measurement.
 pub struct CoreUse {
     pub(super) cpu: Option<CpuTimes>,
     at: Instant,
     /// The time for which the cluster's thread was ready and had no core.
     run_delay_ns: u64,
-    /// The CPU time of the threads that share its cores, such as those of logs.
+    /// The CPU time of the threads that share the cluster's cores, such as the log threads.
     neighbours_ns: u64,
 }
 
@@ -34,7 +35,7 @@ impl CoreUse {
         let (mut run_delay_ns, mut neighbours_ns) = (0, 0);
         for thread in threads.read(None) {
             match thread.name.as_str() {
-                // Where the replicas are other processes, the clients on this thread wait for them too.
+                // If the replicas are other processes, this thread's clients also compete with them for cores.
                 CLUSTER_THREAD if processes.is_empty() => run_delay_ns += thread.run_delay_ns,
                 CLUSTER_THREAD | GENERATOR_THREAD => {}
                 _ => neighbours_ns += thread.cpu_ns,
@@ -50,13 +51,13 @@ impl CoreUse {
         waited_ns.saturating_sub(self.neighbours_ns.saturating_sub(before.neighbours_ns))
     }
 
-    /// Returns the same as a share of the time between the readings.
+    /// Returns that waiting time as a share of the time between the readings.
     pub fn share_waited_since(&self, before: &CoreUse) -> f64 {
         self.waited_since(before) as f64 / (self.at - before.at).as_nanos().max(1) as f64
     }
 
-    /// Returns the reason to mark a row whose measurements waited for these shares of their time, or `None` if they mostly had
-    /// their core.
+    /// Returns the reason to mark a row as disturbed, or `None` if the mean of its measurements' waiting `shares` is
+    /// acceptable.
     pub fn disturbance(shares: &[f64], scenario: &Scenario) -> Option<String> {
         let mean = shares.iter().sum::<f64>() / shares.len().max(1) as f64;
         (mean > most_waited(scenario)).then(|| {
@@ -70,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_row_is_marked_when_its_measurements_waited_for_more_than_a_fiftieth() {
+    fn row_is_disturbed_above_two_percent_waiting_time() {
         let in_memory = Scenario::named("row");
         assert_eq!(CoreUse::disturbance(&[], &in_memory), None);
         assert_eq!(CoreUse::disturbance(&[0.0, 0.03], &in_memory), None);

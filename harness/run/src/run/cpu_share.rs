@@ -1,10 +1,10 @@
-//! How much of its machine a cluster uses. The machine's own counters include every other program.
+//! The share of its machine that a cluster uses. The machine's own counters would include every other program.
 
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::{Metric, ScenarioResult};
 
-/// The CPU time of all replicas as a share of their hosts' cores, or of `cores_here` if they run on this machine. None
-/// unless resources were sampled.
+/// Returns the CPU time of all replicas as a share of their hosts' cores, or of `cores_here` if they run on this
+/// machine. Returns `None` unless resources were sampled.
 pub(super) fn cluster_cpu_share(result: &ScenarioResult, cores_here: usize) -> Option<Metric> {
     result.resources.as_ref()?;
     let (cpu, rate) = (result.metric("cpu_ns_per_commit")?, result.metric("throughput_per_s")?);

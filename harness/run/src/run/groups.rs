@@ -1,4 +1,5 @@
-//! Many groups in one process, of which one has work: what an idle one takes, and whose commands wait.
+//! Runs many groups in one process, of which one is busy. It measures the cost of an idle group, and the latencies of
+//! the busy and the idle groups.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -22,25 +23,25 @@ use crate::place::is_server;
 use crate::resources::{HeapCounts, resident_bytes_in_use};
 use crate::safety::{Claims, settle_and_check};
 
-/// How long all groups are watched while none has work.
+/// The time for which all groups are measured while idle.
 pub(super) const IDLE: Duration = Duration::from_secs(2);
-/// The group that works gets more commands until it has had so many, or for so long.
+/// The busy group receives commands until it has had `COMMANDS` of them, or for the time `BUSY`.
 const COMMANDS: usize = 20_000;
 const BUSY: Duration = Duration::from_secs(2);
-/// Idle groups that get a command meanwhile, one after the other.
+/// The number of idle groups that each get a command meanwhile, one after the other.
 const ASKED: usize = 200;
-/// Groups that show what the others will take.
+/// The number of groups from which the memory of all groups is estimated.
 const FIRST: usize = 20;
-/// Share of the free memory that groups may take.
+/// The share of the free memory that the groups may use.
 const MOST_OF_MEMORY: f64 = 0.7;
-/// Groups that show how much CPU time the others will take while they idle, and that are launched in one step.
+/// The number of groups that are launched in one step, and from which the idle CPU time of all groups is estimated.
 const STEP: usize = 1_000;
-/// Share of their thread that idle groups may take. Beyond it their heartbeats crowd out all commands.
+/// The share of their thread that idle groups may use. Above it, their heartbeats leave no time for commands.
 const MOST_OF_THREAD: f64 = 0.9;
-/// For each step of all groups together.
+/// The time limit for each step, for all groups together.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// Why a pair can't run in groups; none when it can.
+/// Returns the reason why a pair cannot run in groups, or `None` if it can.
 pub(super) fn refusal(pair: &Pair) -> Option<&'static str> {
     let scenario = &pair.scenario;
     let is_plain = scenario.network == NetworkConfig::default() && scenario.storage == StorageConfig::Memory;
@@ -51,19 +52,19 @@ pub(super) fn refusal(pair: &Pair) -> Option<&'static str> {
     (is_server(&*pair.protocol) || !is_plain).then_some(why)
 }
 
-/// The memory that so many groups take, as a few of them show; an error where they don't fit this machine.
+/// Estimates the memory of `count` groups from a few groups. Returns an error if they do not fit this machine.
 pub(super) fn memory_of(pair: &Pair, count: u64) -> Result<f64, String> {
     if count <= FIRST as u64 {
         return Ok(0.0);
     }
-    // A protocol that does not start fails in the run, which says why.
+    // A protocol that does not start fails again in the run, which reports the reason.
     let Ok(sample) = Groups::launch(pair).and_then(|mut groups| groups.sample(count as usize)) else {
         return Ok(0.0);
     };
     sample.misfit.map_or(Ok(sample.memory_bytes), Err)
 }
 
-/// Measures each number of groups. Of a number that does not fit this machine only the needs of one group are known.
+/// Measures each number of groups. If a number does not fit this machine, only the needs of one group are reported.
 pub(super) fn run(
     pair: &Pair,
     counts: &[u64],
@@ -100,24 +101,24 @@ struct Groups<'a> {
     clusters: Vec<Arc<dyn Cluster>>,
     loops: Vec<Arc<ClosedLoop>>,
     host: Host,
-    /// The live heap with the first group, which also pays for what all share.
+    /// The live heap with only the first group, which includes everything that the groups share.
     heap_of_first: Option<f64>,
-    /// Resident memory at the same time.
+    /// The resident memory at the same time.
     resident_of_first: Option<f64>,
 }
 
-/// What a few groups show of many.
+/// An estimate for many groups, made from a few.
 struct Sample {
-    /// Of one group.
+    /// The metrics of one group.
     metrics: Vec<Metric>,
-    /// Of all.
+    /// The memory of all groups.
     memory_bytes: f64,
-    /// Why they don't fit this machine.
+    /// The reason why the groups do not fit this machine, if they do not.
     misfit: Option<String>,
 }
 
 impl<'a> Groups<'a> {
-    /// The first one.
+    /// Launches the first group.
     fn launch(pair: &'a Pair) -> Result<Self, RunError> {
         let spec = pair.launch_spec(&pair.scenario, Path::new(""))?;
         let host = Host::launch(pair.protocol.clone(), spec, pair.limits.start)?;
@@ -135,7 +136,7 @@ impl<'a> Groups<'a> {
         Ok(groups)
     }
 
-    /// Launches further ones, and has each commit a command.
+    /// Launches further groups up to `count`, and commits one command in each.
     fn grow_to(&mut self, count: usize) -> Result<(), RunError> {
         let Groups { pair, clusters, loops, host, .. } = self;
         let (protocol, spec) = (pair.protocol.clone(), pair.launch_spec(&pair.scenario, Path::new(""))?);
@@ -157,11 +158,11 @@ impl<'a> Groups<'a> {
         Ok(())
     }
 
-    /// What each group but the first has reserved on the heap, and what it added to resident memory.
+    /// Returns the heap and resident memory per group, excluding the first group.
     fn memory_of_each(&self) -> [Option<Metric>; 2] {
         let further = self.loops.len() as u64 - 1;
         let each = |name: &str, now: Option<f64>, of_first: Option<f64>| {
-            // The kernel counts pages, so a few small groups may not show.
+            // The kernel counts whole pages, so a few small groups may add nothing.
             let added = Some(now? - of_first?).filter(|&added| further > 0 && added > 0.0)?;
             Some(Metric::measured(name, added / further as f64, None, further))
         };
@@ -176,7 +177,7 @@ impl<'a> Groups<'a> {
         Some(Metric::measured("idle_cpu_ns_per_group_and_s", ns, None, 1))
     }
 
-    /// Launches as many groups as show whether `count` fit.
+    /// Launches enough groups to estimate whether `count` groups fit.
     fn sample(&mut self, count: usize) -> Result<Sample, RunError> {
         let [room, reservable] =
             [free_memory_bytes(), reservable_memory_bytes()].map(|bytes| bytes as f64 * MOST_OF_MEMORY);
@@ -232,7 +233,7 @@ impl<'a> Groups<'a> {
             let is_first = Arc::ptr_eq(&cluster, self.host.cluster());
             let check = async move {
                 let checked = settle_and_check(cluster.clone(), claims, limits.settle).await;
-                // The host stops its own.
+                // The host stops its own cluster.
                 if !is_first {
                     cluster.stop().await;
                 }
@@ -256,7 +257,7 @@ fn resident_bytes() -> Option<f64> {
     resident_bytes_in_use().map(|bytes| bytes as f64)
 }
 
-/// Cores that this process takes while it is left alone.
+/// Measures how many cores this process uses while it is idle.
 fn idle_share() -> Option<f64> {
     let (started, before) = (Instant::now(), CpuTimes::now()?);
     std::thread::sleep(IDLE);
@@ -264,7 +265,7 @@ fn idle_share() -> Option<f64> {
     Some(spent.process_ns as f64 / started.elapsed().as_nanos() as f64)
 }
 
-/// A command to each group; how long they took.
+/// Sends one command to each group in turn, and returns the latencies.
 async fn one_by_one(loops: Vec<Arc<ClosedLoop>>) -> Result<Vec<Duration>, ClosedLoopError> {
     let mut took = Vec::with_capacity(loops.len());
     for clients in loops {
@@ -273,7 +274,8 @@ async fn one_by_one(loops: Vec<Arc<ClosedLoop>>) -> Result<Vec<Duration>, Closed
     Ok(took)
 }
 
-/// Has the first group work, and asks some of the others meanwhile; how long the commands of both took.
+/// Loads the first group while sending commands to some of the others. Returns the latencies of the busy group and of
+/// the idle groups.
 async fn work(
     loops: Vec<Arc<ClosedLoop>>,
     clients: usize,
@@ -282,7 +284,7 @@ async fn work(
     let busy = async {
         let (started, mut took) = (Instant::now(), Vec::new());
         while took.len() < COMMANDS && started.elapsed() < BUSY {
-            // Twice as many each time, so that a slow protocol ends as soon as a fast one.
+            // The rounds double in size, so that a slow protocol ends as soon as a fast protocol.
             took.extend(loops[0].timed_round(clients, took.len().max(clients) as u64, LONGEST).await?.1);
         }
         Ok(took)
@@ -290,7 +292,7 @@ async fn work(
     tokio::try_join!(busy, one_by_one(others))
 }
 
-/// The median and the 99th percentile.
+/// Returns the median and the 99th percentile.
 fn percentiles(whose: &str, times: &[Duration]) -> Vec<Metric> {
     let mut times: Vec<u64> = times.iter().map(|time| time.as_nanos() as u64).collect();
     times.sort_unstable();

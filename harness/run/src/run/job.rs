@@ -1,4 +1,4 @@
-//! A job runs, or it is refused before the start.
+//! Runs a job, or refuses it before it starts.
 
 use std::any::Any;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -29,8 +29,8 @@ use crate::pair::Job;
 use crate::place::{is_program, is_server, runs_already};
 
 impl Job {
-    /// Runs it; histograms and logs go to `folder`. Whatever fails, a panic of the adapter included, is in the outcome,
-    /// and the cluster is stopped in every case.
+    /// Runs the job, writing histograms and logs to `folder`. Every failure, including a panic of the adapter, is
+    /// reported in the outcome, and the cluster is always stopped.
     pub fn run(&self, folder: &Path, progress: &Progress) -> Row {
         match self.work.is_virtual() {
             true => isolated(&*self.pair.protocol, || self.run_on_this_thread(folder, progress)),
@@ -58,17 +58,18 @@ impl Job {
         })
     }
 
-    /// The same with threads that sleep between requests, as in [`Pair::run`].
+    /// Runs the job with threads that sleep between requests, as in [`Pair::run`].
     pub fn run_sleeping(&self, folder: &Path, progress: &Progress) -> Row {
         Job { may_spin: false, ..self.clone() }.run(folder, progress)
     }
 
-    /// The same for phases of load that take turns with others.
+    /// Runs the job's load phases, taking turns with other loads.
     pub fn run_in_turns(&self, folder: &Path, turns: Box<dyn Turns + Send>, progress: &Progress) -> Row {
         self.guarded(folder, |result, _| Phases { job: self, folder, progress }.run(Some(turns), result))
     }
 
-    /// The same, where `live` runs the simulated lives of a long life. Its second argument is a slice to profile.
+    /// Runs the job, using `live` to run the simulated lives of a long life. The second argument of `live` is the slice
+    /// to profile.
     pub fn run_lives(
         &self,
         folder: &Path,
@@ -79,7 +80,7 @@ impl Job {
         self.guarded(folder, |result, record| life::run(self, span, folder, progress, live, (result, record)))
     }
 
-    /// Returns whether it is a long life that runs in virtual time, as that of a library in this process does.
+    /// Returns whether the job is a long life that runs in virtual time, as it does for a library in this process.
     pub fn has_simulated_life(&self) -> bool {
         let protocol = &*self.pair.protocol;
         let smallest = SimulationSpec::uniform(protocol.descriptor().size_for(3), Duration::ZERO, 1);
@@ -93,20 +94,21 @@ impl Job {
             && !catch_unwind(AssertUnwindSafe(is_refused)).unwrap_or(false)
     }
 
-    /// Whether replicas and generator are threads of this process.
+    /// Returns whether the replicas and the generator are threads of this process.
     pub(crate) fn is_in_this_process(&self) -> bool {
         let is_library = !is_server(&*self.pair.protocol) && !is_program(&*self.pair.protocol);
         is_library && self.placement.place.is_none() && self.placement.generators.is_none()
     }
 
-    /// Its episodes; none for work without events.
+    /// Returns the job's episodes. The list is empty for work without events.
     pub fn episodes(&self) -> Vec<Episode> {
         self.work.episodes(&self.pair.scenario)
     }
 
-    /// Why it can't run, or why its numbers would say nothing; none when it runs.
+    /// Returns the reason why this job is refused, or `None` if it can run. A job is also refused if its numbers would
+    /// be meaningless.
     pub fn refusal(&self) -> Option<String> {
-        // An adapter that fails or panics when it is asked does so again in the run, which reports it.
+        // An adapter that fails or panics here does so again in the run, which reports it.
         match catch_unwind(AssertUnwindSafe(|| self.find_refusal())) {
             Ok(Err(RunError::Settings(error @ LaunchError::NotSimulated { .. }))) => Some(error.to_string()),
             Ok(Ok(why)) => why,
@@ -155,7 +157,7 @@ impl Job {
         } else if self.placement.place.is_none() && !is_server(&*self.pair.protocol) {
             Some("several generators need replicas in processes of their own: add `--place processes`")
         } else if self.pair.scenario.phases.is_empty() {
-            // Only the load of phases has generators.
+            // Only loads with phases use generators.
             None
         } else {
             let why = "several generators can't send reads, because checking reads needs a single clock: remove the reads";
@@ -163,7 +165,7 @@ impl Job {
         })
     }
 
-    /// One episode that runs is enough; the results name the others.
+    /// Refuses the job if none of its episodes can run. Otherwise the results name the episodes that did not run.
     fn events_refusal(&self) -> Result<Option<String>, RunError> {
         let (mut first, mut runs) = (None, false);
         for episode in self.episodes() {
@@ -181,14 +183,14 @@ impl Job {
         Ok(first.filter(|_| !runs))
     }
 
-    /// The result before anything ran.
+    /// Returns the empty result from which a run starts.
     pub fn blank(&self) -> ScenarioResult {
         let Pair { protocol, settings, scenario, .. } = &self.pair;
         let quorums = ClusterQuorums::of(&protocol.descriptor(), settings, self.work.sizes(scenario));
         ScenarioResult { quorums, ..self.pair.blank() }
     }
 
-    /// A result of this job as a row, without a record of events.
+    /// Wraps a result of this job in a row, without a record of events.
     pub fn row(&self, result: ScenarioResult) -> Row {
         Row {
             result,
@@ -200,7 +202,7 @@ impl Job {
         }
     }
 
-    /// The result for a program that asks for the run although it is refused.
+    /// Returns the result for a caller that runs the job although it is refused.
     fn refused(&self, why: String) -> ScenarioResult {
         let not_run = |episode: Episode| FaultResult {
             not_measured: Some(why.clone()),
@@ -229,7 +231,7 @@ impl Job {
         let has_panicked = measured.is_err();
         match measured {
             Ok(Ok(())) => {}
-            // What was cut off has not failed.
+            // An interrupted run has not failed.
             Ok(Err(_)) if interrupt::requested() => result.outcome = Outcome::Interrupted,
             Ok(Err(RunError::Settings(error @ LaunchError::NotSimulated { .. }))) => {
                 return self.row(self.refused(error.to_string()));
@@ -240,7 +242,7 @@ impl Job {
             }
             Err(panic) => match Stopped::of(&*panic) {
                 Some(Stopped::Interrupted) => result.outcome = Outcome::Interrupted,
-                // Its meaning is known where the limit was set.
+                // The code that set the time limit handles this.
                 Some(Stopped::OutOfTime) => resume_unwind(panic),
                 None => result.outcome = Outcome::Failed { reason: panic_message(&*panic) },
             },
@@ -257,7 +259,7 @@ impl Job {
         }
         result.disturbed.extend(self.free_flushes(folder));
         let is_real = result.outcome == Outcome::Completed && !self.work.is_virtual();
-        // Outages stand beside the election time-out, in both clocks and whatever became of other faults.
+        // Outages are shown beside the election timeout, in real and virtual time, and even if other faults failed.
         if is_real || result.faults.iter().any(|fault| !fault.metrics.is_empty()) {
             result.metrics.extend(self.pair.own_election_window());
         }
@@ -273,7 +275,7 @@ impl Job {
         Row { record, served_nothing, ..self.row(result) }
     }
 
-    /// Nobody counts the bytes in a server's log, and its flushes are counted only on request.
+    /// Removes metrics that are not measured for servers. Log bytes are never counted, and flushes only on request.
     fn drop_uncounted(&self, result: &mut ScenarioResult) {
         let counts_flushes = self.pair.settings.get(COUNT_FLUSHES.name).is_some_and(|flag| *flag != 0.0);
         let is_counted = |metric: &Metric| match metric.name.as_str() {
@@ -285,7 +287,8 @@ impl Job {
         result.phases.iter_mut().for_each(|phase| phase.metrics.retain(is_counted));
     }
 
-    /// A server's launch includes its first election, so one that fails there has served nothing either.
+    /// Returns whether an error means that the cluster served nothing. A server's launch includes its first election,
+    /// so a failed launch counts too.
     fn served_nothing(&self, error: &RunError) -> bool {
         match error {
             RunError::NoFirstCommit(_) | RunError::NotServed(_) | RunError::Stalled(_) => true,
@@ -294,7 +297,7 @@ impl Job {
         }
     }
 
-    /// What is wrong with the costs of logs that no disk keeps.
+    /// Returns a warning if the logs are on an in-memory file system, where flushes cost nothing.
     fn free_flushes(&self, folder: &Path) -> Option<String> {
         let scenario = &self.pair.scenario;
         let writes = scenario.storage == StorageConfig::Wal && !self.work.is_virtual();
@@ -305,8 +308,8 @@ impl Job {
     }
 }
 
-/// Takes back the numbers of a run that was unsafe or did not finish. Each fault had its own cluster, though, with its own
-/// check: what was measured of one says nothing less because another one failed.
+/// Removes the numbers of a run that was unsafe or did not finish. The faults keep theirs, because each had its own
+/// cluster and safety check, which another fault's failure does not invalidate.
 fn withhold_all_but_faults(result: &mut ScenarioResult) {
     let faults = std::mem::take(&mut result.faults);
     result.withhold();

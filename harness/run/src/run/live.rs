@@ -1,4 +1,4 @@
-//! A constant load on one cluster whose tunable is changed between intervals, by the caller.
+//! Runs a constant load on one cluster while the caller changes a tunable between intervals.
 
 use std::path::Path;
 use std::time::Duration;
@@ -15,18 +15,18 @@ use super::open::{OpenLoad, check_book};
 use super::{Pair, RunError, Stage, VirtualCluster, VirtualOpenLoop};
 use crate::measure::phase_metrics;
 
-/// The load, and the tunable that is changed under it.
+/// A load, and the tunable that is changed during it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct LiveLoad {
-    /// Tunable.
+    /// The name of the tunable.
     pub tunable: &'static str,
-    /// Its value in the first interval.
+    /// The tunable's value in the first interval.
     pub start: f64,
-    /// Requests per second.
+    /// The rate in requests per second.
     pub rate_per_s: f64,
-    /// Intervals.
+    /// The number of intervals.
     pub intervals: usize,
-    /// Length of one in seconds.
+    /// The length of an interval in seconds.
     pub interval_s: f64,
 }
 
@@ -46,16 +46,16 @@ pub struct LiveInterval {
 }
 
 impl LiveInterval {
-    /// Whether its 99th percentile is below a limit. Nothing that ended holds nothing.
+    /// Returns whether the 99th percentile is below `below_ns`. It is `false` if no request ended.
     pub fn holds(&self, below_ns: f64) -> bool {
         self.response_ns_p99 < below_ns
     }
 }
 
-/// Says which value comes next, after an interval.
+/// A callback that chooses the tunable's next value after an interval.
 pub type Adapt = dyn FnMut(&LiveInterval) -> f64 + Send;
 
-/// In real time.
+/// Runs the load in real time.
 pub fn live_real(
     pair: &Pair,
     load: &LiveLoad,
@@ -72,7 +72,7 @@ pub fn live_real(
             if interrupt::requested() {
                 break;
             }
-            // In one piece.
+            // A ramp without an increment makes the phase a single interval.
             let whole = Some(Ramp { increment_per_s: 0.0, interval_s: plan.interval_s });
             let phase = Phase {
                 kind: PhaseKind::Steady,
@@ -105,7 +105,7 @@ pub fn live_real(
     safe(check_book(&stage, &book)?, intervals)
 }
 
-/// In virtual time, where every interval's requests end before the next begins.
+/// Runs the load in virtual time, where each interval's requests end before the next interval begins.
 pub fn live_virtual(
     pair: &Pair,
     spec: &SimulationSpec,

@@ -1,4 +1,4 @@
-//! One protocol under one scenario: launch, load, drain, safety check, numbers, clean-up.
+//! Runs one protocol under one scenario: launch, load, drain, safety check, metrics and clean-up.
 
 pub(crate) mod block;
 pub(crate) mod core_use;
@@ -51,14 +51,14 @@ pub use crate::pair::{Limits, Pair};
 use crate::safety::Registers;
 pub use consensus_bench_data::scenario::MOST_GENERATORS;
 
-/// Why a pair did not run to its end.
+/// The reason why a pair did not run to completion.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum RunError {
-    /// The cluster did not do what it was asked.
+    /// An operation on the cluster failed.
     #[error(transparent)]
     Host(#[from] HostError),
-    /// Settings that the protocol does not have or allow.
+    /// The protocol does not have or allow the settings.
     #[error(transparent)]
     Settings(#[from] LaunchError),
     #[error("no command was acknowledged within {0:?} of the launch")]
@@ -69,64 +69,64 @@ pub enum RunError {
     /// The histograms were not written.
     #[error("histograms: {0}")]
     Histograms(#[from] LogError),
-    /// A replica gave up.
+    /// A replica stopped by itself.
     #[error("{0}")]
     ReplicaStopped(String),
-    /// The load did not end: the cluster blocks its clients.
+    /// The load did not end, because the cluster blocks its clients.
     #[error("the load did not end within {0:?}: submitting blocks")]
     LoadHung(Duration),
-    /// The cluster can't be given a fault.
+    /// The cluster does not support a fault.
     #[error(transparent)]
     Fault(#[from] FaultError),
     /// A tunable can't be changed while the cluster runs.
     #[error(transparent)]
     Live(#[from] LiveError),
-    /// Nothing was committed any more after a fault.
+    /// Nothing was committed after a fault ended.
     #[error("nothing was committed within {0:?} of the fault's end")]
     NotServed(Duration),
-    /// The cluster did not come back from a fault.
+    /// The replicas did not catch up after a fault.
     #[error("replicas did not catch up within {0:?} of the fault's end")]
     NotCaughtUp(Duration),
-    /// No one leads, and a fault was meant for the leader.
+    /// There is no leader, although a fault was meant for the leader.
     #[error("no leader within {0:?}")]
     NoLeader(Duration),
-    /// A topology can't be had.
+    /// A topology could not be loaded.
     #[error(transparent)]
     Topology(#[from] TopologyError),
-    /// In virtual time nothing was committed any more.
+    /// Commits stopped in virtual time.
     #[error("nothing was committed within {0} s of virtual time")]
     Stalled(u64),
-    /// Costs that a scenario asks for were not measured.
+    /// The costs that a scenario requests were not measured.
     #[error(transparent)]
     Calibration(#[from] CalibrationError),
-    /// A run that a measurement is made of failed.
+    /// A run that is part of a measurement failed.
     #[error("{0}")]
     Failed(String),
     /// The safety check of a measurement failed.
     #[error("SAFETY VIOLATION: {0}")]
     Unsafe(String),
-    /// There is nothing that costs could be fitted to.
+    /// There are no measurements to fit costs to.
     #[error("no costs can be fitted to the measurements: the closed loops took no CPU time")]
     NotFitted,
-    /// The system refused a file or a thread.
+    /// The system could not provide a file or a thread.
     #[error("{what} {}: {source}", path.display())]
     Io { what: &'static str, path: PathBuf, source: std::io::Error },
 }
 
 impl Pair {
-    /// Runs the pair; histograms and logs go to `folder`. Whatever fails, a panic of the adapter
-    /// included, is in the outcome, and the cluster is stopped in every case. Threads sleep between requests, as they did
-    /// when costs and noise were calibrated.
+    /// Runs the pair, writing histograms and logs to `folder`. Every failure, including a panic of the adapter, is
+    /// reported in the outcome, and the cluster is always stopped. Threads sleep between requests, as they did when
+    /// costs and noise were calibrated.
     pub fn run(&self, folder: &Path, progress: &Progress) -> ScenarioResult {
         Job::from(self.clone()).run_sleeping(folder, progress).result
     }
 
-    /// The same for phases of load that take turns with others.
+    /// Runs the pair's load phases, taking turns with other loads.
     pub fn run_in_turns(&self, folder: &Path, turns: Box<dyn Turns + Send>) -> ScenarioResult {
         self.run_in_turns_with(folder, turns, &Progress::default())
     }
 
-    /// The same, and says how it goes.
+    /// Runs the pair's load phases in turns, and reports its progress.
     pub fn run_in_turns_with(
         &self,
         folder: &Path,
@@ -136,7 +136,7 @@ impl Pair {
         Job::from(self.clone()).run_in_turns(folder, turns, progress).result
     }
 
-    /// The spec to launch with, with logs in `folder` when there are any.
+    /// Returns the launch specification, with the logs, if any, in `folder`.
     pub fn launch_spec(&self, scenario: &Scenario, folder: &Path) -> Result<LaunchSpec, RunError> {
         let storage = match scenario.storage {
             StorageConfig::Memory => StorageSpec::Memory,
@@ -153,7 +153,8 @@ impl Pair {
         })
     }
 
-    /// The settings, checked for a cluster of a size, and what they make of the scenario's failure detection.
+    /// Checks the settings for a cluster of `replicas`, and returns them with the failure-detection timing that results
+    /// from applying them to the scenario's.
     pub fn settings_in_force(
         &self,
         replicas: usize,
@@ -166,18 +167,18 @@ impl Pair {
         Ok((settings, timing))
     }
 
-    /// Refuses settings that break one of the protocol's constraints in one of the scenario's clusters.
+    /// Refuses settings that violate one of the protocol's constraints in any of the scenario's clusters.
     pub fn check_settings(&self) -> Result<(), LaunchError> {
         self.clusters().try_for_each(|(replicas, timing)| self.settings_in_force(replicas, timing).map(drop))
     }
 
-    /// The sizes of the scenario's clusters, each with the scenario's failure detection there.
+    /// Returns the size of each of the scenario's clusters, with the scenario's failure-detection timing for it.
     fn clusters(&self) -> impl Iterator<Item = (usize, Timing)> {
         let scenario = &self.scenario;
         let work = Work::from(scenario);
         let sizes = work.sizes(scenario);
         let places: Vec<Option<Topology>> = match work.is_virtual() {
-            // A missing topology is reported when the run asks for it.
+            // A missing topology is reported when the run needs it.
             true => work.topologies().into_iter().map(|name| topology::resolve(name).ok()).collect(),
             false => vec![None],
         };
@@ -190,15 +191,16 @@ impl Pair {
         places.into_iter().flat_map(at)
     }
 
-    /// Failure detection in force; of several clusters in virtual time, that of the slowest links.
+    /// Returns the failure-detection timing in force. Among several clusters in virtual time, that of the slowest links
+    /// is returned.
     pub fn timing(&self) -> Timing {
         let slowest = self.clusters().map(|(_, timing)| timing).max_by_key(|timing| timing.heartbeat);
         let timing = slowest.unwrap_or_else(|| self.scenario.timing());
         self.checked_settings().map_or(timing, |settings| self.protocol.timing(timing, &settings))
     }
 
-    /// For how long a leader is silent before others go about replacing it, at least and at most; nothing where the
-    /// library keeps to the election times in force.
+    /// Returns the shortest and longest time that a leader may be silent before the others start replacing it. Returns
+    /// nothing if the library uses the election timeouts in force.
     fn own_election_window(&self) -> Vec<Metric> {
         let timing = self.timing();
         let Ok(settings) = self.checked_settings() else { return Vec::new() };
@@ -218,23 +220,23 @@ impl Pair {
         Ok(Settings::checked(self.settings.clone(), &self.protocol.descriptor())?)
     }
 
-    /// The registers that the protocol's commands read and write; none when they do not.
+    /// Returns the registers that the protocol's commands read and write, or `None` if they use no registers.
     pub fn registers(&self) -> Result<Option<Registers>, RunError> {
         let descriptor = self.protocol.descriptor();
         Ok(Registers::of(&descriptor, &self.checked_settings()?))
     }
 
-    /// The commands that its clients send.
+    /// Returns the commands that the pair's clients send.
     pub(crate) fn workload(&self) -> Result<Workload, RunError> {
         Ok(Workload::of(&self.protocol.descriptor(), &self.checked_settings()?, self.scenario.payload_bytes))
     }
 
-    /// How long phases of load may take without a sign of life.
+    /// Returns the time after which the load phases count as hung.
     pub fn longest(&self) -> Duration {
         real_time::phases::limit(self)
     }
 
-    /// The result before anything ran.
+    /// Returns the empty result from which a run starts.
     pub fn blank(&self) -> ScenarioResult {
         let descriptor = self.protocol.descriptor();
         let Descriptor { family, implementation, commit_means, .. } = descriptor;
@@ -268,7 +270,7 @@ impl Pair {
     }
 }
 
-/// The result, if its numbers may be used; its failure otherwise.
+/// Returns the result if its numbers may be used, and otherwise its failure as an error.
 pub fn complete(result: ScenarioResult) -> Result<ScenarioResult, RunError> {
     match &result.outcome {
         Outcome::Failed { reason } => Err(RunError::Failed(reason.clone())),
@@ -284,7 +286,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn released_functions_know_failures_in_which_nothing_was_served() {
+    fn not_served_prefixes_match_the_error_messages() {
         for error in [RunError::Stalled(600), RunError::NoFirstCommit(Duration::from_secs(10))] {
             let text = error.to_string();
             assert!(NOT_SERVED.iter().any(|begin| text.starts_with(begin)), "{text}");

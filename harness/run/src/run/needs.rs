@@ -1,5 +1,5 @@
-//! What a job needs of this machine, estimated before it starts. Estimates are lower bounds: a job that is refused would
-//! not have fitted, and one that is admitted may still take more.
+//! Estimates the resources that a job needs, before it starts. The estimates are lower bounds: a refused job would not
+//! have fitted, and an admitted job may still need more.
 
 use std::path::Path;
 
@@ -11,36 +11,37 @@ use consensus_bench_load::quantity::in_unit;
 use super::groups;
 use crate::pair::Job;
 
-/// No cluster on one machine commits more than this per second; requests beyond it pile up.
+/// The highest throughput of any cluster on one machine. Requests above it form a backlog.
 const MOST_COMMITS_PER_S: f64 = 5e6;
 const MOST_BYTES_PER_S: f64 = 2e9;
-/// What is kept of a request under way beside its payload, on each replica that has it.
+/// The memory of a request in flight apart from its payload, on each replica that has it.
 const BYTES_PER_REQUEST: f64 = 200.0;
-/// What is kept of each request around an event.
+/// The memory of each traced request around an event.
 const BYTES_PER_TRACED: f64 = 24.0;
 /// The fastest library takes this long to simulate one commit on one replica.
 const SIMULATED_S: f64 = 1e-7;
-/// Around events, the simulation takes this long for a request on one replica, and keeps so many bytes of each request.
+/// The time to simulate one request on one replica around events, and the memory that the simulation keeps per request.
 const SIMULATED_AROUND_EVENTS_S: f64 = 1.5e-6;
 const BYTES_PER_SIMULATED: f64 = 400.0;
-/// Copies of a state in memory beside one for each replica: in messages, and on the way to logs.
+/// The number of in-memory copies of a state in addition to one per replica. They are in messages and on the way to
+/// logs.
 const COPIES_UNDER_WAY: f64 = 6.0;
-/// Copies on the disk of each replica, while its log is rewritten.
+/// The number of copies of a state on each replica's disk while its log is rewritten.
 const COPIES_ON_DISK: f64 = 2.0;
 
-/// The least that a job, or a run of several, takes.
+/// The minimum resources that a job, or a run of several jobs, needs.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Needs {
-    /// Real time.
+    /// The duration in real time.
     pub seconds: f64,
-    /// Memory at one time.
+    /// The peak memory.
     pub memory_bytes: f64,
-    /// Room for logs at one time.
+    /// The peak disk space for logs.
     pub disk_bytes: f64,
 }
 
 impl Needs {
-    /// The needs of this and then that.
+    /// Returns the needs of running `self` and then `next`.
     pub fn then(self, next: Needs) -> Needs {
         Needs {
             seconds: self.seconds + next.seconds,
@@ -55,8 +56,8 @@ impl Needs {
 }
 
 impl Job {
-    /// What it needs; an error says what of that this process does not have, with logs in `folder`. To know what many
-    /// groups take, a few are started.
+    /// Estimates the job's needs, with logs in `folder`. Returns an error that names the resource if this process has
+    /// too little of it. The needs of many groups are estimated by starting a few.
     pub fn needs(&self, folder: &Path) -> Result<Needs, String> {
         let scenario = &self.pair.scenario;
         let parts: Vec<Needs> = match &self.work {
@@ -67,7 +68,7 @@ impl Job {
             Work::Events { .. } => {
                 self.episodes().iter().map(|episode| of_episode(scenario, episode)).collect()
             }
-            // A life is as short as the protocol is fast, and so has no least duration.
+            // A life's duration depends only on the protocol's speed, so it has no lower bound.
             Work::LongLife(_) => {
                 vec![Needs::of(0.0, under_way(scenario, (scenario.replicas as f64, 256.0)))]
             }
@@ -96,12 +97,12 @@ fn cells<'a>(replicas: &'a [usize], clients: &'a [usize]) -> impl Iterator<Item 
     replicas.iter().flat_map(|&size| clients.iter().map(move |&count| (size as f64, count as f64)))
 }
 
-/// Memory of so many requests under way in a cluster. Replicas in one process may share a payload.
+/// Returns the memory of `requests` requests in flight in a cluster. Replicas in one process may share a payload.
 fn under_way(scenario: &Scenario, (replicas, requests): (f64, f64)) -> f64 {
     requests * (scenario.payload_bytes as f64 + replicas * BYTES_PER_REQUEST)
 }
 
-/// Memory of the requests that pile up until they time out.
+/// Returns the memory of the requests that queue up until they time out.
 fn backlog(scenario: &Scenario, rate_per_s: f64, seconds: f64) -> f64 {
     let most_per_s = MOST_COMMITS_PER_S.min(MOST_BYTES_PER_S / scenario.payload_bytes as f64);
     let piled_up = (rate_per_s - most_per_s) * seconds.min(scenario.timeout().as_secs_f64());
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_load_that_no_machine_carries_piles_up() {
+    fn backlog_is_assumed_only_beyond_any_machines_capacity() {
         let scenario = Scenario { payload_bytes: 1_000_000, timeout_ms: 10_000.0, ..Scenario::named("a") };
         assert_eq!(backlog(&scenario, 1_000.0, 60.0), 1_000_200.0);
         assert_eq!(backlog(&scenario, 3_000.0, 60.0), 10_000.0 * 1_000_200.0);

@@ -1,13 +1,13 @@
-//! What a look at a cluster says while faults come and go, in real and in virtual time.
+//! Queries on a cluster's observed state during faults, in real and in virtual time.
 
 use protocol_core::Observation;
 
-/// Whether someone who runs leads.
+/// Returns whether there is a leader and it is running.
 pub(super) fn is_led(now: &Observation) -> bool {
     now.leader.is_some_and(|leader| now.replicas.get(leader.index()).is_some_and(|one| one.live))
 }
 
-/// Commands delivered by the replica that delivered most.
+/// Returns the highest number of commands that any non-Byzantine replica has delivered.
 pub(super) fn most_delivered(now: &Observation) -> u64 {
     now.replicas
         .iter()
@@ -17,7 +17,7 @@ pub(super) fn most_delivered(now: &Observation) -> u64 {
         .unwrap_or(0)
 }
 
-/// The highest view known, as a number.
+/// Returns the highest known view as a number.
 pub(super) fn view(now: &Observation) -> u64 {
     now.view.map_or(0, |view| view.0)
 }

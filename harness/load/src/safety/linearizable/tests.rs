@@ -1,4 +1,4 @@
-//! The zones against a search through all orders, on small histories.
+//! Compares the zone algorithm with an exhaustive search on small histories.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use rand_chacha::ChaCha8Rng;
 
 use super::*;
 
-/// An operation on one register; a write without an answer may have taken effect or not.
+/// An operation on one register. An unanswered write may or may not have taken effect.
 #[derive(Clone, Copy, Debug)]
 struct Op {
     writes: bool,
@@ -28,8 +28,8 @@ fn pending(value: Value, invoked: u64) -> Op {
     Op { answered: None, ..write(value, invoked, 0) }
 }
 
-/// Wing and Gong 1993, with the memory of Lowe 2017: takes any operation that none left precedes, and
-/// goes back where that leads nowhere.
+/// Searches for a valid order (Wing and Gong 1993, with the memoisation of Lowe 2017). It tries each operation that no
+/// remaining operation precedes, and backtracks at dead ends.
 fn search(ops: &[Op]) -> bool {
     let ended: u32 =
         (0..ops.len()).filter(|&index| ops[index].answered.is_some()).map(|index| 1 << index).sum();
@@ -46,7 +46,7 @@ fn search(ops: &[Op]) -> bool {
             (0..ops.len()).filter(left).filter_map(|index| ops[index].answered).min().unwrap_or(u64::MAX);
         for index in (0..ops.len()).filter(left) {
             let op = ops[index];
-            // A response comes before the invocations of its moment.
+            // A response precedes invocations at the same time.
             let precedes = op.invoked >= first_response;
             match (op.writes, op.answered) {
                 _ if precedes && op.answered != Some(first_response) => {}
@@ -60,7 +60,8 @@ fn search(ops: &[Op]) -> bool {
     false
 }
 
-/// The same by zones, added in order of time, looking and forgetting on the way when asked to.
+/// Runs the zone algorithm on the events in chronological order, and returns its verdict and the number of values kept.
+/// If `forgets` is set, old values are forgotten after every event.
 fn zones(ops: &[Op], forgets: bool) -> (bool, usize) {
     let mut register = Register::default();
     let mut events: Vec<(u64, bool, usize)> = Vec::new();
@@ -78,7 +79,7 @@ fn zones(ops: &[Op], forgets: bool) -> (bool, usize) {
             (false, true) => {}
             (false, false) => register.read_answered(op.value, op.invoked, at),
         }
-        // Reads that never end return nothing.
+        // An unanswered read returns no value, so it does not count as open.
         match invoked {
             true if op.answered.is_some() => drop(open.insert(op.invoked)),
             false => drop(open.remove(&op.invoked)),
@@ -99,7 +100,7 @@ fn verdict(ops: &[Op]) -> bool {
 }
 
 #[test]
-fn what_is_known_to_be_wrong_is_found() {
+fn known_histories_get_the_expected_verdict() {
     let wrong: [(&str, &[Op]); 8] = [
         ("a stale read", &[write(1, 0, 10), write(2, 20, 30), read(1, 40, 50)]),
         ("a read of nothing after a write", &[write(1, 0, 10), read(0, 20, 30)]),
@@ -129,15 +130,14 @@ fn what_is_known_to_be_wrong_is_found() {
     }
 }
 
-/// Operations that took effect one after the other at moments of their own; then some reads are made to
-/// return another value, or times are moved.
+/// Returns a random linearizable history, in which some reads are then changed to return another value.
 fn random(random: &mut ChaCha8Rng) -> Vec<Op> {
     let count = random.random_range(1..=9);
     let span = random.random_range(4..60);
     let mut ops: Vec<(u64, Op)> = Vec::new();
     let mut times: BTreeSet<u64> = BTreeSet::new();
     for value in 1..=count {
-        // Each moment once: the search compares times and not their order within a moment.
+        // Use each time only once, because the search ignores the order of events at the same time.
         let mut moment = |range: std::ops::Range<u64>| {
             (0..200).map(|_| random.random_range(range.clone())).find(|at| times.insert(*at))
         };
@@ -153,7 +153,7 @@ fn random(random: &mut ChaCha8Rng) -> Vec<Op> {
     let (mut holds, mut written) = (0, vec![0, 99]);
     for (_, op) in &mut ops {
         match op.writes {
-            // One that was never answered may never have come.
+            // An unanswered write may never have taken effect.
             true if op.answered.is_none() && random.random_bool(0.5) => {}
             true => {
                 holds = op.value;
@@ -185,7 +185,7 @@ fn zones_and_search_agree_on_random_histories() {
 }
 
 #[test]
-fn a_long_history_takes_memory_for_what_goes_on_at_once() {
+fn long_history_is_checked_in_bounded_memory() {
     let mut register = Register::default();
     for step in 0..100_000u64 {
         let at = step * 10;
@@ -204,9 +204,9 @@ fn a_long_history_takes_memory_for_what_goes_on_at_once() {
 }
 
 #[test]
-fn what_a_response_causes_in_the_same_moment_comes_after_it() {
+fn response_precedes_invocations_at_the_same_time() {
     assert!(!zones(&[write(1, 0, 10), read(0, 10, 20)], false).0);
-    // Operations of no length at one moment may have any order.
+    // Instantaneous operations at the same time may take any order.
     let mut register = Register::default();
     for value in [1, 2] {
         register.write_invoked(value, 5);

@@ -8,24 +8,24 @@ use petgraph::visit::EdgeRef;
 
 use super::{Anomaly, Key, Link, Promise, Transaction, Why};
 
-/// Links that are gone along, at most, to find a short cycle among many.
+/// The maximum number of links followed while searching for a short cycle among many.
 const MOST_STEPS: usize = 5_000_000;
 
-/// Links between transactions. Where many have to come before many, they go through points between them, so that links grow
-/// with the history and not with its square.
+/// The dependency graph. Many-to-many dependencies go through auxiliary nodes, called points, so that the number of
+/// links is linear in the history and not quadratic.
 pub(super) struct Links {
     transactions: usize,
-    /// Transactions, and then points.
+    /// The number of nodes. Transactions are numbered first, then points.
     nodes: usize,
-    /// From, to, and why; nothing for a way on from a point.
+    /// The links as `(from, to, reason)`. A link that leaves a point has no reason.
     all: Vec<(usize, usize, Option<Why>)>,
-    /// Two that appended to the same state of a list, where nothing shows whose element came first.
+    /// Two transactions that appended to the same state of a list, where no read shows whose element came first.
     lost_update: Option<([usize; 2], Key)>,
 }
 
 impl Links {
-    /// Those by time alone: a transaction that ended leads to a point, and from there to the next point and to all that began
-    /// in between.
+    /// Creates the graph of real-time order. A transaction's end links to a point, which links to the next point and to
+    /// all transactions that began in between.
     pub(super) fn of_time(transactions: &[Transaction]) -> Links {
         let count = transactions.len();
         let mut links = Links { transactions: count, nodes: count, all: Vec::new(), lost_update: None };
@@ -58,8 +58,8 @@ impl Links {
         }
     }
 
-    /// Those of one list: who appended its elements in their order, who appended others that no one saw, and who saw how
-    /// many.
+    /// Adds the dependencies of one list. `order` has the writers of its observed elements, `unseen` the writers of
+    /// elements that no read saw, and `reads` each reader with the number of elements that it saw.
     pub(super) fn add_list(
         &mut self,
         key: Key,
@@ -94,10 +94,10 @@ impl Links {
         }
     }
 
-    /// A cycle that breaks the least promise that any breaks.
+    /// Returns a cycle that violates the weakest violated guarantee, if there is a cycle.
     pub(super) fn cycle(&self) -> Option<Anomaly> {
         use Promise::{ReadCommitted, Serializable, SnapshotIsolation, StrictlySerializable};
-        // It has all links, and mostly no cycle.
+        // Check the strongest guarantee first: its graph has all links, and usually has no cycle.
         let of_all = self.cycle_against(StrictlySerializable)?;
         let lesser = [ReadCommitted, SnapshotIsolation, Serializable].into_iter();
         let found = |promise| self.cycle_against(promise).or_else(|| self.lost_update_against(promise));
@@ -106,18 +106,19 @@ impl Links {
         Some(Anomaly::Cycle { links, breaks })
     }
 
-    /// Snapshots allow that two transactions miss each other, but not if both change the same list. The links leave open which
-    /// of them came first, and was missed by the other.
+    /// Returns the cycle of a lost update. Snapshot isolation allows two transactions to miss each other's writes, but
+    /// not if both change the same list. The links alone do not show which came first and was missed by the other.
     fn lost_update_against(&self, promise: Promise) -> Option<Vec<Link>> {
         let ([one, other], key) = self.lost_update.filter(|_| promise == Promise::SnapshotIsolation)?;
         let why = Why::Missed(key);
         Some(vec![Link { from: one, to: other, why }, Link { from: other, to: one, why }])
     }
 
-    /// A cycle that a promise rules out.
+    /// Returns a cycle that the guarantee forbids.
     ///
-    /// Snapshots allow cycles in which two misses follow each other (Cerone and Gotsman, "Analysing Snapshot Isolation",
-    /// 2018). So each node is there twice: as it is reached by a miss, and otherwise.
+    /// Snapshot isolation allows cycles with two consecutive `Missed` links (Cerone and Gotsman, "Analysing Snapshot
+    /// Isolation", 2018). Each node therefore has two copies: one reached by a `Missed` link, and one reached
+    /// otherwise.
     fn cycle_against(&self, promise: Promise) -> Option<Vec<Link>> {
         let of_snapshots = promise == Promise::SnapshotIsolation;
         let mut graph: DiGraph<(), Option<Why>> = DiGraph::with_capacity(2 * self.nodes, self.all.len());
@@ -157,7 +158,7 @@ impl Links {
     }
 }
 
-/// The shortest way from a transaction back to itself, if it has fewer than so many links. Points don't count.
+/// Returns the shortest cycle through `start`, if it has fewer than `most` links. Points do not count.
 fn way_round(
     graph: &DiGraph<(), Option<Why>>,
     is_member: &[bool],
@@ -165,7 +166,7 @@ fn way_round(
     most: usize,
     steps: &mut usize,
 ) -> Option<Vec<Link>> {
-    // How each node is reached: from where, and why.
+    // The predecessor of each node, with the reason of the link.
     let mut came_from: HashMap<NodeIndex, (NodeIndex, Option<Why>)> = HashMap::new();
     let mut to_do = VecDeque::from([(start, None, 0)]);
     while let Some((node, way, links)) = to_do.pop_front() {
@@ -205,13 +206,14 @@ fn way_round(
     Some(round)
 }
 
-/// Transactions that come after what was seen of a list, in an unknown order. A transaction that comes before all others may be
-/// one of them, and does not come before itself: so there is a way to those in front of each, and to those behind.
+/// The transactions that appended after the observed part of a list, in an unknown order. A transaction that must
+/// precede all of them may be among them, and must not precede itself. Each position therefore has separate paths to
+/// the transactions before it and after it.
 struct Later {
     transactions: Vec<usize>,
-    /// For each, a point that leads to it and all in front.
+    /// For each transaction, a point that leads to it and to all transactions before it.
     up_to: Vec<usize>,
-    /// For each, a point that leads to it and all behind.
+    /// For each transaction, a point that leads to it and to all transactions after it.
     from: Vec<usize>,
 }
 
@@ -233,7 +235,7 @@ impl Later {
         Later { transactions, up_to, from }
     }
 
-    /// Links a transaction to all others.
+    /// Links `earlier` to all of these transactions except itself.
     fn link(&self, links: &mut Links, earlier: usize, why: Why) {
         let (before, behind) = match self.transactions.binary_search(&earlier) {
             Ok(own) => (own.checked_sub(1), own + 1),

@@ -1,8 +1,8 @@
-//! Whether transactions on lists could have run one after the other.
+//! Checks the isolation of transactions that append to and read lists.
 //!
-//! Every element is appended once, so a read of a list shows whose transactions came before it, and in which order. That tells
-//! which transaction depends on which. If one depends on itself, a promise is broken; which promise follows from the
-//! [links](Why) of that cycle (Adya, "Weak Consistency", 1999; Kingsbury and Alvaro, "Elle", 2020).
+//! Every element is appended only once, so a read shows which transactions preceded it and in which order. This gives
+//! the dependencies between transactions. A dependency cycle violates a guarantee, and the cycle's [links](Why)
+//! determine which (Adya, "Weak Consistency", 1999; Kingsbury and Alvaro, "Elle", 2020).
 
 mod cycles;
 #[cfg(test)]
@@ -12,95 +12,95 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use cycles::Links;
 
-/// A list, by number.
+/// The number that identifies a list.
 pub type Key = u64;
-/// An element of a list. No two appends to a list have the same one.
+/// An element of a list. No two appends to a list have the same element.
 pub type Element = u64;
 
-/// What a transaction did.
+/// An operation within a transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Put an element at the end of a list.
+    /// An append of an element to a list.
     Append(Key, Element),
-    /// Saw these elements of a list.
+    /// A read of a list that returned these elements.
     Read(Key, Vec<Element>),
 }
 
 impl Step {
-    /// Its list.
+    /// Returns the step's list.
     pub fn key(&self) -> Key {
         let (Step::Append(key, _) | Step::Read(key, _)) = self;
         *key
     }
 }
 
-/// What became of a transaction.
+/// The outcome of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It happened.
+    /// The transaction took effect.
     Committed,
-    /// It did not happen.
+    /// The transaction did not take effect.
     Aborted,
-    /// It may have happened, and its reads are not known.
+    /// The transaction may have taken effect, and its reads are unknown.
     Unknown,
 }
 
-/// Steps that are done together or not at all.
+/// A sequence of steps that take effect together or not at all.
 #[derive(Clone, Debug)]
 pub struct Transaction {
-    /// In their order.
+    /// The steps, in order.
     pub steps: Vec<Step>,
-    /// What became of it.
+    /// The outcome.
     pub fate: Fate,
-    /// When a client asked for it. No two moments of a history are the same.
+    /// The time of the client's request. All times in a history are distinct.
     pub began: usize,
-    /// When its answer came, if it came.
+    /// The time of the answer, if there was one.
     pub ended: Option<usize>,
 }
 
-/// What a system may promise of its transactions, the least first.
+/// An isolation guarantee. The variants are ordered from weakest to strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Promise {
-    /// They see only what others have finished.
+    /// Transactions see only committed writes.
     ReadCommitted,
-    /// Each sees the lists of one moment, and no two that overlap change the same list.
+    /// Each transaction reads from one snapshot, and no two concurrent transactions change the same list.
     SnapshotIsolation,
-    /// As if one ran after the other.
+    /// Transactions appear to run sequentially.
     Serializable,
-    /// As if one ran after the other, and what had ended before another began came first.
+    /// Transactions appear to run sequentially, in an order that respects real time.
     StrictlySerializable,
 }
 
-/// Why a transaction has to come before another.
+/// The reason why one transaction must precede another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Why {
-    /// Its element stands before the other's.
+    /// The earlier transaction's element precedes the later transaction's element in the list.
     AppendedBefore(Key),
-    /// The other saw its element.
+    /// The later transaction saw the earlier transaction's element.
     SeenBy(Key),
-    /// It did not see the other's element.
+    /// The earlier transaction did not see the later transaction's element.
     Missed(Key),
-    /// It had ended when the other began.
+    /// The earlier transaction ended before the later transaction began.
     Ended,
 }
 
-/// One transaction that has to come before another; both by their place in the history.
+/// A dependency between two transactions, which are identified by their indices in the history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Link {
-    /// The earlier one.
+    /// The earlier transaction.
     pub from: usize,
-    /// The later one.
+    /// The later transaction.
     pub to: usize,
-    /// Why.
+    /// The reason for the dependency.
     pub why: Why,
 }
 
-/// What can't be where a promise is kept. Transactions are named by their place in the history.
+/// A violation of an isolation guarantee. Transactions are identified by their indices in the history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Anomaly {
-    /// A read returned an element that no one appended, or that was appended in vain.
+    /// A read returned an element that was never appended, or was appended by an aborted transaction.
     NeverAppended {
-        /// Who read.
+        /// The reading transaction.
         reader: usize,
         /// The list.
         key: Key,
@@ -109,48 +109,47 @@ pub enum Anomaly {
     },
     /// A read returned an element more than once.
     Repeated {
-        /// Who read.
+        /// The reading transaction.
         reader: usize,
         /// The list.
         key: Key,
         /// The element.
         element: Element,
     },
-    /// A read saw some of another's elements, but not the last.
+    /// A read saw some of another transaction's elements, but not its last.
     Half {
-        /// Who read.
+        /// The reading transaction.
         reader: usize,
         /// The list.
         key: Key,
-        /// Whose elements.
+        /// The transaction that appended the elements.
         writer: usize,
     },
-    /// A read did not end with what its own transaction had appended.
+    /// A read did not end with the elements that its own transaction had appended.
     NotItsOwn {
-        /// Who read.
+        /// The reading transaction.
         reader: usize,
         /// The list.
         key: Key,
     },
     /// Two reads saw different orders.
     Disagree {
-        /// Who read.
+        /// The two reading transactions.
         readers: [usize; 2],
         /// The list.
         key: Key,
     },
-    /// Each has to come before the next, and the last before the first. A single link leads from a transaction to itself: it saw
-    /// what it appended only later.
+    /// A dependency cycle. A cycle of one link means that a transaction read an element that it appended only later.
     Cycle {
-        /// In their order.
+        /// The links, in order.
         links: Vec<Link>,
-        /// The least promise that it breaks.
+        /// The weakest guarantee that the cycle violates.
         breaks: Promise,
     },
 }
 
 impl Anomaly {
-    /// The least promise that it breaks, and so all greater ones too.
+    /// Returns the weakest guarantee that the anomaly violates. It also violates all stronger guarantees.
     pub fn breaks(&self) -> Promise {
         match self {
             Anomaly::Cycle { breaks, .. } => *breaks,
@@ -159,7 +158,7 @@ impl Anomaly {
     }
 }
 
-/// Why nothing can be said: two appends to a list had the same element.
+/// The error for a history that cannot be checked, because two appends to a list had the same element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AppendedTwice {
     /// The list.
@@ -168,38 +167,39 @@ pub struct AppendedTwice {
     pub element: Element,
 }
 
-/// What is known of one list.
+/// The reads and appends of one list.
 #[derive(Default)]
 struct List<'a> {
     reads: Vec<Read<'a>>,
-    /// What was put there for certain, and by whom.
+    /// The elements that were certainly appended, with their transactions.
     appended: Vec<(Element, usize)>,
 }
 
 struct Read<'a> {
     reader: usize,
     elements: &'a [Element],
-    /// How many of them, at the beginning, the reader had not appended itself.
+    /// The number of leading elements that the reader had not appended itself.
     of_others: usize,
 }
 
-/// Who appended an element.
+/// The transaction that appended an element.
 #[derive(Clone, Copy)]
 struct Writer {
     transaction: usize,
-    /// Whether it appended nothing to this list afterwards.
+    /// Whether the element was the transaction's last append to this list.
     is_last: bool,
 }
 
 type Writers = HashMap<(Key, Element), Writer>;
 
-/// Looks for what breaks a promise. Of cycles it tells one, which breaks the least promise that any breaks.
+/// Returns the anomalies of a history. A cycle between transactions is reported only once, for the weakest violated
+/// guarantee.
 pub fn check(transactions: &[Transaction]) -> Result<Vec<Anomaly>, AppendedTwice> {
     let writers = writers(transactions)?;
     let mut anomalies = Vec::new();
     let mut links = Links::of_time(transactions);
     for (key, list) in lists(transactions, &mut anomalies) {
-        // The others have to be beginnings of it.
+        // All other reads must be prefixes of the longest.
         let Some(longest) = list.reads.iter().max_by_key(|read| read.elements.len()) else { continue };
         let found = list.anomalies(key, longest, &writers);
         if found.is_empty() {
@@ -218,7 +218,7 @@ pub fn check(transactions: &[Transaction]) -> Result<Vec<Anomaly>, AppendedTwice
     Ok(anomalies)
 }
 
-/// Those whose elements may be seen.
+/// Returns the writer of every element that reads may see.
 fn writers(transactions: &[Transaction]) -> Result<Writers, AppendedTwice> {
     let mut writers = Writers::new();
     for (transaction, Transaction { steps, fate, .. }) in transactions.iter().enumerate() {
@@ -234,7 +234,8 @@ fn writers(transactions: &[Transaction]) -> Result<Writers, AppendedTwice> {
     Ok(writers)
 }
 
-/// What committed transactions did to each list. A read has to end with what its transaction had appended.
+/// Collects the reads and appends of committed transactions by list. Reports reads that do not end with their own
+/// transaction's appends.
 fn lists<'a>(transactions: &'a [Transaction], anomalies: &mut Vec<Anomaly>) -> BTreeMap<Key, List<'a>> {
     let mut lists: BTreeMap<Key, List> = BTreeMap::new();
     let committed = |(_, transaction): &(usize, &Transaction)| transaction.fate == Fate::Committed;
@@ -264,7 +265,7 @@ fn lists<'a>(transactions: &'a [Transaction], anomalies: &mut Vec<Anomaly>) -> B
     lists
 }
 
-/// The list in which a read saw an element that its own transaction appended only later.
+/// Returns the list's key if `read` saw an element that its own transaction appended only later.
 fn seen_too_early(read: &Step, later: &[Step]) -> Option<Key> {
     let Step::Read(list, elements) = read else { return None };
     let is_seen =
@@ -273,7 +274,7 @@ fn seen_too_early(read: &Step, later: &[Step]) -> Option<Key> {
 }
 
 impl List<'_> {
-    /// What can't be in one list, whatever the others have.
+    /// Returns the anomalies that are visible in this list alone.
     fn anomalies(&self, key: Key, longest: &Read, writers: &Writers) -> Vec<Anomaly> {
         let reader = longest.reader;
         let mut known = HashSet::new();

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 use Step::{Append, Read};
 
-/// Transactions one after the other in time.
+/// Returns transactions that run sequentially.
 fn in_turn(steps: &[&[Step]]) -> Vec<Transaction> {
     let transaction = |(one, steps): (usize, &&[Step])| Transaction {
         steps: steps.to_vec(),
@@ -16,7 +16,7 @@ fn in_turn(steps: &[&[Step]]) -> Vec<Transaction> {
     steps.iter().enumerate().map(transaction).collect()
 }
 
-/// All of them at the same time.
+/// Returns transactions that all run concurrently.
 fn at_once(steps: &[&[Step]]) -> Vec<Transaction> {
     let mut transactions = in_turn(steps);
     for (one, transaction) in transactions.iter_mut().enumerate() {
@@ -30,7 +30,7 @@ fn broken(transactions: &[Transaction]) -> Vec<Promise> {
 }
 
 #[test]
-fn each_promise_has_its_cycles() {
+fn cycles_are_classified_by_the_violated_guarantee() {
     // Each overwrote the other.
     let overwritten = [
         &[Append(1, 1), Append(2, 1)][..],
@@ -38,14 +38,14 @@ fn each_promise_has_its_cycles() {
         &[Read(1, vec![1, 2]), Read(2, vec![2, 1])],
     ];
     assert_eq!(broken(&at_once(&overwritten)), [Promise::ReadCommitted]);
-    // Both appended to what they had read: an update was lost.
+    // A lost update: both appended to the state that they had read.
     let lost =
         [&[Read(1, vec![]), Append(1, 1)][..], &[Read(1, vec![]), Append(1, 2)], &[Read(1, vec![1, 2])]];
     assert_eq!(broken(&at_once(&lost)), [Promise::SnapshotIsolation]);
-    // Each decided by what the other then changed.
+    // Write skew: each read a list that the other then changed.
     let skewed = [&[Read(1, vec![]), Append(2, 1)][..], &[Read(2, vec![]), Append(1, 1)]];
     assert_eq!(broken(&at_once(&skewed)), [Promise::Serializable]);
-    // Stale, but as if it had been asked earlier.
+    // A stale read, which would be valid if it had run earlier.
     let stale = [&[Append(1, 1)][..], &[Read(1, vec![])]];
     assert_eq!(broken(&in_turn(&stale)), [Promise::StrictlySerializable]);
     assert_eq!(broken(&at_once(&stale)), []);
@@ -67,8 +67,8 @@ fn two_that_append_to_the_same_state_of_a_list_lose_an_update() {
 }
 
 #[test]
-fn the_shortest_cycle_names_who_has_to_come_before_whom() {
-    // There are longer ones too, through those in between.
+fn shortest_cycle_is_reported_with_its_dependencies() {
+    // Longer cycles also exist, through the transactions in between.
     let all = Read(7, vec![1, 2, 3]);
     let stale = in_turn(&[&[Append(7, 1)], &[Append(7, 2)], &[Append(7, 3)], &[all], &[Read(7, vec![])]]);
     let links = [Link { from: 0, to: 4, why: Why::Ended }, Link { from: 4, to: 0, why: Why::Missed(7) }];
@@ -77,7 +77,7 @@ fn the_shortest_cycle_names_who_has_to_come_before_whom() {
 }
 
 #[test]
-fn reads_show_what_was_never_there() {
+fn invalid_reads_are_reported_as_anomalies() {
     let first = |steps: &[&[Step]]| check(&at_once(steps)).unwrap().remove(0);
     let (reader, key) = (1, 1);
     let appended = &[Append(1, 1), Append(1, 2)][..];
@@ -106,7 +106,7 @@ fn reads_show_what_was_never_there() {
     assert_eq!(check(&twice), Err(AppendedTwice { key: 1, element: 1 }));
 }
 
-/// Whether some order explains everything, found by trying all.
+/// Returns whether some order explains all reads, by trying every order.
 fn by_force(
     transactions: &[Transaction],
     strict: bool,
@@ -129,11 +129,11 @@ fn by_force(
         })
 }
 
-/// For each step its list, and how many elements of others it reads, or nothing if it appends; then when it begins, and how
-/// long it takes.
+/// The plan of a transaction: its steps, start and duration. A step has a list and the number of other transactions'
+/// elements that it reads, or `None` for an append.
 type Plan = (Vec<(Key, Option<usize>)>, usize, usize);
 
-/// Up to four transactions on two lists, which read the beginnings of one order.
+/// Generates up to four transactions on two lists, whose reads return prefixes of one order.
 fn any_history() -> impl Strategy<Value = Vec<Transaction>> {
     let step = (0u64..2, prop::option::weighted(0.5, 0usize..4));
     let transaction = (prop::collection::vec(step, 1..4), 0usize..8, 1usize..8);
@@ -161,7 +161,7 @@ fn any_history() -> impl Strategy<Value = Vec<Transaction>> {
                 }
             };
             let steps = steps.into_iter().enumerate().map(step).collect();
-            // No two moments are the same.
+            // All times are distinct.
             let moment = |at: usize| at * 2 * count + one;
             let (began, ended) = (moment(from), Some(moment(from + length) + count));
             Transaction { steps, fate: Fate::Committed, began, ended }
@@ -178,7 +178,7 @@ proptest! {
     })]
 
     #[test]
-    fn a_promise_holds_exactly_when_an_order_explains_everything(transactions in any_history()) {
+    fn serializability_check_agrees_with_brute_force(transactions in any_history()) {
         let anomalies = check(&transactions).unwrap();
         let all: Vec<usize> = (0..transactions.len()).collect();
         for (promise, strict) in [(Promise::Serializable, false), (Promise::StrictlySerializable, true)] {

@@ -1,4 +1,5 @@
-//! The share of a fault's time with commits. The longest gap alone does not tell one outage from one that keeps recurring.
+//! Availability: the share of a fault's duration in which the cluster commits. The longest gap alone cannot distinguish
+//! a single outage from a recurring outage. A period in which a commit is overdue is called a silence.
 
 use std::ops::Range;
 
@@ -10,19 +11,21 @@ use consensus_bench_stats::{median, median_interval, nearest_rank};
 use crate::measure::FaultMarks;
 
 const NAME: &str = "availability_ratio";
-/// A commit that is overdue by less is jitter of the scheduler or the disk.
+/// The shortest silence. A shorter delay is jitter of the scheduler or the disk.
 const SHORTEST_SILENCE_NS: u64 = 10_000_000;
-/// As for outages, a silence is this many times as long as the longest gap between commits before the fault.
+/// A delay counts as a silence above this multiple of the longest gap between commits before the fault, as for outages.
 const TIMES_THE_CALM_GAP: u64 = 3;
-/// But sparse requests or a single stall must not hide silences that are longer than this
+/// The cap on that threshold, so that sparse requests or a single stall cannot hide longer silences.
 const LONGEST_JITTER_NS: u64 = 50_000_000;
-/// and than this many times the spread of the response times.
+/// The cap is raised to this multiple of the spread of the response times, if that is larger.
 const TIMES_THE_SPREAD: u64 = 2;
 
-/// The availability in the times of one cycle `during` which an event was in force; none if they have no length.
+/// Returns the availability in the periods of one cycle `during` which an event was in force, or `None` if they are
+/// empty.
 ///
-/// After a commit, the next one is due as much later as the next request was. A silence lasts from then until it comes. So
-/// neither the gaps of a sparse load nor a long but steady response time count against the cluster.
+/// After a commit, the next commit is expected after the same gap as that between their requests. A silence lasts from
+/// that time until the commit arrives. Thus neither the gaps of a sparse load nor a long but steady response time
+/// reduce availability.
 pub(super) fn availability(trace: &[Ended], marks: &FaultMarks, during: &[Range<u64>]) -> Option<f64> {
     let FaultMarks { calm_ns, fault_ns, watched_ns, .. } = *marks;
     let length_ns =
@@ -50,8 +53,8 @@ pub(super) fn availability(trace: &[Ended], marks: &FaultMarks, during: &[Range<
     Some((length_ns - silent_ns) as f64 / length_ns as f64)
 }
 
-/// For how long a commit may be overdue without a silence, by the commits before the fault. Protocols that commit in rounds
-/// are always late by up to a round.
+/// Returns how long a commit may be overdue before that counts as a silence, based on the commits before the fault.
+/// Protocols that commit in rounds are always up to a round late.
 fn usual_delay_ns(calm: &[Ended]) -> u64 {
     let mut times = Vec::from_iter(calm.iter().map(|one| one.ended_ns.saturating_sub(one.intended_ns)));
     times.sort_unstable();
@@ -61,14 +64,14 @@ fn usual_delay_ns(calm: &[Ended]) -> u64 {
         .clamp(SHORTEST_SILENCE_NS, LONGEST_JITTER_NS.max(TIMES_THE_SPREAD * (slow - fast)))
 }
 
-/// The median over cycles in real time, with its 95 % interval or its range.
+/// Returns the median over real-time cycles, with its 95 % interval or its range.
 pub(super) fn availability_metric(cycles: &[f64]) -> Option<Metric> {
     let (middle, range) = middle_and_range(cycles)?;
     let bounds = median_interval(&mut cycles.to_vec()).or((cycles.len() > 1).then_some(range));
     Some(Metric::measured(NAME, middle, bounds, cycles.len() as u64))
 }
 
-/// The median over seeds, with the lowest and the highest.
+/// Returns the median, minimum and maximum over seeds.
 pub(super) fn virtual_availability_metrics(seeds: &[f64]) -> Vec<Metric> {
     let Some((middle, (lowest, highest))) = middle_and_range(seeds) else { return Vec::new() };
     let metric =
@@ -92,7 +95,7 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// A fault from 2 s to 4 s.
+    /// Returns the marks of a fault from 2 s to 4 s.
     fn marks() -> FaultMarks {
         FaultMarks {
             replicas: vec![0],
@@ -130,7 +133,7 @@ mod tests {
         availability(&Vec::from_iter(due.iter().map(ended)), &marks(), times).unwrap()
     }
 
-    /// Answers take this long, and those that would come in a silence come at its end.
+    /// Returns a cluster model that answers after `response_ms`, and delays answers in a silence until its end.
     fn silent(response_ms: u64, silences_ms: &[Range<u64>]) -> impl Fn(u64) -> Option<u64> {
         move |due| {
             let at = due + response_ms * MS;
@@ -139,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn silences_count_with_their_lengths_whatever_the_load_and_the_response_time() {
+    fn availability_is_independent_of_load_and_response_time() {
         let recurring = Vec::from_iter((2_000..4_000).step_by(100).map(|from| from..from + 90));
         let planted = [
             (vec![2_000..2_500, 9_000..9_001], 0.75),
@@ -168,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn stalls_like_those_before_the_fault_are_no_silences_and_hide_no_long_one() {
+    fn usual_stalls_are_ignored_without_hiding_long_silences() {
         assert_eq!(of(&evenly(1), silent(1, &[1_500..1_512, 2_500..2_530])), 1.0);
         assert_eq!(of(&evenly(1), silent(1, &[2_500..2_530, 3_000..3_030])), 0.97);
         assert_eq!(of(&evenly(1), silent(1, &[1_500..1_590, 2_500..2_700])), 0.9);
@@ -184,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn requests_that_are_never_answered_are_a_silence_only_while_no_others_are() {
+    fn unanswered_requests_count_only_until_the_next_commit() {
         let until = |end_ms: u64| move |due: u64| (!(2_000 * MS..end_ms * MS).contains(&due)).then_some(due);
         assert_eq!([of(&evenly(1), until(2_500)), of(&evenly(1), until(9_000))], [0.75, 0.0]);
         assert_eq!(of(&evenly(100), until(2_001)), 0.95);

@@ -1,5 +1,5 @@
-//! Whether a cluster ended the longest outage of a timeline by itself, or the benchmark did by taking a fault back. In the
-//! second case the outage is only a lower bound.
+//! Determines whether a cluster ended the longest outage of a timeline by itself, or the benchmark ended it by lifting
+//! a fault. In the second case the outage is only a lower bound.
 
 use std::ops::Range;
 
@@ -8,13 +8,14 @@ use consensus_bench_data::row::{CycleRecord, Demand, Strike};
 use consensus_bench_data::scenario::DiskTrouble;
 use consensus_bench_load::load::Ended;
 
-/// A cluster has stood still throughout a fault when its outage covers this share. It still answers what was in flight.
+/// The share of a fault that an outage must cover for the cluster to count as stopped throughout. It is below 1 because
+/// requests in flight are still answered.
 const THROUGHOUT: f64 = 0.9;
-/// An outage was under way before a fault if so many requests had been waiting in it.
+/// An outage began before a fault if this many requests were already waiting in it.
 const WAITING: usize = 10;
 
-/// How long the outage had lasted when the fault behind it was taken back; none if the cluster recovered while that was in
-/// force. The record's times count from `zero_ns`, the others from the load's start.
+/// Returns how long the outage had lasted when the fault that caused it was lifted, or `None` if the cluster recovered
+/// while the fault was in force. The record's times count from `zero_ns`, and the other times from the load's start.
 pub(super) fn unrecovered_ns(
     trace: &[Ended],
     outage: Range<u64>,
@@ -37,7 +38,7 @@ pub(super) fn unrecovered_ns(
     let beyond_tolerance =
         record.stretches(Demand::MayStop).into_iter().filter(stood_still).map(|time| time.end).max();
     let may_be_cause = |strike: &&Strike| {
-        // Nothing is taken back at the end of these.
+        // Procedures, clock jumps and controls have nothing to lift at their end.
         let has_end = strike.event.procedure().is_none()
             && !matches!(strike.event.kind, EventKind::ClockJump | EventKind::Disk(DiskTrouble::Control));
         has_end
@@ -54,7 +55,8 @@ pub(super) fn unrecovered_ns(
     Some(lifted_ns - outage.start)
 }
 
-/// Whether another event came with the outage, and is the likelier cause although its end was not needed for the recovery.
+/// Returns whether `other` coincided with the outage and is a likelier cause than `strike`, although the cluster
+/// recovered without waiting for its end.
 fn explains_better(other: &Strike, strike: &Strike, outage: &Range<u64>) -> bool {
     let came_with_it =
         other.began_ns < outage.end && other.began_ns + (outage.end - outage.start) >= outage.start;
@@ -65,7 +67,7 @@ fn explains_better(other: &Strike, strike: &Strike, outage: &Range<u64>) -> bool
     came_with_it && other.lifted_ns > outage.end && (gravity(other) > gravity(strike) || silences_the_same)
 }
 
-/// How likely a fault is to stop a cluster that tolerates it.
+/// Ranks a fault by how likely it is to stop a cluster that tolerates it.
 fn gravity(strike: &Strike) -> u8 {
     u8::from(strike.silenced()) + u8::from(strike.hit_leader)
 }
@@ -79,7 +81,7 @@ mod tests {
 
     const MS: u64 = 1_000_000;
 
-    /// Replica 0 leads.
+    /// Builds a strike in a cluster whose leader is replica 0.
     fn strike(kind: &str, replica: u32, ms: Range<u64>) -> Strike {
         Strike {
             event: Event::new(EventKind::all().find(|known| known.name() == kind).unwrap(), None),
@@ -108,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn an_outage_is_a_bound_only_if_the_end_of_its_cause_lies_in_it() {
+    fn outage_is_a_bound_only_if_its_cause_was_lifted_during_it() {
         let harmless = [
             None,
             Some(strike("slow", 1, 0..100)),
@@ -134,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_that_are_too_many_together_bound_the_outage_by_their_overlap() {
+    fn overlap_beyond_tolerance_bounds_the_outage() {
         let (members, faulty) = (vec![0, 1, 2], vec![0, 1]);
         let record = CycleRecord {
             strikes: vec![strike("crash", 0, 0..2_000), strike("crash", 1, 1_000..1_500)],

@@ -1,12 +1,12 @@
-//! The faults of one replica, added up, and the actions that take a replica from one such condition to another.
+//! The combined faults of one replica, and the actions that move a replica from one such condition to another.
 
 use consensus_bench_data::plan::Event;
 use protocol_core::{Action, Behaviour, DiskFault, Fault, ReplicaId};
 
-/// What faults do to one replica, apart from its links.
+/// The combined effect of faults on one replica, excluding its links.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(super) struct Condition {
-    /// What takes it down.
+    /// The action that takes the replica down.
     down: Option<Action>,
     is_paused: bool,
     behaviour: Option<Behaviour>,
@@ -14,7 +14,7 @@ pub(super) struct Condition {
 }
 
 impl Condition {
-    /// Of the events that hit a replica. The delays of its disk add up, and a disk that stalls or fails is not slow as well.
+    /// Combines the events that affect a replica. Disk delays add up, and a disk that stalls or fails is not also slow.
     pub(super) fn sum<'a>(id: ReplicaId, events: impl Iterator<Item = &'a Event>) -> Condition {
         let mut sum = Condition::default();
         for action in events.filter_map(|event| event.on_replica(id)) {
@@ -35,7 +35,7 @@ impl Condition {
         sum
     }
 
-    /// Brings what a replica was given as near to what is wanted as it can be now, and returns the actions that do so.
+    /// Moves this condition as close to `wanted` as is possible now, and returns the actions that do so.
     ///
     /// A replica that is down or paused accepts no action. It gets the remaining faults when it runs again.
     pub(super) fn approach(
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replica_that_gave_up_is_not_resumed() {
+    fn replica_that_stopped_by_itself_is_not_resumed() {
         assert_eq!(of(&["pause", "silent"]).approach(of(&[]), ID, false), []);
     }
 }

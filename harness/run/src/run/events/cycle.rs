@@ -1,7 +1,7 @@
-//! One cycle of an episode, the same in both clocks: undisturbed time, the events, recovery, observation.
+//! Runs one cycle of an episode, in real or virtual time: an undisturbed period, the events, recovery and observation.
 //!
-//! Every cycle gets a new cluster, because a fault leaves traces that can't be observed. Servers with a log keep theirs, as
-//! they start slowly and show that they have caught up.
+//! Every cycle gets a new cluster, because a fault leaves effects that cannot be observed. Servers with a log keep
+//! their cluster, because they start slowly and report when they have caught up.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,43 +22,45 @@ use super::tolerance::Tolerance;
 use crate::measure::{ChangeCycle, Course, DiskCycle, FaultMarks, Succession};
 use crate::safety::conflicts;
 
-/// Requests count as due during a procedure for at least so long: most are over before the next request.
+/// The minimum period in which requests count as due during a procedure. Most procedures end before the next request.
 const DURING_NS: u64 = 100_000_000;
-/// Looks at the leader in the undisturbed time, and at how many of them it has changed where proposers take turns.
+/// The number of times that the leader is sampled in the undisturbed period, and the number of leader changes from
+/// which leadership counts as rotating.
 const LOOKS: u32 = 24;
 const TURNS: usize = 6;
 
-/// What differs between cycles and clocks.
+/// The parameters that differ between cycles, and between real and virtual time.
 #[derive(Clone, Copy)]
 pub(super) struct Cycle {
-    /// Which repetition it is.
+    /// The index of the repetition.
     pub(super) index: usize,
-    /// Added to the undisturbed time, so that events meet another moment between two heartbeats.
+    /// The time added to the undisturbed period, so that events occur at different points between two heartbeats.
     pub(super) offset: Duration,
-    /// Bytes per second of a link, where that has a limit.
+    /// The bandwidth of a link in bytes per second, if it is limited.
     pub(super) bandwidth: Option<f64>,
 }
 
-/// What was seen in one cycle.
+/// The observations of one cycle.
 pub(super) struct Seen {
     pub(super) record: CycleRecord,
-    /// The time of the scene from which the record counts.
+    /// The time on the scene's clock from which the record counts.
     pub(super) zero_ns: u64,
     pub(super) marks: FaultMarks,
     pub(super) course: Course,
-    /// Of the first fault that silenced a leader, or else of the first that hit one.
+    /// The succession after the first fault that silenced a leader, or else after the first fault that affected a
+    /// leader.
     pub(super) succession: Succession,
-    /// Whether the lead moved on all the time without a fault. Then no leader is replaced because of one.
+    /// Whether leadership rotates even without a fault. If so, no leader change is attributed to a fault.
     pub(super) leader_rotates: bool,
     pub(super) disks: Vec<DiskCycle>,
-    /// None without procedures.
+    /// The measurements of the procedures, or `None` if there were none.
     pub(super) change: Option<ChangeCycle>,
-    /// From the end of the last event; none where that is not timed.
+    /// The catch-up time from the end of the last event, or `None` if it is not measured.
     pub(super) caught_up_ns: Option<u64>,
 }
 
 impl Cycle {
-    /// Runs it. In the end the members run, and no other replica.
+    /// Runs the cycle. Afterwards the members are running, and no other replica is.
     pub(super) fn run(self, scene: &mut dyn Scene, tolerance: &Tolerance) -> Result<Seen, EventError> {
         let mut timeline = Timeline::new(scene, tolerance, self.index);
         let mut seen = self.watch(&mut timeline);
@@ -96,7 +98,7 @@ impl Cycle {
         compare_logs(timeline)?;
         operator.stop_others(timeline)?;
         let over = &timeline.strikes.over;
-        // On a timeline the record says so, and the other events keep their numbers.
+        // On a timeline, the record marks such a fault instead, so that the other events keep their numbers.
         if !episode.is_timeline() && over.iter().any(Given::is_unseen) {
             return Err(EventError::Unseen);
         }
@@ -133,7 +135,7 @@ impl Cycle {
     }
 }
 
-/// What happened, once all events are over.
+/// Builds the cycle's record once all events are over.
 fn record_of(timeline: &Timeline, steps: &[Step], zero_ns: u64) -> CycleRecord {
     let of_fault = |given: &Given| Strike {
         event: given.event,
@@ -165,12 +167,12 @@ fn record_of(timeline: &Timeline, steps: &[Step], zero_ns: u64) -> CycleRecord {
     CycleRecord { strikes, missed: timeline.missed.clone(), moments }
 }
 
-/// Until when requests count as due during an event.
+/// Returns the time until which requests count as due during an event.
 fn counts_until_ns(strike: &Strike) -> u64 {
     strike.event.procedure().map_or(strike.lifted_ns, |_| strike.lifted_ns.max(strike.began_ns + DURING_NS))
 }
 
-/// The times of a record that the numbers of its cycle refer to.
+/// Returns the periods of a record that its cycle's metrics refer to.
 fn course_of(record: &CycleRecord, zero_ns: u64) -> Course {
     let with_events =
         |from: fn(&Strike) -> u64| joined(record.strikes.iter().map(|one| from(one)..counts_until_ns(one)));
@@ -183,7 +185,7 @@ fn course_of(record: &CycleRecord, zero_ns: u64) -> Course {
     Course { since_ns: zero_ns + since_ns, during, in_force }
 }
 
-/// Compares the logs of all running replicas after procedures, also of those that are no longer members.
+/// Compares the logs of all running replicas after procedures, including replicas that are no longer members.
 fn compare_logs(timeline: &Timeline) -> Result<(), EventError> {
     if timeline.tolerance.episode.procedures().next().is_none() {
         return Ok(());
@@ -192,8 +194,8 @@ fn compare_logs(timeline: &Timeline) -> Result<(), EventError> {
     if found.is_empty() { Ok(()) } else { Err(EventError::Conflicts(found)) }
 }
 
-/// Lets the undisturbed time pass, and tells whether the lead rotates. That is looked at only where a successor is
-/// reported: in real time, and for faults of disks.
+/// Waits out the undisturbed period, and returns whether leadership rotates. Rotation is checked only where a successor
+/// is reported: in real time, and for disk faults.
 fn pass_calm(timeline: &mut Timeline, calm: Duration) -> Result<bool, EventError> {
     let has_disks = timeline.tolerance.episode.faults().any(|event| event.disk_trouble().is_some());
     if !timeline.scene.pace().is_real && !has_disks {
@@ -201,7 +203,7 @@ fn pass_calm(timeline: &mut Timeline, calm: Duration) -> Result<bool, EventError
     }
     let (began_ns, mut leaders) = (timeline.scene.now_ns(), Vec::new());
     for look in 1..=LOOKS {
-        // Steps of equal length could meet the same proposer every time.
+        // The steps are unequal, because equal steps could see the same proposer every time.
         let due_ns = began_ns + (calm * (look * look) / (LOOKS * LOOKS)).as_nanos() as u64;
         timeline.pass(Duration::from_nanos(due_ns.saturating_sub(timeline.scene.now_ns())))?;
         leaders.extend(timeline.scene.observe()?.leader);
@@ -210,8 +212,8 @@ fn pass_calm(timeline: &mut Timeline, calm: Duration) -> Result<bool, EventError
     Ok(!timeline.tolerance.leaderless && leaders.len() > TURNS)
 }
 
-/// Waits until the cluster serves again and its members have caught up, and watches it. Returns how long catching up
-/// took, when the observation ended, and the cluster at last.
+/// Waits until the cluster serves again and its members have caught up, and then observes it. Returns the catch-up
+/// time, the end of the observation and the cluster's final state.
 fn recover(timeline: &mut Timeline) -> Result<(Option<u64>, u64, Observation), EventError> {
     let (pace, tolerance) = (timeline.scene.pace(), timeline.tolerance);
     let after = Duration::from_nanos(nanos(tolerance.episode.load.after_s));
@@ -219,7 +221,7 @@ fn recover(timeline: &mut Timeline) -> Result<(Option<u64>, u64, Observation), E
         timeline.pass(after)?;
         return Ok((None, timeline.scene.now_ns(), timeline.scene.observe()?));
     };
-    // Where nothing is written, only answers show that the cluster serves.
+    // If the load has no writes, only answers show that the cluster serves.
     let served = |scene: &dyn Scene, now: &Observation| match tolerance.writes {
         true => scene.writes_served(now),
         false => scene.acknowledged(),
@@ -231,7 +233,7 @@ fn recover(timeline: &mut Timeline) -> Result<(Option<u64>, u64, Observation), E
         catch_up(timeline, &during)?;
         caught_up_ns = Some(timeline.scene.now_ns() - end_ns);
     }
-    // A cluster without a leader may take another election to come back; it is watched from then on.
+    // A cluster without a leader may need another election. The observation starts once it serves again.
     let serves = |scene: &dyn Scene, now: &Observation| (served(scene, now) > served_before, 0);
     wait_or_restart(timeline, None, serves)?.ok_or(RunError::NotServed(pace.limit))?;
     timeline.pass(after)?;
@@ -240,12 +242,13 @@ fn recover(timeline: &mut Timeline) -> Result<(Option<u64>, u64, Observation), E
         return Ok((caught_up_ns, watched_ns, now));
     }
     let now = catch_up(timeline, &now)?;
-    // The restart of a replica that its disk left stuck is not part of the outage.
+    // Restarting a replica that is stuck after a disk fault is not part of the outage.
     let has_disks = timeline.strikes.over.iter().any(|given| !given.disks.is_empty());
     Ok((None, if has_disks { watched_ns } else { timeline.scene.now_ns() }, now))
 }
 
-/// Waits until all members run and have what any replica had then. Where a replica may miss a write, they only have to run.
+/// Waits until all members are running and have delivered as much as the most advanced replica in `then`. If the
+/// protocol lets a replica miss writes, the members only have to be running.
 fn catch_up(timeline: &mut Timeline, then: &Observation) -> Result<Observation, EventError> {
     let (pace, members) = (timeline.scene.pace(), timeline.members.clone());
     let owed = if timeline.tolerance.leaderless { 0 } else { most_delivered(then) };
@@ -257,7 +260,8 @@ fn catch_up(timeline: &mut Timeline, then: &Observation) -> Result<Observation, 
     Ok(wait_or_restart(timeline, pace.catch_up_look, have_all)?.ok_or(RunError::NotCaughtUp(pace.limit))?)
 }
 
-/// As [`wait`], but replicas whose disks had a fault are restarted once if they keep the cluster from it.
+/// Calls [`wait`], and restarts the replicas that had disk faults once if the cluster does not reach the state without
+/// that.
 fn wait_or_restart(
     timeline: &mut Timeline,
     look: Option<Duration>,
@@ -287,7 +291,8 @@ fn wait_or_restart(
     wait(timeline, look, pace.limit, state)
 }
 
-/// Goes on under load until `state` says that it is done; none after `limit` in which its count of progress did not rise.
+/// Continues under load until `state` reports that it is done. Returns `None` if its progress count does not rise for
+/// `limit`.
 fn wait(
     timeline: &mut Timeline,
     look: Option<Duration>,

@@ -1,31 +1,31 @@
-//! Why an episode gave no numbers.
+//! The errors of an episode.
 
 use protocol_core::{ActionError, LaunchError};
 use thiserror::Error;
 
 use super::super::RunError;
 
-/// Why an episode gave no numbers.
+/// The reason why an episode produced no numbers.
 #[derive(Debug, Error)]
 pub(super) enum EventError {
-    /// The cluster can't be given an event.
+    /// The cluster does not support an event.
     #[error(transparent)]
     Refused(#[from] ActionError),
-    /// A fault of a disk hit no flush, so nothing that was seen is its doing.
+    /// A disk fault affected no flush, so it cannot have caused anything that was observed.
     #[error(
         "nothing was flushed during the fault, so it had no effect; a setting may make the server flush before it responds"
     )]
     Unseen,
-    /// Logs that the final check would not see contradict each other.
+    /// Logs that the final check would not see conflict with each other.
     #[error("the logs of replicas conflict")]
     Conflicts(Vec<String>),
-    /// The cluster did not survive.
+    /// The cluster failed.
     #[error(transparent)]
     Run(#[from] RunError),
 }
 
 impl EventError {
-    /// A failure with the seed that repeats it.
+    /// Adds the seed that reproduces a failure to its message.
     pub(super) fn of_seed(self, seed: u64) -> EventError {
         if let EventError::Run(error) = self { failed(format!("seed {seed}: {error}")) } else { self }
     }
@@ -37,7 +37,7 @@ impl From<LaunchError> for EventError {
     }
 }
 
-/// A step that the cluster did not take.
+/// Returns the error for a step that the cluster did not complete.
 pub(super) fn failed(why: impl ToString) -> EventError {
     RunError::Failed(why.to_string()).into()
 }

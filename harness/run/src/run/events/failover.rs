@@ -1,5 +1,5 @@
-//! One failover as a trace of events, as Perfetto and Chrome's viewer read it: the outage and what it was spent on, who led
-//! and who was down, and every request.
+//! Exports one failover in the trace event format of Perfetto and Chrome's viewer. The trace shows the stages of the
+//! outage, the state of each replica and every request.
 
 use std::cell::RefCell;
 
@@ -11,12 +11,12 @@ use serde_json::{Value, json};
 use super::super::observed::{is_led, view};
 use crate::measure::{FaultMarks, Succession};
 
-/// Time before the fault that is shown, and after the first answer.
+/// The time shown before the fault and after the first answer.
 const AROUND_NS: u64 = 200_000_000;
-/// More requests would make the file slow to open.
+/// The maximum number of requests in a trace. More would make the file slow to open.
 const MOST_REQUESTS: usize = 20_000;
 
-/// What a look at the cluster showed, as far as the trace has it.
+/// The part of an observation that the trace shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Sight {
     leader: Option<usize>,
@@ -24,7 +24,7 @@ struct Sight {
     live: Vec<bool>,
 }
 
-/// What was seen of the cluster, and when it changed.
+/// The observed states of the cluster, each with the time at which it was first seen.
 #[derive(Debug, Default)]
 pub(super) struct Sights(RefCell<Vec<(u64, Sight)>>);
 
@@ -40,9 +40,9 @@ impl Sights {
     }
 }
 
-/// A cycle of a fault, with all that is known of it.
+/// All data of one cycle of a fault.
 pub(super) struct Failover<'a> {
-    /// What is called so on top.
+    /// The title at the top of the trace.
     pub(super) title: String,
     pub(super) marks: &'a FaultMarks,
     pub(super) succession: &'a Succession,
@@ -51,15 +51,15 @@ pub(super) struct Failover<'a> {
     pub(super) requests: &'a [Ended],
 }
 
-/// Its number in the trace. Viewers take process 0 and thread 0 for the idle time of a machine.
+/// The process id in the trace. Viewers treat process 0 and thread 0 as a machine's idle time.
 const PROCESS: u64 = 1;
-/// The tracks of the trace, from top to bottom; requests have as many as they need.
+/// The tracks of the trace, from top to bottom. Requests get as many tracks as they need.
 const FAULT: u64 = 1;
 const OUTAGE: u64 = 2;
 const REPLICAS: u64 = 3;
 
 impl Failover<'_> {
-    /// The whole trace.
+    /// Returns the whole trace.
     pub(super) fn trace(&self) -> Value {
         let mut events = vec![
             named("process_name", FAULT, &self.title),
@@ -81,7 +81,7 @@ impl Failover<'_> {
         (self.marks.fault_ns + served + AROUND_NS).min(self.marks.watched_ns)
     }
 
-    /// Microseconds since the trace's start, which is the unit of the format.
+    /// Converts a time to microseconds since the trace's start, the unit of the format.
     fn us(&self, at_ns: u64) -> f64 {
         at_ns.saturating_sub(self.starts_ns()) as f64 / 1e3
     }
@@ -134,7 +134,7 @@ impl Failover<'_> {
             }
             events.extend(last.map(|(from, name)| self.slice(&name, track, (from, u64::MAX))));
         }
-        // What lies before or after the trace has no length.
+        // Drop slices outside the trace, which have length 0.
         events.retain(|event| event["ph"] == "M" || event["dur"].as_f64() > Some(0.0));
         events
     }
@@ -240,7 +240,7 @@ mod tests {
             events.iter().all(|event| event["pid"] == 1 && event["tid"].as_u64() > Some(0)),
             "{events:?}"
         );
-        // From 0.8 s to 1.601 s, one every 10 ms, each with its begin and end.
+        // There is a request every 10 ms from 0.8 s to 1.601 s, each with a begin event and an end event.
         assert_eq!(events.iter().filter(|event| event["cat"] == "request").count(), 2 * 81);
     }
 }

@@ -1,11 +1,12 @@
-//! Faults that can't run as they are written in the clusters of one protocol.
+//! Detects faults that cannot be injected as written into a protocol's clusters.
 
 use consensus_bench_data::plan::{Episode, Event, Seizure};
 use consensus_bench_data::scenario::{FaultTarget, Procedure};
 
 use super::tolerance::Tolerance;
 
-/// Why one of the faults would not find its replicas at its time, with its line and key; none if all would.
+/// Returns the reason why a fault would have no replicas to affect at its time, with its line and key, or `None` if all
+/// faults are feasible.
 pub(super) fn impossible_fault(tolerance: &Tolerance) -> Option<String> {
     let episode = tolerance.episode;
     let faults = Vec::from_iter(episode.faults());
@@ -17,7 +18,8 @@ pub(super) fn impossible_fault(tolerance: &Tolerance) -> Option<String> {
     })
 }
 
-/// `so_far` are the faults that begin no later than this one, itself included.
+/// Returns the reason why `event` is not feasible. `so_far` holds the faults that begin no later than `event`,
+/// including itself.
 fn why_not(tolerance: &Tolerance, event: &Event, so_far: &[&Event]) -> Option<String> {
     let episode = tolerance.episode;
     let at_ns = episode.span_ns(event).start;
@@ -36,7 +38,7 @@ fn why_not(tolerance: &Tolerance, event: &Event, so_far: &[&Event]) -> Option<St
     let alike =
         so_far.iter().filter(|other| other.seizes() == Some(seizes) && episode.span_ns(other).end > at_ns);
     let (mut leaders, mut followers) = (0, 0);
-    // A fault that names a replica which has one of its sort waits for that to end.
+    // A fault on a named replica waits until an earlier fault of the same kind on it ends, so each replica counts once.
     let mut named = Vec::from_iter(alike.clone().filter_map(|other| other.replica));
     named.sort_unstable();
     named.dedup();
@@ -70,8 +72,8 @@ fn why_not(tolerance: &Tolerance, event: &Event, so_far: &[&Event]) -> Option<St
     Some(format!("{why}; change `at_s`, or use more replicas"))
 }
 
-/// The planned number of members at a time, and how many of them are down until they return or are replaced. Faults begin
-/// before the procedures of the same time.
+/// Returns the planned number of members at `at_ns`, and how many of them are down until they return or are replaced.
+/// Faults begin before procedures that are planned for the same time.
 fn members_at(episode: &Episode, at_ns: u64) -> (usize, usize) {
     let (mut members, mut down) = (episode.members, 0);
     for event in &episode.events {

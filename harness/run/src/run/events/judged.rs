@@ -1,4 +1,4 @@
-//! From what was seen on the clusters of an episode to its cycles and metrics.
+//! Computes an episode's cycles and metrics from the observations of its clusters.
 
 use std::ops::Range;
 
@@ -21,38 +21,39 @@ use crate::measure::{
     virtual_fault_metrics,
 };
 
-/// The cycles of one cluster, or of all clusters of an episode.
+/// The evaluated cycles of one cluster, or of all clusters of an episode.
 #[derive(Default)]
 pub(super) struct Judged {
     pub(super) seen: Vec<Seen>,
-    /// Of writes where reads are apart, and else of all requests.
+    /// The cycles of writes if reads are evaluated separately, and otherwise of all requests.
     pub(super) cycles: Vec<FaultCycle>,
-    /// The same cycles of reads alone; empty where reads are not apart.
+    /// The same cycles for reads only. It is empty unless reads are evaluated separately.
     of_reads: Vec<FaultCycle>,
     /// The longest time without a commit before each cycle's events.
     gaps_before_ns: Vec<f64>,
-    /// The share of each cycle's faults with commits; empty without faults.
+    /// The share of each cycle's fault time in which the cluster committed. It is empty without faults.
     availability: Vec<f64>,
     /// The 99th percentile of the requests that were due after each cycle's events.
     p99_after_ns: Vec<u64>,
-    /// How long each outage of a timeline had lasted, where the end of a fault ended it.
+    /// The length of each timeline outage when its fault was lifted, for outages that only this lifting ended.
     unrecovered_ns: Vec<u64>,
-    /// Commands that were due and acknowledged while no quorum could take part; of one cluster only.
+    /// The number of commands that were due and acknowledged while no quorum was available, in one cluster only.
     pub(super) false_acknowledgements: u64,
-    /// What each simulated cluster did from its start to the end of its cycle.
+    /// The counters of each simulated cluster, from its start to the end of its cycle.
     pub(super) work: Vec<Counters>,
     /// The part of each cluster's traffic that went to replicas that were down.
     pub(super) to_down: Vec<Traffic>,
 }
 
-/// What one cluster gave.
+/// The results of one cluster.
 pub(super) struct ClusterRun {
     pub(super) judged: Judged,
     pub(super) safety: Safety,
 }
 
 impl Judged {
-    /// A leader may answer reads alone when it can't write any more. So writes are what counts there, with reads beside them.
+    /// Evaluates the cycles of one cluster. A leader may still answer reads when it can no longer write, so with a
+    /// leader the main metrics cover writes, and reads are evaluated separately.
     pub(super) fn of(tolerance: &Tolerance, seen: Vec<Seen>, trace: Trace, seed: Option<u64>) -> Judged {
         let cycles_of = |ends: &[Ended]| {
             let cycle = |one: &Seen| {
@@ -77,7 +78,7 @@ impl Judged {
         let unrecovered = |one: &Seen| {
             unrecovered_ns(&judged, longest_outage(&judged, &one.marks), &one.record, one.zero_ns)
         };
-        // The numbers of a single fault show this by themselves.
+        // For a single fault, the other metrics already show whether the cluster recovered.
         let unrecovered_ns =
             seen.iter().filter(|_| tolerance.episode.is_timeline()).filter_map(unrecovered).collect();
         Judged {
@@ -94,7 +95,7 @@ impl Judged {
         }
     }
 
-    /// Takes in the cycles of another cluster.
+    /// Adds the cycles of another cluster.
     pub(super) fn include(&mut self, other: Judged) {
         self.seen.extend(other.seen);
         self.cycles.extend(other.cycles);
@@ -106,18 +107,18 @@ impl Judged {
         self.work.extend(other.work);
         self.to_down.extend(other.to_down);
         if !self.is_tolerated() {
-            // Then only the times beyond tolerance are of interest, and some cycles may have none.
+            // Only the periods beyond tolerance matter in this case, and some cycles may have none.
             let tolerated = self.cycles.iter_mut().zip(&self.seen).filter(|(_, seen)| seen.marks.tolerated);
             tolerated.for_each(|(cycle, _)| cycle.acknowledged_during = 0);
         }
     }
 
-    /// Whether the cluster had to go on at every moment of every cycle.
+    /// Returns whether the cluster had to keep serving at every moment of every cycle.
     pub(super) fn is_tolerated(&self) -> bool {
         self.seen.iter().all(|seen| seen.marks.tolerated)
     }
 
-    /// Medians over the cycles: with intervals in real time, and exact in virtual time.
+    /// Returns the medians over the cycles. They have confidence intervals in real time, and are exact in virtual time.
     pub(super) fn metrics(&self, tolerance: &Tolerance, seed: u64, bandwidth: Option<f64>) -> Vec<Metric> {
         let (episode, seen) = (tolerance.episode, &self.seen);
         let changes: Vec<_> = seen.iter().filter_map(|one| one.change).collect();
@@ -155,7 +156,7 @@ impl Judged {
         }
         let mut metrics = virtual_fault_metrics(&self.cycles, self.is_tolerated());
         if episode.faults().next().is_none() {
-            // A procedure has no end that the cluster waits for.
+            // A procedure has no end that the cluster waits for, so recovery metrics do not apply.
             metrics.retain(|metric| {
                 let quantity = Key::of(&metric.name).quantity;
                 quantity.kind != Kind::Recovery && quantity.name != "recovered_before_its_end"
@@ -172,7 +173,7 @@ impl Judged {
         metrics
     }
 
-    /// Of the cycle that is worst in each.
+    /// Returns the costs of recovery, each as its maximum over the cycles.
     fn costs_of_recovery(&self) -> impl Iterator<Item = Metric> {
         let traffic = || self.work.iter().map(|work| work.traffic);
         let worst = [
@@ -186,8 +187,8 @@ impl Judged {
     }
 }
 
-/// Commands that were due and acknowledged while no quorum could take part. Reads need no disk, and a leader may answer
-/// them alone.
+/// Counts the commands that were due and acknowledged while no quorum was available. Reads are excluded if there is a
+/// leader, which may answer them alone, or a disk fault, because reads need no disk.
 fn false_acknowledgements(tolerance: &Tolerance, seen: &Seen, trace: &Trace) -> u64 {
     let lacks_disks = tolerance.episode.faults().any(|event| event.seizes() == Some(Seizure::Disk));
     let reads = if tolerance.leaderless && !lacks_disks { &trace.reads[..] } else { &[] };
@@ -200,8 +201,8 @@ fn false_acknowledgements(tolerance: &Tolerance, seen: &Seen, trace: &Trace) -> 
     seen.record.stretches(Demand::MustStop).into_iter().map(count).sum()
 }
 
-/// The 99th percentile of requests that began and ended before the first event. Those that were still under way met the
-/// event, and on long links they are more than one in a hundred.
+/// Returns the 99th percentile of the requests that began and ended before the first event. Requests still in flight
+/// are excluded, because the event affects them and on slow links they exceed 1 % of the requests.
 fn p99_undisturbed(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {
     p99_of(ends.iter().filter(|one| one.intended_ns >= marks.calm_ns && one.ended_ns < marks.fault_ns))
 }

@@ -1,5 +1,5 @@
-//! The faults of links, added up. A cluster keeps one condition for each link, which the next fault replaces, and it ends
-//! cuts only all at once. So it is always given the sum of the faults in force.
+//! Combines concurrent link faults. A cluster keeps one condition per link, which the next fault replaces, and it can
+//! only heal all cuts at once. It is therefore always given the sum of the faults in force.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use protocol_core::{Fault, ReplicaId};
 /// A sender and a receiver.
 type Link = (ReplicaId, ReplicaId);
 
-/// What faults do to one link.
+/// The combined effect of faults on one link.
 #[derive(Clone, Copy, Default, PartialEq)]
 struct Condition {
     is_cut: bool,
@@ -17,26 +17,28 @@ struct Condition {
     loss: f64,
 }
 
-/// How a cluster brings back a link that carried nothing.
+/// The way in which a cluster restores a link that passed no messages.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mending {
-    /// By healing all links, which makes new connections.
+    /// All links are healed together, which creates new connections.
     AllAtOnce,
-    /// By itself, once it loses less than everything. That holds for the TCP connections of servers, which get all that was
-    /// held back as soon as a link heals, however briefly. Their cuts are therefore given as total losses.
+    /// Each link recovers by itself once its loss is below 100 %. This applies to the TCP connections of servers, which
+    /// deliver all held-back data as soon as a link heals, however briefly. Their cuts are therefore injected as total
+    /// losses.
     OneByOne,
 }
 
-/// What some events do to links.
+/// The combined effect of some events on all links.
 #[derive(Default)]
 pub(super) struct Links(BTreeMap<Link, Condition>);
 
 impl Links {
-    /// Of events that each have a list of faults. Delays add up, and each loss takes its share of what the others leave.
+    /// Combines events, each given as a list of faults. Delays add up, and each loss applies to the messages that the
+    /// other losses let through.
     pub(super) fn sum<'a>(events: impl IntoIterator<Item = &'a [Fault]>) -> Links {
         let mut sum = Links::default();
         for faults in events {
-            // An event names a link twice if it hits both of its ends.
+            // An event lists a link twice if it affects both of its ends.
             for (link, own) in BTreeMap::from_iter(faults.iter().filter_map(|&fault| Condition::of(fault))) {
                 let all = sum.0.entry(link).or_default();
                 all.is_cut |= own.is_cut;
@@ -47,7 +49,7 @@ impl Links {
         sum
     }
 
-    /// What begins an event that is part of this sum.
+    /// Returns the faults that begin an event. `self` must already include the event.
     pub(super) fn begin(&self, own: &[Fault]) -> Vec<Fault> {
         let with_others = |&fault| match fault {
             Fault::Degrade { from, to, .. } => self.on((from, to)).degrade((from, to)),
@@ -56,7 +58,7 @@ impl Links {
         own.iter().map(with_others).collect()
     }
 
-    /// What ends an event, so that this sum of the others is left.
+    /// Returns the faults that end an event and leave `self`, the sum of the other events, in force.
     pub(super) fn end(&self, own: &[Fault], mending: Mending) -> Vec<Fault> {
         let own = Links::sum([own]).0;
         let comes_back = |(&link, own): (&Link, &Condition)| {
@@ -87,7 +89,7 @@ impl Links {
 }
 
 impl Mending {
-    /// A fault in the form that can be ended this way.
+    /// Converts a fault to a form that this kind of mending can end.
     pub(super) fn form_of(self, fault: Fault) -> Fault {
         match (self, fault) {
             (Mending::OneByOne, Fault::Cut { from, to }) => {
@@ -146,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn links_heal_only_if_one_has_to_come_back() {
+    fn links_are_healed_only_when_necessary() {
         let (slow, dead) = (degrade(5, 0.0), degrade(0, 1.0));
         for (ends, others, given) in [
             (slow, vec![], vec![Fault::Heal]),

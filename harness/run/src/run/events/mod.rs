@@ -1,5 +1,5 @@
-//! The event runner: faults of replicas, links and disks, and an operator's procedures, under a constant load in either
-//! clock. A [`cycle`] runs on a [`scene`], which [`real_time`] or [`virtual_time`] provides.
+//! The event runner. It runs faults of replicas, links and disks, and an operator's procedures, under a constant load
+//! in real or virtual time. A [`cycle`] runs on a [`scene`], which [`real_time`] or [`virtual_time`] provides.
 
 mod availability;
 mod cause;
@@ -45,7 +45,8 @@ use real_time::Witness;
 use tolerance::Tolerance;
 use virtual_time::Simulated;
 
-/// Why a protocol can't run an episode, or why its numbers would say nothing; none when it runs.
+/// Returns the reason why a protocol cannot run an episode or its numbers would be meaningless, or `None` if it can
+/// run.
 pub(super) fn refusal(
     pair: &Pair,
     place: Option<Place>,
@@ -68,13 +69,13 @@ pub(super) fn refusal(
 }
 
 fn tolerance<'a>(pair: &Pair, episode: &'a Episode) -> Result<Tolerance<'a>, RunError> {
-    // A server may promise only the memory of its nodes, and flush now and then. A single fault of a majority's disks asks
-    // just that question; on a timeline, a stalled disk beside another fault does not.
+    // A server may guarantee only that a write is in its nodes' memory, and flush periodically. A single fault of a
+    // majority's disks tests exactly that. On a timeline, a stalled disk beside another fault does not.
     let waits_for_disks = !(is_server(&*pair.protocol) && episode.is_timeline());
     Ok(Tolerance::new(episode, pair.protocol.descriptor(), pair.checked_settings()?, waits_for_disks))
 }
 
-/// Runs every episode that the protocol can, and fills the result with what was measured.
+/// Runs every episode that the protocol supports, and stores the measurements in `result`.
 pub(super) fn run(
     pair: &Pair,
     place: Option<Place>,
@@ -112,7 +113,7 @@ pub(super) fn run(
             found.cycles = judged.cycles;
             keep_one_timeline(&mut found.cycles);
             match ended {
-                // What was cut off has not failed.
+                // An interrupted episode has not failed.
                 _ if interrupt::requested() && (ended.is_err() || found.cycles.is_empty()) => break,
                 Ok(()) => {}
                 Err(EventError::Conflicts(violations)) => {
@@ -120,7 +121,7 @@ pub(super) fn run(
                     found.note_check(&mut safety);
                     result.safety.include(safety);
                 }
-                // What a cluster can't be given is said; what it does not survive fails the pair.
+                // An unsupported event is only reported, but a cluster that fails makes the pair fail.
                 Err(error) => {
                     failed.extend(
                         matches!(error, EventError::Run(_)).then(|| format!("{}: {error}", found.fault)),
@@ -154,7 +155,7 @@ fn conclude(mut failed: Vec<String>, result: &mut ScenarioResult) {
     }
 }
 
-/// One episode while its clusters run.
+/// The state of one episode while its clusters run.
 struct EpisodeRun<'a> {
     pair: &'a Pair,
     tolerance: &'a Tolerance<'a>,
@@ -167,8 +168,8 @@ struct EpisodeRun<'a> {
 }
 
 impl EpisodeRun<'_> {
-    /// Runs all cycles, until one does not come to its end. Then there are no metrics: those of the first cycles would
-    /// pass for those of all.
+    /// Runs all cycles, and stops at the first that does not complete. In that case there are no metrics, because the
+    /// earlier cycles' metrics would be mistaken for those of all cycles.
     fn measure(&mut self) -> Result<(), EventError> {
         let (pair, tolerance, episode) = (self.pair, self.tolerance, self.tolerance.episode);
         let (bandwidth, costs) = match &episode.load.clock {
@@ -198,8 +199,9 @@ impl EpisodeRun<'_> {
 
     fn in_real_time(&mut self) -> Result<(), EventError> {
         let (pair, tolerance, episode) = (self.pair, self.tolerance, self.tolerance.episode);
-        // A fault leaves traces that nobody can observe, such as a broadcast tree that has not healed, so each cycle gets a
-        // new cluster. Servers take seconds to start, and those with a log show that they are whole: all have caught up.
+        // A fault leaves effects that cannot be observed, such as a broadcast tree that has not healed, so each cycle
+        // gets a new cluster. Servers take seconds to start, so those with a log are reused: their logs show when all
+        // nodes have caught up.
         let shows_its_health = pair.protocol.descriptor().order == Order::Total;
         let is_reused =
             is_server(&*pair.protocol) && shows_its_health && episode.procedures().next().is_none();
@@ -215,7 +217,8 @@ impl EpisodeRun<'_> {
                 }
                 // Earlier clusters keep their numbers.
                 Err(_) if interrupt::requested() => break,
-                // Seldom nothing is flushed for so long. A system that never flushes need not be tried again.
+                // Occasionally a fault meets no flush, and the cycle is skipped. If that happens in the first cycle,
+                // the system may never flush, and is not tried again.
                 Err(EventError::Unseen) if !witnesses.is_empty() => {}
                 Err(error) => return Err(error),
             }
@@ -233,7 +236,8 @@ impl EpisodeRun<'_> {
         real_time::write_failover(pair, &episode.name, self.folder, &self.judged, &witnesses)
     }
 
-    /// Enters the check of a cluster at once, so that a later cycle that fails does not hide what this one lost.
+    /// Records a cluster's safety check immediately, so that a later failing cycle cannot hide this cluster's
+    /// violations.
     fn check(&mut self, ClusterRun { judged, mut safety }: ClusterRun) -> Judged {
         let (name, count) = (&self.found.fault, judged.false_acknowledgements);
         safety.violations.extend((count > 0).then(|| {

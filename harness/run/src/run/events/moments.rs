@@ -1,4 +1,5 @@
-//! From the events as they ran to the state of the cluster at each moment, and to what the protocol's promise demands then.
+//! Derives the cluster's state at each moment from the events as they ran, and the behaviour that the protocol's
+//! guarantee demands at that moment.
 
 use consensus_bench_data::plan::EventKind;
 use consensus_bench_data::row::{Demand, Moment, Strike};
@@ -12,14 +13,14 @@ use super::tolerance::Tolerance;
 #[derive(Clone)]
 pub(super) struct Roster {
     pub(super) members: Members,
-    /// The members that it was asked for. During a change, either may be in force.
+    /// The requested members. During a change, either set may be in force.
     pub(super) next: Members,
     /// The replicas that the operator has taken down.
     pub(super) down: Members,
 }
 
-/// What a replica certainly can't do. With one of these abilities missing it may still help with the others, so only
-/// replicas that lack the same one are counted together.
+/// An ability that a fault certainly takes from a replica. A replica that lacks one ability may still contribute the
+/// others, so only replicas that lack the same ability are counted together.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Ability {
     Hear,
@@ -33,7 +34,8 @@ impl Roster {
     }
 }
 
-/// The moments from zero until the last event is over. Each roster comes with its start, and the first starts at zero.
+/// Returns the moments from time zero until the last event is over. Each roster is paired with its start, and the first
+/// starts at zero.
 pub(super) fn moments(tolerance: &Tolerance, strikes: &[Strike], rosters: &[(u64, Roster)]) -> Vec<Moment> {
     let last_ns = strikes.iter().map(|strike| strike.ended_ns).max().unwrap_or(0);
     let of_strikes = strikes.iter().flat_map(|one| [one.began_ns, one.held_ns, one.lifted_ns, one.ended_ns]);
@@ -78,7 +80,7 @@ fn moment(
     let is_tolerated = both.iter().all(|members| {
         members.len() - severed.best_connected(&(*members - &faulty)) <= tolerance.tolerates(members.len())
     });
-    // Nobody was about to be elected when the first fault took the leader.
+    // No election was in progress when the first fault removed the leader.
     let first = strikes.iter().find(|strike| strike.silenced());
     let leader_lost = first
         .filter(|one| one.hit_leader && one.event.target == Some(FaultTarget::Majority) && is_in_force(one));
@@ -89,7 +91,7 @@ fn moment(
         let needs_leader = leader_lost.is_some_and(|strike| takes(tolerance, strike, ability));
         both.iter().all(|members| tolerance.must_stop(members.len(), left, needs_leader))
     };
-    // While one fault is given or taken back in real time, others may be lifted for an instant.
+    // In real time, injecting or lifting one fault may lift the others for an instant.
     let is_in_flux = strikes.iter().any(|one| {
         (one.began_ns..one.held_ns).contains(&from_ns) || (one.lifted_ns..one.ended_ns).contains(&from_ns)
     });
@@ -107,13 +109,13 @@ fn moment(
     Moment { from_ns, until_ns, members: ids(&all), faulty: ids(&(&all & &faulty)), demand }
 }
 
-/// Whether a fault's replicas neither hear nor speak, and so pass nothing on.
+/// Returns whether a fault's replicas can neither receive nor send, and so cannot relay messages.
 fn is_absent(tolerance: &Tolerance, strike: &Strike) -> bool {
     takes(tolerance, strike, Ability::Hear) && takes(tolerance, strike, Ability::Speak)
 }
 
-/// Whether a fault that silences its replicas certainly takes this ability from them. A Byzantine replica may still vote,
-/// a flush that failed once may be repeated, and with partial connectivity everybody reaches the hub.
+/// Returns whether a fault that silences its replicas certainly takes this ability from them. A Byzantine replica may
+/// still vote, a flush that failed once may be retried, and under partial connectivity every replica reaches the hub.
 fn takes(tolerance: &Tolerance, strike: &Strike, ability: Ability) -> bool {
     match strike.event.kind {
         EventKind::Fault(FaultKind::Crash | FaultKind::Pause | FaultKind::Cut | FaultKind::Loss)
@@ -135,7 +137,7 @@ mod tests {
     use super::super::tolerance::tests::{ALIKE, ByQuorums, EAGER, LED, LED_BY_ONE, episode, tolerance};
     use super::*;
 
-    /// The demands while events hit these replicas as planned. Replica 0 leads.
+    /// Returns the demands if the events affect the replicas in `hit` as planned. Replica 0 is the leader.
     fn demands(
         episode: &Episode,
         quorums: ByQuorums,
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn each_moment_is_judged_by_the_replicas_that_are_out_then() {
+    fn each_moment_is_judged_by_its_faulty_replicas() {
         use Demand::*;
         for (first, second, other, expected) in [
             ("crash", "crash", 1, &[GoOn, MustStop, GoOn][..]),
@@ -198,14 +200,14 @@ mod tests {
         ] {
             assert_eq!(demands(&majority, quorums, &[&[0, 1]], &[(0, three())]), [demand]);
         }
-        // Three of five can commit, but they can't elect.
+        // The three remaining replicas can commit, but they cannot elect a leader.
         let five = [(0, Roster::of(ReplicaId::all(5).collect()))];
         assert_eq!(demands(&majority, FLEXIBLE, &[&[0, 1]], &five), [Demand::MustStop]);
         assert_eq!(demands(&majority, FLEXIBLE, &[&[1, 2]], &five), [Demand::MayStop]);
     }
 
     #[test]
-    fn a_member_that_has_yet_to_return_is_out_too() {
+    fn member_that_has_not_returned_counts_as_faulty() {
         let crash = episode("event", "{ kind = 'crash', target = 'leader', for_s = 2 }");
         let rosters =
             [(0, Roster { down: Members::from([ReplicaId(2)]), ..three() }), (1_000_000_000, three())];

@@ -1,4 +1,5 @@
-//! An operator who carries out [`Procedure`]s on a cluster under load, while the faults of its timeline come and go.
+//! A simulated operator that carries out [`Procedure`]s on a cluster under load, while the timeline's faults begin and
+//! end.
 
 use std::time::Duration;
 
@@ -11,16 +12,17 @@ use super::super::observed::{is_led, most_delivered};
 use super::error::{EventError, failed};
 use super::timeline::Timeline;
 
-/// A change that does not show by then is asked for again.
+/// The time after which a change that has not taken effect is requested again.
 const ASK_AGAIN_NS: u64 = 50_000_000;
-/// A fault meets a change after one to four times this, in turn, and so at different steps.
+/// A fault follows the start of a change by one to four times this delay, depending on the cycle, so that it hits
+/// different steps of the change.
 const MEETS_AFTER: Duration = Duration::from_micros(400);
-/// Looks at the cluster while something is awaited, at least: a time is right to within this part of it.
+/// During a wait, the polling interval grows to the elapsed time divided by this, which bounds the relative error.
 const LOOKS: u32 = 500;
-/// Slower than this no state is expected to be saved or sent.
+/// The slowest rate at which a state is expected to be saved or sent.
 const SLOWEST_BYTES_PER_S: f64 = 5e6;
 
-/// Whether a protocol can make all changes that a procedure takes.
+/// Returns whether a protocol supports all changes that a procedure needs.
 pub(super) fn is_supported(procedure: Procedure, protocol: &dyn Protocol) -> bool {
     let compacts =
         procedure.state_bytes().is_none_or(|state_bytes| protocol.supports(&Change::Compact { state_bytes }));
@@ -32,13 +34,13 @@ pub(super) fn is_supported(procedure: Procedure, protocol: &dyn Protocol) -> boo
         }
 }
 
-/// How much longer a step may take because a state is saved, or sent over a link of so many bytes per second.
+/// Returns the extra time that a step may take to save a state, or to send it at `bandwidth` bytes per second.
 pub(super) fn time_for_state(state_bytes: Option<u64>, bandwidth: Option<f64>) -> Duration {
     let rate = bandwidth.map_or(SLOWEST_BYTES_PER_S, |rate| SLOWEST_BYTES_PER_S.min(rate / 4.0));
     Duration::from_secs_f64(state_bytes.unwrap_or(0) as f64 / rate)
 }
 
-/// A procedure for which the cluster is ready.
+/// A procedure for which the cluster has been prepared.
 pub(super) struct Planned {
     pub(super) event: Event,
     procedure: Procedure,
@@ -51,16 +53,16 @@ pub(super) struct Planned {
 /// A procedure that was carried out.
 pub(super) struct Step {
     pub(super) event: Event,
-    /// The replica that joined, left or took the lead.
+    /// The replica that joined, left or became the leader.
     pub(super) replica: ReplicaId,
     pub(super) began_ns: u64,
     pub(super) done_ns: u64,
-    /// None where the leader has no process of its own.
+    /// The leader's CPU time during the procedure, or `None` if the leader has no process of its own.
     pub(super) leader_cpu_ns: Option<u64>,
 }
 
 pub(super) struct Operator {
-    /// For each step, once no fault is in its way.
+    /// The time limit for each step, counted from when no fault is in force or pending.
     limit: Duration,
 }
 
@@ -108,7 +110,7 @@ impl Operator {
         let Planned { event, procedure, away, dead } = *planned;
         let (leader, follower) = self.roles(timeline)?;
         let cpu_before = timeline.scene.cpu_ns(leader);
-        // How long a process takes to start says nothing of the protocol.
+        // The start-up time of a process is not a property of the protocol, so it is not timed.
         away.map_or(Ok(()), |id| timeline.inject(Fault::Restart(id)))?;
         let began_ns = timeline.scene.now_ns();
         let replica = away.unwrap_or(if procedure == Procedure::RemoveLeader { leader } else { follower });
@@ -145,7 +147,7 @@ impl Operator {
         Ok(Step { event, replica, began_ns, done_ns, leader_cpu_ns })
     }
 
-    /// Replicas that were removed hear of no more commands, and so are not asked for them.
+    /// Stops the replicas that were removed. They receive no more commands, so the safety check must not expect any.
     pub(super) fn stop_others(&self, timeline: &mut Timeline) -> Result<(), EventError> {
         let (now, members) = (timeline.scene.observe()?, timeline.members.clone());
         let mut others = ReplicaId::all(now.replicas.len())
@@ -153,7 +155,7 @@ impl Operator {
         others.try_for_each(|id| timeline.inject(Fault::Crash(id)))
     }
 
-    /// Begins the change and hits the leader, in the procedures that do so.
+    /// Begins the change and then crashes or cuts off the leader, for the procedures that include such a fault.
     fn meet_fault(
         &self,
         timeline: &mut Timeline,
@@ -178,7 +180,7 @@ impl Operator {
         .map(drop)
     }
 
-    /// The leader, and the running follower whose turn it is.
+    /// Returns the leader, and the running follower that this cycle selects.
     fn roles(&self, timeline: &mut Timeline) -> Result<(ReplicaId, ReplicaId), EventError> {
         let mut roles = None;
         self.wait(timeline, "no replica led", |timeline, now| {
@@ -191,7 +193,7 @@ impl Operator {
         Ok(roles.ok_or(RunError::NoLeader(self.limit))?)
     }
 
-    /// Until one of the wanted members leads and has applied that they are.
+    /// Requests the wanted members, and waits until one of them is the leader and has applied the change.
     fn set_members(&self, timeline: &mut Timeline) -> Result<(), EventError> {
         let (wanted, replicas) = (timeline.members.clone(), timeline.tolerance.episode.replicas());
         timeline.members_change();
@@ -205,7 +207,7 @@ impl Operator {
         Ok(())
     }
 
-    /// Asks each new leader at once, and the same one from time to time, until it is done.
+    /// Requests a change until `is_done`. A new leader is asked immediately, and the same leader again periodically.
     fn ask_leader(
         &self,
         timeline: &mut Timeline,
@@ -223,7 +225,7 @@ impl Operator {
             if asked.is_none_or(|(id, at_ns)| id != leader || now_ns >= at_ns + ASK_AGAIN_NS) {
                 asked = Some((leader, now_ns));
                 match timeline.scene.change(leader, change.clone())? {
-                    // The replicas that it needs are back when the faults are over.
+                    // The replicas that the change needs will be back when the faults are over.
                     Err(ChangeError::Down(_) | ChangeError::NoQuorum { .. }) if timeline.is_busy() => {}
                     answer => answer.map_err(failed)?,
                 }
@@ -233,9 +235,9 @@ impl Operator {
         self.wait(timeline, failure, asking).map(drop)
     }
 
-    /// Gives a replica its state, and waits until saving that holds nothing up any more.
+    /// Gives a replica its state, and waits until saving the state no longer delays the replica.
     fn compact(&self, timeline: &mut Timeline, id: ReplicaId, state_bytes: u64) -> Result<(), EventError> {
-        // It may be saving a snapshot of the one before.
+        // The replica may still be saving a snapshot from the previous replica.
         self.keep_up(timeline, id)?;
         timeline.scene.change(id, Change::Compact { state_bytes })?.map_err(failed)?;
         self.wait(timeline, "no snapshot was taken", |timeline, _| {
@@ -244,7 +246,7 @@ impl Operator {
         self.keep_up(timeline, id)
     }
 
-    /// Until a replica has applied new commands several times: the first may have been flushed long ago.
+    /// Waits until a replica has applied new commands several times, because the first may have been flushed long ago.
     fn keep_up(&self, timeline: &mut Timeline, id: ReplicaId) -> Result<(), EventError> {
         (0..3).try_for_each(|_| {
             let most = most_delivered(&timeline.scene.observe()?);
@@ -254,7 +256,7 @@ impl Operator {
         })
     }
 
-    /// Until every member that runs and takes part has applied what any of them has now.
+    /// Waits until every running member that is not silenced has applied as much as the most advanced replica has now.
     fn catch_up(&self, timeline: &mut Timeline) -> Result<(), EventError> {
         let (most, members) = (most_delivered(&timeline.scene.observe()?), running_members(timeline)?);
         let all_have = |timeline: &mut Timeline, now: &Observation| {
@@ -279,7 +281,7 @@ impl Operator {
                 return Ok(now);
             }
             let now_ns = timeline.scene.now_ns();
-            // A fault may stop a replica, and hold a step up for as long as it lasts.
+            // A fault may stop a replica, and delay a step for as long as the fault lasts.
             if timeline.is_busy() {
                 calm_ns = now_ns;
             } else if let Some(why) = crate::safety::stopped(&now) {

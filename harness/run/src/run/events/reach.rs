@@ -1,15 +1,15 @@
-//! Who reaches whom while single links carry nothing.
+//! Computes which replicas can reach each other while individual links are severed.
 
 use std::collections::BTreeSet;
 
 use consensus_bench_data::row::Strike;
 use protocol_core::{Fault, Members, ReplicaId};
 
-/// The directed links that carry nothing.
+/// The directed links that pass no messages.
 pub(super) struct Severed(BTreeSet<(ReplicaId, ReplicaId)>);
 
 impl Severed {
-    /// By those of the strikes that are faults of one link, at a moment.
+    /// Returns the links that single-link faults sever at `at_ns`.
     pub(super) fn by(strikes: &[Strike], at_ns: u64) -> Severed {
         let in_force =
             strikes.iter().filter(|one| one.event.severs() && (one.held_ns..one.lifted_ns).contains(&at_ns));
@@ -23,7 +23,8 @@ impl Severed {
         Severed(faults.filter_map(link).collect())
     }
 
-    /// The most of these replicas that one of them exchanges messages with directly, itself included. That one could lead.
+    /// Returns the largest number of `replicas` that one of them exchanges messages with directly, including itself.
+    /// That replica could be the leader.
     pub(super) fn best_connected(&self, replicas: &Members) -> usize {
         if self.0.is_empty() {
             return replicas.len();
@@ -34,7 +35,8 @@ impl Severed {
         replicas.iter().map(peers).max().unwrap_or(0)
     }
 
-    /// The most of these replicas that any path joins, in either direction. No quorum is larger.
+    /// Returns the size of the largest connected component of `replicas`, ignoring the direction of links. No quorum
+    /// can be larger.
     pub(super) fn largest_part(&self, replicas: &Members) -> usize {
         if self.0.is_empty() {
             return replicas.len();
@@ -62,7 +64,7 @@ impl Severed {
 mod tests {
     use super::*;
 
-    /// Five replicas of which only these pairs reach each other.
+    /// Returns both measures for five replicas of which only the `open` pairs are connected.
     fn with_links(open: &[(u32, u32)]) -> [usize; 2] {
         let pairs = (0..5).flat_map(|from| (0..5).map(move |to| (from, to)));
         let cut = pairs
@@ -73,7 +75,7 @@ mod tests {
     }
 
     #[test]
-    fn a_star_has_a_possible_leader_a_chain_only_paths_and_pairs_have_neither() {
+    fn connectivity_of_a_star_a_chain_and_separate_pairs() {
         assert_eq!(with_links(&[(0, 1), (0, 2), (0, 3), (0, 4)]), [5, 5]);
         assert_eq!(with_links(&[(0, 1), (1, 2), (2, 3), (3, 4)]), [3, 5]);
         assert_eq!(with_links(&[(0, 1), (2, 3)]), [2, 2]);

@@ -1,4 +1,4 @@
-//! The constant load on a cluster that is given events in real time.
+//! The constant load on a cluster during events in real time.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -17,13 +17,13 @@ use crate::safety::{Claims, Registers};
 
 /// The load is sent in phases of this length, until the last cycle is over.
 const SLICE_S: f64 = 1.0;
-/// The load stops soon after the last cycle: a phase ends this long after the cycles are planned to,
+/// The time by which a phase outlasts the planned end of the cycles, so that the load stops soon after the last cycle.
 const MARGIN_S: f64 = 0.05;
-/// and if they take longer, the further phases are short.
+/// The length of the further phases if the cycles take longer than planned.
 const LATE_SLICE_S: f64 = 0.25;
 
-/// Does something to a cluster under so many requests per second, given the start of all times and what clients know.
-/// That is planned to take so many seconds. Returns what came of it, and what the load recorded.
+/// Runs `act` while the cluster is under `rate_per_s` requests per second. `act` receives the load's epoch and book,
+/// and is planned to take `planned_s` seconds. Returns its result and the load's record.
 pub(super) fn under_load<T>(
     pair: &Pair,
     (rate_per_s, planned_s): (f64, f64),
@@ -41,22 +41,22 @@ pub(super) fn under_load<T>(
     let acted =
         interrupt::receive(&has_started, patience, Duration::ZERO).map(|(epoch, book)| act(epoch, book));
     over.store(true, Relaxed);
-    // When the load ends before it started, its own error says why.
+    // If the load failed before it started, its own error gives the reason.
     let load = load.wait(pair.scenario.timeout() * 2 + patience).map_err(|error| stage.cause_of(error))?;
     Ok((acted.map_err(|_| RunError::NoFirstCommit(patience))?, load))
 }
 
-/// What is sent, and to whom it is told.
+/// The parameters of the load, and its channels to the caller.
 struct FaultLoad {
     open: OpenLoad,
     rate_per_s: f64,
     planned_s: f64,
-    /// Gets the start of all times, and the book, once the cluster serves.
+    /// The channel that receives the epoch and the book once the cluster serves.
     started: Sender<(Instant, Arc<Book>)>,
     over: Arc<AtomicBool>,
 }
 
-/// What became of it.
+/// The data that the load recorded.
 pub(super) struct LoadRecord {
     pub(super) claims: Claims,
     pub(super) trace: Trace,
@@ -64,7 +64,7 @@ pub(super) struct LoadRecord {
 }
 
 impl FaultLoad {
-    /// Sends until it is over, on its own thread.
+    /// Sends requests on the load's own thread until `over` is set.
     fn drive(self, cluster: &Arc<dyn Cluster>) -> Result<LoadRecord, RunError> {
         let FaultLoad { open, rate_per_s, .. } = self;
         let clients = open.start_with(cluster, Pacer::start(), Book::traced)?;
@@ -76,7 +76,7 @@ impl FaultLoad {
             }
             let left_s = self.planned_s - began.elapsed().as_secs_f64();
             let left_s = if left_s > 0.0 { left_s + MARGIN_S } else { LATE_SLICE_S };
-            // A whole number of requests keeps the rate.
+            // A whole number of requests keeps the rate exact.
             let duration_s = ((left_s * rate_per_s).ceil() / rate_per_s).min(SLICE_S);
             let phase = Phase { kind: PhaseKind::Steady, duration_s, requests: None, rate_per_s, ramp: None };
             clients.run(slice, &phase);

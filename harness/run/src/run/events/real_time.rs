@@ -1,4 +1,4 @@
-//! Episodes on the machine's own clock.
+//! Runs episodes in real time.
 
 use std::ops::Range;
 use std::path::Path;
@@ -32,12 +32,12 @@ use crate::place::is_server;
 use crate::run::core_use::CoreUse;
 use crate::safety::{self, Claims, settled};
 
-/// How often a sleep looks for an interrupt.
+/// The interval at which a sleep checks for an interrupt.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
-/// Replicas that hold the same for so long without load have no more to come.
+/// Replicas whose progress is unchanged for this long without load are assumed to deliver nothing more.
 const AT_REST: Duration = Duration::from_secs(1);
 
-/// What the trace of a failover needs to know of one cluster.
+/// The data of one cluster that a failover trace needs.
 pub(super) struct Witness {
     cycles: usize,
     sights: Sights,
@@ -46,7 +46,7 @@ pub(super) struct Witness {
     pub(super) waited_share: f64,
 }
 
-/// Runs cycles on one new cluster, with its logs below `folder`, and checks it.
+/// Runs cycles on one new cluster, with its logs below `folder`, and checks its safety.
 pub(super) fn run(
     pair: &Pair,
     tolerance: &Tolerance,
@@ -65,11 +65,11 @@ pub(super) fn run(
         patience: patient(Duration::from_secs(10)),
         mending: if is_server { Mending::OneByOne } else { Mending::AllAtOnce },
     };
-    // Replicas answer nothing while they copy a state.
+    // Replicas do not answer while they copy a state.
     let limits = episode.state_bytes().map_or(pair.limits, |bytes| {
         pair.limits.for_start_of(pace.limit + time_for_state(Some(bytes), bandwidth))
     });
-    // Clusters with one seed would draw the same election time-outs.
+    // Clusters with the same seed would draw the same election timeouts.
     let seed = pair.scenario.seed.wrapping_add(cycles.start as u64);
     let pair = &Pair { limits, scenario: Scenario { seed, ..pair.scenario.clone() }, ..pair.clone() };
     let stage =
@@ -88,7 +88,7 @@ pub(super) fn run(
         if may_lose { check_allowing_loss(&stage, claims) } else { stage.check_load(claims, 0) }
     };
     let mut safety = if seen.is_empty() { Safety::default() } else { check(load.claims.clone())? };
-    // An interrupt left no whole cycle, or no time for the check.
+    // An interrupt left no complete cycle, or no time for the check.
     if !safety.checked {
         return Err(failed("interrupted"));
     }
@@ -96,7 +96,7 @@ pub(super) fn run(
     if may_forget && safety.violations.is_empty() && !interrupt::requested() {
         progress.step(&format!("{}, restart of all", episode.name));
         restart_all(&stage, pace)?;
-        // The same commands again: what is missing now was in memory only.
+        // Check the same commands again. Any that are missing now were only in memory.
         safety = check(load.claims)?;
     }
     if let Some(registers) = load.registers {
@@ -111,8 +111,9 @@ pub(super) fn run(
     Ok((ClusterRun { judged, safety }, witness))
 }
 
-/// Checks a system whose makers document that a fault can take acknowledged writes. Such a loss is counted, but it is no
-/// violation, and the lost writes are not waited for. Anything else gets the full wait before it is held against the system.
+/// Checks a system whose documentation says that a fault can lose acknowledged writes. Such a loss is counted but is
+/// not a violation, and the lost writes are not waited for. Any other problem gets the full settling time before it
+/// counts as a violation.
 fn check_allowing_loss(stage: &Stage, claims: Claims) -> Result<Safety, RunError> {
     let mut early = None;
     if rests_short_of(stage, claims.acknowledged.len())? {
@@ -128,7 +129,7 @@ fn check_allowing_loss(stage: &Stage, claims: Claims) -> Result<Safety, RunError
     Ok(found)
 }
 
-/// Whether all replicas came to rest at the same point, with fewer commands than these.
+/// Returns whether all replicas stopped at the same point, with fewer than `commands` commands.
 fn rests_short_of(stage: &Stage, commands: u64) -> Result<bool, RunError> {
     let began = Instant::now();
     let (mut held, mut moved) = (None, began);
@@ -148,7 +149,7 @@ fn rests_short_of(stage: &Stage, commands: u64) -> Result<bool, RunError> {
     Ok(false)
 }
 
-/// Restarts all running replicas at once: what only their memory held is gone then.
+/// Restarts all running replicas at once, which discards everything that was only in their memory.
 fn restart_all(stage: &Stage, pace: Pace) -> Result<(), EventError> {
     let now = stage.observe()?;
     let running: Vec<ReplicaId> =
@@ -181,7 +182,7 @@ pub(super) fn write_failover(
     else {
         return Ok(());
     };
-    // The failover begins with the fault that took the leader.
+    // The failover begins with the fault that removed the leader.
     let marks = &FaultMarks {
         fault_ns: if marks.tolerated { course.since_ns } else { marks.fault_ns },
         ..marks.clone()
@@ -196,7 +197,7 @@ pub(super) fn write_failover(
 struct RealScene<'a> {
     stage: &'a Stage,
     epoch: Instant,
-    /// What clients know.
+    /// The clients' record of their requests.
     book: Arc<Book>,
     sights: &'a Sights,
     pace: Pace,
@@ -215,9 +216,9 @@ impl RealScene<'_> {
         for index in cycles {
             progress.step(&format!("{}, cycle {} of {}", episode.name, index + 1, episode.repeats));
             match (Cycle { index, offset: Duration::ZERO, bandwidth }).run(self, tolerance) {
-                // A cycle that was cut short says nothing, and takes nothing from those before it.
+                // An interrupted cycle is discarded, and the earlier cycles are kept.
                 _ if interrupt::requested() => break,
-                // Earlier cycles show that it does flush.
+                // Earlier cycles have shown that the system does flush.
                 Err(EventError::Unseen) if !seen.is_empty() => {}
                 cycle => seen.push(cycle?),
             }
@@ -269,12 +270,12 @@ impl Scene for RealScene<'_> {
         self.book.acknowledged().len()
     }
 
-    // What replicas hold does not tell, as writes to registers replace each other.
+    // The replicas' state cannot show this, because writes to registers overwrite each other.
     fn writes_served(&self, _: &Observation) -> u64 {
         self.book.writes_acknowledged()
     }
 
-    // Replicas that share the cluster's thread do nothing in between.
+    // One task injects all faults, so replicas that share the cluster's thread cannot run in between.
     fn act_at_once(&mut self, faults: Vec<Fault>) -> Result<(), EventError> {
         if faults.is_empty() {
             return Ok(());
@@ -307,7 +308,7 @@ fn act(stage: &Stage, action: Action) -> Result<(), EventError> {
     Ok(stage.call("inject", stage.limits().grace, async move { action.on(&*cluster).await })??)
 }
 
-/// Fails on an interrupt.
+/// Sleeps for `time`, or fails on an interrupt.
 fn sleep(time: Duration) -> Result<(), RunError> {
     let until = Instant::now() + time;
     while !interrupt::requested() {

@@ -1,4 +1,4 @@
-//! A cluster under load as the event runner sees it, in either clock.
+//! The event runner's interface to a cluster under load, in real or virtual time.
 
 use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
@@ -12,36 +12,37 @@ use super::super::RunError;
 use super::error::EventError;
 use super::links::Mending;
 
-/// How closely a cluster is watched. In real time every look disturbs it; in virtual time looks are free.
+/// The polling intervals and time limits for watching a cluster. Every poll disturbs a real-time cluster, but polls are
+/// free in virtual time.
 #[derive(Clone, Copy)]
 pub(super) struct Pace {
-    /// Between two looks while something is awaited.
+    /// The polling interval during a wait.
     pub(super) look: Duration,
-    /// The same while an operator's step is timed.
+    /// The polling interval while an operator's step is timed.
     pub(super) operator_look: Duration,
-    /// The same while replicas catch up after faults; none where that is not timed.
+    /// The polling interval while replicas catch up after faults, or `None` if catching up is not timed.
     pub(super) catch_up_look: Option<Duration>,
-    /// Whether time is real. Then looks get rarer during a long wait, and a failover is watched step by step.
+    /// Whether time is real. If so, polls become rarer during a long wait, and each stage of a failover is recorded.
     pub(super) is_real: bool,
-    /// How long the cluster may make no progress towards something that it must do.
+    /// The longest time that the cluster may go without progress on something that it must do.
     pub(super) limit: Duration,
-    /// How long a replica whose disk works again may take to come back, before it is restarted.
+    /// The time that a replica gets to recover after its disk works again, before it is restarted.
     pub(super) patience: Duration,
-    /// How its links come back.
+    /// The way in which the cluster's links are restored.
     pub(super) mending: Mending,
 }
 
 impl Pace {
-    /// Looks during a wait in real time, at least.
+    /// During a real-time wait, the polling interval grows to the elapsed time divided by this.
     const LOOKS: u32 = 200;
 
-    /// The time until the next look, after so long a wait.
+    /// Returns the time until the next poll, given the time waited so far.
     pub(super) fn next_look(&self, waited: Duration) -> Duration {
         if self.is_real { self.look.max(waited / Pace::LOOKS) } else { self.look }
     }
 }
 
-/// The question whether a replica answers reads. It runs beside the timeline, and is never waited for.
+/// A background check of whether a replica answers reads. The timeline never waits for it.
 pub(super) struct Probe {
     pub(super) asked: Instant,
     pub(super) answer: Receiver<Option<bool>>,
@@ -49,10 +50,10 @@ pub(super) struct Probe {
 }
 
 impl Probe {
-    /// A healthy replica may be silent for less than this.
+    /// The time that even a healthy replica may take to answer.
     const FAIR: Duration = Duration::from_millis(200);
 
-    /// Whether it has answered by now; none where clients can't ask it, or if it had too little time.
+    /// Returns whether the replica has answered, or `None` if clients cannot query it or it had too little time.
     pub(super) fn answer(self) -> Option<bool> {
         self.answer.try_recv().unwrap_or_else(|_| (self.asked.elapsed() >= Probe::FAIR).then_some(false))
     }
@@ -75,24 +76,24 @@ pub(super) trait Scene {
     fn change(&mut self, at: ReplicaId, change: Change) -> Result<Result<(), ChangeError>, RunError>;
     fn standing(&self, id: ReplicaId) -> Result<Standing, RunError>;
     fn disk_seen(&self, id: ReplicaId) -> Result<DiskSeen, RunError>;
-    /// What the running replicas have applied so far.
+    /// Returns the logs that the running replicas have applied so far.
     fn audit(&self) -> Result<Vec<(ReplicaId, AppliedLog)>, RunError>;
-    /// Requests that were acknowledged so far, reads included.
+    /// Returns the number of requests acknowledged so far, including reads.
     fn acknowledged(&self) -> u64;
-    /// A count that rises whenever a write is served.
+    /// Returns a counter that rises whenever a write is served.
     fn writes_served(&self, now: &Observation) -> u64;
 
-    /// Gives faults of links with as little time between them as there can be, and returns the first error.
+    /// Injects link faults as close together as possible, and returns the first error.
     fn act_at_once(&mut self, faults: Vec<Fault>) -> Result<(), EventError> {
         faults.into_iter().try_for_each(|fault| self.act(Action::Fault(fault)))
     }
 
-    /// Begins to ask a replica for what it holds; none where clients can't ask it.
+    /// Starts a read from one replica, or returns `None` if clients cannot query it.
     fn probe_reads(&self, _id: ReplicaId) -> Option<Probe> {
         None
     }
 
-    /// CPU time so far, of a replica that has a process of its own.
+    /// Returns a replica's CPU time so far, if it has a process of its own.
     fn cpu_ns(&self, _id: ReplicaId) -> Option<u64> {
         None
     }

@@ -1,4 +1,5 @@
-//! The faults in force on a cluster: how each begins and ends beside the others, and what is seen of it.
+//! Tracks the faults in force on a cluster. It begins and ends each fault alongside the others, and records its
+//! effects.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -14,30 +15,30 @@ use super::links::{Links, Mending};
 use super::scene::{Probe, Scene};
 use crate::measure::{DiskCycle, Succession};
 
-/// A replica is asked for a read in the second half of a fault of its disk, but no earlier than this before the end.
+/// A replica is probed with a read in the second half of its disk fault, but at most this long before the end.
 const PROBE_LEAD: Duration = Duration::from_secs(4);
 
-/// A fault that was given, and what was seen of it. Times are the scene's.
+/// An injected fault with its observed effects. Times are on the scene's clock.
 pub(super) struct Given {
     pub(super) event: Event,
     pub(super) hit: Vec<ReplicaId>,
-    /// The leader, if it is among them.
+    /// The leader, if it is among the affected replicas.
     pub(super) leader: Option<ReplicaId>,
-    /// Before and after it was given.
+    /// The times just before and just after the fault was injected.
     pub(super) began_ns: u64,
     pub(super) held_ns: u64,
-    /// Before and after it was taken back. While it is in force, the first is when its end is due.
+    /// The times just before and just after the fault was lifted. While it is in force, `end_ns` is its planned end.
     pub(super) end_ns: u64,
     pub(super) ended_ns: u64,
-    /// Whether it had to wait for its replicas.
+    /// Whether the fault had to wait for replicas to affect.
     pub(super) was_postponed: bool,
-    /// The cluster just before it was taken back; until then, just before it was given.
+    /// The cluster's state just before the fault was lifted. Until then, it is the state just before the injection.
     pub(super) during: Observation,
-    /// Who took over; none unless it hit a leader that others can replace.
+    /// The takeover by another leader, or `None` unless the fault affected a leader that others can replace.
     pub(super) succession: Option<Succession>,
-    /// What became of each disk that it hit.
+    /// The outcome for each affected disk.
     pub(super) disks: Vec<(ReplicaId, DiskCycle)>,
-    /// One for each disk, once they have begun.
+    /// The read probes, one for each disk once they have started.
     probes: Vec<Option<Probe>>,
     links: Vec<Fault>,
     is_lifted: bool,
@@ -47,13 +48,13 @@ pub(super) struct Given {
 pub(super) struct Strikes {
     pub(super) in_force: Vec<Given>,
     pub(super) over: Vec<Given>,
-    /// What each replica was given, and how much of what its disk has seen since is entered.
+    /// Each replica's current condition, and the part of its disk's flush counts that is already recorded.
     replicas: Vec<(Condition, DiskSeen)>,
     mending: Mending,
 }
 
 impl Given {
-    /// A fault that is about to hit these replicas of a cluster.
+    /// Creates a fault that is about to affect the replicas in `hit`.
     pub(super) fn new(
         event: Event,
         hit: Vec<ReplicaId>,
@@ -84,13 +85,13 @@ impl Given {
         self.succession.is_some_and(|seen| seen.new_leader_ns.is_none())
     }
 
-    /// When its replicas are to be asked for a read; none if they were, or need not be.
+    /// Returns when to probe the affected replicas with a read, or `None` if they have been probed or need no probe.
     pub(super) fn probe_ns(&self) -> Option<u64> {
         let lead_ns = ((self.end_ns - self.held_ns) / 2).min(PROBE_LEAD.as_nanos() as u64);
         (self.probes.len() < self.disks.len()).then(|| self.end_ns - lead_ns)
     }
 
-    /// Whether it is a fault of disks that met no flush.
+    /// Returns whether this is a disk fault that affected no flush.
     pub(super) fn is_unseen(&self) -> bool {
         let needs_witness = self.event.disk_trouble().is_some_and(|trouble| trouble.needs_witness());
         needs_witness && self.disks.iter().all(|(_, disk)| disk.seen.held + disk.seen.failed == 0)
@@ -111,13 +112,14 @@ impl Strikes {
         }
     }
 
-    /// The faults in force at a replica.
+    /// Returns the faults in force at a replica.
     pub(super) fn at(&self, id: ReplicaId) -> impl Iterator<Item = &Event> {
         let hitting = self.in_force.iter().filter(move |given| !given.is_lifted && given.hit.contains(&id));
         hitting.map(|given| &given.event)
     }
 
-    /// Gives a fault that is to last so long. It is in force even after an error, as a part of it may be.
+    /// Injects a fault that should last `length_ns`. It counts as in force even after an error, because a part of it
+    /// may be.
     pub(super) fn begin(
         &mut self,
         scene: &mut dyn Scene,
@@ -145,7 +147,7 @@ impl Strikes {
         acted
     }
 
-    /// Takes back all that it can of a fault in force, and returns the first error.
+    /// Lifts as much of a fault as possible, and returns the first error.
     pub(super) fn end(&mut self, scene: &mut dyn Scene, index: usize) -> Result<(), EventError> {
         let during = scene.observe();
         let given = &mut self.in_force[index];
@@ -166,7 +168,7 @@ impl Strikes {
         ended
     }
 
-    /// Begins the probes that are due, and notes who took over from the leaders that were hit.
+    /// Starts the probes that are due, and records takeovers from affected leaders.
     pub(super) fn watch(&mut self, scene: &dyn Scene) -> Result<(), RunError> {
         for given in &mut self.in_force {
             if given.probe_ns().is_some_and(|due_ns| due_ns <= scene.now_ns()) {
@@ -194,7 +196,7 @@ impl Strikes {
         Links::sum(self.in_force.iter().filter(|given| !given.is_lifted).map(|given| &given.links[..]))
     }
 
-    /// Gives the replicas that a fault hits what is in force for them now.
+    /// Applies the faults now in force to the replicas that one fault affects.
     fn update_replicas(&mut self, scene: &mut dyn Scene, index: usize) -> Result<(), EventError> {
         let given = &self.in_force[index];
         let hit = Vec::from_iter(given.hit.iter().map(|&id| (id, given.during.replicas[id.index()].live)));
@@ -207,7 +209,7 @@ impl Strikes {
         let mut after = before;
         let actions = after.approach(wanted, id, is_live);
         let acted = actions.into_iter().map(|action| scene.act(action)).fold(Ok(()), Result::and);
-        // A disk counts anew for each fault, and has counted all only when it has healed.
+        // A disk restarts its counts for each fault, and they are complete only after it has healed.
         let healed = if after.disk.is_none() { self.enter_flushes(scene, id) } else { Ok(()) };
         let counted =
             if after.disk == before.disk { self.replicas[id.index()].1 } else { DiskSeen::default() };
@@ -215,7 +217,7 @@ impl Strikes {
         acted.and(entered.and(healed).map_err(EventError::from))
     }
 
-    /// Enters the flushes that a disk has held or failed since the last time for all of its faults.
+    /// Adds the flushes that a disk has held or failed since the last call to all of its faults.
     fn enter_flushes(&mut self, scene: &dyn Scene, id: ReplicaId) -> Result<(), RunError> {
         let (condition, counted) = &mut self.replicas[id.index()];
         if condition.disk.is_none() {
@@ -231,7 +233,7 @@ impl Strikes {
         Ok(())
     }
 
-    /// Notes what became of the replicas whose disks had a fault, and restarts those that it stopped.
+    /// Records the outcome for the replicas whose disks had a fault, and restarts those that the fault stopped.
     fn conclude_disks(&mut self, scene: &mut dyn Scene, given: &mut Given) -> Result<(), EventError> {
         let is_replaced = |seen: Succession| seen.new_leader_ns.is_some() || given.is_replaced(&given.during);
         let replaced = given.succession.map(is_replaced);
@@ -246,13 +248,13 @@ impl Strikes {
         Ok(())
     }
 
-    /// The replicas that have survived a failed flush so far. A library may notice the error only later.
+    /// Returns the replicas that have survived a failed flush so far. A library may notice the error only later.
     pub(super) fn with_failed_flush(&self) -> impl Iterator<Item = ReplicaId> {
         let disks = self.over.iter().flat_map(|given| &given.disks);
         disks.filter(|(_, disk)| disk.seen.failed > 0 && !disk.stopped).map(|(id, _)| *id)
     }
 
-    /// Restarts those of them that have stopped since, and should run.
+    /// Restarts the replicas that stopped some time after a failed flush and should be running.
     pub(super) fn restart_late(
         &mut self,
         scene: &mut dyn Scene,
@@ -272,7 +274,7 @@ impl Strikes {
         Ok(())
     }
 
-    /// Whether a fault in force explains that a replica is down.
+    /// Returns whether a fault in force explains why a replica is down.
     fn keeps_down(&self, id: ReplicaId) -> bool {
         self.at(id).any(|other| matches!(other.seizes(), Some(Seizure::Down | Seizure::Disk)))
     }

@@ -1,5 +1,5 @@
-//! The faults of one cycle on their timeline. While time passes, each fault begins and ends when it is due, whatever else
-//! is waited for.
+//! Runs the faults of one cycle on their timeline. Each fault begins and ends when it is due, whatever else the runner
+//! is waiting for.
 
 use std::time::Duration;
 
@@ -16,44 +16,46 @@ use super::strikes::{Given, Strikes};
 use super::tolerance::Tolerance;
 use crate::measure::Succession;
 
-/// How often replicas are looked at that may yet stop because of a failed flush.
+/// The polling interval for replicas that may still stop because of a failed flush.
 const WATCH_EVERY_NS: u64 = 20_000_000;
 
-/// A scene with the faults that are still to come, those in force, and those that are over.
+/// A scene with its pending, active and finished faults.
 pub(super) struct Timeline<'a> {
     pub(super) scene: &'a mut dyn Scene,
     pub(super) tolerance: &'a Tolerance<'a>,
-    /// Which repetition this is. Each one hits other followers, as some are placed better than others.
+    /// The index of the repetition. Each repetition affects different followers, because some are better placed than
+    /// others.
     pub(super) cycle: usize,
-    /// The replicas that are to be members now.
+    /// The replicas that should currently be members.
     pub(super) members: Members,
     pub(super) strikes: Strikes,
-    /// The faults that never found a replica to hit.
+    /// The faults that never found a replica to affect.
     pub(super) missed: Vec<Event>,
-    /// The members now, and before that each time with the moment at which they began to be so.
+    /// The current roster. `rosters` holds every roster so far, each with its start time.
     roster: Roster,
     pub(super) rosters: Vec<(u64, Roster)>,
     pending: Vec<Pending>,
-    /// The leader and then its followers when the timeline began, for faults that name them.
+    /// The leader followed by its followers when the timeline began, for faults that name these roles.
     roles: Vec<ReplicaId>,
-    /// The members then. A replica that is yet to join may have a lower id than a member, and takes no number from it.
+    /// The members when the timeline began, for faults that name a replica by number. A replica that has yet to join
+    /// does not count, even if its id is lower than a member's.
     numbered: Vec<ReplicaId>,
-    /// Whether the lead moves on by itself, so that a new leader does not indicate a failover.
+    /// Whether leadership rotates by itself, so that a new leader does not indicate a failover.
     leader_rotates: bool,
-    /// Since when no fault has been in force.
+    /// The time since which no fault has been in force.
     calm_ns: u64,
 }
 
-/// A fault that is still to come.
+/// A fault that has not begun yet.
 struct Pending {
     event: Event,
     due_ns: u64,
-    /// When its replicas are looked for next. Later than it is due if they were not found.
+    /// The next time to look for replicas to affect. It is later than `due_ns` if an earlier attempt found none.
     next_ns: u64,
 }
 
 impl<'a> Timeline<'a> {
-    /// A timeline on which nothing is due yet.
+    /// Creates a timeline on which nothing is scheduled yet.
     pub(super) fn new(scene: &'a mut dyn Scene, tolerance: &'a Tolerance<'a>, cycle: usize) -> Self {
         let episode = tolerance.episode;
         let members: Members = ReplicaId::all(episode.replicas()).collect();
@@ -76,7 +78,7 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Makes the faults due, and returns the time from which they count.
+    /// Schedules the faults, and returns the time from which they count.
     pub(super) fn start(&mut self, leader_rotates: bool, now: &Observation) -> u64 {
         let leader = self.leader(now);
         self.numbered = self.members.iter().copied().collect();
@@ -90,7 +92,7 @@ impl<'a> Timeline<'a> {
         zero_ns
     }
 
-    /// Lets time pass.
+    /// Lets time pass, beginning and ending faults as they fall due.
     pub(super) fn pass(&mut self, time: Duration) -> Result<(), EventError> {
         let until_ns = self.scene.now_ns() + time.as_nanos() as u64;
         loop {
@@ -114,7 +116,7 @@ impl<'a> Timeline<'a> {
         Ok(())
     }
 
-    /// Takes back whatever can be after an error, so that the safety check finds a cluster that can settle.
+    /// Lifts as many faults as possible after an error, so that the cluster can settle for the safety check.
     pub(super) fn abandon(&mut self) {
         self.pending.clear();
         while let Some(last) = self.strikes.in_force.len().checked_sub(1) {
@@ -122,17 +124,17 @@ impl<'a> Timeline<'a> {
         }
     }
 
-    /// Whether a fault is in force or still to come.
+    /// Returns whether a fault is in force or pending.
     pub(super) fn is_busy(&self) -> bool {
         !self.pending.is_empty() || !self.strikes.in_force.is_empty()
     }
 
-    /// Whether the others have to do without a replica because of a fault.
+    /// Returns whether a fault keeps a replica from taking part.
     pub(super) fn is_silenced(&self, id: ReplicaId) -> bool {
         self.strikes.at(id).any(Event::silences)
     }
 
-    /// Does something that is no fault of the timeline, such as an operator's crash of a replica.
+    /// Injects a fault that is not part of the timeline, such as the operator's crash of a replica.
     pub(super) fn inject(&mut self, fault: Fault) -> Result<(), EventError> {
         if let Fault::Restart(id) = fault {
             self.roster.down.remove(&id);
@@ -146,13 +148,13 @@ impl<'a> Timeline<'a> {
         Ok(())
     }
 
-    /// Notes that the cluster is about to be asked for the wanted members.
+    /// Records that the wanted members are about to be requested.
     pub(super) fn members_change(&mut self) {
         self.roster.next.clone_from(&self.members);
         self.note_roster();
     }
 
-    /// Notes that it has them.
+    /// Records that the cluster has the wanted members.
     pub(super) fn members_changed(&mut self) {
         self.roster.members.clone_from(&self.members);
         self.note_roster();
@@ -162,7 +164,7 @@ impl<'a> Timeline<'a> {
         self.rosters.push((self.scene.now_ns(), self.roster.clone()));
     }
 
-    /// When something is to be done or looked at next.
+    /// Returns the time of the next action or poll.
     fn next_ns(&self) -> Option<u64> {
         let in_force = || self.strikes.in_force.iter();
         let watched = in_force().filter(|_| self.scene.pace().is_real).flat_map(|given| {
@@ -180,7 +182,8 @@ impl<'a> Timeline<'a> {
             .min()
     }
 
-    /// Later events must not meet a replica that an earlier one has stopped unnoticed.
+    /// Returns whether to watch for replicas that stop after a failed flush. Later events must not meet a replica that
+    /// an earlier event has stopped unnoticed.
     fn watches_disks(&self) -> bool {
         self.tolerance.episode.is_timeline() && self.strikes.with_failed_flush().next().is_some()
     }
@@ -196,7 +199,8 @@ impl<'a> Timeline<'a> {
         }
         let (episode, now_ns) = (self.tolerance.episode, self.scene.now_ns());
         let is_due = |one: &Pending| one.next_ns <= now_ns;
-        // In real time a fault begins a little late. It must not meet one that is planned for its end.
+        // In real time a fault begins slightly late. It must still end before a fault that is planned to begin at its
+        // end.
         let planned_ns =
             self.pending.iter().filter(|one| is_due(one)).map(|one| episode.span_ns(&one.event).start).max();
         let is_over = |given: &Given| {
@@ -211,7 +215,7 @@ impl<'a> Timeline<'a> {
             let (members, down) = (&self.members, &self.roster.down);
             self.strikes.restart_late(self.scene, |id| members.contains(&id) && !down.contains(&id))?;
         }
-        // Simultaneous faults mean the same leader.
+        // Simultaneous faults refer to the same leader.
         let Some(mut index) = self.pending.iter().position(is_due) else { return Ok(()) };
         let leader = self.leader(&self.scene.observe()?);
         while let Some(found) = self.pending[index..].iter().position(is_due) {
@@ -230,7 +234,8 @@ impl<'a> Timeline<'a> {
         if self.tolerance.leaderless { Some(ReplicaId(0)) } else { now.leader.filter(|_| is_led(now)) }
     }
 
-    /// Whether a fault has waited in vain. Another fault may be in its way for as long as that lasts.
+    /// Returns whether a pending fault has waited too long for its replicas. It keeps waiting as long as another fault
+    /// is in force.
     fn gives_up(&mut self, index: usize, leader: Option<ReplicaId>) -> Result<bool, RunError> {
         let (Pending { event, due_ns, .. }, limit) = (&self.pending[index], self.scene.pace().limit);
         let waited = Duration::from_nanos(self.scene.now_ns() - self.calm_ns.max(*due_ns));
@@ -242,10 +247,10 @@ impl<'a> Timeline<'a> {
         Ok(true)
     }
 
-    /// The replicas that a fault hits now; none until there are enough that it can hit.
+    /// Returns the replicas that a fault would affect now, or `None` if too few are available.
     ///
-    /// Followers that still take part are hit first, and the same fault twice means two of them. Other faults are not
-    /// avoided, so that a harmless one never changes whom the others hit.
+    /// Followers that still take part are chosen first, and two identical faults affect different followers. Other
+    /// faults are not avoided, so that a harmless fault never changes which replicas the others affect.
     fn targets(&self, event: &Event, leader: Option<ReplicaId>, now: &Observation) -> Option<Vec<ReplicaId>> {
         let (seizes, is_live) = (event.seizes(), |id: ReplicaId| now.replicas[id.index()].live);
         let is_seized = |id| seizes.is_some() && self.strikes.at(id).any(|other| other.seizes() == seizes);
@@ -267,7 +272,7 @@ impl<'a> Timeline<'a> {
         let same_at = |id| self.strikes.at(id).filter(|other| effect(other) == effect(event)).count();
         others.sort_by_cached_key(|&id| (!is_live(id), self.is_silenced(id), same_at(id)));
         hit.extend(others.get(..followers)?);
-        // Faults that were postponed must not add up to more Byzantine replicas than the protocol can bear.
+        // Postponed faults must not add up to more Byzantine replicas than the protocol tolerates.
         let alike = self.strikes.in_force.iter().filter(|given| given.event.seizes() == seizes);
         let too_many = seizes == Some(Seizure::Behaviour)
             && hit.len() + alike.map(|given| given.hit.len()).sum::<usize>()
@@ -275,7 +280,7 @@ impl<'a> Timeline<'a> {
         (!hit.is_empty() && !too_many).then_some(hit)
     }
 
-    /// The members other than the leader that pass a test. Each cycle begins with another one.
+    /// Returns the members other than the leader that satisfy `passes`. Each cycle rotates the list by one.
     fn followers(&self, leader: Option<ReplicaId>, passes: impl Fn(&ReplicaId) -> bool) -> Vec<ReplicaId> {
         let mut others =
             Vec::from_iter(self.members.iter().copied().filter(|id| Some(*id) != leader && passes(id)));
@@ -284,7 +289,7 @@ impl<'a> Timeline<'a> {
         others
     }
 
-    /// Whether the fault found its replicas.
+    /// Begins a pending fault if its replicas are available, and returns whether it did.
     fn begin(&mut self, index: usize, leader: Option<ReplicaId>) -> Result<bool, EventError> {
         let (Pending { event, due_ns, next_ns }, now) = (&self.pending[index], self.scene.observe()?);
         let Some(hit) = self.targets(event, leader, &now) else { return Ok(false) };

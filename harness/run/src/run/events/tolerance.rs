@@ -1,5 +1,5 @@
-//! What a protocol promises about the events of an episode: which replicas they hit, whether it has to go on, and why an
-//! episode says nothing about it.
+//! Applies a protocol's guarantee to an episode: which replicas the events affect, whether the cluster must keep
+//! serving, and whether the episode is meaningful for the protocol.
 
 use consensus_bench_data::plan::{Clock, Episode, Event, EventKind};
 use consensus_bench_data::scenario::{FaultKind, FaultTarget};
@@ -7,27 +7,28 @@ use protocol_core::{Descriptor, FaultModel, Order, Settings};
 
 use crate::reading::{only_reads, writes_nothing};
 
-/// One episode, and what a protocol tolerates in its cluster.
+/// An episode with the fault tolerance of a protocol in its cluster.
 pub(super) struct Tolerance<'a> {
     pub(super) episode: &'a Episode,
-    /// Whether there is no leader. Then the first replica counts as the leader, as all coordinate a share of the commands.
+    /// Whether the protocol has no leader. The first replica then counts as the leader, because every replica
+    /// coordinates a share of the commands.
     pub(super) leaderless: bool,
     /// Whether any request is a write.
     pub(super) writes: bool,
-    /// Whether an acknowledgement promises that a write is on disks.
+    /// Whether an acknowledgement guarantees that a write is on disk.
     pub(super) waits_for_disks: bool,
     protocol: Descriptor,
     settings: Settings,
 }
 
-/// Largest cluster that is asked what it tolerates.
+/// The largest cluster size for which the tolerance is queried.
 const LARGEST: usize = 1_000;
 
-/// Whether a protocol tolerates a fault in this cluster, or in one of any size. One that never does promises nothing
-/// about replicas that come back, nor about messages that a cut loses.
+/// Returns whether a protocol tolerates a fault in this cluster, or in a cluster of any size. A protocol that never
+/// does guarantees nothing about replicas that return, or about messages lost in a cut.
 pub fn bears_faults(protocol: &Descriptor, replicas: usize, settings: &Settings) -> bool {
     let mut sizes = protocol.cluster_sizes.0..=protocol.cluster_sizes.1.min(LARGEST);
-    // Settings may be meant for this size alone.
+    // The settings may be valid only for this size, so other sizes use the defaults.
     let usual = Settings::default();
     (protocol.tolerates)(replicas, settings) > 0
         || sizes.any(|size| protocol.fits(size) && (protocol.tolerates)(size, &usual) > 0)
@@ -50,12 +51,12 @@ impl<'a> Tolerance<'a> {
         }
     }
 
-    /// How many of so many members may fail at once.
+    /// Returns how many of `members` members may fail at once.
     pub(super) fn tolerates(&self, members: usize) -> usize {
         (self.protocol.tolerates)(members, &self.settings)
     }
 
-    /// Whether a target includes the leader, and how many followers of so many members.
+    /// Returns whether `target` includes the leader, and how many followers it affects among `members` members.
     pub(super) fn hits(&self, target: FaultTarget, members: usize) -> (bool, usize) {
         match target {
             FaultTarget::Leader => (true, 0),
@@ -65,7 +66,8 @@ impl<'a> Tolerance<'a> {
         }
     }
 
-    /// Whether it tolerates each of the faults alone. That is all that is known of an episode that did not run.
+    /// Returns whether the protocol tolerates each fault on its own. Nothing more is known about an episode that did
+    /// not run.
     pub(super) fn tolerates_each(&self) -> bool {
         let members = self.episode.members;
         let targets = self.episode.faults().filter(|event| event.silences()).filter_map(|event| event.target);
@@ -74,8 +76,8 @@ impl<'a> Tolerance<'a> {
             .all(|(leads, more)| usize::from(leads) + more <= self.tolerates(members))
     }
 
-    /// Whether it can't acknowledge anything while only so many of its members take part. If they need a new leader, they
-    /// have to be enough for every step. A replica that is on its own can still serve where one is enough.
+    /// Returns whether the cluster cannot acknowledge anything while only `left` of its members take part. If they need
+    /// a new leader, they must form the quorum of every step. An isolated replica can still serve if the quorum is 1.
     pub(super) fn must_stop(&self, members: usize, left: usize, needs_leader: bool) -> bool {
         if self.protocol.order == Order::Set {
             return false;
@@ -87,7 +89,7 @@ impl<'a> Tolerance<'a> {
         serving > 1 && left < serving.max(electing)
     }
 
-    /// Why the episode says nothing about the protocol; none when it does.
+    /// Returns the reason why the episode is meaningless for the protocol, if it is.
     pub(super) fn means_nothing(&self) -> Option<&'static str> {
         if self.protocol.order == Order::Set && self.episode.load.clock != Clock::Real {
             return Some("it has no leader and needs no majority; `cost` and `wan` measure its recovery");
@@ -137,7 +139,7 @@ pub(super) mod tests {
 
     pub(in super::super) type ByQuorums = fn(usize, &Settings) -> Result<Quorums, LaunchError>;
 
-    /// Registers that tolerate one failure, with steps of these sizes.
+    /// Returns a register protocol that tolerates one failure and has these quorum sizes.
     fn registers(quorums: ByQuorums) -> Descriptor {
         Descriptor {
             tolerates: |_, _| 1,

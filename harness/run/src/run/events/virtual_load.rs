@@ -1,5 +1,5 @@
-//! An open loop in virtual time: several clients, each sending at equal distances whatever becomes of its
-//! requests, and the end of every single one.
+//! An open loop in virtual time. Several clients each send at fixed intervals regardless of the answers, and the end of
+//! every request is recorded.
 
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::Scenario;
@@ -11,28 +11,28 @@ use super::super::RunError;
 use crate::run::virtual_time::VirtualClients;
 use crate::run::virtual_time::simulated::SECOND_NS;
 
-/// What became of one request, in nanoseconds of virtual time.
+/// The record of one request, in nanoseconds of virtual time.
 struct Sent {
     due_ns: u64,
     is_read: bool,
-    /// When it was acknowledged; none until then, or when it never was.
+    /// The time of the acknowledgement, or `None` if there has been none.
     acknowledged_ns: Option<u64>,
 }
 
 /// A load on one cluster.
 pub(super) struct VirtualLoad {
     pub(super) clients: VirtualClients,
-    /// When each client sends next.
+    /// The time of each client's next request.
     next_ns: Vec<u64>,
     period_ns: u64,
     timeout_ns: u64,
-    /// By command id.
+    /// The requests, indexed by command id.
     sent: Vec<Sent>,
     acknowledged: u64,
 }
 
 impl VirtualLoad {
-    /// A cluster under clients that share a rate, each beginning at its own moment.
+    /// Starts a cluster with clients that share `rate_per_s`. Each client begins at a random offset.
     pub(super) fn start(
         protocol: &dyn Protocol,
         spec: &SimulationSpec,
@@ -51,17 +51,17 @@ impl VirtualLoad {
         })
     }
 
-    /// Requests acknowledged so far, late ones included.
+    /// Returns the number of requests acknowledged so far, including late acknowledgements.
     pub(super) fn acknowledged(&self) -> u64 {
         self.acknowledged
     }
 
-    /// Clients send nothing more.
+    /// Stops the clients from sending.
     pub(super) fn stop_sending(&mut self) {
         self.next_ns.clear();
     }
 
-    /// Goes on for so long.
+    /// Advances virtual time by `ns`.
     pub(super) fn advance(&mut self, ns: u64) {
         let until_ns = self.clients.now().0.saturating_add(ns);
         self.send_until(until_ns);
@@ -69,7 +69,7 @@ impl VirtualLoad {
         self.take_answers();
     }
 
-    /// Hands over all requests that are due before `until_ns`, in order.
+    /// Submits all requests that are due before `until_ns`, in order.
     fn send_until(&mut self, until_ns: u64) {
         while let Some(next) = self.next_ns.iter_mut().min_by_key(|next| **next) {
             let due_ns = *next;
@@ -82,7 +82,8 @@ impl VirtualLoad {
         }
     }
 
-    /// Enters what ended. Refused requests stay open until their time is over: no client knows more.
+    /// Records the acknowledgements. Refused requests stay open until their timeout, because a client would not know
+    /// more.
     fn take_answers(&mut self) {
         for answered in self.clients.take_answers() {
             let sent = self.sent.get_mut(answered.id.0 as usize);
@@ -93,7 +94,7 @@ impl VirtualLoad {
         }
     }
 
-    /// Sends nothing more, waits for what is open, and checks what replicas applied.
+    /// Stops sending, waits for the open requests, and checks the replicas' logs.
     pub(super) fn end(&mut self) -> Result<Safety, RunError> {
         let answered_by = self.clients.now().0.saturating_add(self.timeout_ns);
         self.clients.simulation.run_until(Time(answered_by));
@@ -101,8 +102,8 @@ impl VirtualLoad {
         self.clients.check()
     }
 
-    /// The ends of all requests, in the order in which they came. One that took longer than the time-out
-    /// ended with it.
+    /// Returns the ends of all requests in chronological order. A request that exceeded the timeout ends at the
+    /// timeout.
     pub(super) fn trace(&self) -> Trace {
         let ended = |sent: &Sent| {
             let limit = sent.due_ns.saturating_add(self.timeout_ns);

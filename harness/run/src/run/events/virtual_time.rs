@@ -1,4 +1,4 @@
-//! Episodes in virtual time: each cycle has its own seed and cluster, and nothing is sampled.
+//! Runs episodes in virtual time. Each cycle has its own seed and cluster, and nothing is sampled.
 
 use std::time::Duration;
 
@@ -33,9 +33,9 @@ const PACE: Pace = Pace {
     patience: Duration::from_secs(10),
     mending: Mending::AllAtOnce,
 };
-/// After the first answer: what waited for the first leader is answered by then.
+/// The wait after the first answer, by which the requests that waited for the first leader have been answered.
 const STARTED: Duration = Duration::from_millis(100);
-/// Of links whose topology names none, where a state travels: 1 Gbit/s.
+/// The link bandwidth for state transfers if the topology specifies none: 1 Gbit/s.
 const BANDWIDTH: f64 = 125e6;
 
 /// An episode on a topology.
@@ -44,11 +44,11 @@ pub(super) struct Simulated<'a> {
     tolerance: &'a Tolerance<'a>,
     spec: SimulationSpec,
     clients: usize,
-    /// Of the fastest link between two replicas, where a state travels: no transfer beats it.
+    /// The bandwidth of the fastest link between two replicas, if a state is transferred. No transfer can be faster.
     pub(super) bandwidth: Option<f64>,
-    /// Of the slowest one, which decides how long a transfer is waited for.
+    /// The bandwidth of the slowest link, which determines the time limit for a transfer.
     least_bandwidth: Option<f64>,
-    /// Events of all simulations so far.
+    /// The number of events in all simulations so far.
     pub(super) events: u64,
 }
 
@@ -64,7 +64,7 @@ impl<'a> Simulated<'a> {
         for (from, links) in spec.links.iter_mut().enumerate().filter(|_| episode.state_bytes().is_some()) {
             for (to, link) in links.iter_mut().enumerate() {
                 let rate = *link.bandwidth.get_or_insert(BANDWIDTH);
-                // No state travels from a replica to itself.
+                // A replica never transfers a state to itself.
                 rates.extend((from != to).then_some(rate));
             }
         }
@@ -73,7 +73,7 @@ impl<'a> Simulated<'a> {
         Ok(Simulated { pair, tolerance, spec, clients, bandwidth, least_bandwidth, events: 0 })
     }
 
-    /// Why its simulation can't be given one of the faults; none when it takes all.
+    /// Returns the reason why the simulation does not support one of the faults, or `None` if it supports all.
     pub(super) fn refusal(&self) -> Result<Option<String>, RunError> {
         for action in self.tolerance.episode.faults().filter_map(|event| event.on_replica(ReplicaId(0))) {
             if let Err(error) = simulate(&*self.pair.protocol, &self.spec)?.act(action) {
@@ -83,8 +83,8 @@ impl<'a> Simulated<'a> {
         Ok(None)
     }
 
-    /// Runs one cycle. Its seed decides elections, losses, when each client sends, and which moment between two heartbeats
-    /// a fault meets.
+    /// Runs one cycle. Its seed determines elections, losses, the clients' offsets, and the point between two
+    /// heartbeats at which a fault occurs.
     pub(super) fn run(&mut self, index: usize, is_loaded: bool) -> Result<ClusterRun, EventError> {
         let (pair, episode) = (self.pair, self.tolerance.episode);
         let seed = self.spec.seed.wrapping_add(index as u64);
@@ -96,7 +96,7 @@ impl<'a> Simulated<'a> {
             Duration::from_nanos(if has_operator { 0 } else { random.random_range(0..heartbeat_ns) });
         let rate = (self.clients, episode.load.rate_per_s);
         let mut load = VirtualLoad::start(&*pair.protocol, &spec, &pair.scenario, rate, &mut random)?;
-        // The first replicas start before the others.
+        // The first replicas start before the others, so some messages have already gone to replicas that were down.
         let at_launch = load.clients.simulation.sent().to_down();
         if has_operator { load.pass(spec.timing.election_max) } else { await_service(&mut load) }?;
         if !is_loaded {
@@ -116,7 +116,8 @@ impl<'a> Simulated<'a> {
         Ok(ClusterRun { judged, safety })
     }
 
-    /// The messages of a single change and their floors, from a further cycle without load; none for other episodes.
+    /// Measures the messages of a single change and their floors in an extra cycle without load. Returns `None` for
+    /// other episodes.
     pub(super) fn costs_of_change(&mut self) -> Result<Option<(ClusterRun, Vec<Metric>)>, EventError> {
         let Episode { events, members, .. } = self.tolerance.episode;
         let procedure = if let [event] = &events[..] { event.procedure() } else { None };

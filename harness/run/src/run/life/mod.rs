@@ -1,7 +1,8 @@
-//! A long life: one cluster commits until it has compacted, grown and expired what it keeps.
+//! A long life: one cluster commits until it has compacted, grown and expired its data.
 //!
-//! One timing of a pause can't tell it from the machine's noise. But virtual time repeats exactly, so the same life runs three
-//! times, and the minimum of each slice is the protocol's own time. A protocol without virtual time lives once, in real time.
+//! A single timing cannot distinguish a pause from the machine's noise. Virtual time repeats exactly, so the same life
+//! runs three times, and the minimum of each slice is the protocol's own time. A protocol without virtual time runs one
+//! life in real time.
 
 mod numbers;
 mod real_time;
@@ -24,14 +25,15 @@ use super::{Pair, RunError};
 use crate::pair::Job;
 
 const LIVES: usize = 3;
-/// In virtual time these take 125 s, which is longer than the expiries of common libraries.
+/// The minimum number of commands in a life. They take 125 s of virtual time, which is longer than the expiry times of
+/// common libraries.
 const FEWEST_COMMANDS: u64 = 400_000;
 /// A life lasts for this many compaction intervals.
 const COMPACTIONS: f64 = 3.5;
-/// The commands of a batch, at most: they arrive in bursts of this size.
+/// The size of the bursts in which commands arrive, and so the largest batch.
 const BURST: u64 = 64;
 
-/// Returns the commands of a life that passes three compactions of the pair's protocol.
+/// Returns the number of commands in a life that covers three compactions of the pair's protocol.
 pub(super) fn usual_commands(pair: &Pair) -> Result<u64, RunError> {
     let (descriptor, settings) = (pair.protocol.descriptor(), pair.checked_settings()?);
     let intervals =
@@ -41,7 +43,7 @@ pub(super) fn usual_commands(pair: &Pair) -> Result<u64, RunError> {
     Ok(FEWEST_COMMANDS.max((COMPACTIONS * intervals.fold(0.0, f64::max)) as u64))
 }
 
-/// Runs the job's life, and fills the result. `live` runs one life in virtual time, and profiles the slice that it is given.
+/// Runs the job's life and fills the result. `live` runs one life in virtual time, and profiles the given slice.
 pub(super) fn run(
     job: &Job,
     span: Lifespan,
@@ -69,7 +71,7 @@ pub(super) fn run(
     Ok(())
 }
 
-/// Returns the minima of all lives, and records the function of their longest pause.
+/// Returns the per-slice minima of all lives, and records the function that caused the longest pause.
 fn shortest_of_lives(
     span: Lifespan,
     progress: &Progress,
@@ -77,7 +79,7 @@ fn shortest_of_lives(
     record: &mut Record,
 ) -> Result<Life, RunError> {
     let longest = |life: &Life| life.pauses().first().copied();
-    // Later lives are as long as the first, whatever the machine's speed is.
+    // Later lives have as many commands as the first, regardless of the machine's speed.
     let until = |commands| Lifespan { commands: Some(commands), limit_s: 2.0 * span.limit_s };
     progress.step(&format!("life 1 of {LIVES}"));
     let (mut life, mut profiled) = (live(span, None)?, None);

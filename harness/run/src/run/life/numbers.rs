@@ -1,4 +1,4 @@
-//! The slices of a life, and the numbers that follow from them.
+//! The slices of a life, and the metrics computed from them.
 
 use std::ops::Range;
 
@@ -10,35 +10,36 @@ use consensus_bench_data::summary::{
 use consensus_bench_stats::median;
 use serde::{Deserialize, Serialize};
 
-/// A slice is compared with the median of this many on each side.
+/// A slice is compared with the median of this many slices on each side.
 const NEIGHBOURS: usize = 16;
-/// A slice counts towards the cost per commit with at most this many times that median. The rest is a pause.
+/// For the cost per commit, a slice is capped at this multiple of that median. The excess is a pause.
 const CAP: f64 = 3.0;
-/// Memory has settled if its peak in the last quarter exceeds that of the quarter before by less than this share and these bytes.
+/// Memory has settled if the last quarter's peak exceeds the previous quarter's peak by at most this share, or by at
+/// most these bytes.
 const SETTLED_WITHIN: (f64, f64) = (0.05, 65_536.0);
-/// Fewer slices have no tenths and no quarters.
+/// The minimum number of slices for metrics about tenths and quarters of a life.
 const FEWEST_SLICES: usize = 10;
 
 /// The measurements of one life, or the minima of several.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Life {
-    /// The commands of each slice.
+    /// The number of commands in each slice.
     pub slice_commands: u64,
-    /// The commands that the life was to have.
+    /// The planned number of commands.
     pub planned_commands: u64,
     /// Whether the life ended early because the protocol did not commit its load.
     pub was_overloaded: bool,
     /// The time of each slice, in nanoseconds.
     pub slices_ns: Vec<f64>,
-    /// The time of a fixed computation before each slice; empty in real time.
+    /// The time of a fixed computation before each slice. It is empty in real time.
     pub computations_ns: Vec<f64>,
-    /// The memory of the replicas after each slice; empty where it is not known.
+    /// The replicas' memory after each slice. It is empty if the memory is unknown.
     pub heap_bytes: Vec<f64>,
     /// The time that passed on the replicas' clocks.
     pub age_ns: f64,
     /// The safety check.
     pub safety: Safety,
-    /// The function that took most of the slices that were profiled.
+    /// The function that took the most time in the profiled slices.
     pub profiled_function: Option<String>,
 }
 
@@ -47,7 +48,7 @@ pub struct Life {
 pub struct Pause {
     /// The index of the slice.
     pub slice: usize,
-    /// The commands up to the end of that slice.
+    /// The number of commands up to the end of that slice.
     pub after_commands: u64,
     /// The length in nanoseconds.
     pub ns: f64,
@@ -64,7 +65,7 @@ impl Life {
         self.commands() < self.planned_commands
     }
 
-    /// Returns the bytes that these measurements take from the heap.
+    /// Returns the heap bytes that these measurements occupy.
     pub(super) fn own_bytes(&self) -> usize {
         size_of::<f64>()
             * (self.slices_ns.capacity() + self.computations_ns.capacity() + self.heap_bytes.capacity())
@@ -94,7 +95,7 @@ impl Life {
         }
     }
 
-    /// Returns the pause of every slice, the longest first. The first slice fills caches, and has none.
+    /// Returns the pause of every slice, longest first. The first slice is skipped, because it fills caches.
     pub fn pauses(&self) -> Vec<Pause> {
         let pause = |slice: usize| Pause {
             slice,
@@ -112,8 +113,8 @@ impl Life {
         (slices >= FEWEST_SLICES).then(|| slices - slices / 10..slices)
     }
 
-    /// Returns the time per commit of these slices without their pauses, at the speed at which the machine took `computation_ns`
-    /// for the fixed computation.
+    /// Returns the time per commit in these slices, excluding pauses. The time is scaled to the machine speed at which
+    /// the fixed computation takes `computation_ns`.
     pub fn cost_ns(&self, slices: Range<usize>, computation_ns: Option<f64>) -> f64 {
         let commands = self.slice_commands * slices.len() as u64;
         let of_slice = |slice: usize| {
@@ -123,12 +124,12 @@ impl Life {
         slices.map(of_slice).sum::<f64>() / commands.max(1) as f64
     }
 
-    /// Returns the median time of the fixed computation, where it was measured.
+    /// Returns the median time of the fixed computation, if it was measured.
     pub fn computation_ns(&self) -> Option<f64> {
         median(&mut self.computations_ns.clone()).filter(|&ns| ns > 0.0)
     }
 
-    /// Returns the most memory that the replicas held in one of the last quarters, counted from 0 for the last one.
+    /// Returns the replicas' peak memory in one quarter of the life, where quarter 0 is the last.
     pub fn peak_bytes(&self, quarter: usize) -> Option<f64> {
         let length = Some(self.heap_bytes.len()).filter(|&slices| slices >= FEWEST_SLICES)? / 4;
         self.heap_bytes.rchunks(length).nth(quarter)?.iter().copied().reduce(f64::max)
@@ -177,7 +178,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pause_that_every_life_has_remains_and_the_machines_stalls_do_not() {
+    fn minima_keep_recurring_pauses_and_drop_machine_stalls() {
         let with_stall = |stalled| {
             life(
                 |slice| {
@@ -202,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn ageing_is_neither_a_late_pause_nor_a_slower_machine() {
+    fn ageing_ignores_late_pauses_and_machine_slowdowns() {
         let doubles = life(|slice| if slice < 500 { 1e5 } else { 2e5 }, |_| 0.0);
         assert_eq!([YOUNG_COST, AGEING].map(|name| value(&doubles, name)), [Some(1_000.0), Some(2.0)]);
         let slower = Life { computations_ns: doubles.slices_ns.clone(), ..doubles };
@@ -212,7 +213,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_settles_at_the_peak_of_its_compactions_and_a_leak_never_does() {
+    fn memory_settles_with_compactions_but_not_with_a_leak() {
         let compacts = life(|_| 1e5, |slice| 1e4 * (slice % 100 + 1) as f64);
         assert_eq!([SETTLED_MEMORY, UNSETTLED_GROWTH].map(|name| value(&compacts, name)), [Some(1e6), None]);
         assert_eq!(value(&life(|_| 1e5, |slice| 800.0 * slice as f64), UNSETTLED_GROWTH), Some(8.0));

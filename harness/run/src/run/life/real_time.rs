@@ -16,17 +16,17 @@ use super::{Life, Pause};
 use crate::place::{is_program, is_server};
 use crate::resources::HeapCounts;
 
-/// Clients that saturate a cluster; a library that waits for its disk needs more.
+/// The number of clients that saturates a cluster. A library that waits for its disk needs more.
 const CLIENTS: usize = 256;
 const CLIENTS_WITH_LOG: usize = 2_048;
-/// The payloads that are in flight have at most this many bytes.
+/// The maximum total size of the payloads in flight.
 const BYTES_IN_FLIGHT: usize = 4 << 20;
 const SLICE: Duration = Duration::from_millis(20);
 
 /// A cluster during its life.
 pub(in crate::run) struct RealLife {
     pub(in crate::run) closed: ClosedStage,
-    /// The round that makes a slice.
+    /// The shape of the round that makes up one slice.
     pub(in crate::run) shape: BlockShape,
     slices: Vec<MeasuredRound>,
 }
@@ -36,7 +36,7 @@ impl RealLife {
         let closed = launch_serving(pair, &pair.scenario, folder)?;
         let has_log = pair.scenario.storage == StorageConfig::Wal && !is_server(&*pair.protocol);
         let most = if has_log { CLIENTS_WITH_LOG } else { CLIENTS };
-        // A slow protocol would run into the clients' time-out with so many requests in flight.
+        // With too many requests in flight, a slow protocol would exceed the clients' timeout.
         let answered = BlockShape::round(16, 64).sized_to(&closed, pair.scenario.timeout() / 2, 1)?.commands;
         let clients =
             most.min(answered as usize).min(BYTES_IN_FLIGHT / pair.scenario.payload_bytes.max(1)).max(1);
@@ -64,7 +64,7 @@ impl RealLife {
         let with_cause = |pause: Pause| {
             let more_cpu_ns =
                 self.slices[pause.slice].cpu_ns.zip(usual_cpu_ns).map(|(ns, usual)| ns as f64 - usual);
-            // Waits for a core prolong a pause, and are not the cluster's own.
+            // Waits for a core lengthen a pause but are not caused by the cluster, so only the extra CPU time counts.
             match more_cpu_ns.filter(|&ns| ns > limit_ns) {
                 Some(ns) => (Pause { ns: ns.min(pause.ns), ..pause }, true),
                 None => (pause, false),
@@ -84,7 +84,7 @@ impl RealLife {
     }
 }
 
-/// Runs one life, and marks the result if other programs had its core.
+/// Runs one life, and marks the result as disturbed if other programs had the cluster's core.
 pub(super) fn live(
     pair: &Pair,
     commands: u64,

@@ -11,12 +11,12 @@ use super::super::virtual_time::{VirtualClients, simulation_spec};
 use super::super::{Pair, RunError};
 use super::{BURST, Life, usual_commands};
 
-/// Bursts come this often, which makes 3,200 commands per second.
+/// The interval between bursts, which gives 3,200 commands per second.
 const BURST_EVERY: Duration = Duration::from_millis(20);
-/// The last commands of a burst come alone, so that the life also shows what is paid for each batch.
+/// The delays of a burst's last commands. They arrive alone, so that the life also shows the cost per batch.
 const ALONE_AFTER: [Duration; 2] = [Duration::from_millis(7), Duration::from_millis(14)];
 const BURSTS_PER_SLICE: u32 = 4;
-/// The clients' time-out: gossip may leave a replica out, and then no answer would ever come.
+/// The clients' timeout. Gossip may miss a replica, and then no answer would ever come.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Runs one life on this thread, and checks its safety. `before_slice` is called with the index of each slice, and once more

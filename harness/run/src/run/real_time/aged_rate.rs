@@ -1,6 +1,6 @@
-//! The highest rate of an aged cluster. A ladder needs a fresh cluster after every overload, and ageing each would take minutes.
-//! So one cluster is aged in a closed loop, and the ladder's rate is lowered by what that cluster shows: its slowdown against a
-//! young one, and the requests that its pauses would make late.
+//! Estimates the highest sustainable rate of an aged cluster. The rate search (the ladder) needs a fresh cluster after
+//! every overload, and ageing each would take minutes. So one cluster is aged in a closed loop, and the ladder's rate
+//! is lowered for that cluster's slowdown against a young cluster and for the requests that its pauses would make late.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -20,34 +20,35 @@ use crate::resources::HeapCounts;
 use crate::run::block::{ROUND_LIMIT, launch_serving};
 use crate::run::life::{RealLife, usual_commands};
 
-/// The rate is to hold for this long.
+/// The time for which the rate must be sustainable.
 const HOLDS_FOR_S: f64 = 60.0;
-/// The target's percentile lets this share of the requests be late.
+/// The share of requests that the latency target's percentile allows to be late.
 const MAY_BE_LATE: f64 = 0.01;
-/// Ageing takes at most this many times as long as a confirming probe, and no longer than the rate is to hold.
+/// Ageing takes at most this many times as long as a confirming probe, and at most `HOLDS_FOR_S`.
 const TIMES_A_PROBE: f64 = 24.0;
-/// A cluster that still grows is aged up to this many times the usual life: its tables have yet to double.
+/// A cluster whose memory still grows is aged up to this multiple of the usual life, because its tables have yet to
+/// double.
 const LONGER_WHILE_GROWING: f64 = 1.25;
-/// Rounds of the aged and the young cluster, in turn.
+/// The number of pairs of rounds in which the aged and the young cluster alternate.
 const PAIRS: usize = 7;
-/// So few pairs cannot distinguish a smaller slowdown from noise.
+/// The smallest slowdown that so few pairs can distinguish from noise.
 const SLOWER_FROM: f64 = 1.1;
-/// A pause without CPU time may be a stall of the machine, unless it comes this often.
+/// A pause without CPU time may be a machine stall, unless it occurs at least this often.
 const RECURRING: usize = 3;
-/// Pauses from this share of the target's response time on show whether they grow with the cluster's age.
+/// Pauses from this share of the latency target upwards are used to detect growth with the cluster's age.
 const NOTICEABLE: f64 = 0.05;
-/// Gossip with a lower rate spreads updates in rounds, which a closed loop would only wait for.
+/// Gossip below this rate spreads updates in rounds, so a closed loop would mostly wait.
 const PROMPT_PER_S: f64 = 2_000.0;
 
-/// A pause beyond the target's response time.
+/// A pause that is longer than the latency target.
 #[derive(Clone, Copy, Debug)]
 struct Overrun {
     after_commands: f64,
     by_s: f64,
 }
 
-/// Lowers the result's highest rate to that of an aged cluster, and keeps the ladder's own beside it. `slow_per_s` is the
-/// capacity that the ladder saw in a slow spell of the machine.
+/// Lowers the result's highest rate to that of an aged cluster, and keeps the ladder's rate as a separate metric.
+/// `slow_per_s` is the capacity that the ladder saw while the machine was slow.
 pub(super) fn measure(
     job: &Job,
     search: &KneeSearch,
@@ -89,7 +90,7 @@ pub(super) fn measure(
         result.outcome = Outcome::Interrupted;
         return Ok(());
     }
-    // The pauses of a cluster that still grows get longer, so nothing is known beyond the commands that it has lived.
+    // The pauses of a growing cluster get longer, so nothing is known beyond the number of commands that it has run.
     let known_commands = match still_grows {
         true if !overruns.is_empty() => Some(commands),
         true => age_of_first_overrun(&busy_pauses, target_s).map(|age| age.max(commands)),
@@ -113,8 +114,8 @@ pub(super) fn measure(
     Ok(())
 }
 
-/// Ages the cluster until it has had its usual life, or until no later pause can matter. Returns whether its memory grew in
-/// the second half of that life, or `true` if the limit came before that half.
+/// Ages the cluster for its usual life, or until no later pause can matter. Returns whether its memory grew in the
+/// second half of that life, or `true` if ageing ended before that half.
 fn age(
     life: &mut RealLife,
     usual: f64,
@@ -149,17 +150,17 @@ fn overruns(life: &RealLife, target_s: f64) -> Vec<Overrun> {
     .collect()
 }
 
-/// Returns the commands after which pauses will exceed the target, if they have grown with the cluster's age, as those of tables
-/// that double do. `pauses` are the commands before each, and its seconds.
+/// Returns the number of commands after which pauses will exceed the latency target, if they have grown with the
+/// cluster's age as they do for tables that double. Each pause is given as the commands before it and its seconds.
 fn age_of_first_overrun(pauses: &[(f64, f64)], target_s: f64) -> Option<f64> {
     let &(age, longest_s) = pauses.iter().max_by(|one, other| one.1.total_cmp(&other.1))?;
-    // Two doublings earlier a pause takes a quarter of the time, or half of it in a slow spell of the machine.
+    // Two doublings earlier a pause takes a quarter of the time, or half while the machine is slow.
     let early = pauses.iter().filter(|(earlier, _)| *earlier <= 0.3 * age);
     let early_s = early.map(|&(_, pause_s)| pause_s).reduce(f64::max)?;
     (longest_s >= 2.0 * early_s).then(|| age * target_s / longest_s)
 }
 
-/// Returns how many times as long the aged cluster takes as one of the ladder's age, or 1 if that is within the noise.
+/// Returns the aged cluster's slowdown relative to a cluster of the ladder's age, or 1 if it is within the noise.
 fn slowdown_against(aged: &RealLife, young: &ClosedStage, young_commands: u64) -> Result<f64, RunError> {
     let (clients, commands) = (aged.shape.clients, aged.shape.commands);
     young.round(clients, young_commands.max(1), ROUND_LIMIT)?;
@@ -168,15 +169,16 @@ fn slowdown_against(aged: &RealLife, young: &ClosedStage, young_commands: u64) -
         let old = aged.closed.round(clients, commands, ROUND_LIMIT)?;
         ratios.push(old.as_secs_f64() / young.round(clients, commands, ROUND_LIMIT)?.as_secs_f64());
     }
-    // All pairs but one have to agree.
+    // All pairs except one must agree.
     let is_slower = ratios.iter().filter(|&&ratio| ratio > SLOWER_FROM).count() + 1 >= PAIRS;
     Ok(median(&mut ratios).filter(|_| is_slower).unwrap_or(1.0))
 }
 
-/// Returns the highest rate up to the capacity at which few enough requests are late, for a cluster that had these overruns in
-/// so many commands.
+/// Returns the highest rate, up to the capacity, at which few enough requests are late, for a cluster that had these
+/// overruns in `lived_commands` commands.
 ///
-/// Requests are late while a pause lasts beyond the target, and afterwards until the spare capacity has worked its queue off.
+/// Requests are late while a pause exceeds the latency target, and afterwards until the spare capacity has cleared the
+/// backlog.
 fn rate_despite(overruns: &[Overrun], capacity_per_s: f64, lived_commands: f64) -> f64 {
     const STEP: f64 = 0.99;
     let holds = |rate_per_s: &f64| {
@@ -214,14 +216,14 @@ mod tests {
     }
 
     #[test]
-    fn a_recurring_pause_allows_the_rate_at_which_a_hundredth_is_late() {
-        // At 16,667/s, a pause comes every 6 s, and its 50 ms take 60 ms to work off.
+    fn recurring_pause_limits_the_rate_to_one_percent_late() {
+        // At 16,667/s there is a pause every 6 s, and its 50 ms overrun makes requests late for 60 ms.
         let found = rate(&[1e5, 2e5, 3e5, 4e5].map(|after| (after, 0.05)), 400_000.0);
         assert!((16_500.0..=16_667.0).contains(&found), "{found}");
     }
 
     #[test]
-    fn a_very_long_pause_allows_the_rate_that_does_not_reach_it_within_a_minute() {
+    fn rate_is_lowered_to_avoid_a_very_long_pause() {
         let found = rate(&[(480_000.0, 2.0)], 500_000.0);
         assert!((7_900.0..8_000.0).contains(&found), "{found}");
     }

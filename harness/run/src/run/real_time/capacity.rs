@@ -1,4 +1,4 @@
-//! A rough estimate of the commits per second that a cluster can do. It chooses loads, and is no result.
+//! A rough estimate of a cluster's capacity in commits per second. It is used to choose loads, and is not reported.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use crate::measure::Steadiness;
 
 const FIRST_PER_S: f64 = 1_000.0;
 const PROBE_S: f64 = 0.08;
-/// Twice the load has to give this many times the commits, or the cluster is saturated.
+/// The cluster is saturated unless doubling the load raises its commits by more than this factor.
 const GROWTH: f64 = 1.3;
 
 /// Doubles the load on one cluster until its commits stop growing, or reach `enough_per_s`.
@@ -21,7 +21,7 @@ pub(crate) fn estimate(pair: &Pair, enough_per_s: f64, folder: &Path) -> Result<
     let stage = Stage::launch(pair, &pair.scenario, folder)?;
     let load = OpenLoad::of(pair)?;
     let load = stage.start_load(move |cluster| {
-        // Nothing of an estimate is checked.
+        // An estimate needs no safety check.
         let clients = load.start_with(cluster, Pacer::start(), |book| book.watched(None))?;
         let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: PROBE_S });
         Ok(most_commits(enough_per_s, |rate_per_s| {
@@ -33,7 +33,8 @@ pub(crate) fn estimate(pair: &Pair, enough_per_s: f64, folder: &Path) -> Result<
     load.wait(pair.limits.start + pair.limits.grace)
 }
 
-/// `commits_at` offers a rate and returns the commits per second. One stall of the machine does not end the search.
+/// Returns the highest throughput found by doubling the rate. `commits_at` offers a rate and returns the commits per
+/// second. A single machine stall does not end the search.
 fn most_commits(enough_per_s: f64, mut commits_at: impl FnMut(f64) -> f64) -> f64 {
     let (mut rate, mut most) = (FIRST_PER_S, 0.0_f64);
     while most < enough_per_s && !interrupt::requested() {
@@ -55,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_estimate_is_the_capacity_despite_a_stall_and_stops_at_what_is_enough() {
+    fn estimate_survives_a_stall_and_stops_at_the_limit() {
         let mut has_stalled = false;
         let stalls_once = |rate: f64| match rate == 8_000.0 && !std::mem::replace(&mut has_stalled, true) {
             true => 0.0,

@@ -1,4 +1,4 @@
-//! A closed loop on stage: rounds of this many commands with this many clients.
+//! A running cluster with a closed loop, which runs rounds of a given number of commands and clients.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ impl ClosedStage {
         Ok(ClosedStage { stage, clients })
     }
 
-    /// Commits `commands` with `clients` requests in flight, within `limit`; how long that took.
+    /// Commits `commands` commands with `clients` requests in flight, within `limit`, and returns how long that took.
     pub fn round(&self, clients: usize, commands: u64, limit: Duration) -> Result<Duration, RunError> {
         let closed_loop = self.clients.clone();
         let round = async move { closed_loop.round(clients, commands, limit).await };
@@ -36,7 +36,7 @@ impl ClosedStage {
         took.map_err(|error| self.stage.cause_of(error.into()))
     }
 
-    /// The same; also how long each of the commands took.
+    /// Runs a round and also returns the latency of each command.
     pub fn timed_round(
         &self,
         clients: usize,
@@ -49,23 +49,23 @@ impl ClosedStage {
         times.map_err(|error| self.stage.cause_of(error.into()))
     }
 
-    /// Makes every command from now on cost this many iterations of an empty loop more.
+    /// Adds `iterations` of a busy loop to every command from now on.
     pub fn burn(&self, iterations: u64) {
         self.clients.burn(iterations);
     }
 
-    /// From now on sums up where the time of acknowledged commands goes.
+    /// Starts summing the parts of the service time of acknowledged commands.
     pub fn watch_spans(&self) {
         self.clients.watch_spans();
     }
 
-    /// The sums since [`watch_spans`](ClosedStage::watch_spans), without the service time; none if they were
-    /// not asked for. Watching is over.
+    /// Stops summing and returns the sums since [`watch_spans`](ClosedStage::watch_spans), or `None` if it was not
+    /// called. The sums do not include the total service time.
     pub fn take_spans(&self) -> Option<SpanTotals> {
         self.clients.take_spans()
     }
 
-    /// Checks what the cluster did in all rounds so far.
+    /// Checks the safety of all rounds so far.
     pub fn check(&self) -> Result<Safety, RunError> {
         let claims =
             Claims { submitted: self.clients.submitted(), acknowledged: self.clients.acknowledged() };
@@ -76,14 +76,15 @@ impl ClosedStage {
         Ok(safety)
     }
 
-    /// CPU time that the processes of its nodes took so far; none when they are threads of this one, or out of sight.
+    /// Returns the CPU time of the nodes' processes so far, or `None` if the nodes are threads of this process or
+    /// cannot be observed.
     pub fn cpu_of_processes(&self) -> Option<u64> {
         let processes = self.stage().cluster().processes();
         let are_seen = !processes.is_empty() && processes.iter().all(|one| one.process != 0);
         are_seen.then(|| processes.iter().map(|one| one.cpu_ns).sum())
     }
 
-    /// The stage below.
+    /// Returns the underlying stage.
     pub fn stage(&self) -> &Stage {
         &self.stage
     }

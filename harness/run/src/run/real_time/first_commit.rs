@@ -1,4 +1,4 @@
-//! The wait for a cluster's first commit.
+//! Waits for a cluster's first commit.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,15 +9,16 @@ use protocol_core::{Answers, Cluster, Command, Reply, Request};
 
 use super::super::RunError;
 
-/// How long a first command is waited for before another is sent.
+/// The time to wait for a first command's answer before sending another command.
 const FIRST_COMMANDS_APART: Duration = Duration::from_secs(1);
-/// So many late answers are the rule: the first ones may have waited for a leader, a second apart.
+/// The number of late answers that shows that lateness is systematic. The first commands, sent a second apart, may only
+/// have waited for a leader.
 const ENOUGH_LATE: u64 = 30;
-/// How long after a first command that failed.
+/// The delay before the next command after a first command has failed.
 const REFUSED_AGAIN_NS: u64 = 10_000_000;
 
-/// Sends one command after the other until one is acknowledged: then there is a leader. Gossip may lose the
-/// first permanently, so none is waited for to the end.
+/// Sends one command after another until one is acknowledged, which implies a leader. It does not wait out any
+/// command's timeout, because gossip may lose the first command permanently.
 pub fn await_first_commit(
     pacer: &Pacer,
     cluster: &Arc<dyn Cluster>,
@@ -49,7 +50,7 @@ pub fn await_first_commit(
                 "commands are acknowledged, but none within the time-out of {timeout:?}: give the scenario a longer `timeout_ms`"
             )));
         }
-        // One that was refused at once is not sent again as fast as it goes.
+        // Pause, so that an immediate refusal does not cause a busy loop.
         pacer.sleep_until(pacer.now_ns() + REFUSED_AGAIN_NS);
     }
     Err(RunError::NoFirstCommit(limit))

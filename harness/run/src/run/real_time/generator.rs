@@ -1,4 +1,4 @@
-//! The process of one generator of several.
+//! The child process that runs one of several generators.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
@@ -19,7 +19,7 @@ use super::machine_record::MachineRecord;
 use crate::suite::Suite;
 use consensus_bench_load::machine::stall_watch::StallWatch;
 
-/// What a generator is told first.
+/// The initial configuration of a generator process.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GeneratorPart {
     pub(super) protocol: String,
@@ -30,18 +30,18 @@ pub struct GeneratorPart {
     pub(super) settings: Settings,
 }
 
-/// What it is told then.
+/// A request from the coordinator to a generator.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Order {
-    /// Says what its clock shows.
+    /// Report the generator's clock.
     Clock,
-    /// Sends its share of a phase, from a moment on its clock.
+    /// Send the generator's share of a phase, starting at `start_ns` on its own clock.
     Phase { phase: Phase, seed: u64, start_ns: u64 },
-    /// Goes on with a ramp, by what all generators came to in the last interval.
+    /// Continue a ramp, given the acknowledged and due requests of all generators in the last interval.
     Ramp(u64, u64),
-    /// Ends the phase early; has no answer of its own.
+    /// End the phase early. This request has no answer of its own.
     Stop,
-    /// Says what it knows of all its commands.
+    /// Report the submitted and acknowledged commands.
     Claims,
 }
 
@@ -53,22 +53,22 @@ pub(super) enum Answer {
     Claims { submitted: u64, acknowledged: IdSet, resubmissions: u64 },
 }
 
-/// What a generator recorded in a phase.
+/// A generator's measurements of one phase.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct Sent {
     pub(super) record: PartOfPhase,
-    /// None if its machine was not watched.
+    /// The stalls of the generator's machine, or `None` if it was not watched.
     pub(super) machine: Option<MachineRecord>,
 }
 
 impl GeneratorPart {
-    /// Sends what it is told to, until the program that asked is gone.
+    /// Carries out the coordinator's requests until the coordinator exits.
     pub fn serve(self, suite: &Suite) -> Result<(), String> {
         let protocol = suite.get(&self.protocol).map_err(|error| error.to_string())?.protocol.clone();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = runtime.map_err(|error| error.to_string())?;
         let cluster = runtime.block_on(protocol.join(&self.invitation)).map_err(|error| error.to_string())?;
-        // Ctrl-C is for the one that gives the orders.
+        // The coordinator reports and handles Ctrl-C.
         interrupt::listen_silently().map_err(|error| error.to_string())?;
         let workload = Workload::of(&protocol.descriptor(), &self.settings, self.scenario.payload_bytes);
         self.obey(&cluster, &workload, &orders())
@@ -133,12 +133,12 @@ impl Answer {
     }
 }
 
-/// The generators that the coordinator speaks for.
+/// The connection to the coordinator, which represents the other generators.
 struct Coordinator<'a>(&'a Receiver<Order>);
 
 impl Others for Coordinator<'_> {
     fn sum(&mut self, own: (u64, u64)) -> (u64, u64) {
-        // One that is gone ends this process anyway.
+        // A failure can be ignored, because this process ends when the coordinator exits.
         Answer::Ramp(own.0, own.1).say().ok();
         match self.0.recv() {
             Ok(Order::Ramp(succeeded, due)) => (succeeded, due),
@@ -147,7 +147,7 @@ impl Others for Coordinator<'_> {
     }
 }
 
-/// Reads orders on a thread of its own, which ends this process with the one that gives them.
+/// Reads requests on a separate thread, which ends this process when the coordinator exits.
 fn orders() -> Receiver<Order> {
     let (sender, orders) = channel();
     std::thread::spawn(move || {
@@ -157,7 +157,7 @@ fn orders() -> Receiver<Order> {
                     if matches!(order, Order::Stop) {
                         interrupt::request();
                     }
-                    // Also this one: a ramp may be waiting for its next rate.
+                    // `Stop` is forwarded too, because a ramp may be waiting for its next rate.
                     sender.send(order).ok();
                 }
                 Err(error) => eprintln!("a request that can't be parsed: {error}"),

@@ -1,8 +1,8 @@
-//! Several generators of one load, in processes of their own: on this machine, or on the hosts of the replicas.
+//! Coordinates several generator processes that send one load, on this machine or on the replicas' hosts.
 //!
-//! Each computes the whole schedule and sends its share, from a start that is agreed ahead, so that nothing passes between
-//! them while the load runs but what a ramp goes by. This process watches the cluster, sends nothing of the schedule, and
-//! puts together what the others recorded. A request begins and ends on the clock of its generator.
+//! Each generator computes the whole schedule and sends its share from a start time agreed in advance. While the load
+//! runs, they exchange only the counts that steer a ramp. This process watches the cluster, sends none of the scheduled
+//! requests, and merges the generators' measurements. Each request is timed on its generator's clock.
 
 use std::io;
 use std::time::Duration;
@@ -26,33 +26,33 @@ use crate::measure::{GeneratorRecord, names_of_generators};
 use crate::place::ask_on_hosts;
 use crate::safety::Claims;
 
-/// Rounds in which the clocks of two processes are compared; the fastest counts.
+/// The number of round trips used to compare two processes' clocks. The fastest round trip is used.
 const ROUNDS: usize = 16;
-/// How far ahead a start is agreed, beyond the time that the order takes.
+/// The lead time of an agreed start, in addition to the time that the request takes to arrive.
 const AHEAD_NS: u64 = 20_000_000;
-/// How long a generator may take to answer, beyond the time of what it does.
+/// The time that a generator may take to answer, in addition to the duration of its work.
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// The generators of a cluster's load; none when this process sends it.
+/// The generator processes of a cluster's load. There are none if this process sends the load.
 #[derive(Default)]
 pub(super) struct Generators {
     all: Vec<Generator>,
-    /// What each recorded in the last phase.
+    /// Each generator's measurements of the last phase.
     records: Vec<GeneratorRecord>,
-    /// What the watchers of their machines found in it.
+    /// The stall records of the generators' machines for the last phase.
     machines: Vec<MachineRecord>,
-    /// How far off the agreed starts may have been.
+    /// The maximum error of the agreed start times.
     clock_error_ns: u64,
 }
 
 struct Generator {
     talk: Talk,
-    /// Its clock less ours.
+    /// The generator's clock minus this process's clock.
     ahead_ns: i128,
 }
 
 impl Generators {
-    /// Starts as many as were asked for.
+    /// Starts the requested number of generators.
     pub(super) fn start(
         pair: &Pair,
         placement: &Where,
@@ -79,13 +79,13 @@ impl Generators {
         Ok(Generators { all, ..Generators::default() })
     }
 
-    /// What this process does beside them: it watches.
+    /// Returns this process's share of the load, which is that of an observer, or `None` without other generators.
     pub(super) fn own_share(&self) -> Option<Share> {
         let of = self.all.len() as u64;
         (of > 0).then_some(Share { generator: of, of })
     }
 
-    /// Runs a phase, and with other generators waits until all that was sent has ended.
+    /// Runs a phase. With other generators, it also waits until all requests have ended.
     pub(super) fn run_phase(
         &mut self,
         pacer: &Pacer,
@@ -107,12 +107,12 @@ impl Generators {
         pacer.sleep_until(start_ns);
         let mut record = run_phase_with_others(pacer, load, phase, self);
         if interrupt::requested() {
-            // One that is gone says so when it is heard.
+            // A generator that has exited is reported when its answer is read.
             self.all.iter().for_each(|generator| drop(generator.tell(&Order::Stop)));
         }
         drain(pacer, load.book);
         record.tail = Some(load.book.turn(Recorder::new(load.timeout)));
-        // A generator that can't keep up takes up to twice the time.
+        // A generator that cannot keep up takes up to twice the planned time.
         let patience = patient(PATIENCE) + load.timeout + Duration::from_secs_f64(phase.duration_s);
         let mut parts = Vec::new();
         self.machines.clear();
@@ -120,7 +120,7 @@ impl Generators {
         let hosts: Vec<&str> = self.all.iter().map(|generator| generator.talk.name()).collect();
         for (generator, name) in self.all.iter().zip(names_of_generators(&hosts)) {
             let mut answer = generator.hear(patience).map_err(failed)?;
-            // An interrupt may come before what a generator said of a ramp was heard.
+            // After an interrupt, a generator's ramp counts may still be unread.
             while let (Answer::Ramp(..), true) = (&answer, interrupt::requested()) {
                 answer = generator.hear(patience).map_err(failed)?;
             }
@@ -141,17 +141,17 @@ impl Generators {
         Ok(record.together(parts, load.timeout))
     }
 
-    /// What each of them recorded in the last phase.
+    /// Takes each generator's measurements of the last phase.
     pub(super) fn take_records(&mut self) -> Vec<GeneratorRecord> {
         std::mem::take(&mut self.records)
     }
 
-    /// What the watchers of all machines found in the last phase.
+    /// Merges the stall records of all machines for the last phase.
     pub(super) fn all_machines(&mut self, own: Option<MachineRecord>) -> Option<MachineRecord> {
         own.into_iter().chain(self.machines.drain(..)).reduce(MachineRecord::together)
     }
 
-    /// What all clients know, and how often generators sent a command again.
+    /// Returns the merged claims of all clients, and the number of commands that generators resent.
     pub(super) fn claims(&self, mut own: Claims) -> Result<(Claims, u64), RunError> {
         let mut sent_again = 0;
         for generator in &self.all {
@@ -171,7 +171,7 @@ impl Generators {
         Ok((own, sent_again))
     }
 
-    /// How many there were, and how well their clocks were known.
+    /// Returns the number of generators and the error of their clocks as metrics.
     pub(super) fn metrics(&self) -> Vec<Metric> {
         if self.all.is_empty() {
             return Vec::new();
@@ -183,7 +183,7 @@ impl Generators {
         ]
     }
 
-    /// Asks each for the time: the answer that came back fastest says most.
+    /// Estimates each generator's clock offset from the fastest round trip, which has the smallest error.
     fn compare_clocks(&mut self, pacer: &Pacer) -> io::Result<()> {
         for generator in &mut self.all {
             let mut fastest = u64::MAX;
@@ -209,7 +209,7 @@ impl Others for Generators {
     fn sum(&mut self, own: (u64, u64)) -> (u64, u64) {
         let mut all = own;
         for generator in &self.all {
-            // One that is gone is noticed at the end of the phase.
+            // A generator that has exited is noticed at the end of the phase.
             if let Ok(Answer::Ramp(succeeded, due)) = generator.hear(patient(PATIENCE)) {
                 all = (all.0 + succeeded, all.1 + due);
             }

@@ -1,5 +1,5 @@
-//! The CPU time per commit that the harness's clients and driver add to every library in this process. It is what a saturated
-//! reference protocol takes beyond its planted work.
+//! Measures the CPU time per commit that the harness's clients and driver add to every library in this process. It is
+//! the CPU time of a saturated reference protocol minus its planted work.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,14 +14,15 @@ use super::super::{Pair, RunError};
 use crate::pair::Job;
 use crate::run::block::measure_open;
 
-/// With less work, the generator could not saturate the reference, whose time would then go into waking up.
+/// The planted work per command. With less, the generator could not saturate the reference protocol, whose time would
+/// then go into wake-ups.
 const WORK_US: f64 = 2.0;
-/// Larger commands would fill the memory at this rate.
+/// The maximum payload size. Larger commands would fill the memory at this rate.
 const MOST_BYTES: usize = 1_024;
 const WARM_UP: Duration = Duration::from_millis(20);
 const LENGTH: Duration = Duration::from_millis(150);
 
-/// Adds the metric to a result that has the CPU time of a library without a log.
+/// Adds the metric if the result has the saturated CPU time of a library without a log.
 pub(super) fn measure(job: &Job, folder: &Path, result: &mut ScenarioResult) -> Result<(), RunError> {
     let own = &job.pair.scenario;
     if !job.is_in_this_process()

@@ -1,9 +1,12 @@
-//! Which rates are probed, and in which order. Short probes at doubling rates estimate the capacity. A ladder of rates, as
-//! shares of that estimate, is then probed in several rounds, each on a fresh cluster and in another order. At last rungs
-//! are added near the knee, until the highest rate that holds is known precisely enough.
+//! The search for the highest sustainable rate, which chooses the rates to probe and their order.
 //!
-//! The capacity is measured, because a short probe passes a rate at which the queue grows slowly. The commits per second of a
-//! saturated cluster, counted until its last answer, can't exceed the capacity, and so they bound the highest rate.
+//! Short probes at doubling rates estimate the capacity. A *ladder* of rates (*rungs*), at shares of that estimate, is
+//! then probed in several rounds, each on a fresh cluster and in a different order. Finally rungs are added near the
+//! knee, until the highest sustainable rate is known precisely enough.
+//!
+//! The capacity is measured because a short probe passes a rate at which the backlog grows slowly. The commits per
+//! second of a saturated cluster, counted until its last answer, cannot exceed the capacity, and so they bound the
+//! highest rate.
 
 mod curve;
 #[cfg(test)]
@@ -16,32 +19,33 @@ use consensus_bench_stats::order;
 
 use super::rung::{ALL_SERVED, Judge, Probe, Rung};
 
-/// The rungs as shares of the estimated capacity. The last one saturates the cluster, and so measures the capacity.
+/// The rungs as shares of the estimated capacity. The last rung saturates the cluster, and so measures the capacity.
 const SHARES: [f64; 6] = [0.05, 0.2, 0.4, 0.6, 0.8, OVERLOAD];
 const OVERLOAD: f64 = 1.15;
-/// The rung at the knee lies at most this far below the measured capacity.
+/// The rung at the knee lies at most this share below the measured capacity.
 const BELOW_CAPACITY: f64 = 0.01;
-/// Two measurements of one capacity differ by this share.
+/// The share by which two measurements of the same capacity may differ.
 const CAPACITY_ERROR: f64 = 0.01;
 /// If a saturated cluster commits this many times as much at a higher rate, the machine was slower at the lower one.
 const OTHER_SPEED: f64 = 1.15;
-/// How many contradicted rates are discarded, at most.
+/// The maximum number of rungs that are discarded because the machine was slow.
 const MOST_RETRIES: usize = 2;
-/// A probe of the estimate is too short to tell a slight overload from a stall. Committing less than this share is clear.
+/// A probe of the estimate is clearly saturated if it commits less than this share of its rate. It is too short to
+/// distinguish a slight overload from a stall.
 const CLEARLY_SATURATED: f64 = 0.8;
-/// Rates go down by this factor while nothing holds.
+/// The factor by which the rate is lowered while no rate holds.
 const STEP_DOWN: f64 = 4.0;
 /// A lower rung is left out if its probes would have fewer requests.
 const FEWEST_REQUESTS: f64 = 10.0;
 const MOST_ADDED_RUNGS: usize = 12;
 const MOST_ROUNDS: usize = 5;
-/// A search with a coarser precision repeats nothing, and ages no cluster.
+/// A search with a coarser precision than this repeats no probes and ages no cluster.
 pub(super) const ROUGH: f64 = 0.25;
-/// Random arrivals come in bursts, which a limit lets through only if the rate is this many times below it.
+/// The factor by which the rate stays below a rate limit, so that the limit admits the bursts of random arrivals.
 const BELOW_A_LIMIT: f64 = 1.1;
 
-/// Keeps a ladder, and the phases before it, below what a cluster may be asked: what is refused here says nothing about the
-/// cluster, and is answered sooner than anything.
+/// Keeps a ladder and the phases before it below a cluster's rate limit. Requests above the limit would be refused
+/// faster than any real answer, and would not measure the cluster.
 pub(super) fn keep_below(search: &mut KneeSearch, phases: &mut [Phase], most_per_s: f64) {
     search.highest_per_s = search.highest_per_s.min(most_per_s / BELOW_A_LIMIT);
     search.start_per_s = search.start_per_s.min(search.highest_per_s);
@@ -50,7 +54,7 @@ pub(super) fn keep_below(search: &mut KneeSearch, phases: &mut [Phase], most_per
     }
 }
 
-/// The longest that the probes of one cluster may take, each followed by a wait of `after_probe_s`.
+/// Returns the longest time that one cluster's probes may take, if each is followed by a wait of `after_probe_s`.
 pub(super) fn longest_s(limits: &KneeSearch, after_probe_s: f64) -> f64 {
     let confirmations = (MOST_ADDED_RUNGS * MOST_ROUNDS) as f64;
     2.0 * limits.longest_s(after_probe_s) + confirmations * (2.0 * limits.confirm_s + after_probe_s)
@@ -61,7 +65,7 @@ pub(super) fn longest_s(limits: &KneeSearch, after_probe_s: f64) -> f64 {
 pub(super) struct Step {
     pub(super) rate_per_s: f64,
     pub(super) duration_s: f64,
-    /// Whether it begins a round, which gets a fresh cluster.
+    /// Whether the probe begins a round, which gets a fresh cluster.
     pub(super) begins_round: bool,
 }
 
@@ -70,15 +74,15 @@ pub(super) struct Ladder {
     limits: KneeSearch,
     target: Target,
     seed: u64,
-    /// The probes of the estimate, in their order. They are not part of the curve.
+    /// The probes of the capacity estimate, in order. They are not part of the curve.
     scouts: Vec<Rung>,
-    /// Ascending; empty during the estimate.
+    /// The rungs by ascending rate. The list is empty during the estimate.
     rungs: Vec<Rung>,
     added_rungs: usize,
-    /// Rungs that were dropped because the machine was slow for them.
+    /// The number of rungs that were dropped because the machine was slow during their probes.
     retries: usize,
     steps: VecDeque<Step>,
-    /// The lowest capacity that a probe has shown, also on a rung that was dropped.
+    /// The lowest capacity that any probe has shown, including probes of dropped rungs.
     lowest_capacity_per_s: f64,
     /// The times of a fixed computation, one before each probe.
     pub(super) computations_ns: Vec<f64>,
@@ -103,12 +107,12 @@ impl Ladder {
         ladder
     }
 
-    /// The probe to run next; none when all have run.
+    /// Returns the next probe, or `None` if all have run.
     pub(super) fn next(&self) -> Option<Step> {
         self.steps.front().copied()
     }
 
-    /// Takes in what the [next](Ladder::next) probe showed.
+    /// Records the result of the [next](Ladder::next) probe.
     pub(super) fn note(&mut self, probe: Probe) {
         let Some(step) = self.steps.pop_front() else { return };
         let Some(index) = self.rungs.iter().position(|rung| rung.rate_per_s == step.rate_per_s) else {
@@ -121,7 +125,7 @@ impl Ladder {
             judge.capacity_per_s(&probe).into_iter().fold(self.lowest_capacity_per_s, f64::min);
         let passed = rung.count(|probe| judge.passes(probe));
         if rung.confirming && 2 * passed.max(rung.probes.len() - passed) > self.rounds() {
-            // The other probes could not change the majority.
+            // The remaining probes could not change the majority.
             self.steps.clear();
         }
         if self.steps.is_empty() && self.added_rungs < MOST_ADDED_RUNGS {
@@ -137,7 +141,7 @@ impl Ladder {
         self.scouts.iter().chain(&self.rungs).map(|rung| rung.probes.len() as u64).sum()
     }
 
-    /// Long probes vary less, and a rough answer needs no repetition.
+    /// Returns the number of rounds. Long probes vary less, and a rough answer needs no repetition.
     fn rounds(&self) -> usize {
         match self.limits {
             KneeSearch { precision, .. } if precision > ROUGH => 1,
@@ -159,7 +163,7 @@ impl Ladder {
         self.steps.push_back(Step { rate_per_s, duration_s: self.limits.probe_s / 2.0, begins_round: false });
     }
 
-    /// Doubles the rate until it is clearly too high twice, and then builds the ladder.
+    /// Continues the estimate. It doubles the rate until a rate is clearly too high twice, and then builds the ladder.
     fn estimate_further(&mut self) {
         let judge = self.judge();
         let achieved =
@@ -210,7 +214,7 @@ impl Ladder {
         self.rungs = rates.into_iter().map(rung).collect();
     }
 
-    /// Adds a confirming rung, in place of one that has the same rate.
+    /// Adds a confirming rung, replacing any rung with the same rate.
     fn add_rung(&mut self, rate_per_s: f64) {
         self.added_rungs += 1;
         self.rungs.retain(|rung| rung.rate_per_s != rate_per_s);
@@ -220,7 +224,8 @@ impl Ladder {
         self.steps = (0..self.rounds()).map(step).collect();
     }
 
-    /// The rate that narrows the knee down, or the best one so far if it is not confirmed; none when the knee is found.
+    /// Returns the next rate that narrows down the knee, or the best rate so far if it is unconfirmed. Returns `None`
+    /// once the knee is found.
     fn rate_to_add(&self) -> Option<f64> {
         let Some(index) = self.highest_held() else {
             let lowest = self.rungs.first()?.rate_per_s;
@@ -241,7 +246,8 @@ impl Ladder {
         narrowing.filter(|&rate| rate > held.rate_per_s).or((!held.confirming).then_some(held.rate_per_s))
     }
 
-    /// The commits per second of the saturated rungs above one. Where requests failed, commits went uncounted.
+    /// Returns the commits per second of the saturated rungs above `index`. Rungs with failed requests are skipped,
+    /// because some of their commits were not counted.
     fn capacities_above(&self, index: usize) -> impl Iterator<Item = f64> {
         let judge = self.judge();
         let shows_capacity = move |probe: &Probe| judge.is_saturated(probe) && probe.success >= ALL_SERVED;
@@ -249,18 +255,20 @@ impl Ladder {
         saturated.map(move |rung| rung.median(|probe| judge.achieved_per_s(probe)))
     }
 
-    /// A probe is too short to show a queue that grows very slowly. So a rate holds only if the saturated cluster commits
-    /// at least as much.
+    /// Returns whether a rung's rate is sustainable. A probe is too short to show a very slowly growing backlog, so the
+    /// saturated cluster must also commit at least that rate.
     fn holds(&self, index: usize) -> bool {
         let (judge, rung) = (self.judge(), &self.rungs[index]);
-        // With an even lower capacity its probes would not have passed: that cluster had collapsed, or the machine was slow.
+        // An even lower capacity would have failed this rung's probes, so it means a collapsed cluster or a slow
+        // machine.
         let lowest = judge.least_pace(self.limits.probe_s) * (1.0 - CAPACITY_ERROR) * rung.rate_per_s;
         let just_below = lowest..rung.rate_per_s;
         rung.mostly(|probe| judge.passes(probe))
             && !self.capacities_above(index).any(|one| just_below.contains(&one))
     }
 
-    /// The rung just above the knee if it was saturated only because the machine was slow, with both capacities.
+    /// Returns the index of the rung just above the knee, with the slow and the fast capacity, if that rung was
+    /// saturated only because the machine was slow.
     fn slowed(&self) -> Option<(usize, [f64; 2])> {
         let (judge, index) = (self.judge(), self.highest_held()? + 1);
         let is_saturated =
@@ -275,7 +283,7 @@ impl Ladder {
         (0..self.rungs.len()).rev().find(|&index| self.holds(index))
     }
 
-    /// A rate within the limits, rounded down to four digits.
+    /// Clamps a rate to the limits, and rounds it down to four significant digits.
     fn tidy(&self, rate_per_s: f64) -> f64 {
         if rate_per_s >= self.limits.highest_per_s {
             return self.limits.highest_per_s;

@@ -1,4 +1,4 @@
-//! Runs on the machine's own clock.
+//! Runs in real time.
 
 mod aged_rate;
 pub(crate) mod capacity;

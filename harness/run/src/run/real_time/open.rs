@@ -1,4 +1,4 @@
-//! An open loop on stage: what the load's thread is handed, how it starts, and the check of what it sent.
+//! An open loop on a running cluster: its configuration, its start, and the safety check of its requests.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,9 +18,9 @@ use crate::safety::Claims;
 
 /// The open loop of a pair, before it starts on the load's thread.
 pub struct OpenLoad {
-    /// How requests arrive.
+    /// The arrival process.
     pub arrivals: Arrivals,
-    /// Who wants to know how it goes.
+    /// The handle to which progress is reported.
     pub progress: Progress,
     workload: Workload,
     timeout: Duration,
@@ -30,7 +30,7 @@ pub struct OpenLoad {
 }
 
 impl OpenLoad {
-    /// The load as the pair's scenario and settings describe it.
+    /// Creates the load that the pair's scenario and settings describe.
     pub fn of(pair: &Pair) -> Result<OpenLoad, RunError> {
         let scenario = &pair.scenario;
         Ok(OpenLoad {
@@ -49,7 +49,7 @@ impl OpenLoad {
         self.start_with(cluster, Pacer::start(), |book| book)
     }
 
-    /// The same on a clock that runs already, and with a book that records more or less than usual.
+    /// Starts the load on an existing clock. `adapt` configures what the book records.
     pub(crate) fn start_with(
         self,
         cluster: &Arc<dyn Cluster>,
@@ -64,18 +64,18 @@ impl OpenLoad {
     }
 }
 
-/// The clients of an open loop, on a cluster that commits.
+/// The clients of an open loop, on a cluster that has made its first commit.
 pub struct OpenClients {
     /// The generator's clock.
     pub pacer: Pacer,
-    /// What was sent, and what became of it.
+    /// The record of the requests and their outcomes.
     pub book: Arc<Book>,
     cluster: Arc<dyn Cluster>,
     load: OpenLoad,
 }
 
 impl OpenClients {
-    /// What the phase with this number needs. Phases with different numbers don't repeat each other's arrivals.
+    /// Returns the inputs of the phase with this number. Phases with different numbers get different arrivals.
     pub(crate) fn open_loop(&self, number: u64) -> OpenLoop<'_> {
         let OpenLoad { arrivals, progress, workload, timeout, seed, .. } = &self.load;
         OpenLoop {
@@ -101,7 +101,7 @@ impl OpenClients {
     }
 }
 
-/// Checks what replicas applied, and what clients read, against a book in which all requests have ended.
+/// Checks the replicas' logs and the clients' reads against a book in which all requests have ended.
 pub fn check_book(stage: &Stage, book: &Book) -> Result<Safety, RunError> {
     let mut safety =
         stage.check(Claims { submitted: book.submitted(), acknowledged: book.acknowledged() })?;

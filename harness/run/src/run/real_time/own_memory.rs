@@ -1,5 +1,5 @@
-//! The memory of a library's replicas, without that of the harness in the same process. A fresh cluster commits a fixed
-//! number of commands, and the heap is read before its launch and after the load's own records are gone.
+//! Measures the memory of a library's replicas, excluding the harness in the same process. A fresh cluster commits a
+//! fixed number of commands. The heap is read before the launch, and again after the load's own records are freed.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ const LONGEST: f64 = 2.0;
 /// The share of the commands that has to be committed.
 const COMMITTED: f64 = 0.99;
 
-/// Adds the metric to the result. There is none if no allocator counts, or if the scenario's rate is too low or too high.
+/// Adds the metric to the result, unless there is no counting allocator or the scenario's rate is too low or too high.
 pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -> Result<(), RunError> {
     let Some(measured) = pair.scenario.measured_phase().map(|index| &pair.scenario.phases[index]) else {
         return Ok(());

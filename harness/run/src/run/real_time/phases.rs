@@ -1,4 +1,4 @@
-//! Phases of open-loop load on one cluster, and after them the ladder of rates on fresh ones.
+//! Runs phases of open-loop load on one cluster, and then the ladder of rates on fresh clusters.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -41,10 +41,10 @@ use crate::safety::Claims;
 use consensus_bench_load::machine::CpuTimes;
 use consensus_bench_load::machine::stall_watch::StallWatch;
 
-/// How often what the run takes is sampled.
+/// The interval at which resource usage is sampled.
 const SAMPLE_EVERY: Duration = Duration::from_millis(50);
 
-/// A job of phases, while it runs.
+/// The context of a running job of phases.
 pub(crate) struct Phases<'a> {
     pub(crate) job: &'a Job,
     pub(crate) folder: &'a Path,
@@ -52,7 +52,7 @@ pub(crate) struct Phases<'a> {
 }
 
 impl Phases<'_> {
-    /// Runs the scenario's phases, then its ladder, and fills the result with what came of them.
+    /// Runs the scenario's phases and then its ladder, and stores the measurements in `result`.
     pub(crate) fn run(
         &self,
         mut turns: Option<Box<dyn Turns + Send>>,
@@ -71,7 +71,7 @@ impl Phases<'_> {
         if let Some(most_per_s) = most_per_s(&*pair.protocol, &pair.checked_settings()?) {
             ladder::keep_below(&mut search, &mut scenario.phases, most_per_s);
         }
-        // A ramp may end in an overload, which must not pause, so all phases are one turn.
+        // A ramp may end in an overload, which must not be paused, so all phases share one turn.
         turns.iter_mut().for_each(|turns| turns.wait());
         let mut load = self.on_fresh_cluster(&scenario, None, None, result)?;
         scenario.phases.retain(|phase| phase.kind == PhaseKind::WarmUp);
@@ -95,7 +95,7 @@ impl Phases<'_> {
         aged_rate::measure(self.job, &search, slow_per_s, self.folder, result)
     }
 
-    /// Launches a cluster, gives it the phases and then the probes, and adds its safety check to the result.
+    /// Launches a cluster, runs the phases and then the probes on it, and adds its safety check to the result.
     fn on_fresh_cluster(
         &self,
         scenario: &Scenario,
@@ -107,9 +107,9 @@ impl Phases<'_> {
         let stage = Stage::launch(pair, &pair.scenario, self.folder)?;
         result.fsync = result.fsync.or(stage.fsync());
         let hosts = stage.hosts();
-        // Who gives the turns also notices when one does not end.
+        // The scheduler of the turns detects a turn that hangs.
         let limit = if turns.is_some() { Duration::MAX } else { limit(pair) };
-        // Samples of the cores that a run takes would include the spinning.
+        // Samples of the run's CPU usage would include the spinning.
         let spins = self.job.may_spin && self.job.is_in_this_process() && !is_sampled(&self.job.work);
         let spins = spins && scenario.phases.iter().any(is_low_and_constant);
         let mut open = OpenLoad::of(pair)?;
@@ -128,7 +128,7 @@ impl Phases<'_> {
         };
         let load = stage.start_load(move |cluster| drive(cluster, driver))?;
         let mut load = load.wait(limit).map_err(|error| stage.cause_of(error))?;
-        // What a cluster without room holds may be unreadable, and there are no numbers to trust.
+        // A cluster that has run out of space may be unreadable, and its numbers are not reliable.
         if let Some(why) = stage.cluster().refuses() {
             return Err(RunError::Failed(why));
         }
@@ -137,7 +137,7 @@ impl Phases<'_> {
             registers.judge(&mut safety);
         }
         match load.ladder {
-            // An interrupted check says nothing against the clusters before.
+            // An interrupted check does not invalidate the checks of earlier clusters.
             Some(_) if !safety.checked && interrupt::requested() => {}
             Some(_) => result.safety.include(safety),
             None => result.safety = safety,
@@ -150,8 +150,8 @@ impl Phases<'_> {
     }
 }
 
-/// How long the load may take before it counts as hung. A generator that can't keep up takes up to
-/// twice the time.
+/// Returns the time after which the load counts as hung. A generator that cannot keep up takes up to twice the planned
+/// time.
 pub(crate) fn limit(pair: &Pair) -> Duration {
     let planned: f64 = pair.scenario.phases.iter().map(|phase| phase.duration_s).sum();
     let search = match &Work::from(&pair.scenario) {
@@ -172,21 +172,21 @@ struct LoadRecord {
     epoch: Instant,
     book: Arc<Book>,
     claims: Claims,
-    /// Commands that other generators sent again.
+    /// The number of commands that other generators resent.
     sent_again: u64,
-    /// Of the generators.
+    /// The metrics about the generators.
     metrics: Vec<Metric>,
     phases: Vec<DrivenPhase>,
     ladder: Option<Ladder>,
     turns: Option<Box<dyn Turns + Send>>,
-    /// What the hosts of the cluster were like.
+    /// The metrics about the cluster's hosts.
     hosts: Vec<Metric>,
-    /// What the run took from the machine; empty when it was not sampled.
+    /// The samples of resource usage. The list is empty if the run was not sampled.
     samples: Vec<ResourceSample>,
 }
 
 impl LoadRecord {
-    /// Replaces what this process used in each interval by the CPU time of a replica program.
+    /// Replaces this process's CPU time in each interval with the CPU time of a replica program.
     fn take_cpu_from_replay(&mut self, cluster: &dyn Cluster) {
         for interval in self.phases.iter_mut().flat_map(|phase| &mut phase.record.intervals) {
             let [before, after] =
@@ -207,17 +207,17 @@ impl LoadRecord {
 struct DrivenPhase {
     kind: PhaseKind,
     record: PhaseRecord,
-    /// None if the machine was not watched.
+    /// The machine's stalls, or `None` if the machine was not watched.
     machine: Option<MachineRecord>,
-    /// Those of its generators, where there were several.
+    /// The records of the individual generators, if there were several.
     generators: Vec<GeneratorRecord>,
-    /// Response times of reads in each of its blocks; none where nothing reads.
+    /// The response times of reads in each block. The list is empty if the workload has no reads.
     reads: Vec<Histogram<u64>>,
-    /// The CPU time that was spent spinning, where threads did.
+    /// The CPU time spent spinning, if the threads spun.
     spun_ns: Option<u64>,
 }
 
-/// What the load's thread is handed.
+/// The inputs of the load's thread.
 struct Driver {
     scenario: Scenario,
     cluster_thread: Option<i32>,
@@ -227,21 +227,21 @@ struct Driver {
     generators: Generators,
     spin: Option<Arc<Spin>>,
     ladder: Option<Ladder>,
-    /// Whether what the run takes is sampled.
+    /// Whether resource usage is sampled.
     is_sampled: bool,
     /// Whether probes read the CPU time of the replicas.
     measures_cpu: bool,
 }
 
-/// Everything that the load does, on its own thread.
+/// Runs the whole load. It is called on the load's own thread.
 fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunError> {
     let Driver { cluster_thread, open, mut turns, mut generators, spin, mut ladder, .. } = driver;
     let scenario = &driver.scenario;
     let pacer = Pacer::start();
-    // Before this thread keeps to its core: the other threads would inherit that.
+    // Start the other threads before this thread is pinned, because they would inherit its affinity.
     let sample = || Sampler::of_cluster(pacer.epoch(), SAMPLE_EVERY, cluster.clone());
     let sampler = driver.is_sampled.then(sample).transpose().map_err(HostError::Thread)?;
-    // The control threads would take some percent of a saturated core from the probes.
+    // The control threads would take a few per cent of a saturated core from the probes.
     let watch = ladder.is_none().then(|| StallWatch::start(&pacer, cluster_thread)).flatten();
     let stalls = watch.as_ref().map(|watch| watch.stalls().clone());
     let clients = open.start_with(cluster, pacer, |book| {
@@ -271,7 +271,7 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
         let machine = watch.as_ref().map(|watch| MachineRecord::of(watch, pacer, &book, windows));
         let machine = generators.all_machines(machine);
         let mut reads = book.take_reads();
-        // What ended before the phase is not counted.
+        // Blocks from before the phase are dropped.
         let reads = reads.split_off(reads.len().saturating_sub(windows));
         let generators = generators.take_records();
         phases.push(DrivenPhase { kind: phase.kind, record, machine, generators, reads, spun_ns });
@@ -320,7 +320,7 @@ fn is_low_and_constant(phase: &Phase) -> bool {
     phase.ramp.is_none() && phase.rate_per_s <= SPINS_UP_TO_PER_S
 }
 
-/// Whether what the run takes is sampled. That costs little, but under a low load not little in comparison.
+/// Returns whether resource usage is sampled for this work. Sampling is cheap, but not negligible under a low load.
 fn is_sampled(work: &Work) -> bool {
     matches!(work, Work::Resources | Work::Throughput(_))
 }
@@ -351,7 +351,7 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
         let name = format!("{}.{}.{index}-{}", scenario.name, result.protocol, kind.name());
         match write_histograms(folder, &name, record, delays, generators) {
             Ok(histograms) => phase.histograms = histograms,
-            // What was measured is worth more than the file that shows how it is spread.
+            // Keep the measurements even if their histogram file cannot be written.
             Err(error) => eprintln!("{}: {error}", pair.id()),
         }
         result.phases.push(phase);
@@ -363,7 +363,7 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
             };
             result.metrics.extend(metrics);
             result.metrics.extend(latency_metrics(record, scenario.seed));
-            // Each generator knows its own reads only.
+            // Each generator knows only its own reads.
             if generators.is_empty() {
                 result.metrics.extend(reads_apart(record, reads, scenario.seed));
             }
@@ -388,7 +388,7 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
     Ok(())
 }
 
-/// Writes the log of a phase, and gives its file by what it holds.
+/// Writes a phase's histogram log, and returns a map from each tag to the file's name.
 fn write_histograms(
     folder: &Path,
     name: &str,
@@ -404,7 +404,7 @@ fn write_histograms(
     Ok(tags.chain(of_generators).map(|tag| (tag, file.clone())).collect())
 }
 
-/// What the phase took, as samples and metrics; none when it was not sampled.
+/// Adds the phase's resource metrics and returns its samples, or returns `None` if it was not sampled.
 fn resource_use(
     scenario: &Scenario,
     record: &PhaseRecord,

@@ -1,5 +1,5 @@
-//! Runs the probes of a ladder on one cluster. A cluster serves one round, or until a probe misses the target: such an
-//! overload leaves queues, long logs and new leaders behind.
+//! Runs the probes of a ladder on one cluster. A cluster is used for one round, or until a probe misses the latency
+//! target, because such an overload leaves backlogs, long logs and new leaders behind.
 
 use std::time::{Duration, Instant};
 
@@ -17,31 +17,31 @@ use super::rung::Probe;
 use crate::measure::Steadiness;
 use crate::run::core_use::CoreUse;
 
-/// How long a system that broke down may take to answer in time again.
+/// The time that an overloaded system gets to answer within the latency target again.
 pub(super) const LONGEST_CALM: Duration = Duration::from_secs(10);
-/// The time of the last commit is known this precisely.
+/// The polling interval for the last commit, and so the precision of its time.
 const LOOK_EVERY_NS: u64 = 100_000;
-/// A probe has at most this share more requests than its rate says.
+/// The share by which a probe's request count may exceed the count that its rate implies.
 const SURPLUS: f64 = 0.005;
-/// The number of Poisson arrivals varies by less than that from this many on.
+/// The request count from which the number of Poisson arrivals varies by less than `SURPLUS`.
 const MANY_REQUESTS: f64 = 200_000.0;
 const MOST_SEEDS: u64 = 1_000;
 
-/// The load of one cluster.
+/// The context for probing one cluster.
 pub(super) struct Probing<'a> {
     pub(super) pacer: &'a Pacer,
     pub(super) scenario: &'a Scenario,
     pub(super) generators: &'a mut Generators,
-    /// Where several protocols are interleaved, each probe is a turn.
+    /// The turns, if several protocols are interleaved. Each probe is one turn.
     pub(super) turns: Option<&'a mut (dyn Turns + Send)>,
-    /// False for a replica program, whose CPU time is only known by replay.
+    /// Whether probes read CPU time. It is `false` for a replica program, whose CPU time is known only by replay.
     pub(super) measures_cpu: bool,
     /// The runtime of the cluster, on whose core the machine's speed is measured.
     pub(super) runtime: &'a Handle,
 }
 
 impl Probing<'_> {
-    /// Probes until the ladder needs a fresh cluster, or has ended. `load` gives the load of each probe, by its number.
+    /// Probes until the ladder needs a fresh cluster or has ended. `load` returns the load for a probe's number.
     pub(super) fn run<'a>(
         &mut self,
         ladder: &mut Ladder,
@@ -72,7 +72,7 @@ impl Probing<'_> {
 
     /// Returns the time of a fixed computation on the cluster's thread, or `None` if that thread does not answer.
     fn fixed_computation_ns(&self) -> Option<f64> {
-        // The first ones wake the core and fill its caches.
+        // The first runs wake the core and fill its caches.
         const TIMES: usize = 20;
         let (sender, receiver) = std::sync::mpsc::channel();
         self.runtime.spawn(async move { sender.send((0..TIMES).map(|_| fixed_computation_ns()).min()) });
@@ -84,14 +84,14 @@ impl Probing<'_> {
         load: &OpenLoop<'_>,
         Step { rate_per_s, duration_s, .. }: Step,
     ) -> Result<Probe, RunError> {
-        // In one piece: parts of a probe are not reported, and each would end a little late.
+        // Use a single interval: parts of a probe are not reported, and each would end slightly late.
         let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: duration_s });
         let phase = Phase { kind: PhaseKind::Stress, duration_s, requests: None, rate_per_s, ramp };
         let before = CoreUse::of(&**load.cluster);
         let mut record = self.generators.run_phase(self.pacer, load, &phase, None)?;
         let sent_until_ns = record.intervals.last().map_or(0, |last| last.start_ns + last.duration_ns);
         let draining_ns = match &record.tail {
-            // Other generators have waited for their own answers, and report only how long these took.
+            // Other generators have already waited for their answers, and report only how long those took.
             Some(tail) => tail.service.max(),
             None => self.await_last_commit(load).saturating_sub(sent_until_ns),
         };
@@ -118,7 +118,8 @@ impl Probing<'_> {
         })
     }
 
-    /// Waits until every request has ended, and returns when the last one succeeded; 0 if none did meanwhile.
+    /// Waits until every request has ended. Returns the time of the last success, or 0 if there was none during the
+    /// wait.
     fn await_last_commit(&self, load: &OpenLoop<'_>) -> u64 {
         let (mut commits, mut last_commit_ns) = (0, 0);
         loop {
@@ -136,8 +137,8 @@ impl Probing<'_> {
     }
 }
 
-/// The first seed from `seed` on whose schedule has as many requests as the rate says. A short probe would otherwise pass
-/// a rate that is too high whenever chance sends fewer.
+/// Returns the first seed from `seed` on whose schedule has the request count that the rate implies. Otherwise a short
+/// probe would pass too high a rate whenever it happened to send fewer requests.
 pub(super) fn seed_with_exact_count(arrivals: Arrivals, step: Step, seed: u64) -> u64 {
     let wanted = (step.rate_per_s * step.duration_s).ceil();
     if arrivals == Arrivals::Constant || wanted >= MANY_REQUESTS {
@@ -150,15 +151,16 @@ pub(super) fn seed_with_exact_count(arrivals: Arrivals, step: Step, seed: u64) -
     (0..MOST_SEEDS).map(|later| seed.wrapping_add(later)).find(is_exact).unwrap_or(seed)
 }
 
-/// Waits until a request is answered in time again, though not for ever: some systems go on with what nobody waits for
-/// any more. The safety check would wait for that, and a cluster that others run is also the next probe's.
+/// Waits, up to a limit, until a request is answered within the latency target again. Some systems keep working on
+/// abandoned requests. The safety check would have to wait for that work, and an external cluster is reused by the next
+/// probe.
 fn await_calm(pacer: &Pacer, load: &OpenLoop<'_>, scenario: &Scenario) {
     let (deadline, in_time) = (Instant::now() + LONGEST_CALM, scenario.target.response_p99_ms / 1e3);
     while Instant::now() < deadline && !interrupt::requested() {
         let (asked, left) = (Instant::now(), deadline.saturating_duration_since(Instant::now()));
         let answered = await_first_commit(pacer, load.cluster, load.book, load.payload, left);
         drain(pacer, load.book);
-        // Of these requests nothing is reported.
+        // These requests are not reported.
         load.book.turn(Recorder::new(load.timeout));
         if answered.is_ok() && asked.elapsed().as_secs_f64() <= in_time {
             break;
@@ -171,7 +173,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_probe_has_the_number_of_requests_that_its_rate_says() {
+    fn probe_request_count_matches_its_rate() {
         for (rate_per_s, counts) in [(8.0, 2..=2), (1_000.0, 250..=251), (50_000.0, 12_500..=12_562)] {
             for probe in 0..20 {
                 let step = Step { rate_per_s, duration_s: 0.25, begins_round: false };

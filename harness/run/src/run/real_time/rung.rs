@@ -1,63 +1,65 @@
-//! The repeated probes of one rate, and what their medians say.
+//! The repeated probes of one rate, and the rules for judging them.
 
 use consensus_bench_data::scenario::Target;
 use consensus_bench_stats::median;
 
 /// A cluster keeps pace if it commits this share of the offered rate.
 const KEEPS_PACE: f64 = 0.98;
-/// A probe that takes this much longer than planned has not just met one slow flush.
+/// An overtime of this share of the planned length is too long to be caused by one slow flush.
 const CLEAR_OVERTIME: f64 = 0.1;
-/// A probe that commits this share of its requests has counted all its work.
+/// If this share of a probe's requests succeeds, its commit count covers all of the cluster's work.
 pub(super) const ALL_SERVED: f64 = 0.99;
-/// Replicas that take this much of a core are saturated, even if the generator ended the ladder.
+/// Replicas that use this much of a core are saturated, even if the generator's limit ended the ladder.
 pub(super) const BUSY_CORES: f64 = 0.9;
 
-/// What one probe showed: a fixed rate for a while, and then the wait for the last answer.
+/// The measurements of one probe, which sends at a fixed rate and then waits for the last answer.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Probe {
-    /// The length of its schedule.
+    /// The length of the probe's schedule.
     pub(super) planned_s: f64,
-    /// Until its last request was sent, or its schedule ended.
+    /// The time until the last request was sent or the schedule ended.
     pub(super) sending_s: f64,
-    /// From then until its last commit.
+    /// The time from the end of sending until the last commit.
     pub(super) draining_s: f64,
     pub(super) commits: u64,
-    /// The share of its requests that were acknowledged.
+    /// The share of the requests that were acknowledged.
     pub(super) success: f64,
     pub(super) p50_ns: f64,
     pub(super) p99_ns: f64,
-    /// None where the CPU time of the replicas is not known.
+    /// The replicas' CPU time per commit, if it is known.
     pub(super) cpu_ns_per_commit: Option<f64>,
     /// The share of the time in which the cluster's thread was ready and other programs had its core.
     pub(super) waited_share: f64,
 }
 
-/// What probes are judged by.
+/// The criteria by which probes are judged.
 #[derive(Clone, Copy)]
 pub(super) struct Judge {
     pub(super) target: Target,
-    /// How long an answer may take without any queue. The wait for the last commit is that long at every rate.
+    /// The response time without any backlog. The wait for the last commit takes this long at every rate.
     pub(super) unloaded_s: f64,
 }
 
 impl Judge {
-    /// The time by which the queue has prolonged the probe.
+    /// Returns the time by which the backlog prolonged the probe.
     fn overtime_s(&self, probe: &Probe) -> f64 {
         probe.sending_s + (probe.draining_s - self.unloaded_s).max(0.0) - probe.planned_s
     }
 
-    /// Whether the work took longer than the schedule, so that a queue was growing.
+    /// Returns whether the work took longer than the schedule, which means that the backlog was growing.
     pub(super) fn is_saturated(&self, probe: &Probe) -> bool {
         probe.planned_s < KEEPS_PACE * (probe.planned_s + self.overtime_s(probe))
     }
 
-    /// The lowest capacity, as a share of the offered rate, with which a probe of this length is not called saturated.
+    /// Returns the lowest capacity, as a share of the offered rate, at which a probe of this length does not count as
+    /// saturated.
     pub(super) fn least_pace(&self, planned_s: f64) -> f64 {
         1.0 / (1.0 / KEEPS_PACE + self.unloaded_s / planned_s)
     }
 
-    /// Commits per second. Those of a saturated probe count over the time until the last of them, so neither a backlog nor a
-    /// large batch makes the rate exceed the capacity. The first commit falls into the unloaded response time.
+    /// Returns the commits per second. A saturated probe is measured until its last commit, so that neither a backlog
+    /// nor a large batch makes the rate exceed the capacity. Its first commit falls within the unloaded response time,
+    /// and is not counted.
     pub(super) fn achieved_per_s(&self, probe: &Probe) -> f64 {
         match self.is_saturated(probe) {
             true => probe.commits.saturating_sub(1) as f64 / (probe.planned_s + self.overtime_s(probe)),
@@ -73,8 +75,8 @@ impl Judge {
         self.meets_target(probe) && !self.is_saturated(probe)
     }
 
-    /// Returns the commits per second of a probe that had the CPU all the time and whose queue grew all the time. One pause
-    /// or stall leaves either the core idle or most requests unaffected.
+    /// Returns the commits per second of a probe that was CPU-bound throughout and whose backlog grew throughout. A
+    /// single pause or stall does not qualify, because it leaves the core idle or most requests unaffected.
     pub(super) fn capacity_per_s(&self, probe: &Probe) -> Option<f64> {
         let achieved_per_s = self.achieved_per_s(probe);
         let is_busy = probe.cpu_ns_per_commit? * achieved_per_s >= BUSY_CORES * 1e9;
@@ -83,7 +85,7 @@ impl Judge {
         (is_busy && grew && probe.success >= ALL_SERVED).then_some(achieved_per_s)
     }
 
-    /// Whether the queue was mostly in the generator, so that the probe says little about the cluster.
+    /// Returns whether the backlog was mostly in the generator, in which case the probe hardly measures the cluster.
     pub(super) fn blames_generator(&self, probe: &Probe) -> bool {
         self.is_saturated(probe) && probe.sending_s - probe.planned_s > self.overtime_s(probe) / 2.0
     }
@@ -93,7 +95,7 @@ impl Judge {
 #[derive(Clone, Debug)]
 pub(super) struct Rung {
     pub(super) rate_per_s: f64,
-    /// Whether its probes are the longer ones, which the highest rate has to pass.
+    /// Whether the rung has the longer probes that the highest rate must pass.
     pub(super) confirming: bool,
     pub(super) probes: Vec<Probe>,
 }
@@ -103,12 +105,12 @@ impl Rung {
         self.probes.iter().filter(|probe| is(probe)).count()
     }
 
-    /// Whether it is true of more than half of the probes.
+    /// Returns whether `is` holds for more than half of the probes.
     pub(super) fn mostly(&self, is: impl Fn(&Probe) -> bool) -> bool {
         2 * self.count(is) > self.probes.len()
     }
 
-    /// The median over its probes; 0 without any.
+    /// Returns the median over the probes, or 0 if there are none.
     pub(super) fn median(&self, of: impl Fn(&Probe) -> f64) -> f64 {
         median(&mut Vec::from_iter(self.probes.iter().map(of))).unwrap_or(0.0)
     }

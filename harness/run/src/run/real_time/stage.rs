@@ -1,6 +1,5 @@
-//! A cluster on stage: launched for a scenario, with its logs in a folder that goes when it goes.
-//! Whatever is asked of the cluster has a limit, so that an adapter that hangs or panics ends one
-//! measurement and not the run.
+//! A `Stage` is a cluster that was launched for a scenario, with its logs in a temporary folder. Every call to the
+//! cluster has a time limit, so that an adapter that hangs or panics ends one measurement and not the whole run.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,16 +21,17 @@ use crate::host::{Host, HostError};
 use crate::place::is_server;
 use crate::safety::{Claims, Settling, check, check_unless_behind, other_payload, settle, stopped};
 
-/// Longer than the heartbeat with which the followers of a server learn of the last commit.
+/// The wait before a server's logs are read again. It is longer than the heartbeat that tells followers of the last
+/// commit.
 const READ_AGAIN_AFTER: Duration = Duration::from_secs(1);
 
 /// A launched cluster. Dropping it stops the cluster and removes its logs.
 pub struct Stage {
-    // Before the logs: fields are dropped in this order.
+    // Fields are dropped in order, so the host must come before the logs.
     host: Host,
     limits: Limits,
     is_server: bool,
-    /// What the harness's own loads send.
+    /// The commands that the harness's own loads send.
     workload: Workload,
     fsync: Option<FsyncCalibration>,
     _logs: TempDir,
@@ -54,22 +54,23 @@ impl Stage {
         Ok(Stage { host, limits: pair.limits, is_server, workload, fsync, _logs: logs })
     }
 
-    /// The cluster, for what returns at once.
+    /// Returns the cluster, for calls that do not block.
     pub fn cluster(&self) -> &Arc<dyn Cluster> {
         self.host.cluster()
     }
 
-    /// The runtime that the cluster lives on.
+    /// Returns the cluster's runtime.
     pub fn runtime(&self) -> &Handle {
         self.host.runtime()
     }
 
-    /// The kernel's number of the thread that the cluster runs on; none where it is not known.
+    /// Returns the kernel's id of the cluster's thread, if known.
     pub(crate) fn cluster_thread(&self) -> Option<i32> {
         self.host.thread_id()
     }
 
-    /// What its hosts were like, as metrics whose bounds are the least and the most; of a single host only its cores.
+    /// Returns metrics about the cluster's hosts, with the minimum and the maximum as bounds. For a single host only
+    /// the cores are reported.
     pub(crate) fn hosts(&self) -> Vec<Metric> {
         let cores = self
             .cluster()
@@ -91,17 +92,17 @@ impl Stage {
         all.into_iter().map(of_span).chain([links]).chain(cores).collect()
     }
 
-    /// What one flush costs where the logs are; none without logs.
+    /// Returns the cost of one flush in the logs' folder, or `None` if there are no logs.
     pub fn fsync(&self) -> Option<FsyncCalibration> {
         self.fsync
     }
 
-    /// A look at the cluster.
+    /// Returns the cluster's current state.
     pub fn observe(&self) -> Result<Observation, RunError> {
         self.ask("observe", |cluster| cluster.observe())
     }
 
-    /// Asks the cluster something that it answers at once.
+    /// Runs a non-blocking query on the cluster's runtime, with a time limit.
     pub(crate) fn ask<T: Send + 'static>(
         &self,
         what: &'static str,
@@ -111,23 +112,24 @@ impl Stage {
         self.call(what, self.limits.grace, async move { question(&*cluster) })
     }
 
-    /// Gives a fault.
+    /// Injects a fault.
     pub fn inject(&self, fault: Fault) -> Result<Result<(), FaultError>, RunError> {
         let cluster = self.cluster().clone();
         Ok(self.host.call("inject", self.limits.grace, async move { cluster.inject(fault).await })?)
     }
 
-    /// How long it is waited for.
+    /// Returns the cluster's time limits.
     pub(crate) fn limits(&self) -> Limits {
         self.limits
     }
 
-    /// Waits until live replicas stand at the same point, and checks what they applied.
+    /// Waits until the live replicas have caught up with each other, and checks their logs.
     pub fn check(&self, claims: Claims) -> Result<Safety, RunError> {
         self.check_against(claims, 0, None)
     }
 
-    /// The same after a load of the harness, whose payloads are known. Other generators sent commands again this many times.
+    /// Checks the logs after a load of the harness, including the payloads. `sent_again` is the number of commands that
+    /// other generators resent.
     pub(crate) fn check_load(&self, claims: Claims, sent_again: u64) -> Result<Safety, RunError> {
         self.check_against(claims, sent_again, Some(&self.workload))
     }
@@ -141,7 +143,7 @@ impl Stage {
         let limit = self.limits.settle + self.limits.grace;
         let (mut deliveries, mut lost_before) = (0, u64::MAX);
         loop {
-            // The logs of a replica program that has failed say nothing about its protocol.
+            // The logs of a failed replica program are no evidence about its protocol.
             if let Some(why) = self.cluster().refuses().filter(|_| !self.is_server) {
                 return Err(RunError::Failed(why));
             }
@@ -157,8 +159,9 @@ impl Stage {
                 self.call("safety check", limit, async move { (cluster.observe(), cluster.audit()) })?;
             observation.resubmissions += sent_again;
             let safety = check(&logs, &observation, &claims);
-            // Replicas can look level while they still apply commands: reads and unanswered commands count as deliveries, and
-            // processes report theirs late. So wait for the longest log, or for one delivery more where all are equally long.
+            // Replicas can appear caught up while they still apply commands: reads and unanswered commands count as
+            // deliveries, and processes report deliveries late. So wait for the longest log, or for one more delivery
+            // if all logs are equally long.
             let lengths = || logs.iter().map(|(_, log)| log.delivered());
             let next = lengths().max().max(lengths().min().map(|least| least + 1)).unwrap_or(0);
             let possible = claims.submitted.saturating_add(observation.resubmissions);
@@ -167,18 +170,19 @@ impl Stage {
                 deliveries = next;
                 continue;
             }
-            // A server's count of commands need not be the length of its log, so it is read again until that stops helping.
+            // A server's command count may differ from the length of its log, so reread the log while fewer commands
+            // are missing each time.
             if may_catch_up && self.is_server && safety.lost < lost_before && !interrupt::requested() {
                 lost_before = safety.lost;
                 std::thread::sleep(READ_AGAIN_AFTER);
                 continue;
             }
-            // What is read back from a server has no slots, so a gap can't be distinguished from a missing end.
+            // A log read back from a server has no slots, so a gap cannot be distinguished from a missing end.
             let mut safety = match self.is_server || safety.violations.is_empty() {
                 true => safety,
                 false => check_unless_behind(&logs, &observation, &claims).map_err(RunError::Failed)?,
             };
-            // Some servers hand over only the ids of their commands.
+            // Some servers return only the ids of their commands.
             let has_payloads =
                 |log: &AppliedLog| !self.is_server || log.sample().is_some_and(|(_, bytes, _)| bytes > 0);
             let sampled = logs.iter().filter(|(_, log)| has_payloads(log));
@@ -197,7 +201,7 @@ impl Stage {
         Ok(self.host.call(what, limit, future)?)
     }
 
-    /// Starts the load on its own thread; [`wait`](Load::wait) gives what it recorded.
+    /// Starts the load on its own thread. [`wait`](Load::wait) returns its record.
     pub fn start_load<T: Send + 'static>(
         &self,
         load: impl FnOnce(&Arc<dyn Cluster>) -> Result<T, RunError> + Send + 'static,
@@ -211,13 +215,13 @@ impl Stage {
         Ok(Load { receiver })
     }
 
-    /// The error to report when the load ended with one: a replica that gave up is the cause,
-    /// whatever the load noticed of it.
+    /// Returns the error to report for a failed load. If a replica has stopped, that is the cause, whatever symptom the
+    /// load saw.
     pub fn cause_of(&self, error: RunError) -> RunError {
         self.replica_stopped().unwrap_or(error)
     }
 
-    /// Whether a replica gave up or the cluster takes no more commands, and why.
+    /// Returns an error if a replica has stopped by itself or the cluster accepts no more commands.
     pub fn replica_stopped(&self) -> Option<RunError> {
         if let Some(why) = self.cluster().refuses() {
             return Some(RunError::Failed(why));
@@ -226,13 +230,13 @@ impl Stage {
     }
 }
 
-/// A load that runs.
+/// A handle to a running load.
 pub struct Load<T> {
     receiver: std::sync::mpsc::Receiver<Result<T, RunError>>,
 }
 
 impl<T> Load<T> {
-    /// Waits for the load's end, no longer than `limit`, and after Ctrl-C not for long.
+    /// Waits for the load to end, for at most `limit`, and only briefly after Ctrl-C.
     pub fn wait(self, limit: Duration) -> Result<T, RunError> {
         const GRACE: Duration = Duration::from_millis(800);
         match interrupt::receive(&self.receiver, limit, GRACE) {

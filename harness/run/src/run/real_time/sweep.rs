@@ -1,4 +1,4 @@
-//! Closed loops over sizes of the cluster and numbers of clients.
+//! Runs closed loops for combinations of cluster size and client count.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,15 +18,15 @@ use crate::place::is_server;
 use crate::run::block::{BlockShape, MeasuredRound, launch_serving, measure_closed};
 use crate::run::core_use::CoreUse;
 
-/// Commands of the round that shows how fast a combination is, per client and at least.
+/// The commands per client, and the minimum total, of the round that estimates a combination's speed.
 const PROBE_PER_CLIENT: u64 = 10;
 const PROBE_AT_LEAST: u64 = 500;
 
-/// A shared machine's speed changes within seconds. So the rounds of a combination are spread over this many passes through
-/// all combinations, where clusters start quickly.
+/// The number of passes through all combinations over which a combination's rounds are spread, if clusters start
+/// quickly. This is done because a shared machine's speed changes within seconds.
 const PASSES: usize = 4;
 
-/// Measures every combination, and fills the result with the cells and the law fitted to them.
+/// Measures every combination, and stores the cells and the scalability law fitted to them in `result`.
 pub(crate) fn run(
     job: &Job,
     sweep: &Sweep,
@@ -36,7 +36,7 @@ pub(crate) fn run(
 ) -> Result<(), RunError> {
     let pair = &job.pair;
     sweep.replicas.iter().try_for_each(|&replicas| check_size(&pair.protocol.descriptor(), replicas))?;
-    // Over slow links or with a log, the round that warms a cluster up takes longer than the rounds that count.
+    // Over slow links or with a log, the warm-up round takes longer than the measured rounds.
     let is_in_memory =
         pair.scenario.network.delay_ms == 0.0 && pair.scenario.storage == StorageConfig::Memory;
     let is_quick = is_in_memory && job.placement.place.is_none() && !is_server(&*pair.protocol);
@@ -51,7 +51,8 @@ pub(crate) fn run(
             let before = CoreUse::of(&**closed.stage().cluster());
             for &clients in sweep.clients.iter().take_while(|_| !interrupt::requested()) {
                 progress.step(&format!("{replicas} replicas, {clients} clients"));
-                // The first pass decides how many commands a round has. In the others, sizing only warms the cluster up.
+                // The first pass fixes the number of commands per round. In later passes, sizing only warms up the
+                // cluster.
                 let sized = shape_of_round(&closed, clients, sweep)?;
                 let shape = *shapes.entry((replicas, clients)).or_insert(sized);
                 let block = measure_closed(&closed, BlockShape { rounds, ..shape })?;
@@ -77,7 +78,7 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// A round with as many commands as take the sweep's time.
+/// Returns the shape of a round that takes about the sweep's round time.
 fn shape_of_round(closed: &ClosedStage, clients: usize, sweep: &Sweep) -> Result<BlockShape, RunError> {
     let probe = (clients as u64 * PROBE_PER_CLIENT).max(PROBE_AT_LEAST);
     BlockShape::round(clients, probe).sized_to(closed, Duration::from_secs_f64(sweep.round_s), 2)

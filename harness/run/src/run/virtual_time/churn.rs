@@ -1,5 +1,5 @@
-//! Replicas that crash and restart, in virtual time, in leaderless protocols: who notices, and when updates
-//! reach all of them again.
+//! Crashes and restarts replicas of leaderless protocols in virtual time. It measures failure detection, and the time
+//! until updates reach all replicas again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,15 +10,15 @@ use super::super::RunError;
 use super::exact::ClosedRun;
 use crate::measure::Churn;
 
-/// How often suspicions are looked at, and updates sent. Times are as exact as this.
+/// The interval at which suspicions are sampled and updates are sent, and so the precision of the times.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// How long replicas are down at least, and how long anything is waited for.
+/// The minimum time that replicas are down, and the time limit for every wait.
 const DOWN_FOR: Duration = Duration::from_secs(5);
 const LIMIT: Duration = Duration::from_secs(300);
 
 impl ClosedRun {
-    /// Crashes a fifth of the replicas, at least one and those with the highest ids; restarts them once
-    /// all others noticed or the limit passed.
+    /// Crashes the fifth of the replicas with the highest ids, and at least one. Restarts them once all others have
+    /// detected the crash, or the limit has passed.
     pub(crate) fn churn(&mut self, replicas: usize) -> Result<Churn, RunError> {
         let all: Vec<ReplicaId> = ReplicaId::all(replicas).collect();
         let victims = &all[replicas - (replicas / 5).max(1)..];
@@ -37,7 +37,7 @@ impl ClosedRun {
                 .or_else(|| all_suspect(&observation, victims).then(|| self.clients.now().0 - crashed.0));
             let has_a_detector = !looks.seen.is_empty();
             let is_noticed = detected.is_some() || !has_a_detector;
-            // Who has not suspected anyone by half of the limit has no detector.
+            // A protocol that suspects no replica within half of the limit has no failure detector.
             let waited = if has_a_detector { DOWN_FOR } else { LIMIT / 2 };
             if is_noticed && self.clients.now() >= crashed + waited {
                 break;
@@ -56,7 +56,7 @@ impl ClosedRun {
         })
     }
 
-    /// Sends an update at every look until one has reached all; how long that took from the restart on.
+    /// Sends an update at every step until one has reached all replicas, and returns the time since the restart.
     fn converge(&mut self, restarted: Time, looks: &mut Looks) -> Option<u64> {
         while self.clients.now() < restarted + LIMIT {
             self.send(self.clients.now());
@@ -71,20 +71,20 @@ impl ClosedRun {
     }
 }
 
-/// Whether every live replica holds all of these to have failed.
+/// Returns whether every live replica suspects all `victims`.
 fn all_suspect(observation: &Observation, victims: &[ReplicaId]) -> bool {
     let mut live = observation.replicas.iter().filter(|replica| replica.live);
     live.all(|replica| victims.iter().all(|victim| replica.suspects.contains(victim)))
 }
 
-/// Suspicions as they come up.
+/// A tracker of the replicas' suspicions over time.
 #[derive(Default)]
 struct Looks {
-    /// Who suspects whom now.
+    /// The current suspicions, as pairs of observer and suspect.
     now: BTreeSet<(usize, ReplicaId)>,
-    /// All who were ever suspected.
+    /// All replicas that were ever suspected.
     seen: BTreeSet<ReplicaId>,
-    /// Suspicions that were wrong when they came up.
+    /// The number of suspicions that were wrong when they arose.
     wrong: u64,
 }
 
@@ -119,14 +119,14 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_is_detected_once_all_that_live_suspect_it() {
+    fn crash_is_detected_once_all_live_replicas_suspect_it() {
         let victims = [ReplicaId(2)];
         assert!(!all_suspect(&seen([&[2], &[], &[]], [true, true, false]), &victims));
         assert!(all_suspect(&seen([&[2], &[1, 2], &[]], [true, true, false]), &victims));
     }
 
     #[test]
-    fn a_suspicion_is_counted_once_and_wrong_if_its_object_lives() {
+    fn suspicion_of_a_live_replica_counts_once_as_wrong() {
         let mut looks = Looks::default();
         looks.look(&seen([&[2], &[], &[]], [true, true, false]));
         looks.look(&seen([&[2], &[0], &[]], [true, true, false]));

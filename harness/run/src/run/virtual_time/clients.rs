@@ -1,5 +1,5 @@
-//! The clients' side of a cluster in virtual time: requests go in, their ends come out, and what clients were
-//! promised is kept for the safety check. When to send what is up to the loads that are built on it.
+//! The clients of a simulated cluster. They submit requests, collect the answers, and keep the acknowledgements for the
+//! safety check. The loads that are built on them decide what to send and when.
 
 use consensus_bench_data::results::Safety;
 use consensus_bench_load::workload::Workload;
@@ -13,10 +13,10 @@ use super::stoppable::simulate;
 use crate::resources::ThreadHeapCounts;
 use crate::safety::{Claims, Registers, check_unless_behind, other_payload, progress, settled};
 
-/// A command that takes longer than this in virtual time is not waited for.
+/// The virtual time without an answer after which the cluster counts as stalled.
 const STALLED_AFTER_S: u64 = 600;
 
-/// Virtual time after the last request in which replicas that are behind have to make progress.
+/// The virtual time after the last request within which lagging replicas must make progress.
 const SETTLING_NS: u64 = 10 * SECOND_NS;
 
 /// All clients of one simulation.
@@ -28,16 +28,16 @@ pub(crate) struct VirtualClients {
     open: usize,
     acknowledged: IdSet,
     registers: Option<Registers>,
-    /// Whether all replicas come to apply the same commands in one order.
+    /// Whether all replicas eventually apply the same commands in the same order.
     is_ordered: bool,
-    /// What a replica takes to apply one command.
+    /// The time that a replica takes to apply one command.
     delivery_ns: f64,
-    /// What the simulation took from the heap so far; none where that is not an exact count.
+    /// The simulation's allocations so far, or `None` if they cannot be counted exactly.
     heap: Option<ThreadHeapCounts>,
 }
 
 impl VirtualClients {
-    /// A cluster that nothing was sent to yet.
+    /// Starts a simulation and creates its clients.
     pub(crate) fn of(
         protocol: &dyn Protocol,
         spec: &SimulationSpec,
@@ -46,7 +46,7 @@ impl VirtualClients {
         Ok(Self::on(simulate(protocol, spec)?, protocol, spec, payload_bytes))
     }
 
-    /// On a cluster that is there.
+    /// Creates clients for an existing simulation.
     pub(super) fn on(
         simulation: Box<dyn Simulation>,
         protocol: &dyn Protocol,
@@ -79,12 +79,12 @@ impl VirtualClients {
         self.heap
     }
 
-    /// Requests sent so far, and so the id of the next one.
+    /// Returns the number of requests sent so far, which is also the next request's id.
     pub(crate) fn submitted(&self) -> u64 {
         self.submitted
     }
 
-    /// Requests without an answer.
+    /// Returns the number of unanswered requests.
     pub(crate) fn open(&self) -> usize {
         self.open
     }
@@ -93,17 +93,17 @@ impl VirtualClients {
         self.registers.is_some()
     }
 
-    /// Whether a command writes a register.
+    /// Returns whether a command writes a register.
     pub(crate) fn is_write(&self, id: CommandId) -> bool {
         self.registers.as_ref().is_some_and(|registers| !registers.is_read(id))
     }
 
-    /// Whether the next request is a read.
+    /// Returns whether the next request is a read.
     pub(crate) fn next_is_read(&self) -> bool {
         self.registers.as_ref().is_some_and(|registers| registers.is_read(CommandId(self.submitted)))
     }
 
-    /// Sends a request at `at`, which may lie ahead.
+    /// Sends a request at `at`, which may be in the future.
     pub(crate) fn send(&mut self, at: Time, deadline: Time) {
         let command = self.workload.command_from(&mut self.commands, CommandId(self.submitted));
         if let Some(registers) = &mut self.registers {
@@ -114,7 +114,7 @@ impl VirtualClients {
         self.inside(|simulation| simulation.submit(at, command, deadline));
     }
 
-    /// Sends the next request that reads, and leaves out those before it.
+    /// Sends the next read, skipping the writes before it.
     pub(crate) fn send_read(&mut self, at: Time, deadline: Time) {
         while self.has_registers() && !self.next_is_read() {
             self.submitted += 1;
@@ -122,12 +122,12 @@ impl VirtualClients {
         self.send(at, deadline);
     }
 
-    /// Goes on until something is answered, but not beyond `limit`; whether something was.
+    /// Runs until a request is answered or `limit` is reached, and returns whether there was an answer.
     pub(crate) fn run_until_answer(&mut self, limit: Time) -> bool {
         self.inside(|simulation| simulation.run_until_answer(limit))
     }
 
-    /// The next answers, however long they take within reason.
+    /// Waits for the next answers, and fails if the cluster stalls.
     pub(crate) fn wait(&mut self) -> Result<Vec<Answered>, RunError> {
         let limit = Time(self.now().0 + STALLED_AFTER_S * SECOND_NS);
         if !self.run_until_answer(limit) {
@@ -136,7 +136,7 @@ impl VirtualClients {
         Ok(self.take_answers())
     }
 
-    /// Waits until nothing is open.
+    /// Waits until no request is open.
     pub fn drain(&mut self) -> Result<(), RunError> {
         while self.open > 0 {
             self.wait()?;
@@ -144,17 +144,17 @@ impl VirtualClients {
         Ok(())
     }
 
-    /// What was answered since the last call.
+    /// Takes the answers since the last call.
     pub(crate) fn take_answers(&mut self) -> Vec<Answered> {
         let answers = self.simulation.take_answers();
         for answered in &answers {
-            // Those that were given up may still come.
+            // Answers to abandoned requests may still arrive.
             self.open = self.open.saturating_sub(1);
             if let Some(registers) = &mut self.registers {
                 let output = answered.outcome.is_ok().then_some(answered.output);
                 registers.answer(answered.id, answered.answered.0, output);
             }
-            // After the time-out too: it is a promise.
+            // An acknowledgement is binding even after the timeout.
             if answered.outcome.is_ok() {
                 self.acknowledged.insert(answered.id);
             }
@@ -162,16 +162,16 @@ impl VirtualClients {
         answers
     }
 
-    /// Waits no longer for what is open.
+    /// Stops waiting for the open requests.
     pub(crate) fn give_up(&mut self) {
         self.open = 0;
     }
 
-    /// Lets replicas catch up for as long as they make progress, and checks what they applied and what clients read. The
-    /// last call.
+    /// Lets replicas catch up for as long as they make progress, and then checks their logs and the clients' reads.
+    /// This must be the last call.
     pub(crate) fn check(&mut self) -> Result<Safety, RunError> {
         let (mut before, mut wait_ns, mut stands_ns) = (None, SETTLING_NS, 0);
-        // On a network card, what a replica lacks may wait for long behind copies of what it has.
+        // On a network card, the data that a replica lacks may queue for a long time behind copies of data that it has.
         let patience_ns =
             if self.simulation.card_bytes().is_empty() { 0 } else { STALLED_AFTER_S * SECOND_NS };
         loop {
@@ -189,7 +189,8 @@ impl VirtualClients {
         }
         let claims = Claims { submitted: self.submitted, acknowledged: self.acknowledged.clone() };
         let (logs, observation) = (self.simulation.audit(), self.simulation.observe());
-        // One that is down has stopped for a fault of its disk; one that runs was given a snapshot that it could not read.
+        // A failed replica that is down stopped because of a disk fault. A failed replica that is running received a
+        // snapshot that it could not read.
         let failed = observation.replicas.iter().enumerate().filter(|(_, status)| status.live);
         if let Some((id, why)) = failed.filter_map(|(id, status)| Some((id, status.failure.as_ref()?))).next()
         {
@@ -203,8 +204,8 @@ impl VirtualClients {
         Ok(safety)
     }
 
-    /// Calls the simulation, and counts what it takes from the heap: the loop around it takes from there
-    /// too, and is not part of what a commit costs.
+    /// Calls the simulation and counts its allocations. The surrounding loop also allocates, but that is not part of a
+    /// commit's cost.
     fn inside<T>(&mut self, call: impl FnOnce(&mut dyn Simulation) -> T) -> T {
         let before = ThreadHeapCounts::now();
         let returned = call(&mut *self.simulation);

@@ -1,5 +1,5 @@
-//! Load in virtual time on a cluster whose work costs something: closed loops, open loops at offered
-//! rates, and a leader's crash under load.
+//! Loads on a simulated cluster whose work has costs: closed loops, open loops at offered rates, and a leader's crash
+//! under load.
 
 use std::time::Duration;
 
@@ -17,43 +17,43 @@ use super::clients::VirtualClients;
 use super::simulated::NEVER;
 use crate::measure::{Latencies, Looks};
 
-/// Looks at the cluster during an open loop.
+/// The number of observations of the cluster during an open loop.
 const LOOKS: u64 = 32;
 
 /// An open loop in virtual time.
 #[derive(Clone, Copy, Debug)]
 pub struct VirtualOpenLoop<'a> {
-    /// Arrival process.
+    /// The arrival process.
     pub arrivals: Arrivals,
-    /// Requests per second.
+    /// The rate in requests per second.
     pub rate_per_s: f64,
-    /// How long requests are sent, in seconds.
+    /// The duration of sending, in seconds.
     pub duration_s: f64,
-    /// How long a request is waited for.
+    /// The request timeout.
     pub timeout: Duration,
-    /// Seed of arrivals and lateness.
+    /// The seed of the arrivals and the lateness.
     pub seed: u64,
-    /// How late a generator that slept sends; none sends on time.
+    /// The distribution of the generator's lateness after a sleep, or `None` to send on time.
     pub lateness: Option<&'a Spread>,
 }
 
-/// What became of a load.
+/// The measurements of a simulated load.
 #[derive(Clone, Debug, Default)]
 pub struct VirtualRecord {
-    /// How long acknowledged commands took, from sent to answered.
+    /// The latencies of acknowledged commands, from sent to answered.
     pub latencies: Latencies,
-    /// From due to answered, ascending, in nanoseconds; those that failed count with the time-out.
+    /// The times from due to answered in nanoseconds, ascending. Failed requests count with the timeout.
     pub response_ns: Vec<u64>,
-    /// Commands acknowledged before the load's end.
+    /// The number of commands acknowledged before the load's end.
     pub in_time: u64,
     /// The load's length in virtual seconds.
     pub seconds: f64,
-    /// Looks at the cluster during an open loop.
+    /// The observations of the cluster during an open loop.
     pub looks: Looks,
 }
 
 impl VirtualRecord {
-    /// Commands acknowledged per virtual second of the load.
+    /// Returns the acknowledged commands per virtual second of the load.
     pub fn throughput_per_s(&self) -> f64 {
         self.in_time as f64 / self.seconds
     }
@@ -62,12 +62,12 @@ impl VirtualRecord {
 /// A cluster in virtual time with its clients.
 pub struct VirtualCluster {
     clients: VirtualClients,
-    /// When each command is due, by id.
+    /// The due time of each command, indexed by id.
     due: Vec<u64>,
 }
 
 impl VirtualCluster {
-    /// Starts a cluster; the first command is committed when it returns, so that someone leads.
+    /// Starts a cluster and commits a first command, so that there is a leader.
     pub fn start(
         protocol: &dyn Protocol,
         spec: &SimulationSpec,
@@ -84,22 +84,22 @@ impl VirtualCluster {
         Ok(self.clients.simulation.set_live(tunable, value)?)
     }
 
-    /// The cluster now.
+    /// Returns the cluster's current state.
     pub fn observe(&self) -> Observation {
         self.clients.simulation.observe()
     }
 
-    /// Commands sent so far. A closed loop has committed all of its own when it returns.
+    /// Returns the number of commands sent so far. A closed loop has committed all of its commands when it returns.
     pub fn sent(&self) -> u64 {
         self.clients.submitted()
     }
 
-    /// Events handled so far.
+    /// Returns the number of simulation events so far.
     pub fn events(&self) -> u64 {
         self.clients.simulation.events()
     }
 
-    /// Commits this many commands with this many in flight, and waits for those left in flight.
+    /// Commits `commits` commands with `clients` in flight, and then waits for those still in flight.
     pub fn closed(&mut self, clients: usize, commits: u64) -> Result<VirtualRecord, RunError> {
         let started = self.clients.now();
         let mut record = VirtualRecord::default();
@@ -120,7 +120,7 @@ impl VirtualCluster {
         Ok(record)
     }
 
-    /// Sends at a rate, whatever is answered, and waits until every request ended or timed out.
+    /// Sends at a fixed rate regardless of the answers, and waits until every request has ended or timed out.
     pub fn open(&mut self, load: &VirtualOpenLoop) -> VirtualRecord {
         let started = self.clients.now().0;
         let ends = started + (load.duration_s * 1e9) as u64;
@@ -145,15 +145,15 @@ impl VirtualCluster {
                 }
             }
         }
-        // What has no answer by now gets none that counts.
+        // Requests without an answer by now count as timed out.
         self.clients.give_up();
         record.response_ns.resize(sent as usize, timeout);
         record.response_ns.sort_unstable();
         record
     }
 
-    /// Crashes the leader after `before_s` of an open loop; how long it takes, in nanoseconds, until a
-    /// command that was due after the crash is acknowledged. None when none is within the load's length.
+    /// Crashes the leader after `before_s` of an open loop. Returns the nanoseconds until a command that was due after
+    /// the crash is acknowledged, or `None` if that does not happen during the load.
     pub fn crash_leader(&mut self, load: &VirtualOpenLoop, before_s: f64) -> Result<Option<u64>, RunError> {
         let started = self.clients.now().0;
         self.schedule(load, started);
@@ -173,19 +173,19 @@ impl VirtualCluster {
         Ok(None)
     }
 
-    /// Checks what replicas applied. A replica that stays behind is among the violations.
+    /// Checks the replicas' logs. A replica that stays behind counts as a violation.
     pub fn check(&mut self) -> Safety {
         self.check_unless_behind()
             .unwrap_or_else(|error| Safety { violations: vec![error.to_string()], ..Safety::default() })
     }
 
-    /// The same, where a replica that stays behind is an error.
+    /// Checks the replicas' logs. A replica that stays behind is an error instead of a violation.
     pub fn check_unless_behind(&mut self) -> Result<Safety, RunError> {
         self.clients.check()
     }
 
-    /// Hands over all requests of an open loop. A generator that is awake when the next is due sends it
-    /// at once; one that slept is late, and the more so the longer it slept.
+    /// Submits all requests of an open loop. A generator that is awake when a request is due sends it immediately. A
+    /// generator that slept is late, and later after a longer sleep.
     fn schedule(&mut self, load: &VirtualOpenLoop, started: u64) {
         let mut random = ChaCha8Rng::seed_from_u64(load.seed);
         random.set_stream(1);

@@ -1,5 +1,5 @@
-//! Commits of a closed loop in virtual time, for a tool that counts what they take: the work of the cluster is in one
-//! function, and that of the clients outside of it.
+//! Runs a closed loop in virtual time for a tool that counts the cost of commits. All of the cluster's work is in one
+//! function, and the clients' work is outside it.
 
 use std::time::{Duration, Instant};
 
@@ -17,36 +17,36 @@ const CLIENTS: u64 = 64;
 const PAYLOAD_BYTES: usize = 128;
 const ONE_WAY: Duration = Duration::from_micros(250);
 const SEED: u64 = 1;
-/// How long clients wait: gossip may leave a replica out, and then no answer would ever come.
+/// The clients' timeout. Gossip may miss a replica, and then no answer would ever come.
 const PATIENCE_NS: u64 = 10 * SECOND_NS;
-/// A command that takes longer than this is not waited for.
+/// The virtual time without an answer after which the cluster counts as stalled.
 const STALLED_AFTER_S: u64 = 600;
 
-/// The only function in which a cluster works while commits are counted, for tools that ask for a function's name.
+/// The name of the only function in which the cluster works while commits are counted, for tools that need it.
 pub const COUNTED_FUNCTION: &str = "until_the_next_counted_answer";
 
-/// What counted commits were.
+/// The measurements of the counted commits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CountedCommits {
-    /// How many there were: at least as many as were asked for, as a last batch may be larger.
+    /// The number of commits. It may exceed the requested number because of the last batch.
     pub commits: u64,
-    /// How long they and the warm-up took, in nanoseconds of real time.
+    /// The real time that the commits and the warm-up took, in nanoseconds.
     pub real_ns: u64,
-    /// What all replicas took from the heap for them; none where it is not counted, or varies from run to run.
+    /// The allocations of all replicas for the commits, or `None` if they are not counted or vary from run to run.
     pub heap: Option<CountedHeap>,
 }
 
-/// What was taken from the heap.
+/// The heap use of the counted commits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CountedHeap {
-    /// Allocations.
+    /// The number of allocations.
     pub allocations: u64,
-    /// Bytes of those.
+    /// The bytes allocated.
     pub bytes: u64,
 }
 
-/// Commits so many commands on a cluster of the smallest size from three on, after half as many of warm-up, and checks
-/// its safety. The cluster's work for them, and nothing else, is done in [`COUNTED_FUNCTION`].
+/// Commits `commits` commands after a warm-up of half as many, and checks safety. The cluster has the smallest
+/// supported size of at least three. Only the cluster's work for these commands runs in [`COUNTED_FUNCTION`].
 pub fn count_commits(
     protocol: &dyn Protocol,
     settings: &Settings,
@@ -65,7 +65,7 @@ fn count_on_this_thread(
         settings: settings.clone(),
         ..SimulationSpec::uniform(descriptor.size_for(REPLICAS), ONE_WAY, SEED)
     };
-    // Not one that can be stopped: it looks at the clock, and so takes another number of instructions each time.
+    // A stoppable simulation is not used, because it reads the clock and so its instruction count varies.
     let mut clients = VirtualClients::on(protocol.simulate(&spec)?, protocol, &spec, PAYLOAD_BYTES);
     let send = |clients: &mut VirtualClients, at: Time| clients.send(at, Time(at.0 + PATIENCE_NS));
     (0..CLIENTS).for_each(|_| send(&mut clients, Time(0)));
@@ -100,7 +100,7 @@ fn count_on_this_thread(
     Ok(CountedCommits { commits, real_ns, heap })
 }
 
-/// Has a function of its own, which is never merged into another one, so that a tool finds it by its name.
+/// Runs until the next answer. The function is never inlined or merged, so that tools can find it by name.
 #[inline(never)]
 fn until_the_next_counted_answer(simulation: &mut dyn Simulation, limit: Time) -> bool {
     std::hint::black_box(simulation.run_until_answer(limit))
@@ -109,7 +109,7 @@ fn until_the_next_counted_answer(simulation: &mut dyn Simulation, limit: Time) -
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_function_that_tools_ask_for_is_called_as_they_are_told() {
+    fn counted_function_constant_matches_the_function_name() {
         let source = include_str!("counted.rs");
         assert!(source.contains(&format!("fn {}(", super::COUNTED_FUNCTION)));
     }

@@ -1,4 +1,4 @@
-//! Closed loops in virtual time: no clock, no thread, no sample; every number is a count.
+//! Closed loops in virtual time. They use no real clock, threads or sampling, so every number is an exact count.
 
 use std::time::Duration;
 
@@ -28,16 +28,16 @@ use crate::reading::reads_bypass_log;
 use crate::resources::ThreadHeapCounts;
 use crate::safety::settled;
 
-/// Looks at the cluster while commands are counted.
+/// The number of observations of the cluster while commands are counted.
 const LOOKS: u64 = 32;
-/// What has not reached every replica by then is incomplete. Longer than any repair over any of the
-/// topologies takes, and apart from the scenario's time-out, which is for real clocks.
+/// An update that has not reached every replica within this time is incomplete. It is longer than any repair on any of
+/// the topologies, and independent of the scenario's timeout, which is for real time.
 const SPREAD_WITHIN: Duration = Duration::from_secs(10);
-/// How long replicas that are behind are waited for after the last answer, and how often they are looked at.
+/// The time limit for lagging replicas to catch up after the last answer, and the polling interval.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(60);
 const CATCH_UP_LOOK: Duration = Duration::from_millis(1);
 
-/// Counts every combination of the plan.
+/// Measures every combination of the plan.
 pub(crate) fn run(
     pair: &Pair,
     plan: &ExactPlan,
@@ -71,7 +71,7 @@ pub(crate) fn run(
     if result.safety.violations.is_empty() {
         found.growth = growth_fits(&found.cells, pair.protocol.descriptor().floors);
         let places = Places::of_topologies(plan.topologies.iter().map(|reference| {
-            // One that can't be read has failed above.
+            // An unreadable topology has already caused a failure above.
             let name =
                 topology::resolve(reference).map_or_else(|_| reference.clone(), |topology| topology.name);
             (reference.as_str(), name)
@@ -84,7 +84,7 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// What a cluster sends that has no work: the cost of each of many groups.
+/// Measures the messages that an idle cluster sends, which is the cost of each of many groups.
 fn idle_messages(pair: &Pair, spec: &SimulationSpec) -> Result<Metric, RunError> {
     const SECONDS: u64 = 3;
     let mut simulation = super::stoppable::simulate(&*pair.protocol, spec)?;
@@ -95,7 +95,7 @@ fn idle_messages(pair: &Pair, spec: &SimulationSpec) -> Result<Metric, RunError>
     Ok(Metric::exact("idle_messages_per_s", (after - before) as f64 / SECONDS as f64))
 }
 
-/// What the busiest network card carried for each commit, in each direction; nothing without a deployment.
+/// Returns the busiest network card's bytes per commit in each direction, or nothing without a deployment.
 fn busiest_cards(before: &[CardBytes], after: &[CardBytes], commits: u64) -> Vec<Metric> {
     let metric = |name, of: fn(&CardBytes) -> u64| {
         let most =
@@ -125,9 +125,9 @@ impl Combination<'_> {
     fn count(&self) -> Result<(ExactCell, Safety, u64), RunError> {
         let spec = self.spec()?;
         let descriptor = self.pair.protocol.descriptor();
-        // Gossip may leave a replica out, and then no answer would ever come.
+        // Gossip may miss a replica, and then no answer would ever come.
         let spreads = descriptor.order == Order::Set;
-        // One that tolerates no crash can't recover.
+        // A protocol that tolerates no crash cannot recover.
         let recovers = self.plan.recovery && (descriptor.tolerates)(self.replicas, &spec.settings) > 0;
         let mut run = ClosedRun {
             clients: VirtualClients::of(&*self.pair.protocol, &spec, self.pair.scenario.payload_bytes)?,
@@ -164,12 +164,12 @@ impl Combination<'_> {
         };
         let links = LinkTimes::of_spec(&spec, &record.floors, after.leader);
         let mut metrics = match spreads {
-            // An update that did not reach every replica cost something too, and that is shared by those that did.
+            // The cost of updates that did not reach every replica is divided among those that did.
             true => exact_metrics(&record)
                 .into_iter()
                 .chain(dissemination_metrics(&spreading, &record, churn))
                 .collect(),
-            // Reads that take no place in the log are never proposed, and share the costs all the same.
+            // Reads that bypass the log are never proposed, but still share the costs.
             false if reads_bypass_log(&descriptor, &spec.settings) => {
                 let mut metrics = exact_metrics(&record);
                 without_floors(&mut metrics);
@@ -187,7 +187,7 @@ impl Combination<'_> {
         if let Some(one_way_ns) = uniform_delay(&spec).filter(|_| self.clients == 1 && is_smallest) {
             metrics.push(idle_messages(self.pair, &spec)?);
             metrics.extend(costs_of_reads(self.pair, &spec, one_way_ns, &mut safety)?);
-            // Over longer links, messages would hide flushes.
+            // On slower links, message delays would hide the flushes.
             if self.topology == "lan" {
                 metrics.extend(flushes_in_sequence(self.pair, &spec, &mut safety)?);
             }
@@ -208,11 +208,11 @@ impl Combination<'_> {
 /// A closed loop on one simulation.
 pub(crate) struct ClosedRun {
     pub(crate) clients: VirtualClients,
-    /// How long clients wait; for ever when there is none.
+    /// The clients' timeout, or `None` to wait indefinitely.
     patience: Option<Duration>,
-    /// How commands spread that every replica has to have.
+    /// The spread of commands that must reach every replica.
     spreading: Dissemination,
-    /// Looks at the cluster while commands are counted; none before and after.
+    /// The observations of the cluster while commands are counted, and `None` before and after.
     looks: Option<Looks>,
 }
 
@@ -221,7 +221,7 @@ impl ClosedRun {
         self.clients.send(at, self.patience.map_or(NEVER, |patience| at + patience));
     }
 
-    /// Commits this many commands with this many in flight; they stay in flight at the end.
+    /// Commits `commits` commands with `clients` in flight. The last commands stay in flight.
     fn commit(&mut self, clients: usize, commits: u64) -> Result<Latencies, RunError> {
         while self.clients.open() < clients {
             self.send(self.clients.now());
@@ -254,7 +254,7 @@ impl ClosedRun {
         (self.clients.simulation.observe(), self.clients.now(), self.clients.heap())
     }
 
-    /// How long it takes until every replica has applied what any has; none when one does not get there.
+    /// Returns the time until all replicas have caught up with each other, or `None` if one does not.
     fn catch_up(&mut self) -> Option<u64> {
         let began = self.clients.now();
         while !settled(&self.clients.simulation.observe(), 0) {
@@ -267,10 +267,10 @@ impl ClosedRun {
         Some(self.clients.now().0 - began.0)
     }
 
-    /// Crashes the leader, or without a leader the replica whose turn it is, and returns how long it
-    /// takes until a command sent then is committed.
+    /// Crashes the leader, or without a leader the replica that would get the next command. Returns the time until a
+    /// command sent at that moment is committed.
     fn recover(&mut self) -> Result<u64, RunError> {
-        // Now, and not when the counting ended: the lead may rotate.
+        // Look up the leader now, not at the end of the counting, because leadership may rotate.
         let (now, crashed, _) = self.look();
         let turn = ClientRule::home(CommandId(self.clients.submitted()), now.replicas.len());
         let leader = now.leader.or(self.clients.has_registers().then_some(turn));

@@ -12,8 +12,8 @@ use super::cluster::{VirtualCluster, VirtualOpenLoop};
 use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics, without_floors};
 use crate::reading::reads_bypass_log;
 
-/// Adds a cell per topology, size and rate to what was found of the closed loops. `spec` says what the
-/// cluster of a topology and a size is.
+/// Adds a cell for each topology, size and rate to the results of the closed loops. `spec` returns the cluster for a
+/// topology and a size.
 pub(crate) fn run(
     pair: &Pair,
     plan: &ExactPlan,
@@ -32,7 +32,7 @@ pub(crate) fn run(
                     .step(&format!("{}, {replicas} replicas, {rate_per_s} requests/s", printable(topology)));
                 let spec = spec(topology, replicas)?;
                 let mut cluster = VirtualCluster::start(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
-                // Gossip may leave a replica out, and then a closed loop would wait for ever.
+                // Gossip may miss a replica, and then a closed loop would wait forever.
                 if pair.protocol.descriptor().order != Order::Set {
                     cluster.closed(1, plan.warm_up_commits.max(1))?;
                 }
@@ -61,7 +61,7 @@ pub(crate) fn run(
                 if reads_bypass_log(&pair.protocol.descriptor(), &spec.settings) {
                     without_floors(&mut metrics);
                 }
-                // Acknowledged in time, where the closed loop has all that it committed.
+                // Count only commands acknowledged before the load's end, whereas a closed loop counts all its commits.
                 if let Some(rate) = metrics.iter_mut().find(|metric| metric.name == "throughput_per_s") {
                     rate.value = record.throughput_per_s();
                 }
@@ -82,7 +82,7 @@ pub(crate) fn run(
     Ok(())
 }
 
-/// Measured costs are from the clock of a machine, and so are all numbers that follow from them.
+/// Marks all metrics as wall-clock numbers, because they derive from costs that were measured on a machine's clock.
 pub(crate) fn of_the_clock(cells: &mut [ExactCell]) {
     cells.iter_mut().flat_map(|cell| &mut cell.metrics).for_each(|metric| metric.class = Class::Wall);
 }

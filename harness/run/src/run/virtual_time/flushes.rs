@@ -1,5 +1,5 @@
-//! The flushes that a write waits for, one after the other. A real disk is too noisy to show one more. In virtual time each makes
-//! a write slower by exactly the time that is added to a flush.
+//! Counts the sequential flushes that a write waits for. A real disk is too noisy to reveal one extra flush. In virtual
+//! time, each flush slows a write by exactly the time that is added to a flush.
 
 use std::time::Duration;
 
@@ -13,14 +13,14 @@ use super::clients::VirtualClients;
 use super::simulated::spec;
 use crate::run::block::require_safe;
 
-/// Both are longer than a round trip on a local network, so that no message hides a flush.
+/// The two flush times to compare. Both exceed a round trip on a local network, so that no message hides a flush.
 const FLUSH_MS: [u64; 2] = [2, 3];
 const COMMANDS: usize = 40;
-/// The time between two writes, in which the remaining flushes of the first one end.
+/// The time between two writes, in which the first write's remaining flushes end.
 const IDLE: Duration = Duration::from_millis(37);
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Returns the flushes in sequence of the pair's cluster on a local network, and checks its safety.
+/// Returns the number of sequential flushes in the pair's cluster on a local network, and checks its safety.
 pub fn count_flushes(pair: &Pair) -> Result<Option<f64>, RunError> {
     let (spec, mut safety) =
         (spec(pair, "lan", pair.scenario.replicas, pair.scenario.seed)?, Safety::default());

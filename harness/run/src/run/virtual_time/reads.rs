@@ -1,4 +1,4 @@
-//! What a read costs an idle cluster, in each way that its protocol has of answering it.
+//! Measures the cost of a read on an idle cluster, in each of the protocol's read modes.
 
 use std::time::Duration;
 
@@ -12,16 +12,16 @@ use super::simulated::NEVER;
 use crate::measure::Latencies;
 use crate::reading::{Reading, ways_of_reading};
 
-/// Reads and writes before the reads that count, and those.
+/// The number of warm-up requests, and the number of measured reads.
 const WARM_UP: u64 = 100;
 const READS: u64 = 200;
-/// Half of the commands read, so that there is something to be read.
+/// The percentage of reads. The other commands write, so that there is something to read.
 const MIXED: f64 = 50.0;
-/// Requests during a hand-over come this often, and at most this many of them.
+/// The interval and the maximum number of requests during a leadership transfer.
 const EVERY: Duration = Duration::from_millis(5);
 const MOST_REQUESTS: usize = 2_000;
 
-/// Messages, delays and allocations of reads that come one by one, and whether each saw what it had to.
+/// Measures the messages, delays and allocations of sequential reads, and checks their results.
 pub(super) fn costs_of_reads(
     pair: &Pair,
     spec: &SimulationSpec,
@@ -55,8 +55,8 @@ pub(super) fn costs_of_reads(
     Ok(metrics)
 }
 
-/// How long writes wait when the leader hands over to a replica that is cut off, while reads keep coming. Reads can keep a
-/// leader in office that takes no more writes.
+/// Measures how long writes wait when the leader transfers leadership to a replica that is cut off, while reads
+/// continue. Reads can sustain a leader that no longer accepts writes.
 fn failed_hand_over(clients: &mut VirtualClients) -> Result<Option<u64>, RunError> {
     let now = clients.simulation.observe();
     let (Some(leader), all) = (now.leader, || ReplicaId::all(now.replicas.len())) else { return Ok(None) };
@@ -82,14 +82,14 @@ fn failed_hand_over(clients: &mut VirtualClients) -> Result<Option<u64>, RunErro
 
 struct Counted {
     messages: f64,
-    /// At the replica that was asked.
+    /// The latency at the replica that received the read.
     latency_ns: f64,
-    /// None where the heap is not counted.
+    /// The allocations per read, or `None` if the heap is not counted.
     allocations: Option<f64>,
     safety: Safety,
 }
 
-/// A cluster that reads in this way, after its warm-up.
+/// Starts and warms up a cluster in this read mode.
 fn warm_clients(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<VirtualClients, RunError> {
     let mut values = spec.settings.values().clone();
     values.extend(way.with_reads(MIXED));
@@ -117,7 +117,7 @@ fn count(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<Counted, R
     }
     let (ended, after) = (clients.now(), sent(&clients));
     let heap = clients.heap().zip(heap_before).map(|(after, before)| after - before);
-    // As many heartbeats come without reads.
+    // Subtract the heartbeats of an equally long idle period.
     clients.simulation.run_until(Time(2 * ended.0 - started.0));
     let idle = sent(&clients) - after;
     Ok(Counted {

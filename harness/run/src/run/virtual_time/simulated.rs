@@ -1,4 +1,4 @@
-//! What every run in virtual time starts from.
+//! The common set-up of all runs in virtual time.
 
 use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_data::topology::{self, Topology};
@@ -7,17 +7,17 @@ use protocol_core::{SimulationSpec, Time, Timing};
 use super::super::{Pair, RunError};
 
 pub(crate) const SECOND_NS: u64 = 1_000_000_000;
-/// The deadline of requests whose clients wait as long as it takes.
+/// The deadline of requests that never time out.
 pub(crate) const NEVER: Time = Time(u64::MAX);
 
-/// Failure detection of a scenario's clusters at a place, before settings change it.
+/// Returns the failure-detection timing of a scenario's cluster on a topology, before settings are applied.
 pub(crate) fn timing(scenario: &Scenario, topology: &Topology, replicas: usize) -> Timing {
     let slowest = topology.largest_one_way(replicas);
     scenario.timing.map_or_else(|| Timing::for_delay(slowest), |_| scenario.timing())
 }
 
-/// A cluster of the pair's protocol at a place. Failure detection follows the slowest link unless the
-/// scenario has its own.
+/// Returns the specification of the pair's cluster on a topology. The failure-detection timing follows the slowest
+/// link, unless the scenario sets its own.
 pub fn spec(pair: &Pair, topology: &str, replicas: usize, seed: u64) -> Result<SimulationSpec, RunError> {
     let topology = topology::resolve(topology)?;
     let scenario = &pair.scenario;
@@ -38,7 +38,7 @@ pub fn spec(pair: &Pair, topology: &str, replicas: usize, seed: u64) -> Result<S
     })
 }
 
-/// The one-way delay of all links, in nanoseconds, if they have the same.
+/// Returns the one-way delay of the links in nanoseconds, if all have the same delay.
 pub(crate) fn uniform_delay(spec: &SimulationSpec) -> Option<u64> {
     let between = |from: usize| spec.links[from].iter().enumerate().filter(move |(to, _)| *to != from);
     let mut delays = (0..spec.replicas).flat_map(between).map(|(_, link)| link.delay);

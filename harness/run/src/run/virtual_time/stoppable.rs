@@ -1,6 +1,6 @@
-//! Simulations that end when they are told to. What a cluster computes in virtual time may take hours, as with many
-//! replicas that verify real signatures, and no one else could end it: Ctrl-C and a time limit unwind the thread from
-//! between two events, so nothing that was cut off is ever taken for a result.
+//! Simulations that can be stopped. A simulation may compute for hours, for example with many replicas that verify real
+//! signatures, and no other thread can end it. Ctrl-C and a time limit therefore unwind the thread between two events,
+//! so that a partial run is never mistaken for a result.
 
 use std::any::Any;
 use std::cell::Cell;
@@ -18,42 +18,45 @@ use protocol_core::{
 
 use crate::place::is_program;
 
-/// About how long a simulation runs before it looks whether to go on.
+/// The approximate real time between two checks of whether to stop.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// Events before the first look: an event may be the verification of a thousand signatures.
+/// The number of events before the first check. It is small because one event may verify a thousand signatures.
 const FIRST_EVENTS: u64 = 16;
 
-/// A replica is stuck if twice this many events of one instant deliver nothing. Larger clusters and loads get more.
+/// A replica is stuck if twice this many events at one instant deliver nothing. The limit grows with the cluster and
+/// the load.
 const STANDSTILL_EVENTS: u64 = 25_000;
 const EVENTS_PER_COMMAND: u64 = 4;
-/// It must also wake up this often meanwhile. A burst of messages or time-outs has many events too, but few wake-ups.
+/// A stuck replica must also wake up this often meanwhile. A burst of messages or timeouts has many events too, but few
+/// wake-ups.
 const STANDSTILL_WAKE_UPS: u64 = 200;
-/// That is checked at multiples of this many events, so that a run ends at the same event on every machine.
+/// The check for stuck replicas runs at multiples of this many events, so that a run ends at the same event on every
+/// machine.
 const CHECK_EVERY: u64 = 5_000;
 
 thread_local! {
-    /// When simulations of this thread have to end.
+    /// The deadline for this thread's simulations.
     static LIMIT: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
-/// Why a simulation did not come to its end.
+/// The reason why a simulation was stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stopped {
-    /// Someone asked to stop.
+    /// A stop was requested.
     Interrupted,
-    /// There was no more time.
+    /// The time limit passed.
     OutOfTime,
 }
 
 impl Stopped {
-    /// What a caught panic says, if it is none.
+    /// Returns the reason if a caught unwind is a stop and not a real panic.
     pub fn of(panic: &(dyn Any + Send)) -> Option<Stopped> {
         panic.downcast_ref().copied()
     }
 }
 
-/// Does work whose simulations have to end by `limit`, or by that of the work that this is part of, and when someone
-/// asks to stop. Other threads that it starts have to call this again.
+/// Runs `work`, stopping its simulations at `limit`, at the limit of an enclosing call, or on an interrupt. Threads
+/// that `work` starts must call this function again.
 pub fn stoppable<T>(limit: Option<Instant>, work: impl FnOnce() -> T) -> Result<T, Stopped> {
     let before = LIMIT.get();
     LIMIT.set(before.into_iter().chain(limit).min());
@@ -62,13 +65,14 @@ pub fn stoppable<T>(limit: Option<Instant>, work: impl FnOnce() -> T) -> Result<
     done.map_err(|panic| Stopped::of(&*panic).unwrap_or_else(|| resume_unwind(panic)))
 }
 
-/// When the simulations of this thread have to end, for threads that share its work.
+/// Returns the deadline of this thread's simulations, for passing on to threads that share its work.
 pub fn time_limit() -> Option<Instant> {
     LIMIT.get()
 }
 
-/// Does work whose simulations of this protocol must not depend on earlier ones, on [a fresh thread](on_fresh_thread) with this
-/// thread's time limit. A replica program has its state in its own process, which belongs to the calling thread.
+/// Runs `work` on [a fresh thread](on_fresh_thread) with this thread's time limit, so that its simulations do not
+/// depend on earlier simulations. A replica program is run directly: its state is in its own process, which belongs to
+/// the calling thread.
 pub fn isolated<T: Send>(protocol: &dyn Protocol, work: impl FnOnce() -> T + Send) -> T {
     if is_program(protocol) {
         return work();
@@ -83,12 +87,12 @@ pub fn isolated<T: Send>(protocol: &dyn Protocol, work: impl FnOnce() -> T + Sen
     done.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
-/// Checks that a simulation can be launched, without an effect on the random numbers of later ones.
+/// Checks that a simulation can be launched, without affecting the random numbers of later simulations.
 pub(crate) fn try_launch(protocol: &dyn Protocol, spec: &SimulationSpec) -> Result<(), LaunchError> {
     isolated(protocol, || protocol.simulate(spec).map(drop))
 }
 
-/// A cluster of a protocol in virtual time that can be stopped.
+/// Starts a stoppable simulation of a protocol's cluster.
 pub fn simulate(protocol: &dyn Protocol, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
     let simulation = protocol.simulate(spec)?;
     let standstill = Standstill {
@@ -101,15 +105,15 @@ pub fn simulate(protocol: &dyn Protocol, spec: &SimulationSpec) -> Result<Box<dy
 struct Stoppable {
     simulation: Box<dyn Simulation>,
     most_events: u64,
-    /// Events from one look to the next.
+    /// The number of events between two checks.
     events: u64,
     standstill: Standstill,
 }
 
-/// Notices when virtual time stands still, as it does while a timer is always due.
+/// A detector for virtual time that does not advance, as happens while a timer is always due.
 #[derive(Default)]
 struct Standstill {
-    /// The events after which the cluster is looked at.
+    /// The number of events at one instant after which the cluster is inspected.
     allowed: u64,
     at: Time,
     since_events: u64,
@@ -144,7 +148,7 @@ impl Standstill {
 }
 
 impl Stoppable {
-    /// Calls `run`, which goes on until it is done or the events are used up, until it is done.
+    /// Calls `run` with limited budgets of events until it is done, checking in between whether to stop.
     fn in_pieces(&mut self, run: impl Fn(&mut dyn Simulation) -> bool) -> bool {
         loop {
             if interrupt::requested() {
@@ -159,7 +163,7 @@ impl Stoppable {
             self.simulation.limit_events(until);
             let done = run(&mut *self.simulation);
             if done {
-                // Where links take no time, answers are the only progress.
+                // If links have no delay, answers are the only sign of progress.
                 self.standstill.at = Time(u64::MAX);
             }
             if done || until == self.most_events || self.simulation.events() < until {

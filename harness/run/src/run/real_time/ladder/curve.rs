@@ -1,4 +1,4 @@
-//! What a ladder has measured: the curve, the highest rate that holds, and the CPU time at saturation.
+//! The results of a ladder: the curve, the highest sustainable rate, and the CPU time at saturation.
 
 use consensus_bench_data::results::{CurvePoint, Knee, KneeLimit, Metric, ScenarioResult};
 use consensus_bench_data::scenario::Scenario;
@@ -11,7 +11,7 @@ use crate::measure::derived_metrics;
 use crate::run::core_use::most_waited;
 
 impl Ladder {
-    /// Adds its numbers to the result of the scenario's phases.
+    /// Adds the ladder's metrics to the result of the scenario's phases.
     pub(in super::super) fn report(&self, scenario: &Scenario, result: &mut ScenarioResult) {
         derived_metrics(scenario, Some((self.knee(), self.curve())), result);
         if let Some(highest_rate) = result.metrics.iter_mut().find(|metric| metric.name == HIGHEST_RATE) {
@@ -25,8 +25,8 @@ impl Ladder {
         result.disturbed.extend(self.disturbance(most_waited(scenario)));
     }
 
-    /// Returns the capacity in the machine's slowest spell, if that was clearly below the highest rate. A slow spell lasts for
-    /// seconds, so a rate above this capacity does not hold for long.
+    /// Returns the capacity in the machine's slowest period, if it was clearly below the highest rate. A slow period
+    /// lasts for seconds, so a rate above this capacity cannot be sustained for long.
     pub(in super::super) fn slow_capacity_per_s(&self) -> Option<f64> {
         let highest_per_s = self.rungs[self.confirmed()?].rate_per_s;
         Some(self.lowest_capacity_per_s).filter(|lowest| OTHER_SPEED * lowest < highest_per_s)
@@ -39,7 +39,8 @@ impl Ladder {
         Some(Metric::measured(FIXED_COMPUTATION, middle, range, times.len() as u64))
     }
 
-    /// The index of the rung with the highest rate. A ladder that was stopped, or has confirmed no rate, claims nothing.
+    /// Returns the index of the highest confirmed rung that holds, or `None` if there is none or the ladder was
+    /// stopped.
     fn confirmed(&self) -> Option<usize> {
         let is_confirmed = |&index: &usize| self.rungs[index].confirming && self.holds(index);
         (0..self.rungs.len()).rev().find(is_confirmed).filter(|_| self.steps.is_empty())
@@ -52,7 +53,7 @@ impl Ladder {
                 .filter(|&index| !self.holds(index) && self.steps.is_empty())
                 .map(|index| &self.rungs[index]),
         );
-        // The rung just above the knee is decided by little more than noise, so a saturated one says who is the limit.
+        // Noise largely decides the rung just above the knee, so a saturated rung is used to identify the bottleneck.
         let saturated = failed.iter().find(|rung| rung.mostly(|probe| judge.is_saturated(probe)));
         let misses_target =
             failed.first().is_some_and(|rung| !rung.mostly(|probe| judge.meets_target(probe)));
@@ -72,7 +73,7 @@ impl Ladder {
         }
     }
 
-    /// A point for each rung, from the medians of its probes.
+    /// Returns a point for each rung, from the medians of its probes.
     pub(super) fn curve(&self) -> Vec<CurvePoint> {
         let judge = self.judge();
         let point = |(index, rung): (usize, &Rung)| CurvePoint {
@@ -88,7 +89,8 @@ impl Ladder {
         self.rungs.iter().enumerate().filter(|(_, rung)| !rung.probes.is_empty()).map(point).collect()
     }
 
-    /// The range covers the capacities that single probes measured, or else reaches up to the rate that missed the target.
+    /// Sets the bounds of the highest rate. They cover the capacities that single probes measured, or else reach up to
+    /// the rate that missed the latency target.
     fn set_range(&self, highest_rate: &mut Metric) {
         let (Some(index), judge) = (self.confirmed(), self.judge()) else { return };
         let probes = self.rungs[index..].iter().flat_map(|rung| &rung.probes);
@@ -101,7 +103,7 @@ impl Ladder {
         highest_rate.n = if highest.is_some() { capacities.len() as u64 } else { 1 };
     }
 
-    /// The rung with the most commits per second among those that kept the replicas busy.
+    /// Returns the rung with the most commits per second among those that kept the replicas busy.
     fn busiest(&self) -> Option<&Rung> {
         let judge = self.judge();
         let achieved = |rung: &Rung| rung.median(|probe| judge.achieved_per_s(probe));

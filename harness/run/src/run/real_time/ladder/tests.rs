@@ -1,4 +1,4 @@
-//! The ladder against simulated queues, whose true capacity is known.
+//! Tests the ladder against simulated queues, whose true capacity is known.
 
 use consensus_bench_data::results::KneeLimit;
 use consensus_bench_data::scenario::{Arrivals, parse};
@@ -10,7 +10,7 @@ use super::*;
 const QUICK: KneeSearch =
     KneeSearch { start_per_s: 5_000.0, highest_per_s: 5e6, probe_s: 0.25, confirm_s: 0.5, precision: 0.03 };
 
-/// One thread that takes up all waiting requests, works on each, and answers them together after a delay.
+/// A model of one thread that takes all waiting requests, works on each, and answers them together after a delay.
 #[derive(Clone, Copy)]
 struct Queue {
     work_s: f64,
@@ -75,7 +75,7 @@ fn highest(ladder: &Ladder) -> f64 {
 }
 
 #[test]
-fn the_highest_rate_is_just_below_the_true_capacity_whatever_the_length_of_a_probe() {
+fn highest_rate_is_just_below_capacity_for_any_probe_length() {
     for (capacity, probe_s) in
         [(2_000.0, 0.25), (2_000.0, 4.0), (7_300.0, 0.25), (7_300.0, 1.0), (21_000.0, 0.25)]
     {
@@ -102,7 +102,7 @@ fn the_curve_has_one_point_for_each_rate_and_rises() {
 }
 
 #[test]
-fn a_long_way_is_not_taken_for_a_growing_queue() {
+fn network_delay_is_not_mistaken_for_a_backlog() {
     let far = Queue { delay_s: 0.05, ..Queue::of(10_000.0) };
     assert!((9_500.0..=10_000.0).contains(&highest(&of_queue(QUICK, far, 1))));
 }
@@ -126,7 +126,7 @@ fn single_stalls_change_nothing() {
 }
 
 #[test]
-fn only_a_capacity_that_probes_could_miss_overrules_a_rate_that_they_served() {
+fn only_a_slightly_lower_capacity_overrules_a_passed_rate() {
     let rung = |rate_per_s, capacity| {
         let probe =
             Queue::of(capacity).probe(Step { rate_per_s, duration_s: QUICK.probe_s, begins_round: false }, 1);
@@ -143,7 +143,7 @@ fn only_a_capacity_that_probes_could_miss_overrules_a_rate_that_they_served() {
 }
 
 #[test]
-fn a_rate_that_met_a_slow_machine_is_probed_again_or_the_result_is_marked() {
+fn slow_machine_causes_a_retry_or_a_disturbed_result() {
     let slow_for = |rungs: usize| {
         let mut confirming = 0;
         climb(QUICK, Target::default(), 1, |step, seed| {
@@ -162,8 +162,8 @@ fn a_rate_that_met_a_slow_machine_is_probed_again_or_the_result_is_marked() {
 }
 
 #[test]
-fn a_slow_spell_gives_its_capacity_and_a_single_stall_does_not() {
-    // The disturbance meets the third round of the ladder.
+fn slow_capacity_comes_from_slow_periods_not_single_stalls() {
+    // The disturbance affects the ladder's third round.
     let disturbed = |disturb: fn(Step, u64) -> Probe| {
         let mut rounds = 0;
         climb(QUICK, Target::default(), 1, |step, seed| {
@@ -182,7 +182,7 @@ fn a_slow_spell_gives_its_capacity_and_a_single_stall_does_not() {
 }
 
 #[test]
-fn a_limit_that_is_not_the_cluster_is_named_and_gives_no_saturated_cpu_time() {
+fn external_limit_is_named_and_gives_no_saturated_cpu_time() {
     let slow_generator = of_queue(QUICK, Queue { sending_s: 1e-4, ..Queue::of(1e6) }, 1);
     assert_eq!((slow_generator.knee().limit, slow_generator.saturated_cpu()), (KneeLimit::Generator, None));
     assert!((9_500.0..=10_000.0).contains(&highest(&slow_generator)));
@@ -209,7 +209,7 @@ fn a_core_that_other_programs_share_is_a_disturbance() {
 }
 
 #[test]
-fn a_stopped_ladder_claims_nothing() {
+fn stopped_ladder_reports_no_rate() {
     let (queue, mut ladder) = (Queue::of(10_000.0), Ladder::new(QUICK, Target::default(), 1));
     for number in 0..20 {
         ladder.note(queue.probe(ladder.next().unwrap(), number));
@@ -219,7 +219,7 @@ fn a_stopped_ladder_claims_nothing() {
 }
 
 #[test]
-fn nothing_is_asked_beyond_the_limit_of_a_cluster() {
+fn rates_stay_below_the_clusters_rate_limit() {
     let text = "[[scenario]]\nname = 'a'\nphase = [{ kind = 'steady', duration_s = 1, rate_per_s = 1000 }]";
     let usual = || (QUICK, parse("test", text).unwrap().remove(0).phases);
     let (mut search, mut phases) = usual();
