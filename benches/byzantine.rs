@@ -1,4 +1,4 @@
-//! Byzantine replicas under load in real time: what they cost, and that they do not break safety.
+//! Measures the cost of Byzantine replicas under load in real time, and checks that they do not violate safety.
 
 use consensus_bench_suite::BYZANTINE;
 

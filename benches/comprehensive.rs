@@ -1,4 +1,4 @@
-//! Everything over everything: all scenarios of the profile, all protocols. Only when asked for by name.
+//! Runs all scenarios of the profile on all protocols. This bench target runs only when it is named.
 
 fn main() -> std::process::ExitCode {
     consensus_bench::bench::comprehensive(&consensus_bench_suite::suite())

@@ -1,4 +1,4 @@
-//! What a commit costs, counted in virtual time.
+//! Counts the cost of a commit in virtual time.
 
 use consensus_bench::bench;
 use consensus_bench_suite::suite;

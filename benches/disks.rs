@@ -1,4 +1,4 @@
-//! Faults of disks under load: who leads then, whether the replica comes back, and that nothing is lost.
+//! Injects disk faults under load, and checks the leader, the replica's recovery, and that nothing is lost.
 
 use consensus_bench_suite::REFERENCES;
 

@@ -1,4 +1,4 @@
-//! Faults under load: how long no request is served, and that nothing is lost.
+//! Injects faults under load, measures the outages, and checks that nothing is lost.
 
 use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};

@@ -1,5 +1,5 @@
-//! What the load generator costs and how well it keeps time: recording a sample, entering and
-//! answering a request, and the pacer's lateness at several rates.
+//! Measures the load generator's overhead and punctuality: recording a sample, registering and answering a request, and
+//! the pacer's lateness at several rates.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use criterion::Criterion;
 use protocol_core::{Answers, Committed, Phases, Slot};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Requests that are sent at the epoch must still be in time when the benchmark ends.
+/// A timeout so long that requests sent at the epoch have not expired when the benchmark ends.
 const NO_TIMEOUT: Duration = Duration::from_secs(86_400);
 const PACED_RATES: [f64; 3] = [1_000.0, 10_000.0, 100_000.0];
 
@@ -36,24 +36,24 @@ fn main() -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Where the time of the samples went.
+/// The phase breakdown of every sample.
 const PHASES: Phases =
     Phases { submission_ns: 20, replication_ns: 40, quorum_wait_ns: 80, application_ns: 10, fsync_ns: 0 };
 
-/// One sample into the histograms of a recorder.
+/// Measures recording one sample in a recorder's histograms.
 fn record(criterion: &mut Criterion) {
     let mut recorder = Recorder::new(TIMEOUT);
     let mut latency = 1u64;
     criterion.bench_function("generator/record", |bencher| {
         bencher.iter(|| {
-            // A walk over all magnitudes, so that no bucket stays in a register.
+            // Vary the latency pseudo-randomly, so that no bucket stays in a register.
             latency = latency.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             recorder.succeed(0, latency & 0xFF, (latency >> 44) + 256, &PHASES);
         });
     });
 }
 
-/// One request entered into the book and answered, as both happen in a run.
+/// Measures registering one request in the `Book` and answering it, as in a real run.
 fn answer(criterion: &mut Criterion) {
     let book = Book::new(Instant::now(), NO_TIMEOUT, 1024);
     let committed = Committed { slot: Slot(1), output: 0, phases: Phases::default() };
@@ -66,7 +66,7 @@ fn answer(criterion: &mut Criterion) {
     });
 }
 
-/// Sends to a thread that does nothing, and prints how late.
+/// Paces requests that are answered immediately, and prints percentiles of the pacer's lateness.
 fn pace(id: &str, rate: f64, seconds: f64) {
     let thread = std::thread::spawn(move || {
         let pacer = Pacer::start();

@@ -1,4 +1,4 @@
-//! Many groups in one process, of which one works.
+//! Measures many groups in one process, of which only one has load.
 
 use consensus_bench_suite::REFERENCES;
 

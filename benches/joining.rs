@@ -1,4 +1,5 @@
-//! Replicas that join or return with much data. Each has its own process, so that only the leader's work holds requests up.
+//! Measures replicas that join or return and need much data. Each replica has its own process, so that only the
+//! leader's work delays requests.
 
 fn main() -> std::process::ExitCode {
     let protocols = ["raft-rs@processes", "openraft@processes"];

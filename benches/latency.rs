@@ -1,4 +1,4 @@
-//! Latency in all percentiles, and where it goes inside the cluster; in memory and with a log on disk.
+//! Measures latency percentiles and their breakdown inside the cluster, in memory and with a log on disk.
 
 use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};

@@ -1,4 +1,4 @@
-//! The longest pause, the ageing and the settled memory of a cluster that lives through several compactions.
+//! Measures the longest pause, the ageing and the steady-state memory of a cluster over several compactions.
 
 use consensus_bench::bench;
 use consensus_bench_suite::suite;

@@ -1,4 +1,4 @@
-//! Members that change under load, in both clocks.
+//! Measures membership changes under load, in real and in virtual time.
 
 use consensus_bench_suite::{REFERENCES, suite};
 

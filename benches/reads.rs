@@ -1,4 +1,4 @@
-//! Latency where half of the commands read, in each way that a protocol has of answering reads.
+//! Measures latency with 50 % reads, in each read mode that a protocol supports.
 
 fn main() -> std::process::ExitCode {
     consensus_bench::bench::reads(50.0, &consensus_bench_suite::suite())

@@ -1,4 +1,4 @@
-//! What a load costs in CPU, memory, network and storage, and what limits it.
+//! Measures the CPU, memory, network and storage that a load uses, and finds its bottleneck.
 
 use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};

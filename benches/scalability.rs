@@ -1,4 +1,4 @@
-//! Throughput over sizes of the cluster and numbers of clients.
+//! Measures throughput by cluster size and number of clients.
 
 use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};

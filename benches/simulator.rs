@@ -1,4 +1,4 @@
-//! How fast virtual time passes: events of the simulator per second, for each protocol that has it.
+//! Measures the simulator's events per second, for each protocol that supports virtual time.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use criterion::{BenchmarkId, Throughput};
 use protocol_core::{Command, CommandId, Simulation, SimulationSpec, Time};
 
 const NEVER: Time = Time(u64::MAX);
-/// Gossip may leave a replica out, and then no answer would ever come.
+/// The clients' timeout. Gossip may miss a replica, and the answer would then never come.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Clients, each with one request in flight, and what they sent so far.
+/// A closed loop of clients, each with one request in flight.
 struct Loop {
     simulation: Box<dyn Simulation>,
     next_id: u64,
@@ -22,7 +22,7 @@ impl Loop {
         self.next_id += 1;
     }
 
-    /// Runs at least this many events, and returns how many they were.
+    /// Runs at least `events` events, and returns the actual number.
     fn run(&mut self, events: u64) -> u64 {
         let start = self.simulation.events();
         while self.simulation.events() - start < events {
@@ -43,7 +43,7 @@ fn main() {
     for (replicas, clients) in [(5, 1), (5, 64), (31, 1), (101, 1)] {
         for protocol in suite.all() {
             let spec = SimulationSpec::uniform(replicas, Duration::from_micros(250), 1);
-            // One that has no virtual time says so in the targets `cost` and `wan`.
+            // The bench targets `cost` and `wan` already report protocols without virtual time.
             let Ok(simulation) = protocol.protocol.simulate(&spec) else { continue };
             let mut closed = Loop { simulation, next_id: 0 };
             (0..clients).for_each(|_| closed.send(Time(0)));

@@ -1,4 +1,4 @@
-//! Throughput under a rising load, the highest rate that holds the target, latency against rate.
+//! Measures throughput under a rising load, the highest rate that meets the latency target, and latency by rate.
 
 use consensus_bench::bench;
 use consensus_bench_suite::{FAMILIES, suite};

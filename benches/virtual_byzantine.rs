@@ -1,4 +1,4 @@
-//! Byzantine replicas in virtual time: what they cost. The same numbers on every machine.
+//! Measures the cost of Byzantine replicas in virtual time. The numbers are the same on every machine.
 
 use consensus_bench::bench;
 use consensus_bench_suite::suite;

@@ -1,4 +1,4 @@
-//! Faults of disks in virtual time, seed by seed.
+//! Injects disk faults in virtual time, for several seeds.
 
 use consensus_bench::bench;
 use consensus_bench_suite::suite;

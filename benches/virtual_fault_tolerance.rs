@@ -1,4 +1,4 @@
-//! Faults under load in virtual time: how long no request is served, seed by seed.
+//! Injects faults under load in virtual time, and measures the outages for several seeds.
 
 use consensus_bench::bench;
 use consensus_bench_suite::suite;

@@ -1,4 +1,4 @@
-//! What a commit costs from 3 replicas to 101, counted in virtual time.
+//! Counts the cost of a commit in virtual time, for 3 to 101 replicas.
 
 use consensus_bench::bench;
 use consensus_bench_suite::suite;

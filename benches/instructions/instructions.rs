@@ -1,5 +1,5 @@
-//! Instructions of every workload, counted by callgrind: `cargo bench -p consensus-bench-instructions`.
-//! docs/guides/gate.md says what is counted; `consensus-bench gate` compares.
+//! Counts the instructions of every workload with callgrind: `cargo bench -p consensus-bench-instructions`.
+//! docs/guides/gate.md describes the counts, and `consensus-bench gate` compares them.
 
 #![expect(
     missing_docs,
@@ -10,7 +10,7 @@
 use std::hint::black_box;
 
 use consensus_bench_instructions::Workload;
-// The macros call it by this name.
+// The macros refer to the crate by this name.
 use iai_callgrind as gungraun;
 use iai_callgrind::{Callgrind, LibraryBenchmarkConfig, library_benchmark, library_benchmark_group, main};
 
@@ -22,8 +22,8 @@ fn check(mut done: Box<dyn Workload>) {
     done.check().unwrap_or_else(|what| panic!("counts are withheld: {what}"));
 }
 
-// Names are those of the rows, with `_` for `-`. Only the function's own instructions are counted, not those of
-// making ready, of checking and of dropping.
+// The benchmarks are named after the rows, with `_` for `-`. Only this function's instructions are counted, not those
+// of the setup, the check or the drop.
 #[library_benchmark(setup = prepare, teardown = check)]
 #[bench::raft_rs("raft-rs")]
 #[bench::openraft("openraft")]
@@ -49,7 +49,7 @@ fn workload(mut ready: Box<dyn Workload>) -> Box<dyn Workload> {
 
 library_benchmark_group!(name = counts, benchmarks = workload);
 
-// A simulated cache costs time and says nothing that lasts.
+// Cache simulation takes time, and its results are not stable.
 main!(
     config = LibraryBenchmarkConfig::default().tool(Callgrind::with_args(["--cache-sim=no"]));
     library_benchmark_groups = counts

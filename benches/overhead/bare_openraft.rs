@@ -1,5 +1,5 @@
-//! openraft with the adapter's log and state machine, but called directly: `client_write` by
-//! clients, and nodes that call each other's methods instead of a network.
+//! openraft with the adapter's log and state machine, but without the harness. Clients call `client_write`, and nodes
+//! call each other's methods instead of using a network.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -35,7 +35,7 @@ pub struct Bare {
 }
 
 impl Bare {
-    /// Three nodes on one thread; node 0 leads.
+    /// Starts three nodes on one thread, with node 0 as the leader.
     pub fn launch(clients: usize, payload: usize) -> Self {
         let runtime = Driven::start();
         let leader = runtime.run(async {
@@ -71,7 +71,7 @@ impl Bare {
                     tokio::spawn(async move {
                         for number in 0..share {
                             let command = Command::new(CommandId(number * clients + client), &payload);
-                            // Until it knows that it leads, the node forwards nothing.
+                            // Writes fail until the node knows that it is the leader.
                             while leader.client_write(Proposal(command.clone())).await.is_err() {
                                 tokio::time::sleep(Duration::from_millis(1)).await;
                             }
@@ -90,7 +90,7 @@ impl Bare {
 #[derive(Clone)]
 struct Links(Nodes);
 
-/// The way to one node.
+/// The connection to one node.
 struct Link {
     nodes: Nodes,
     to: u64,

@@ -1,5 +1,5 @@
-//! The barest driver of `raft`: a task and a channel per node, one-shot channels as clients. No
-//! counters, no digests, no faults, no safety check.
+//! A minimal driver for `raft`, with one task and one channel per node, and one-shot channels for replies. It has no
+//! counters, digests, faults or safety check.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ pub struct Bare {
 }
 
 impl Bare {
-    /// Three nodes on one thread; node 1 leads.
+    /// Starts three nodes on one thread, with node 1 as the leader.
     pub fn launch(clients: usize, payload: usize) -> Self {
         let runtime = Driven::start();
         let (inboxes, receivers): (Vec<Inbox>, Vec<_>) =

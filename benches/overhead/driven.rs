@@ -1,5 +1,5 @@
-//! A runtime of one thread that never stands still: a cluster whose clock stopped between two turns would elect another
-//! leader.
+//! A single-threaded runtime that runs continuously. A cluster that was suspended between two measurements would elect
+//! another leader.
 
 use std::sync::mpsc;
 use std::thread::JoinHandle;
@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
-/// The runtime; it ends when it is dropped.
+/// A runtime on its own thread, which stops when this value is dropped.
 pub struct Driven {
     handle: Handle,
     stop: Option<oneshot::Sender<()>>,
@@ -23,12 +23,12 @@ impl Driven {
         Driven { handle, stop: Some(stop), thread: Some(thread) }
     }
 
-    /// The runtime, to leave tasks on.
+    /// Returns the handle for spawning tasks.
     pub fn handle(&self) -> &Handle {
         &self.handle
     }
 
-    /// Runs something there, and waits for it.
+    /// Runs `work` on the runtime, and blocks until it completes.
     pub fn run<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> T {
         let (done, result) = mpsc::channel();
         self.handle.spawn(async move { done.send(work.await) });

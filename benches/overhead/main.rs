@@ -1,5 +1,5 @@
-//! What the harness itself costs: each library through its adapter, beside the same library in the
-//! barest program that does the same work, in turns.
+//! Measures the overhead of the harness. It interleaves each library behind its adapter with the same library in a
+//! minimal program that does the same work.
 //!
 //! Channel network, memory, one thread, three replicas, 256 clients, 128-byte payload.
 #![expect(clippy::expect_used, reason = "the bare programs have no one to report to")]
@@ -13,9 +13,9 @@ use std::process::ExitCode;
 
 use consensus_bench::bench::{Bare, Commit, overhead};
 
-/// Clients of every loop.
+/// The number of clients in every closed loop.
 const CLIENTS: usize = 256;
-/// Bytes of every payload.
+/// The payload size in bytes.
 const PAYLOAD: usize = 128;
 
 fn main() -> ExitCode {

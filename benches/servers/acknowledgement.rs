@@ -1,4 +1,4 @@
-//! What an acknowledgement of each server is worth: where the command surely is by then.
+//! Measures where each server has stored a command by the time it acknowledges it.
 
 fn main() -> std::process::ExitCode {
     consensus_bench_servers::main(consensus_bench_servers::acknowledgement::acknowledgement)

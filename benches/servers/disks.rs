@@ -1,4 +1,4 @@
-//! Servers whose disk stands still, is slow or fails: who leads then, whether the node comes back, and that nothing is lost.
+//! Stalls, slows or fails the disks of servers, and checks the leader, the node's recovery, and that nothing is lost.
 
 fn main() -> std::process::ExitCode {
     consensus_bench_servers::disks()

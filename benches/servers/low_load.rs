@@ -1,4 +1,4 @@
-//! Latency of servers without queues.
+//! Measures the latency of servers at a load too low for queueing.
 
 fn main() -> std::process::ExitCode {
     consensus_bench_servers::scenario("low_load", false)

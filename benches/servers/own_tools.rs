@@ -1,4 +1,4 @@
-//! This benchmark's load beside that of the servers' own load generators.
+//! Compares this benchmark's load generator with the servers' own.
 
 fn main() -> std::process::ExitCode {
     consensus_bench_servers::own_tools()

@@ -1,4 +1,4 @@
-//! Followers and the leader restarted, as for an upgrade: how long no request is served, and what is lost.
+//! Restarts the followers and the leader as an upgrade would, and measures the outages and the lost commands.
 
 fn main() -> std::process::ExitCode {
     consensus_bench_servers::rolling_restart()

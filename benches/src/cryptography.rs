@@ -1,5 +1,5 @@
-//! What signatures and authentication codes take on this machine. Virtual time counts them and computes no signature, so
-//! `calibrate` has to time them by themselves.
+//! Microbenchmarks of signatures and MACs. Virtual time counts them but computes no signatures, so `calibrate` has to
+//! time them separately.
 
 use std::hint::black_box;
 
@@ -7,7 +7,7 @@ use consensus_bench::suite::{Microbenchmark, Primitive, Suite, SuiteError};
 use protocol_core::ReplicaId;
 use protocol_pbft::{KeySource, Keyring, SignatureScheme};
 
-/// Protocols whose replicas prove what they say: all of them by Ed25519 signatures and by keyed BLAKE3 hashes.
+/// The protocols that authenticate their messages. All use Ed25519 signatures and keyed BLAKE3 hashes.
 const PROVING: [&str; 4] = ["pbft", "pbft-signed", "tendermint-mac", "tendermint"];
 
 const PRIMITIVES: [Microbenchmark; 3] = [
@@ -16,10 +16,10 @@ const PRIMITIVES: [Microbenchmark; 3] = [
     Microbenchmark { primitive: Primitive::Mac, run: make_codes },
 ];
 
-/// As long as a vote, which is what replicas prove most.
+/// A statement of the size of a vote, the most frequently authenticated message.
 const STATEMENT: [u8; 56] = [0x5A; 56];
 
-/// The suite, with how to time the cryptography of its protocols.
+/// Adds the microbenchmarks of cryptography to the suite's protocols.
 pub(crate) fn timed(mut suite: Suite) -> Result<Suite, SuiteError> {
     for name in PROVING {
         suite.time_primitives(name, &PRIMITIVES)?;

@@ -1,4 +1,4 @@
-//! The files of `ci/planted/bugs`: what each bug was, and the edits that put it back.
+//! The files in `ci/planted/bugs`, each of which describes a bug and the edits that reintroduce it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -10,7 +10,7 @@ use serde::Deserialize;
 
 const FOLDER: &str = "ci/planted/bugs";
 
-/// A bug that was reported and fixed. Its file also says what it is, and links to the report.
+/// A bug that was reported and fixed. Its file also has a description and a link to the report.
 #[derive(Deserialize)]
 pub struct Bug {
     #[serde(skip)]
@@ -25,7 +25,7 @@ pub struct Bug {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Edit {
-    /// A crate of the registry; none for a file of this repository.
+    /// The registry crate that contains the file, or `None` for a file of this repository.
     pub package: Option<String>,
     pub file: PathBuf,
     find: String,
@@ -33,7 +33,7 @@ pub struct Edit {
 }
 
 impl Bug {
-    /// All bugs of a checkout, by their names.
+    /// Reads all bugs of a checkout, sorted by name.
     pub fn all(root: &Path) -> Result<Vec<Bug>> {
         let mut bugs = Vec::new();
         for entry in fs::read_dir(root.join(FOLDER)).context(FOLDER)? {
@@ -55,7 +55,7 @@ impl Edit {
     }
 }
 
-/// The folder of each crate that the edits of these bugs name.
+/// Returns the source folder of each crate that these bugs edit.
 pub fn libraries(root: &Path, bugs: &[Bug]) -> Result<BTreeMap<String, PathBuf>> {
     let host = Command::new("rustc").args(["--print", "host-tuple"]).output()?.stdout;
     let mut cargo = Command::new("cargo");
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_bug_can_be_put_back_and_has_its_line_in_the_track_record() {
+    fn every_bug_applies_and_is_listed_in_the_track_record() {
         let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
         let bugs = Bug::all(&root).unwrap();
         let libraries = libraries(&root, &bugs).unwrap();

@@ -1,5 +1,5 @@
-//! The track record: puts real bugs back into a checkout, and runs the gate or `prove` on each; or runs the gate on
-//! mechanical mutants. `ci/study bugs` calls it.
+//! Measures the track record of the checks. It reintroduces real bugs into a checkout and runs the gate or `prove` on
+//! each, or runs the gate on generated mutants. `ci/study bugs` calls it.
 
 mod bug;
 mod mutants;
@@ -15,21 +15,21 @@ use anyhow::{Context, Result, bail, ensure};
 
 use bug::Bug;
 
-/// Exit codes of a change that is refused: it is worse, its counts have changed, or it violates a guarantee.
+/// The exit codes that refuse a change: a regression, changed counts, or a violated guarantee.
 const REFUSED_BY_GATE: [i32; 3] = [3, 5, 6];
 const REFUSED_BY_PROOF: [i32; 2] = [3, 6];
 const WRONG_USAGE: i32 = 2;
-/// A mutant may loop for ever, so its gate gets 8 GiB and 5 minutes.
+/// A shell wrapper that limits the gate to 8 GiB and 5 minutes, because a mutant may loop forever.
 const LIMITED: &str = r#"ulimit -v 8388608 && timeout --signal=KILL 300 "$@"; exit $?"#;
-/// Those of the gate, and no pass for another reason: a run failed, the memory ran out, or the time did.
+/// The exit codes that count as catching a mutant: the gate's refusals, a failed run, and exhausted memory or time.
 const REFUSED_MUTANT: [i32; 6] = [3, 5, 6, 1, 134, 137];
 
 /// A checkout that may be changed, with copies of the libraries beside it.
 struct Study {
     tree: PathBuf,
-    /// Copies of libraries, and built programs.
+    /// The folder for copies of libraries and for built programs.
     work: PathBuf,
-    /// Where the registry has each library.
+    /// The folder of each library in the registry.
     libraries: BTreeMap<String, PathBuf>,
 }
 
@@ -74,7 +74,8 @@ fn run(judge: &str, tree: PathBuf, work: PathBuf, names: &[String]) -> Result<Ex
 }
 
 impl Study {
-    /// Keeps what `explore` prints of each bug under the gate's seeds, and gives how many bugs have a story.
+    /// Runs `explore` on each bug with the gate's seeds, and saves its output. Returns the number of bugs for which it
+    /// finds a failure.
     fn stories(&self, bugs: &[Bug]) -> Result<usize> {
         const SERIES: [&str; 3] = ["--seeds=100", "--varied", "--wide"];
         let mut told = 0;
@@ -94,7 +95,8 @@ impl Study {
         Ok(told)
     }
 
-    /// Runs the tiers `safety` and `exact` on each mutant until one refuses it, and gives how many of how many are refused.
+    /// Runs the tiers `safety` and `exact` on each mutant until one refuses it. Returns the number of refused mutants
+    /// and the total.
     fn mutants(&self) -> Result<(usize, usize)> {
         let (original, copy) = (&self.libraries[mutants::LIBRARY], self.work.join(mutants::LIBRARY));
         let (all, chosen) = (mutants::draw(original)?, self.work.join("mutant"));
@@ -133,7 +135,7 @@ impl Study {
         Ok((caught, all.len()))
     }
 
-    /// Commits each bug with the libraries that it edits, and proves that commit against the one before.
+    /// Runs `prove` on each bug against the unchanged checkout, and returns the number of bugs that it catches.
     fn prove(&self, bugs: &[Bug]) -> Result<usize> {
         let (judge, mut caught) = (self.build(&[], "base")?, 0);
         for bug in bugs {
@@ -169,10 +171,10 @@ impl Study {
         self.git(&["commit", "--quiet", "--all", "--message", &bug.name])
     }
 
-    /// Prints a line with the verdict of a judge, and keeps its whole report.
+    /// Runs `judge`, prints its verdict and saves its report. Returns whether its exit code is one of `codes`.
     fn refuses(&self, bug: &Bug, judge: &mut Command, what: &str, codes: &[i32]) -> Result<bool> {
         let began = Instant::now();
-        // `cargo run` has named this program's package, whose workspace the judge would take for its own.
+        // `cargo run` sets the variable to this package, so the child would use this package's workspace.
         judge.current_dir(&self.tree).env_remove("CARGO_MANIFEST_DIR");
         let output = judge.args(["--protocol", &bug.protocol]).output()?;
         let report = self.work.join(format!("{}.{what}.txt", bug.name));
@@ -195,7 +197,7 @@ impl Study {
         Ok(is_refused)
     }
 
-    /// Builds the program with these bugs, and gives the path of its copy.
+    /// Builds the program with these bugs, and returns the path of a copy.
     fn build(&self, bugs: &[&Bug], name: &str) -> Result<PathBuf> {
         self.plant(bugs)?;
         self.compile(name)
@@ -212,8 +214,8 @@ impl Study {
         Ok(self.work.join(name))
     }
 
-    /// Makes every file that any bug edits what it is with just these bugs. A file that stays the same is not written, so that
-    /// cargo builds little.
+    /// Applies exactly these bugs, and reverts the edits of all others. Unchanged files are not written, so that cargo
+    /// rebuilds little.
     fn plant(&self, bugs: &[&Bug]) -> Result<()> {
         let mut texts: BTreeMap<PathBuf, String> = BTreeMap::new();
         let place = |edit: &bug::Edit| {
@@ -250,7 +252,7 @@ impl Study {
     }
 }
 
-/// The bugs in groups that can share a build, because each is in another protocol.
+/// Splits the bugs into groups that can share a build, because each bug of a group is in a different protocol.
 fn sharing_builds(bugs: &[Bug]) -> Vec<Vec<&Bug>> {
     let mut builds: Vec<Vec<&Bug>> = Vec::new();
     for bug in bugs {
@@ -262,7 +264,7 @@ fn sharing_builds(bugs: &[Bug]) -> Vec<Vec<&Bug>> {
     builds
 }
 
-/// Each library that a bug edits, once.
+/// Returns the libraries that a bug edits, without duplicates.
 fn libraries_of(bug: &Bug) -> impl Iterator<Item = &String> {
     std::collections::BTreeSet::from_iter(bug.edit.iter().filter_map(|edit| edit.package.as_ref()))
         .into_iter()
@@ -278,7 +280,7 @@ fn git(tree: &Path, arguments: &[&str]) -> Result<()> {
     succeed(Command::new("git").current_dir(tree).args(author).args(arguments)).map(drop)
 }
 
-/// Runs a command, and gives what it printed.
+/// Runs a command, and returns its standard output. Fails if the command does.
 fn succeed(command: &mut Command) -> Result<String> {
     let output = command.output().with_context(|| format!("{command:?}"))?;
     ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));

@@ -1,6 +1,6 @@
-//! Mechanical mutants of raft-rs: small changes of single lines, drawn with a fixed seed.
+//! Generated mutants of raft-rs: small changes to single lines, drawn with a fixed seed.
 //!
-//! All mutants are in one build. Each changed line asks whether its mutant is the one whose number is in a file.
+//! One build contains all mutants. Each changed line checks at run time whether a file holds the number of its mutant.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -14,7 +14,7 @@ use rand_chacha::ChaCha8Rng;
 pub const LIBRARY: &str = "raft";
 const COUNT: usize = 40;
 const SEED: u64 = 1;
-/// The algorithm. Left out are the example storage, errors, the check of the configuration and reports of the status.
+/// The files of the algorithm. They exclude the example storage, errors, configuration checks and status reports.
 const FILES: [&str; 13] = [
     "src/confchange/changer.rs",
     "src/confchange/restore.rs",
@@ -32,19 +32,19 @@ const FILES: [&str; 13] = [
 ];
 const SWAPS: [(&str, &str); 6] =
     [(" < ", " <= "), (" <= ", " < "), (" > ", " >= "), (" >= ", " > "), (" && ", " || "), (" || ", " && ")];
-/// In a changed line, what is true while its mutant is chosen.
+/// The placeholder in a changed line for the condition that its mutant is active.
 const IS_CHOSEN: &str = "IS_CHOSEN";
 
 #[derive(Clone, Debug)]
 pub struct Mutant {
     pub file: &'static str,
-    /// From 1.
+    /// The line number, starting at 1.
     pub line: usize,
     pub what: String,
     changed: String,
 }
 
-/// The same mutants every time, each in a line of its own, in the order of the source.
+/// Draws the mutants deterministically, at most one per line, and returns them in source order.
 pub fn draw(library: &Path) -> Result<Vec<Mutant>> {
     let mut lines = Vec::new();
     for file in FILES {
@@ -66,7 +66,7 @@ pub fn draw(library: &Path) -> Result<Vec<Mutant>> {
     Ok(mutants)
 }
 
-/// What can be done to a line, in words and as code.
+/// Returns the possible mutations of a line, each as a description and as code.
 fn changes_of(before: &str, line: &str) -> Vec<(String, String)> {
     let mut changes = Vec::new();
     if line.starts_with("//") {
@@ -98,7 +98,8 @@ fn changes_of(before: &str, line: &str) -> Vec<(String, String)> {
     changes
 }
 
-/// The files of the library that the mutants change. The first byte of the file `chosen` is the number of a mutant, from 1.
+/// Returns the library's source files with the mutants inserted. At run time, the first byte of the file `chosen` is
+/// the number of the active mutant, starting at 1.
 pub fn sources(library: &Path, mutants: &[Mutant], chosen: &Path) -> Result<BTreeMap<&'static str, String>> {
     let mut sources = BTreeMap::new();
     for file in FILES {
@@ -110,7 +111,7 @@ pub fn sources(library: &Path, mutants: &[Mutant], chosen: &Path) -> Result<BTre
         }
         sources.insert(file, lines.join("\n"));
     }
-    // It allocates nothing, because the gate counts allocations.
+    // The switch must not allocate, because the gate counts allocations.
     let switch = format!(
         "fn is_chosen(mutant: u8) -> bool {{
             static CHOSEN: std::sync::OnceLock<u8> = std::sync::OnceLock::new();
@@ -130,7 +131,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn conditions_whole_statements_and_ones_are_changed() {
+    fn mutates_conditions_statements_and_plus_or_minus_one() {
         let code = |before, line| Vec::from_iter(changes_of(before, line).into_iter().map(|(_, code)| code));
         assert_eq!(
             code("", "} else if a < b {"),

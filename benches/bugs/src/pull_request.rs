@@ -68,7 +68,7 @@ fn judge(tree: &Path, work: &Path, bug: &Bug) -> Result<bool> {
     ]))?;
     let [text, json] = ["txt", "json"].map(|extension| work.join(format!("{}.gate.{extension}", bug.name)));
     let (began, mut gate) = (Instant::now(), Command::new(built_program()?));
-    // `cargo run` has named this program's package, whose workspace the gate would take for its own.
+    // `cargo run` sets the variable to this package, so the gate would use this package's workspace.
     gate.current_dir(tree).env_remove("CARGO_MANIFEST_DIR").args(["gate", "--base", "HEAD^", "--write"]);
     let output = gate.arg(format!("json={}", json.display())).output()?;
     fs::write(&text, [output.stdout, output.stderr].concat())?;
@@ -85,7 +85,8 @@ fn judge(tree: &Path, work: &Path, bug: &Bug) -> Result<bool> {
     Ok(is_caught)
 }
 
-/// Returns the first finding that blocks a protocol in a report, in words. One that is worse comes before one that only changed.
+/// Describes the first finding in a report that blocks `protocol`. Within a tier, any other verdict takes precedence
+/// over `changed`.
 fn first_blocking(report: &Value, protocol: &str) -> Option<String> {
     let text = |value: &Value, key: &str| value[key].as_str().unwrap_or_default().to_string();
     let findings = |tier: &Value| {

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::cargo::cargo;
 
 const SCENARIOS: &str = include_str!("../curves.toml");
-/// In the description of a scenario, what stands before the error of its costs.
+/// The text that precedes the error of the costs in a scenario's description.
 pub const FIT: &str = "median error of the costs: ";
 
 /// Calibrates a protocol on this machine, and writes the scenarios with its costs. Returns their file.

@@ -2,8 +2,8 @@
 
 use std::process::Command;
 
-/// Cargo without the variables that describe this package. Build scripts such as ring's watch these, so the servers' program
-/// would be built again whenever it is called from here after a shell, or from a shell after here.
+/// Returns a cargo command without the variables that describe this package. Build scripts such as ring's watch them,
+/// so the servers' program would otherwise be rebuilt whenever calls from here and from a shell alternate.
 pub fn cargo() -> Command {
     let mut command = Command::new("cargo");
     for (name, _) in std::env::vars_os() {

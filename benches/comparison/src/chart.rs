@@ -1,4 +1,4 @@
-//! Charts with logarithmic axes, as pictures that stand alone: the page and its Markdown both link to them.
+//! Charts with logarithmic axes, as standalone SVG files that both the page and its Markdown link to.
 
 use consensus_bench::results::{Number, NumberKind};
 use maud::{Markup, PreEscaped, html};
@@ -10,7 +10,7 @@ const STYLE: &str = "text{font:12px system-ui,sans-serif;fill:#1c2024}.heading{f
 
 /// A line with its name.
 pub struct Line {
-    /// What it is called at its end.
+    /// The label at the end of the line.
     pub name: String,
     /// Points from left to right, all above zero.
     pub points: Vec<(f64, f64)>,
@@ -18,13 +18,13 @@ pub struct Line {
 
 /// A row of a chart of times.
 pub enum Row {
-    /// What the rows below have in common.
+    /// A heading for the rows below it.
     Heading(String),
     /// A name and its time.
     Time(String, Box<Number>),
 }
 
-/// A logarithmic axis from one position to another.
+/// A logarithmic axis, which maps a range of values to a range of positions.
 struct Axis {
     values: (f64, f64),
     positions: (f64, f64),
@@ -37,14 +37,14 @@ impl Axis {
         Axis { values: values.fold((f64::INFINITY, 0.0), ends), positions }
     }
 
-    /// To a tenth of a pixel.
+    /// Returns the position of a value, rounded to a tenth of a pixel.
     fn at(&self, value: f64) -> f64 {
         let ((low, high), (from, to)) = (self.values, self.positions);
         let along = (value.max(low).min(high) / low).ln() / (high / low).ln().max(f64::MIN_POSITIVE);
         (10.0 * (from + along * (to - from))).round() / 10.0
     }
 
-    /// Round values, which are the closer together the shorter the axis is.
+    /// Returns round values for the ticks. A shorter range gets finer steps.
     fn marks(&self) -> impl Iterator<Item = f64> {
         let steps: &[f64] = match self.values.1 / self.values.0 {
             ..4.0 => &[1.0, 1.2, 1.5, 2.0, 3.0, 5.0, 7.0],
@@ -67,7 +67,7 @@ fn picture(title: &str, height: f64, content: Markup) -> Markup {
     }
 }
 
-/// A dot for each time, with a line over its interval or range. A bound is a hollow dot.
+/// Draws a dot for each time, with a line over its interval or range. A bound is a hollow dot.
 pub fn times(title: &str, rows: &[Row]) -> Markup {
     const ROW: f64 = 19.0;
     const NAMES: f64 = 190.0;
@@ -100,29 +100,29 @@ pub fn times(title: &str, rows: &[Row]) -> Markup {
     picture(title, bottom + 22.0, content)
 }
 
-/// Whether a number has a place in a chart of times.
+/// Returns whether a number can be drawn in a chart of times.
 pub fn is_drawn(number: &Number) -> bool {
     number.follows.is_empty() && number.kind != NumberKind::Absent && number.metric.value > 0.0
 }
 
-/// `100 µs`, without the digits that a measured time has.
+/// Formats a round time without trailing decimals, as in `100 µs`.
 pub fn power_as_time(nanoseconds: f64) -> String {
     let units = [(1e9, "s"), (1e6, "ms"), (1e3, "µs")];
     let (factor, unit) = units.into_iter().find(|(factor, _)| nanoseconds >= *factor).unwrap_or((1.0, "ns"));
     format!("{} {unit}", nanoseconds / factor)
 }
 
-/// An axis of a chart of lines: its name, and how its marks are written.
+/// An axis of a line chart: its name, and the function that formats its ticks.
 pub type Scale<'a> = (&'a str, fn(f64) -> String);
 
-/// Counts in full, with `k` and `M` for thousands and millions.
+/// Formats a count without rounding, with `k` for thousands and `M` for millions.
 pub fn as_count(value: f64) -> String {
     let (factor, unit) =
         [(1e6, "M"), (1e3, "k")].into_iter().find(|(factor, _)| value >= *factor).unwrap_or((1.0, ""));
     format!("{}{unit}", value / factor)
 }
 
-/// Lines in one frame, with their names beside it in the order in which they end.
+/// Draws a line chart, with the names beside it in the order of the lines' ends.
 pub fn lines(
     title: &str,
     (x_name, x_marks): (&str, &[f64]),

@@ -1,4 +1,5 @@
-//! What the comparison says, section by section. Each begins with its picture, and its caption states its limits.
+//! The content of the comparison, section by section. A section begins with its chart, and its caption states its
+//! limits.
 
 use consensus_bench::receipt::Receipt;
 use consensus_bench::table::Table;
@@ -11,21 +12,21 @@ use crate::measured::Measured;
 use crate::parts::{PARTS, Part};
 use crate::tables::{self, FAULTS_OF_LIBRARIES, FAULTS_OF_SERVERS};
 
-/// Protocols of the chart: one of each family, as others of a family have the same messages.
+/// The protocols in the chart of messages. One per family is enough, because a family sends the same messages.
 const DRAWN: [&str; 4] = ["raft-rs", "pbft", "dynamo", "plumtree"];
 
-/// As many as make a commit's name unique.
+/// The length of an abbreviated commit hash, enough to be unique.
 const COMMIT_LETTERS: usize = 9;
 
-/// What stands under one heading.
+/// A section of the page.
 pub struct Section {
     pub heading: &'static str,
-    /// The parts that it shows, each with those whose names go on after a hyphen.
+    /// The parts that the section shows. A name such as `latency` also selects `latency-*`.
     parts: &'static [&'static str],
     body: fn(&Measured) -> Option<Vec<Block>>,
 }
 
-/// In the order of the page.
+/// All sections, in the order of the page.
 pub static SECTIONS: &[Section] = &[
     Section { heading: "Throughput and tail latency", parts: &["curves"], body: deployments },
     Section { heading: "Response time", parts: &["latency"], body: response_time },
@@ -38,12 +39,12 @@ pub static SECTIONS: &[Section] = &[
 ];
 
 impl Section {
-    /// All that it would show.
+    /// Returns all parts of the section, whether or not they were measured.
     pub fn parts(&self) -> impl Iterator<Item = &'static Part> {
         self.parts.iter().flat_map(|&name| PARTS.iter().filter(move |part| part.is_of(name)))
     }
 
-    /// With heading and sources; none without the measurements.
+    /// Returns the section's blocks with its heading and sources, or `None` if its measurements are missing.
     pub fn blocks(&self, measured: &Measured) -> Option<Vec<Block>> {
         let sources = Vec::from_iter(self.parts().filter(|part| measured.has(part)));
         let sources = (!sources.is_empty()).then_some(Sources(sources));
@@ -55,7 +56,7 @@ fn text(text: &str) -> Block {
     Text(text.into())
 }
 
-/// What stands below the sections, from the receipts of their parts.
+/// Returns the end of the page: the legend, and the dates, commits and machines from the receipts.
 pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
     let terms = [
         ("451 ms [356, 546]", "measured, with its 95 % interval"),
@@ -82,7 +83,8 @@ pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
     ]
 }
 
-/// What ran when and where. A run is called by the time when it started, as in `20261222T195622.123Z-run`.
+/// Returns the table of dates, commits and machines. A run's id begins with its start time, as in
+/// `20261222T195622.123Z-run`.
 fn sittings(receipts: &[(&str, Receipt)]) -> Table {
     let mut rows: Vec<Vec<String>> = Vec::new();
     for (part, Receipt { run_id, manifest, .. }) in receipts {

@@ -9,23 +9,24 @@ use crate::chart::Line;
 use crate::tables::NOTHING;
 use crate::versions::with_version;
 
-/// The scenarios of the file, by their names.
+/// The name of a scenario in `curves.toml`, as is `SIZES`.
 pub const RATES: &str = "offered_rates";
 pub const SIZES: &str = "sizes";
-/// A rate counts as sustained if this share of the requests that had time for it is acknowledged before the last one is due.
+/// A rate counts as sustained if this share of the requests is acknowledged before the last one is due. Requests that
+/// are sent too late for that even without load are excluded.
 const SUSTAINED: f64 = 0.98;
 
 fn cells(row: &ScenarioResult) -> impl Iterator<Item = &ExactCell> {
     row.exact.iter().flat_map(|exact| &exact.cells)
 }
 
-/// A number of one cell, unless it followed another knob than the rate, which is a curve's axis.
+/// Returns a metric of one cell, or `None` if it depends on a knob other than the rate, which is the curve's axis.
 fn value(row: &ScenarioResult, cell: &ExactCell, name: &str) -> Option<f64> {
     let number = row.number(&format!("{}_{name}", row.prefix_of(cell)))?;
     number.follows.iter().all(|knob| *knob == Knob::Rate).then_some(number.metric.value)
 }
 
-/// The offered rates up to the first that was not sustained, each with its median and its p99.
+/// Returns the offered rates below the first one that was not sustained, each with its median and its p99.
 fn sustained(row: &ScenarioResult) -> Vec<[f64; 3]> {
     let unloaded_s =
         cells(row).find_map(|cell| value(row, cell, "client_latency_ns_p99")).unwrap_or(0.0) / 1e9;
@@ -41,7 +42,7 @@ fn sustained(row: &ScenarioResult) -> Vec<[f64; 3]> {
     cells(row).filter_map(|cell| Some((cell, cell.offered_per_s?))).map_while(point).collect()
 }
 
-/// The p99 at each sustained rate.
+/// Returns the line of the p99 at each sustained rate.
 pub fn tail_by_rate(row: &ScenarioResult) -> Line {
     Line {
         name: row.protocol.clone(),
@@ -49,13 +50,13 @@ pub fn tail_by_rate(row: &ScenarioResult) -> Line {
     }
 }
 
-/// The commits per second of each size.
+/// Returns the line of the commits per second at each cluster size.
 pub fn rate_by_size(row: &ScenarioResult) -> Line {
     let point = |cell: &ExactCell| Some((cell.replicas as f64, value(row, cell, "throughput_per_s")?));
     Line { name: row.protocol.clone(), points: cells(row).filter_map(point).collect() }
 }
 
-/// Both ends of each curve of response times.
+/// Returns the table of response times at the lowest and the highest sustained rate.
 pub fn ends(rows: &[&ScenarioResult]) -> Table {
     let line = |row: &&ScenarioResult| {
         let points = sustained(row);
@@ -90,11 +91,11 @@ pub fn ends(rows: &[&ScenarioResult]) -> Table {
     Table::new(&heads).with_rows(rows.iter().map(line))
 }
 
-/// The commits per second of each size, and how much of the busiest card's rate they take.
+/// Returns the table of commits per second by cluster size, with the utilisation of the busiest network card.
 pub fn by_size(rows: &[&ScenarioResult], card_bytes_per_s: f64) -> Table {
     let sizes = Vec::from_iter(rows.first().into_iter().flat_map(|row| cells(row)).map(|cell| cell.replicas));
     let shown = |row: &ScenarioResult, size: usize| {
-        // A protocol that lacks a size has its next larger one.
+        // If a protocol was not run at this size, use its next larger size.
         let cell = cells(row).find(|cell| cell.replicas >= size)?;
         let own_size =
             if cell.replicas == size { String::new() } else { format!("\n{} replicas", cell.replicas) };

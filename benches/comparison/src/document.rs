@@ -1,4 +1,4 @@
-//! What the comparison says, as blocks of plain text, and these as a page and as Markdown.
+//! The comparison as blocks of plain text, and their rendering as HTML and as Markdown.
 
 use consensus_bench::table::{Table, markdown_text};
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -12,28 +12,28 @@ const STYLE: &str = include_str!("page.css");
 pub enum Block {
     Heading(&'static str),
     Text(String),
-    /// Terms, and what is to be said of each.
+    /// Terms with their explanations.
     List(Vec<(String, String)>),
     Table(Table),
-    /// A long table, which is opened by its name.
+    /// A long table, collapsed under its title.
     Folded(&'static str, Table),
-    /// The name of its file, what it shows, and the picture.
+    /// A chart: its file name, its title and its SVG.
     Picture(&'static str, &'static str, Markup),
     Findings(&'static [Finding]),
-    /// Where the numbers above come from.
+    /// The parts that measured the numbers above.
     Sources(Vec<&'static Part>),
 }
 
-/// Something that a system does, with all that is needed to see it again.
+/// An observed behaviour of a system, with the steps to reproduce it.
 pub struct Finding {
     pub what: &'static str,
-    /// The name and the address of the makers' page.
+    /// The name and the URL of the upstream page.
     pub source: (&'static str, &'static str),
     pub command: &'static str,
     pub control: &'static str,
 }
 
-/// Some blocks in both forms, each block after a line break.
+/// Blocks rendered as HTML and as Markdown. Each block begins with a line break.
 #[derive(Default)]
 pub struct Document {
     pub html: String,
@@ -48,7 +48,7 @@ impl Document {
         }
     }
 
-    /// A heading and all up to the next one.
+    /// Returns the text from `heading` up to the next heading, or `None` if the heading is missing.
     pub fn section(&self, heading: &'static str) -> Option<Document> {
         let cut = |whole: &str, start: &str, ends: &[&str]| {
             let (_, rest) = whole.split_once(start)?;
@@ -62,7 +62,7 @@ impl Document {
         })
     }
 
-    /// The two files that consist of these pieces.
+    /// Joins the pieces into a complete HTML page and a complete Markdown file.
     pub fn whole(pieces: &[Document]) -> Self {
         let (html, markdown): (String, String) =
             pieces.iter().map(|piece| (&*piece.html, &*piece.markdown)).unzip();
@@ -70,7 +70,7 @@ impl Document {
     }
 }
 
-/// One small file that loads nothing but its pictures.
+/// Wraps `body` in a page that loads nothing but its charts.
 fn page(body: &str) -> String {
     let page = html! {
         (DOCTYPE)
@@ -144,7 +144,7 @@ impl Block {
     }
 }
 
-/// Tables may be wider than the page.
+/// Renders a table that scrolls if it is wider than the page.
 fn scrolling(table: &Table) -> Markup {
     html! { div.scroll { (table.html()) } }
 }

@@ -22,7 +22,7 @@ use clap::builder::PossibleValuesParser;
 
 use parts::{PARTS, RECEIPTS};
 
-/// Where measurements are.
+/// The folder for the measurements.
 const DATA: &str = "target/comparison";
 
 /// Measures all protocols and servers under the same loads, and writes the page that compares them.

@@ -1,4 +1,4 @@
-//! What the parts measured, as files have it.
+//! The results of the measured parts, read from their files.
 
 use std::path::Path;
 
@@ -49,23 +49,23 @@ impl Measured {
         Ok(measured)
     }
 
-    /// Whether a part was measured.
+    /// Returns whether a part was measured.
     pub fn has(&self, part: &Part) -> bool {
         self.parts.iter().any(|(known, _)| known.name == part.name)
     }
 
-    /// The rows of a part, and of those that measure the same of other systems.
+    /// Returns the rows of the part with this name, and of all parts named `<part>-*`.
     pub fn rows(&self, part: &str) -> Vec<&ScenarioResult> {
         self.parts.iter().filter(|(known, _)| known.is_of(part)).flat_map(|(_, rows)| rows).collect()
     }
 
-    /// One row of a part.
+    /// Returns the row of one protocol in a part.
     pub fn row(&self, part: &str, protocol: &str) -> Option<&ScenarioResult> {
         self.rows(part).into_iter().find(|row| row.protocol == protocol)
     }
 }
 
-/// Why a row shows no numbers, in a word; none when it does.
+/// Returns a short reason why a row shows no numbers, or `None` if it shows them.
 pub fn withheld(row: &ScenarioResult) -> Option<String> {
     let why = missing_numbers(row)?;
     Some(why.split(':').next().unwrap_or_default().into())

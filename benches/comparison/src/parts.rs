@@ -1,4 +1,4 @@
-//! What is measured: one command for each part.
+//! The measurements of the comparison, divided into parts of one command each.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -8,15 +8,15 @@ use consensus_bench::files::write_atomically;
 
 use crate::cargo::cargo;
 
-/// One run of a program, whose results are a file of the data folder.
+/// One run of a program, whose results are one file in the data folder.
 pub struct Part {
-    /// Its name, and that of the file.
+    /// The name of the part and of its file.
     pub name: &'static str,
-    /// The alias of cargo that runs the program.
+    /// The cargo alias that runs the program.
     program: &'static str,
-    /// Of the subcommand `run`, without protocols and output.
+    /// The arguments of the subcommand `run`, except for the protocols and the output.
     arguments: &'static str,
-    /// Separated by commas.
+    /// The protocols, separated by commas.
     protocols: &'static str,
 }
 
@@ -30,7 +30,7 @@ const SERVERS: &str = "consensus-bench-servers";
 const WITH_LEADER: &str =
     "raft-rs,raft-rs+messages_wait,openraft,omnipaxos,omnipaxos+messages_wait,pbft,tendermint-mac";
 const RAFT: &str = "raft-rs,openraft";
-/// Measured only where its program is named.
+/// A protocol that is measured only if `--program` gives its path.
 const VALKEY: &str = "redis-valkey";
 
 const LATENCY: &str = "--file benches/comparison/scenarios.toml --scenario latency";
@@ -42,7 +42,7 @@ const OUTAGES_OF_SERVERS: &str = "--file benches/comparison/scenarios.toml --sce
 
 /// Replica programs in Go and C. In virtual time they do the same work as libraries; their CPU time includes a pipe.
 const PROGRAMS: &str = "benches/manifests/etcd-raft/protocol.toml,benches/manifests/libraft/protocol.toml";
-/// Stands for the scenarios of `curves.toml` with the costs of the part's one protocol.
+/// A placeholder for the scenarios of `curves.toml`, with the calibrated costs of the part's only protocol.
 const CURVES: &str = "";
 
 const fn part(
@@ -54,7 +54,7 @@ const fn part(
     Part { name, program, arguments, protocols }
 }
 
-/// In the order in which they are measured. No system is in two parts that share a table.
+/// All parts, in the order of measurement. No system is in two parts that share a table.
 pub static PARTS: &[Part] = &[
     part("curves-raft-rs", LIBRARIES, CURVES, "raft-rs"),
     part("curves-openraft", LIBRARIES, CURVES, "openraft"),
@@ -81,17 +81,17 @@ pub static PARTS: &[Part] = &[
 ];
 
 impl Part {
-    /// Whether it is this part, or the same of other systems.
+    /// Returns whether this part's name, up to the first hyphen, is `name`.
     pub fn is_of(&self, name: &str) -> bool {
         self.name.split('-').next() == Some(name)
     }
 
-    /// Its receipt, from the folder of the page.
+    /// Returns the path of the part's receipt, relative to the page's folder.
     pub fn receipt(&self) -> String {
         format!("{RECEIPTS}/{}.json", self.name)
     }
 
-    /// The commands that repeat it, or one of its rows.
+    /// Returns the commands that repeat the part or one of its rows.
     pub fn commands(&self) -> String {
         let reproduce =
             format!("cargo {} reproduce docs/evidence/comparison/{}", self.program, self.receipt());
@@ -109,7 +109,7 @@ impl Part {
         }
     }
 
-    /// Runs it, and keeps what it prints and its receipt. Programs of servers are `NAME=FILE`.
+    /// Runs the part, and saves its results and its receipt. `programs` gives the servers' executables as `NAME=FILE`.
     pub fn measure(&self, data: &Path, programs: &[String]) -> Result<(), String> {
         let is_there =
             |name: &&str| *name != VALKEY || programs.iter().any(|program| program.starts_with(VALKEY));
@@ -123,13 +123,13 @@ impl Part {
         let (results, receipt) = (data.join(format!("{}.json", self.name)), data.join(self.receipt()));
         let mut command = cargo();
         command.args(arguments.split(' ')).args(["--format", "json", "--no-history", "--quiet"]);
-        // Threads of servers sleep between requests, so those of libraries do too.
+        // The threads of servers sleep between requests, so those of libraries must not spin either.
         command.env(SPIN_VARIABLE, "0");
         if self.program == SERVERS {
             command.args(programs.iter().flat_map(|program| ["--program", program]));
         }
         let output = command.stderr(Stdio::inherit()).output().map_err(|error| format!("cargo: {error}"))?;
-        // Which protocols broke a promise is a result too, and a row that failed does not spoil the others.
+        // A violated guarantee is a result too, and a failed row does not invalidate the others.
         let is_result =
             [EXIT_OK, EXIT_TOOL, EXIT_UNSAFE].map(|code| Some(code.into())).contains(&output.status.code());
         if !is_result || output.stdout.is_empty() {

@@ -11,8 +11,8 @@ use crate::document::{Block, Document};
 use crate::measured::Measured;
 use crate::parts::PARTS;
 
-/// Renews `page` from the measurements in `data`. To be called after all of them: a run in a changed working tree is not of
-/// a commit.
+/// Updates `page` from the measurements in `data`. Call it only after all measurements, because it changes the working
+/// tree, and a later run would no longer correspond to a commit.
 pub fn publish(data: &Path, page: &Path) -> Result<(), String> {
     let (measured, beside) = (Measured::read(data)?, page.with_extension("md"));
     let [html, markdown] =
@@ -65,7 +65,8 @@ mod tests {
 
     use super::*;
 
-    /// Results of one protocol of this name, which ran with its knobs doubled, and of openraft, which did not.
+    /// Writes the results of a part: a row for `protocol` that ran with doubled knobs, and a row for openraft that did
+    /// not.
     fn measure(data: &Path, part: &str, protocol: &str) {
         let results = data.join(format!("{part}.json"));
         let mut file: serde_json::Value = serde_json::from_slice(SAMPLE).unwrap();
@@ -79,7 +80,7 @@ mod tests {
         Receipt::of(&run).write(&data.join(format!("receipts/{part}.json"))).unwrap();
     }
 
-    /// Publishes these parts alone, and gives the page, its Markdown and its first picture.
+    /// Publishes only these parts, and returns the page, its Markdown and the chart of response times.
     fn published(folder: &Path, parts: &[&str], protocol: &str) -> [String; 3] {
         let data = tempfile::tempdir().unwrap();
         // Parts of one table have different systems.

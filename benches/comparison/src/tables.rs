@@ -1,4 +1,4 @@
-//! Tables and rows of charts. A number that followed one of the benchmark's knobs appears in none of them, except for an
+//! Tables, and the rows of charts. They omit numbers that depend on one of the benchmark's knobs, except for an
 //! [`availability`].
 
 use consensus_bench::quantity::{self, count};
@@ -13,7 +13,7 @@ use crate::versions::with_version;
 
 pub const NOTHING: &str = "–";
 
-/// A fault's name, and what it is called.
+/// A fault's name in metrics, and its heading.
 type Fault = (&'static str, &'static str);
 
 pub const FAULTS_OF_LIBRARIES: [Fault; 5] = [
@@ -26,7 +26,7 @@ pub const FAULTS_OF_LIBRARIES: [Fault; 5] = [
 pub const FAULTS_OF_SERVERS: [Fault; 2] =
     [("crash_leader", "leader killed"), ("pause_leader", "leader paused")];
 
-/// Rows by what an acknowledgement promises, the instrument's floor first.
+/// Groups rows by the guarantee of an acknowledgement, with the instrument's floor first.
 pub fn by_promise(mut rows: Vec<&ScenarioResult>) -> Vec<Vec<&ScenarioResult>> {
     let promises: Vec<&str> = rows.iter().map(|row| row.promise.as_str()).collect();
     rows.sort_by_key(|row| (row.protocol != NO_OP, promises.iter().position(|first| *first == row.promise)));
@@ -45,7 +45,7 @@ fn time(row: &ScenarioResult, name: &str) -> Option<Row> {
     row.number(name).filter(is_drawn).map(|number| Row::Time(row.protocol.clone(), Box::new(number)))
 }
 
-/// The median response times, under their promises.
+/// Returns the chart rows of the median response times, grouped by guarantee.
 pub fn medians(groups: &[Vec<&ScenarioResult>]) -> Vec<Row> {
     let of_group = |group: &Vec<&ScenarioResult>| {
         let times = Vec::from_iter(group.iter().filter_map(|row| time(row, "response_ns_p50")));
@@ -55,7 +55,7 @@ pub fn medians(groups: &[Vec<&ScenarioResult>]) -> Vec<Row> {
     groups.iter().flat_map(of_group).collect()
 }
 
-/// The same with CPU time.
+/// Returns the table of median response times and CPU time, grouped by guarantee.
 pub fn latency(groups: &[Vec<&ScenarioResult>]) -> Table {
     let mut table = Table::new(&["system", "median", "CPU time of all replicas ÷ commits, at this rate"]);
     for group in groups {
@@ -72,7 +72,7 @@ fn outage_of(fault: &str) -> String {
     format!("{fault}_unavailability_ns")
 }
 
-/// The outages, under their faults.
+/// Returns the chart rows of the outages, grouped by fault.
 pub fn outage_times(rows: &[&ScenarioResult], faults: &[Fault]) -> Vec<Row> {
     let of_fault = |(fault, head): &Fault| {
         let name = outage_of(fault);
@@ -82,8 +82,9 @@ pub fn outage_times(rows: &[&ScenarioResult], faults: &[Fault]) -> Vec<Row> {
     faults.iter().flat_map(of_fault).collect()
 }
 
-/// The line below an outage. A share of the fault's time depends on the fault's length, which the text gives. One that
-/// followed the rate is an upper bound, because each silence is measured too short by up to the time between two requests.
+/// Returns the availability to show below an outage. It may depend on the fault's length, which the caption gives. If
+/// it depends on the rate it is an upper bound, because each outage is underestimated by up to the time between two
+/// requests.
 fn availability(row: &ScenarioResult, fault: &str) -> Option<String> {
     let share = row.number(&format!("{fault}_availability_ratio"))?;
     let is_explained = share.follows.iter().all(|knob| matches!(knob, Knob::FaultLength | Knob::Rate));
@@ -91,7 +92,7 @@ fn availability(row: &ScenarioResult, fault: &str) -> Option<String> {
     is_explained.then(|| format!("\n{bound}{} available", quantity::share(share.metric.value)))
 }
 
-/// A column for each fault, beside the time-out that decides most of them.
+/// Returns the table of outages: a column for each fault, beside the election timeout that determines most of them.
 pub fn outages(rows: &[&ScenarioResult], faults: &[Fault]) -> Table {
     let line = |row: &&ScenarioResult| {
         let name = with_version(&row.protocol, &row.implementation);
@@ -104,7 +105,7 @@ pub fn outages(rows: &[&ScenarioResult], faults: &[Fault]) -> Table {
     Table::new(&Vec::from_iter(heads)).with_rows(rows.iter().map(line))
 }
 
-/// What the safety check said of each system, with the makers' page.
+/// Returns the table of each system's safety verdict, with a link to its upstream documentation.
 pub fn verdicts(rows: &[&ScenarioResult]) -> Table {
     let line = |row: &&ScenarioResult| {
         let verdict = verdict_of(row);
@@ -120,7 +121,7 @@ pub fn verdicts(rows: &[&ScenarioResult]) -> Table {
     Table::new(&["system", "submitted", "acknowledged", "lost", "verdict"]).with_rows(rows.iter().map(line))
 }
 
-/// All that a part with a built-in series found, as reports show it, and the legend.
+/// Returns the table and the legend of a part with a built-in series, as reports show them.
 pub fn sheet(measured: &Measured, part: &str) -> Option<(Table, String)> {
     let rows = measured.rows(part);
     let sheet = sheet_of_rows(&rows)?;
@@ -133,17 +134,17 @@ pub fn sheet(measured: &Measured, part: &str) -> Option<(Table, String)> {
     Some((Table::new(&heads).with_rows(rows), sheet.legend.replace('\n', " ")))
 }
 
-/// The cells with one client, from the smallest cluster to the largest.
+/// Returns the cells with one client, from the smallest cluster to the largest.
 fn alone(row: &ScenarioResult) -> impl Iterator<Item = &ExactCell> {
     row.exact.iter().flat_map(|exact| &exact.cells).filter(|cell| cell.clients == 1)
 }
 
-/// A count of one cell, unless it followed a knob.
+/// Returns a count of one cell, or `None` if it depends on a knob.
 fn counted<'a>(row: &ScenarioResult, cell: &'a ExactCell, name: &str) -> Option<&'a Metric> {
     cell.metric(name).filter(|_| !row.follows_a_knob(&format!("{}_{name}", row.prefix_of(cell))))
 }
 
-/// Messages of a commit, and of a read in each way of reading.
+/// Returns the table of messages per commit, and per read in each read mode.
 pub fn messages(rows: &[&ScenarioResult]) -> Table {
     const COLUMNS: [(&str, &str); 5] = [
         ("messages_per_commit", "commit"),
@@ -163,7 +164,7 @@ pub fn messages(rows: &[&ScenarioResult]) -> Table {
     Table::new(&Vec::from_iter(heads)).with_rows(rows.iter().filter_map(line))
 }
 
-/// A metric of every size of the cluster, with one client.
+/// Returns a metric for every cluster size, with one client.
 pub fn by_size(row: &ScenarioResult, name: &str) -> Vec<(f64, f64)> {
     alone(row).filter_map(|cell| Some((cell.replicas as f64, counted(row, cell, name)?.value))).collect()
 }
@@ -176,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_number_that_followed_a_knob_is_in_no_table_and_no_chart() {
+    fn knob_dependent_numbers_are_omitted_from_tables_and_charts() {
         let mut row = serde_json::from_slice::<RunResults>(SAMPLE).unwrap().results.remove(0);
         let median = row.number("response_ns_p50").unwrap();
         assert!(shown(&row, "response_ns_p50").starts_with(&median.value_text()));

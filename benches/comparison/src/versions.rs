@@ -1,6 +1,6 @@
-//! What a row measured, and whether people still run that.
+//! The version that a row measured, and whether that version is outdated.
 
-/// Series of releases that have a successor, with the year in which each began.
+/// The release series that have a successor, with the year in which each began.
 const SUPERSEDED: [(&str, &str, u32); 9] = [
     ("etcd", "3.4.", 2019),
     ("etcd", "3.5.", 2021),
@@ -10,14 +10,14 @@ const SUPERSEDED: [(&str, &str, u32); 9] = [
     ("rabbitmq", "3.10.", 2022),
     ("rabbitmq", "3.12.", 2023),
     ("redis", "7.0.", 2022),
-    // Debian's 0.9.4 says that it is 0.8.2.
+    // Debian's 0.9.4 reports its version as 0.8.2.
     ("serf", "0.8.", 2020),
 ];
 
-/// How the descriptions of this project's implementations begin.
+/// The prefix of the descriptions of this project's own implementations.
 const OWN: &str = "our own";
 
-/// A protocol with its version on a second line, and the library's name too where it is another.
+/// Returns a protocol's name with its version on a second line, preceded by the library's name if that differs.
 pub fn with_version(protocol: &str, implementation: &str) -> String {
     let words = implementation.split([',', ':', '(']).next().unwrap_or_default().trim_end();
     let is_version =
@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn old_versions_and_pre_releases_say_so() {
+    fn old_versions_and_pre_releases_are_marked() {
         assert_eq!(with_version("nats", "nats 2.9.10"), "nats\n2.9.10, old (2022)");
         assert_eq!(with_version("nats", "nats 2.90.1"), "nats\n2.90.1");
         assert_eq!(

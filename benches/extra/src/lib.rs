@@ -1,5 +1,5 @@
-//! Simplex, HotStuff, gossipsub and chitchat as a suite of the harness. They are apart from the other libraries because they
-//! bring 150 more crates, and Simplex needs a newer Rust. The log in redb is here for its build time too.
+//! The suite of Simplex, HotStuff, gossipsub and chitchat. They are separate from the other libraries because they add
+//! 150 crates, and Simplex needs a newer Rust. The redb log is also here because of its build time.
 
 mod redb_store;
 
@@ -13,11 +13,11 @@ use protocol_raft_rs::RaftRs;
 
 pub use redb_store::Redb;
 
-/// Counts what a commit takes from the heap, in every bench target and the binary.
+/// Counts the heap allocations of commits, in every bench target and the binary.
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-/// Returns these libraries, each after a protocol of the main suite that promises the same.
+/// Returns the suite of these libraries, each listed after a protocol of the main suite with the same guarantee.
 pub fn suite() -> Suite {
     use_command("cargo consensus-bench-extra");
     let protocols: [Arc<dyn Protocol>; 6] = [
@@ -30,7 +30,7 @@ pub fn suite() -> Suite {
     ];
     Suite::of(protocols)
         .unwrap_or_else(|error| unreachable!("the list names each protocol once: {error}"))
-        // Found by their names only: they differ with logs on disk alone.
+        // These run only when they are named, because they differ only with logs on disk.
         .knowing("raft-rs", RaftRs)
         .knowing("raft-rs-redb", OnStore::new(RaftRs, Redb))
 }

@@ -1,4 +1,4 @@
-//! Logs in [`redb`], an embedded database: what a store of one's own takes.
+//! Stores logs in [`redb`], an embedded database. It shows how to implement a custom store.
 
 mod killed_file;
 
@@ -11,7 +11,7 @@ use redb::{Database, ReadableDatabase, ReadableTable, TableDefinition, TableErro
 
 use killed_file::{Kill, KilledFile};
 
-/// Records by the order in which they were written.
+/// The table of records, keyed by their sequence number.
 const RECORDS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("records");
 
 /// A database for each log. It is never shut down cleanly, so a restart includes redb's repair, as after a real crash.
@@ -19,7 +19,7 @@ const RECORDS: TableDefinition<'_, u64, &[u8]> = TableDefinition::new("records")
 pub struct Redb;
 
 struct OpenRedb {
-    /// Dropped before the database, which would otherwise save what spares it the repair.
+    /// Dropped before the database, so that the database cannot shut down cleanly and skip the repair.
     _kill: Kill,
     database: Database,
     next: u64,
@@ -48,7 +48,8 @@ impl Store for Redb {
 }
 
 impl OpenRedb {
-    /// Writes what was appended in one transaction, which redb flushes. A new log forgets what there was.
+    /// Writes the appended records in one transaction, which redb flushes. With `anew`, they replace all earlier
+    /// records.
     fn write(&mut self, anew: bool) -> Result<(), redb::Error> {
         let transaction = self.database.begin_write()?;
         if anew {

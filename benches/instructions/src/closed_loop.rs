@@ -14,16 +14,16 @@ use crate::Workload;
 const REPLICAS: usize = 3;
 const CLIENTS: usize = 64;
 const PAYLOAD_BYTES: usize = 128;
-/// Enough for a leader, full batches and buffers of their lasting size.
+/// Enough commits to elect a leader, fill the batches and grow the buffers to their steady size.
 const WARM_UP_COMMITS: usize = 512;
 const COMMITS: usize = 1024;
 const ONE_WAY: Duration = Duration::from_micros(250);
 const SEED: u64 = 1;
-/// How long clients wait: gossip may leave a replica out, and then no answer would ever come.
+/// The clients' timeout. Gossip may miss a replica, and the answer would then never come.
 const PATIENCE: Duration = Duration::from_secs(10);
-/// A command that takes longer than this is not waited for.
+/// The time without any answer after which the run counts as stalled.
 const STALLED_AFTER: Duration = Duration::from_secs(600);
-/// How long replicas have to catch up before they are compared.
+/// The time that replicas have to catch up before they are compared.
 const SETTLING: Duration = Duration::from_secs(10);
 
 /// A closed loop past its warm-up. One operation is one commit.
@@ -31,9 +31,9 @@ pub struct ClosedLoop {
     simulation: Box<dyn Simulation>,
     commands: CommandSource,
     next_id: u64,
-    /// When each command was sent, by id.
+    /// The send time of each command, by id.
     sent: Vec<Time>,
-    /// In the order in which they came.
+    /// The answers in order of arrival.
     answers: Vec<Answered>,
     acknowledged: usize,
     stalled: bool,
@@ -41,12 +41,12 @@ pub struct ClosedLoop {
 }
 
 impl ClosedLoop {
-    /// Starts a cluster of the smallest size from three on that the protocol can have, and warms it up.
+    /// Starts and warms up the smallest cluster of at least three replicas that the protocol supports.
     pub fn start(protocol: &dyn Protocol) -> Result<ClosedLoop, LaunchError> {
         let descriptor = protocol.descriptor();
         let spec = SimulationSpec::uniform(descriptor.size_for(REPLICAS), ONE_WAY, SEED);
         let settings = Settings::checked(BTreeMap::new(), &descriptor)?;
-        // Room for every answer, and for a last batch that is more than was asked for: growing would be counted.
+        // Reserve room for every answer and for a last batch that overshoots, because reallocations would be counted.
         let room = 2 * (WARM_UP_COMMITS + COMMITS + CLIENTS);
         let mut clients = ClosedLoop {
             simulation: protocol.simulate(&spec)?,
@@ -70,7 +70,8 @@ impl ClosedLoop {
         self.simulation.submit(at, command, at + PATIENCE);
     }
 
-    /// Commits at least this many commands, and says how many they were; others are in flight at the end.
+    /// Commits at least `commits` commands, and returns the actual number. Other commands are still in flight at the
+    /// end.
     fn commit(&mut self, commits: usize) -> usize {
         let before = self.acknowledged;
         while self.acknowledged - before < commits && !self.stalled {
@@ -84,7 +85,7 @@ impl ClosedLoop {
         self.acknowledged - before
     }
 
-    /// Tells the registers what was asked and answered, in the order of time.
+    /// Replays the requests and answers to the register checker in order of time, and returns its violations.
     fn judge_registers(&self, registers: Registers) -> Vec<String> {
         let mut registers = registers;
         let mut sent = (0..).map(CommandId).zip(&self.sent).peekable();

@@ -1,8 +1,7 @@
-//! The system's randomness, always the same. The tables of some libraries take their seeds from it, and with
-//! other seeds they do other work: in these programs, and only here, it has to repeat.
+//! Replaces the system's randomness with a constant. The hash tables of some libraries are seeded from it, and
+//! different seeds cause different work. Only these programs need it to be repeatable.
 
-/// Takes the place of the C library's function of this name, which the standard library and the crate `getrandom`
-/// call.
+/// Replaces the C library's function of this name, which the standard library and the crate `getrandom` call.
 ///
 /// # Safety
 ///
@@ -10,7 +9,7 @@
 #[expect(unsafe_code, reason = "the linker knows it by its name, and its caller hands over a bare buffer")]
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: u32) -> isize {
-    // SAFETY: the caller owns `length` bytes there.
+    // SAFETY: the caller guarantees that `buffer` is valid for writes of `length` bytes.
     unsafe { buffer.write_bytes(0x5A, length) };
     length as isize
 }

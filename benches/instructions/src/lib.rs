@@ -1,9 +1,9 @@
-//! What is counted instruction by instruction: commits of every protocol in virtual time, on one thread with
-//! fixed seeds, and the harness's own hot paths. The same program does the same in every run, so a count
-//! shows of a change that no clock would see.
+//! The workloads whose instructions are counted: the commits of every protocol in virtual time, on one thread with
+//! fixed seeds, and the harness's own hot paths. They are deterministic, so a count reveals changes that are too small
+//! for a timer.
 //!
-//! The bench target counts instructions under callgrind; the binary `instruction-workloads` does the same
-//! without valgrind, says how many operations each workload has, and counts what they take from the heap.
+//! The bench target counts instructions under callgrind. The binary `instruction-workloads` runs the same workloads
+//! without valgrind, and reports their numbers of operations and their heap allocations.
 
 mod closed_loop;
 mod entropy;
@@ -15,23 +15,23 @@ use consensus_bench::gate::instructions::Per;
 pub use closed_loop::ClosedLoop;
 pub use relay::{Relay, RelayMessage};
 
-/// Something made ready, of which one run is counted.
+/// A prepared workload, of which one run is counted.
 pub trait Workload {
-    /// Does it, and says how many operations that were.
+    /// Runs the workload, and returns the number of operations.
     fn run(&mut self) -> u64;
 
-    /// What failed in the run, whose counts are then not reported.
+    /// Checks the run. If the check fails, the run's counts are not reported.
     fn check(&mut self) -> Result<(), String>;
 }
 
-/// Every workload, in the order of tables.
+/// Returns the name and unit of every workload, in the order of the tables.
 pub fn names() -> Vec<(&'static str, Per)> {
     let protocols = consensus_bench_protocols::all();
     let protocols = protocols.iter().map(|protocol| (protocol.descriptor().name, Per::Commit));
     protocols.chain(paths::ALL.iter().map(|(name, _)| (*name, Per::Operation))).collect()
 }
 
-/// Makes a workload ready, or says why it can't.
+/// Prepares the workload with this name. Fails if it is unknown or cannot start.
 pub fn prepare(name: &str) -> Result<Box<dyn Workload>, String> {
     if let Some((_, make)) = paths::ALL.iter().find(|(path, _)| *path == name) {
         return make().map_err(|error| format!("{name}: {error}"));
@@ -51,7 +51,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_workload_does_the_same_each_time_and_keeps_its_promises() {
+    fn every_workload_is_repeatable_and_passes_its_check() {
         for (name, _) in names() {
             let run = || {
                 let mut workload = prepare(name).unwrap();
@@ -66,7 +66,7 @@ mod tests {
     }
 
     #[test]
-    fn names_are_unlike_and_nothing_else_can_be_prepared() {
+    fn names_are_unique_and_unknown_names_are_refused() {
         let mut all: Vec<&str> = names().into_iter().map(|(name, _)| name).collect();
         let count = all.len();
         all.sort_unstable();

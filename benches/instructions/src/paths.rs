@@ -15,17 +15,17 @@ use crate::{Relay, Workload};
 const CALLS: u64 = 10_000;
 const CLIENTS: usize = 64;
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Where the time of the samples went.
+/// The phase breakdown of every sample.
 const PHASES: Phases =
     Phases { submission_ns: 20, replication_ns: 40, quorum_wait_ns: 80, application_ns: 10, fsync_ns: 0 };
-/// The book compares with the real clock, and counting may take long.
+/// A timeout that never expires. The `Book` uses the real clock, and counting may take long.
 const NO_TIMEOUT: Duration = Duration::from_secs(86_400);
 const NEVER: Time = Time(u64::MAX);
 
-/// How one is made ready.
+/// The constructor of a workload.
 type Make = fn() -> Result<Box<dyn Workload>, LaunchError>;
 
-/// All, in the order of tables.
+/// All hot paths, in the order of the tables.
 pub const ALL: [(&str, Make); 6] = [
     ("record", || Ok(Box::new(Record { recorder: Recorder::new(TIMEOUT) }))),
     ("answer", || Ok(Box::new(Answer { book: Book::new(Instant::now(), NO_TIMEOUT, CLIENTS) }))),
@@ -35,7 +35,7 @@ pub const ALL: [(&str, Make); 6] = [
     ("simulator", || Ok(Box::new(Events::start()?))),
 ];
 
-/// Samples into the histograms of a recorder.
+/// The workload that records samples in a recorder's histograms.
 struct Record {
     recorder: Recorder,
 }
@@ -44,7 +44,7 @@ impl Workload for Record {
     fn run(&mut self) -> u64 {
         let mut latency = 1u64;
         for _ in 0..CALLS {
-            // A walk over all magnitudes, as in the bench target `generator`.
+            // Vary the latency pseudo-randomly, as in the bench target `generator`.
             latency = latency.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
             self.recorder.succeed(0, latency & 0xFF, (latency >> 44) + 256, &PHASES);
         }
@@ -56,7 +56,7 @@ impl Workload for Record {
     }
 }
 
-/// Requests entered into the book and answered at once. The book asks the real clock.
+/// The workload that registers requests in the `Book` and answers them at once. The `Book` reads the real clock.
 struct Answer {
     book: Book,
 }
@@ -77,12 +77,12 @@ impl Workload for Answer {
     }
 }
 
-/// About [`CALLS`] requests, within one second.
+/// Returns a schedule of about [`CALLS`] requests within one second.
 fn poisson() -> Schedule {
     Schedule::new(Arrivals::Poisson, CALLS as f64, 1.0, 1)
 }
 
-/// When requests of a Poisson process are due.
+/// The workload that draws the arrival times of a Poisson process.
 struct Arrive {
     due: Schedule,
     last: u64,
@@ -107,7 +107,7 @@ impl Workload for Arrive {
     }
 }
 
-/// A leader's message with entries, onto the wire.
+/// The workload that encodes a leader's message with entries.
 struct Encode {
     message: RaftMessage,
     buffer: Vec<u8>,
@@ -127,7 +127,7 @@ impl Workload for Encode {
     }
 }
 
-/// The same from the wire.
+/// The workload that decodes a leader's message with entries.
 struct Decode {
     encoded: bytes::Bytes,
     same: bool,
@@ -149,7 +149,7 @@ impl Workload for Decode {
 
 const ENTRIES: usize = 16;
 
-/// A leader's message with [`ENTRIES`] commands of 128 bytes.
+/// Returns a leader's message with [`ENTRIES`] commands of 128 bytes.
 fn append() -> RaftMessage {
     let mut message = Message::default();
     message.set_msg_type(MessageType::MsgAppend);
@@ -168,7 +168,7 @@ fn encoded(message: &RaftMessage) -> bytes::Bytes {
     buffer.into()
 }
 
-/// Events of the simulator around a protocol that does next to nothing.
+/// The workload that runs simulator events for a protocol that does almost nothing.
 struct Events {
     simulation: Box<dyn Simulation>,
     next_id: u64,

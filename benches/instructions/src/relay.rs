@@ -1,5 +1,5 @@
-//! The least of all protocols: a primary numbers commands and passes them on. What it costs in virtual time is
-//! the simulator's own loop.
+//! A minimal protocol, in which a primary numbers commands and forwards them. Its cost in virtual time is that of the
+//! simulator's own loop.
 
 use bytes::{Buf, Bytes};
 use protocol_core::{
@@ -42,7 +42,7 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// A cluster of them.
+    /// Starts a simulated cluster of relays.
     pub fn simulate(spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
         SimulatedCluster::launch(spec, DriverOptions::default(), |boot| {
             Ok(Relay { id: boot.id, replicas: boot.replicas, next_slot: 0 })
@@ -52,7 +52,7 @@ impl Relay {
 
 impl Replica for Relay {
     type Message = RelayMessage;
-    // Never written: it forgets everything in a crash.
+    // No record is ever written, so a crash loses all state.
     type Record = Command;
 
     fn step(&mut self, _now: Time, input: Input<RelayMessage>, effects: &mut Effects<Self>) {

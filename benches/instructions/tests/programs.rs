@@ -7,7 +7,7 @@ use consensus_bench::gate::instructions::Counted;
 use consensus_bench_instructions::names;
 
 #[test]
-fn without_valgrind_the_runner_says_how_to_get_it_and_is_not_a_failure() {
+fn runner_without_valgrind_succeeds_with_an_installation_hint() {
     let mut runner = Command::new(env!("CARGO_BIN_EXE_gungraun-runner"));
     let empty = std::env::temp_dir().join("a-folder-that-there-is-not");
     let output = runner.env("PATH", empty).stdin(Stdio::null()).output().unwrap();

@@ -1,10 +1,11 @@
-//! The list of protocols, for all that run them. A new one is a dependency in `Cargo.toml` and a line here.
+//! The list of protocols, shared by all programs that run them. To add one, add a dependency in `Cargo.toml` and a line
+//! here.
 
 use std::sync::Arc;
 
 use protocol_core::Protocol;
 
-/// Every protocol, in the order of tables.
+/// Returns every protocol, in the order of the tables.
 pub fn all() -> Vec<Arc<dyn Protocol>> {
     vec![
         Arc::new(protocol_raft_rs::RaftRs),

@@ -8,7 +8,7 @@ use protocol_core::{Command, CommandId, Order};
 pub use protocol_live::acknowledgement::{Seen, observe};
 use protocol_live::direct::{COMMANDS, COMMANDS_OF_TRIAL, NODES, PAYLOAD};
 
-/// The bench target: a line for each system that keeps one order of commands.
+/// Runs the bench target, which prints a line for each system with a total order of commands.
 pub fn acknowledgement(suite: &Suite) -> ExitCode {
     let args = BenchArgs::from_env();
     let asked = |one: &&Registration| {
@@ -51,7 +51,7 @@ fn line(seen: &Seen) -> String {
     format!("{:<24}{bytes:<20}{alone:<18}{}", flushes.join(" "), seen.worth.name())
 }
 
-/// The command once to every node but the one that takes it, and nothing else.
+/// Returns the minimum bytes between nodes per command: one copy for every node except the one that receives it.
 fn fewest_bytes() -> f64 {
     ((NODES - 1) * Command::new(CommandId(0), &PAYLOAD).encoded().len()) as f64
 }

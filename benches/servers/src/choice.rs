@@ -1,10 +1,10 @@
-//! Which servers are measured: the flags that this suite adds to the command line and to bench targets.
+//! The flags that choose servers, which this suite adds to the command line and to bench targets.
 //!
-//! `--program NAME=FILE` names a program, `--endpoints NAME=HOST:PORT,…` a cluster that others run. NAME is a product, or a
-//! product and a word for this one: `etcd-next` is measured beside `etcd`.
+//! `--program NAME=FILE` names an executable, and `--endpoints NAME=HOST:PORT,…` an externally managed cluster. NAME is
+//! a product, optionally with a suffix: `etcd-next` is measured in addition to `etcd`.
 //!
-//! The choice is passed on in the environment, so that every process of a run has it: this program starts itself again
-//! with the variables set.
+//! The choice is passed in environment variables, so that every process of a run inherits it. This program re-executes
+//! itself with the variables set.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -14,10 +14,10 @@ use clap::Parser;
 use consensus_bench::place::{ARGUMENTS, PROGRAMS, start_again, typed_arguments};
 use protocol_live::{Access, Running, endpoints};
 
-/// Flags that take NAME=VALUE, and their variables, which go on with the name in capitals.
+/// The flags that take NAME=VALUE, each with the prefix of its environment variable. NAME follows in upper case.
 const PROGRAM: (&str, &str) = ("--program", PROGRAMS);
 const ENDPOINTS: (&str, &str) = ("--endpoints", "CONSENSUS_BENCH_ENDPOINTS_");
-/// Nobody loads a cluster in use by a slip.
+/// The confirmation flag and its variable, which prevent loading a live cluster by accident.
 const YES: (&str, &str) = ("--yes-load-this-cluster", "CONSENSUS_BENCH_YES_LOAD_THIS_CLUSTER");
 
 /// The flags that choose servers.
@@ -38,24 +38,25 @@ pub(crate) struct Flags {
 
 const HEADING: &str = "Servers";
 
-/// A variable of the environment, with its value.
+/// An environment variable with its value.
 type Variable = (String, OsString);
 
-/// Where the nodes of a server come from.
+/// The source of a server's nodes.
 #[derive(Clone, Debug)]
 pub(crate) enum Source {
     Program(PathBuf),
     Running(Running),
 }
 
-/// What was chosen, by name.
+/// The chosen servers, by name.
 #[derive(Default)]
 pub(crate) struct Choice {
     pub(crate) chosen: Vec<(String, Source)>,
 }
 
 impl Choice {
-    /// That of the environment, after that of the flags was put there.
+    /// Reads the choice from the environment. If the flags are not in the environment yet, re-executes the program with
+    /// them.
     pub(crate) fn of_command_line(flags: Vec<Flags>) -> Result<Choice, String> {
         let variables = variables(flags);
         if variables.iter().any(|(name, value)| std::env::var_os(name).as_ref() != Some(value)) {
@@ -64,7 +65,8 @@ impl Choice {
         Choice::of_environment()
     }
 
-    /// The same for a bench target. Criterion reads its arguments and refuses our flags, so it starts again without them.
+    /// Reads the choice for a bench target. Criterion rejects unknown flags, so the program re-executes itself with our
+    /// flags moved to the environment.
     pub(crate) fn of_bench_target() -> Result<Choice, String> {
         let (ours, others) = split(std::env::args_os().skip(1));
         if !ours.is_empty() {
@@ -109,20 +111,20 @@ impl Choice {
         self.chosen.iter().find(|(chosen, _)| chosen == name).map(|(_, source)| source)
     }
 
-    /// What was chosen of a product under other names.
+    /// Returns the choices for `product` whose names have a suffix, such as `etcd-next`.
     pub(crate) fn beside<'a>(&'a self, product: &'a str) -> impl Iterator<Item = (&'a str, &'a Source)> {
         let named = self.chosen.iter().map(|(name, source)| (name.as_str(), source));
         named.filter(move |(name, _)| *name != product && is_of(name, product))
     }
 }
 
-/// Whether a name is that of a product, with or without a word after it.
+/// Returns whether `name` is `product`, with or without a suffix after a hyphen.
 fn is_of(name: &str, product: &str) -> bool {
     name.strip_prefix(product)
         .is_some_and(|rest| rest.is_empty() || (rest.starts_with('-') && rest.len() > 1))
 }
 
-/// Of two values for one name the later one counts.
+/// Converts flags to environment variables. If a name is repeated, the last value wins.
 fn variables(flags: Vec<Flags>) -> BTreeMap<String, OsString> {
     let of = |flags: Flags| {
         let yes = flags.yes_load_this_cluster.then(|| (YES.1.into(), "1".into()));
@@ -131,7 +133,7 @@ fn variables(flags: Vec<Flags>) -> BTreeMap<String, OsString> {
     flags.into_iter().flat_map(of).collect()
 }
 
-/// The flags of this module with their values, and the other arguments. Nothing after `--` is a flag.
+/// Splits the arguments into this module's flags with their values, and the rest. Nothing after `--` is a flag.
 fn split(mut arguments: impl Iterator<Item = OsString>) -> (Vec<OsString>, Vec<OsString>) {
     let (mut ours, mut others) = (Vec::new(), Vec::new());
     while let Some(argument) = arguments.next() {
@@ -151,7 +153,7 @@ fn split(mut arguments: impl Iterator<Item = OsString>) -> (Vec<OsString>, Vec<O
     (ours, others)
 }
 
-/// The variable and the value of `NAME=VALUE`, whose name is that of a product or begins with it.
+/// Parses `NAME=VALUE` into the variable's name and the value. NAME must be a product, optionally with a suffix.
 fn named<'a>(prefix: &str, text: &'a str) -> Result<(String, &'a str), String> {
     let products = Vec::from_iter(crate::products().iter().map(|(service, _)| service.product().name));
     let (name, value) = text
@@ -180,7 +182,7 @@ fn program(text: &str) -> Result<Variable, String> {
 
 fn cluster(text: &str) -> Result<Variable, String> {
     let (variable, nodes) = named(ENDPOINTS.1, text)?;
-    // An error of clap would repeat the credentials. They are refused later, without being shown.
+    // A clap error would print the credentials. They are refused later, without being shown.
     if !nodes.contains('@') {
         endpoints(nodes)?;
     }
@@ -201,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn flags_become_variables_and_these_a_choice() {
+    fn flags_round_trip_through_environment_variables() {
         let itself = std::env::current_exe().unwrap();
         let program = format!("ETCD={}", itself.display());
         let flags =
@@ -218,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn slips_are_named() {
+    fn invalid_program_flags_get_specific_errors() {
         for (value, expected) in [
             ("etcd", "must begin with a server's name and `=`"),
             ("etdc=/bin/sh", "no server `etdc`; available: etcd"),

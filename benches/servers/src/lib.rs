@@ -1,4 +1,4 @@
-//! The servers that this machine has, as a suite of the harness.
+//! The suite of the servers that are installed on this machine.
 
 pub mod acknowledgement;
 mod choice;
@@ -19,7 +19,7 @@ use protocol_live::{ENDS_IN_ORDER, Server, Service};
 
 use choice::{Choice, Source};
 
-/// The library that is a port of etcd's own.
+/// The library that is a port of etcd's Raft.
 const LIBRARY: &str = "raft-rs";
 
 #[global_allocator]
@@ -51,10 +51,10 @@ fn refuse(error: String) -> ExitCode {
     ExitCode::from(2)
 }
 
-/// The bench target that runs the servers' own load generators beside ours.
+/// Runs the bench target that compares the servers' own load generators with ours.
 pub fn own_tools() -> ExitCode {
     let find = |choice: Choice| {
-        // The tools would leave their keys in a cluster that others run.
+        // The tools would leave their keys behind in an externally managed cluster.
         let found =
             products().into_iter().filter_map(|(service, _)| match choice.get(service.product().name) {
                 Some(Source::Running(_)) => None,
@@ -65,33 +65,33 @@ pub fn own_tools() -> ExitCode {
     Choice::of_bench_target().map_or_else(refuse, find)
 }
 
-/// The bench target of a scenario. Of registers, and where it takes long of libraries and gossip too, nothing is measured
-/// unless they are named.
+/// Runs the bench target of a scenario. Registers are measured only if they are named. With `takes_long`, so are
+/// libraries and gossip.
 pub fn scenario(name: &str, takes_long: bool) -> ExitCode {
     main(|suite| scenario_on(name, takes_long, suite))
 }
 
-/// The bench target of an upgrade: every server is asked to end, not killed.
+/// Runs the bench target of rolling restarts, in which servers are shut down gracefully instead of being killed.
 pub fn rolling_restart() -> ExitCode {
     main(|suite| {
         let in_order = BTreeMap::from([(ENDS_IN_ORDER.name.into(), 1.0)]);
         let mut suite = suite.clone();
         for one in suite.all().to_vec() {
-            // Libraries have no processes that could be asked.
+            // Libraries have no processes to shut down, and so lack this setting.
             suite.set(&one.name, &in_order).ok();
         }
         scenario_on("rolling_restart", true, &suite)
     })
 }
 
-/// The bench target of disks: every server flushes a command before it acknowledges it, as one that does not flush notices
-/// nothing.
+/// Runs the bench target of disk faults. Every server is set to flush a command before acknowledging it, because a
+/// server that does not flush would not notice the faults.
 pub fn disks() -> ExitCode {
     main(|suite| {
         let mut suite = suite.clone();
         for (service, _) in products() {
             let Some((setting, value)) = service.flushes_by() else { continue };
-            // One that was left out has no settings either, and an old version may not have this one.
+            // The server may be missing from the suite, or an old version may lack this setting.
             suite.set(service.product().name, &BTreeMap::from([(setting.into(), value)])).ok();
         }
         scenario_on("disks", true, &suite)
@@ -108,7 +108,7 @@ fn scenario_on(name: &str, takes_long: bool, suite: &Suite) -> ExitCode {
     scenarios_of(&[name], &usual, suite)
 }
 
-/// Every product, in the order of tables; with a second name where clients can also read and write registers.
+/// Returns every product in the order of the tables, with a second name if it can also be measured as registers.
 fn products() -> Vec<(Arc<dyn Service>, Option<&'static str>)> {
     vec![
         (Arc::new(protocol_etcd::Etcd), Some("etcd-registers")),
@@ -120,12 +120,12 @@ fn products() -> Vec<(Arc<dyn Service>, Option<&'static str>)> {
     ]
 }
 
-/// The servers that are installed, without a choice.
+/// Returns the suite of the installed servers, ignoring the flags that choose servers.
 pub fn installed() -> Result<Suite, SuiteError> {
     suite(&Choice::default())
 }
 
-/// A server that is started from the program that was chosen or found, or that runs already.
+/// Returns the server for `source`: a running cluster, a chosen executable, or by default the installed one.
 fn server(service: Arc<dyn Service>, source: Option<&Source>) -> Result<Server, String> {
     match source {
         Some(Source::Running(running)) => Server::attach(service, running.clone()),
@@ -134,7 +134,7 @@ fn server(service: Arc<dyn Service>, source: Option<&Source>) -> Result<Server, 
     }
 }
 
-/// What is found. Each server that is missing costs one line.
+/// Builds the suite of all servers that are found, and prints a line for each missing one.
 fn suite(choice: &Choice) -> Result<Suite, SuiteError> {
     let mut suite =
         Suite::default().with_clients(products().into_iter().map(|(service, _)| service).collect());
@@ -157,7 +157,7 @@ fn suite(choice: &Choice) -> Result<Suite, SuiteError> {
             }
         }
     }
-    // What servers add to their core: a port of etcd's Raft, and gossip like Serf's.
+    // These libraries show what servers add to their core protocol: a port of etcd's Raft, and gossip like Serf's.
     suite.register(LIBRARY, Arc::new(protocol_raft_rs::RaftRs), BTreeMap::new())?;
     suite.register("swim", Arc::new(protocol_swim::Swim), BTreeMap::new())?;
     Ok(suite)

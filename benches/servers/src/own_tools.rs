@@ -1,4 +1,5 @@
-//! Our clients beside the load generators that servers bring along: the same cluster, connections and payloads, in turns.
+//! Compares our clients with the load generators that ship with servers, interleaved on the same cluster with the same
+//! connections and payloads.
 
 use std::process::{Command, ExitCode};
 use std::time::Duration;
@@ -11,8 +12,8 @@ use protocol_live::{CONNECTIONS, Server};
 
 use protocol_live::direct::{COMMANDS_OF_TRIAL, NODES, PAYLOAD};
 
-/// Each client has a connection and one request at a time, as the tools do it. Many show how much is served; one shows how
-/// long a request takes, without queues in either generator.
+/// The client count that measures throughput. `ONE` measures latency without queueing in either generator. As in the
+/// tools, each client has its own connection and one request in flight.
 const MANY: usize = 64;
 const ONE: usize = 1;
 const ROUNDS: usize = 5;
@@ -23,13 +24,13 @@ struct Tool {
     server: &'static str,
     program: &'static str,
     get_it: &'static str,
-    /// How many commands a round takes, with many clients and with one.
+    /// The number of commands per round, with many clients and with one.
     commands: [u64; 2],
     arguments: fn(host: &str, port: &str, clients: usize, commands: u64) -> String,
     read: fn(&str) -> Option<Speed>,
 }
 
-/// What one round gave.
+/// The result of one round.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Speed {
     per_s: f64,
@@ -78,7 +79,7 @@ fn number_after(text: &str, label: &str) -> Option<f64> {
     text.split_once(label)?.1.split_whitespace().next()?.parse().ok()
 }
 
-/// The bench target: a line for each server whose own tool is there.
+/// Runs the bench target, which prints a line for each server whose own tool is installed.
 pub(crate) fn compare(servers: &[Server]) -> ExitCode {
     let args = BenchArgs::from_env();
     let asked: Vec<(&Tool, &Server)> = TOOLS
@@ -123,7 +124,7 @@ pub(crate) fn compare(servers: &[Server]) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// With many clients and with one: ours, and the tool's.
+/// Measures interleaved rounds with many clients and with one. Each pair holds our speed and the tool's.
 fn in_turns(tool: &Tool, server: &Server, commands: [u64; 2]) -> Result<[[Speed; 2]; 2], String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -1,4 +1,4 @@
-//! What the proxy between the nodes costs.
+//! The overhead of the proxy between the nodes.
 
 use std::process::ExitCode;
 use std::time::Instant;
@@ -11,7 +11,7 @@ use protocol_live::PROXY;
 
 use protocol_live::direct::{COMMANDS, COMMANDS_OF_TRIAL, PAYLOAD, has, launch};
 
-/// The bench target: a line for each server that has a proxy.
+/// Runs the bench target, which prints a line for each server that has a proxy.
 pub fn proxy_cost(suite: &Suite) -> ExitCode {
     let args = BenchArgs::from_env();
     let has_one = suite.all().iter().filter(|one| has(&*one.protocol, &PROXY));
@@ -33,8 +33,7 @@ pub fn proxy_cost(suite: &Suite) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// How much longer a command takes because the nodes talk through a proxy: the ratio of the medians of two clusters that
-/// take turns.
+/// Returns the ratio of the median latency with the proxy to that without it, from two interleaved clusters.
 fn cost_of_proxy(protocol: &dyn Protocol, commands: u64) -> Result<f64, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let folders = [tempfile::tempdir(), tempfile::tempdir()];

@@ -1,4 +1,5 @@
-//! What is planted in a protocol is found, and what the machine does is not blamed on it.
+//! Tests that a slowdown injected into a protocol is detected, and that noise from the machine is not attributed to the
+//! protocol.
 //!
 //! `ci/study tail`, `ci/study order` and `ci/study baseline` run the studies, optimised.
 #![allow(clippy::unwrap_used)]
@@ -19,7 +20,7 @@ use tail::{Tailed, Thief};
 const TAIL: Duration = Duration::from_millis(2);
 const STOLEN: Duration = Duration::from_millis(3);
 const THIRTY_A_SECOND: Duration = Duration::from_micros(33_333);
-/// Share by which a tail that is found may differ from the planted one.
+/// The relative error allowed between the measured tail latency and the injected one.
 const OFF_AT_MOST: f64 = 0.15;
 
 fn run(scenario: Scenario, tail: Duration) -> ScenarioResult {
@@ -41,7 +42,7 @@ fn value(result: &ScenarioResult, name: &str) -> f64 {
     result.metric(name).map_or(f64::NAN, |metric| metric.value)
 }
 
-/// Not a test, but what the studies start as its own process.
+/// The entry point of the child process that the studies start. It is not a real test.
 #[test]
 fn steals_time_when_asked() {
     Thief::work();
@@ -62,7 +63,7 @@ fn every_request_is_counted_outside_stalls_or_left_out() {
 
 #[test]
 #[ignore = "a study of a minute: `ci/study tail`"]
-fn a_planted_tail_is_found_whatever_the_machine_does() {
+fn injected_tail_is_found_despite_machine_stalls() {
     let scenario = scenario::find(&scenario::profile("quick").unwrap(), "low_load").unwrap().clone();
     let mut missed = 0;
     for disturbed in [false, true] {
@@ -71,7 +72,7 @@ fn a_planted_tail_is_found_whatever_the_machine_does() {
         for _ in 0..5 {
             let without = run(scenario.clone(), Duration::ZERO);
             let with = run(scenario.clone(), TAIL);
-            // The tail comes on top of what such a command takes anyway.
+            // The injected delay adds to the command's normal latency.
             let [plain, outside] =
                 ["response_ns_p99", "response_ns_p99_outside_stalls"].map(|name| value(&with, name));
             let planted = TAIL.as_nanos() as f64 + value(&without, "response_ns_p50_outside_stalls");

@@ -1,4 +1,4 @@
-//! Studies of what people do every day, on a machine of which a compiler wants one core.
+//! Studies of everyday comparisons on a machine where another process, like a compiler, keeps one core busy.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,11 +7,12 @@ use serde_json::Value;
 
 use crate::tail::Thief;
 
-/// Rounds, when no one says how many.
+/// The number of rounds, unless the variable `ROUNDS` is set.
 const ROUNDS: usize = 10;
 const FALSE_VERDICTS_AT_MOST: f64 = 0.01;
 const FOUND_AT_LEAST: f64 = 0.9;
-/// One false verdict in a hundred takes more comparisons to see than one miss in ten: only so many rounds plant a change.
+/// Only one in this many rounds injects a slowdown, because measuring 1 % false verdicts needs more comparisons than
+/// measuring 10 % misses.
 const PLANTED_EVERY: usize = 3;
 
 fn rounds() -> usize {
@@ -28,7 +29,7 @@ fn run(home: &Path, arguments: &str) -> Value {
     serde_json::from_slice(&output.stdout).unwrap_or_else(|error| panic!("{arguments}: {error}: {said}"))
 }
 
-/// The protocols of a run by a metric, the least first.
+/// Returns the protocols of a run in ascending order of a metric.
 fn order(results: &Value, metric: &str) -> Vec<String> {
     let value = |result: &Value| {
         let metrics = result["metrics"].as_array().unwrap();

@@ -1,4 +1,4 @@
-//! A protocol that is late for some commands, and a process that takes a core away again and again.
+//! A protocol wrapper that delays some answers, and a process that periodically occupies a core.
 
 use std::process::{Child, Command as Process, Stdio};
 use std::sync::mpsc::{Sender, channel};
@@ -15,7 +15,7 @@ use protocol_core::{
 /// One command in this many is late.
 const ONE_IN: u64 = 50;
 
-/// A protocol whose answer to 2 % of the commands comes later by `tail`.
+/// A protocol that delays its answer to 2 % of the commands by `tail`.
 pub struct Tailed {
     pub protocol: Arc<dyn Protocol>,
     pub tail: Duration,
@@ -83,7 +83,7 @@ impl Cluster for TailedCluster {
     }
 }
 
-/// Hands an answer to the thread that holds it back.
+/// Passes an answer to the thread that delays it.
 struct Late {
     reply: Mutex<Option<Reply>>,
     late: Sender<Held>,
@@ -98,21 +98,21 @@ impl Answers for Late {
     }
 }
 
-/// A process of high priority that takes a core for a while, again and again, until it is dropped.
+/// A child process that periodically occupies a core until it is dropped.
 pub struct Thief(Child);
 
-/// Marks this program as the thief, and says for how long it takes a core and how often, in µs.
+/// The variable that makes this program the `Thief`. It holds the busy time and the period, in µs.
 const THIEF: &str = "CONSENSUS_BENCH_THIEF";
 
 impl Thief {
-    /// None where the system gives no one a high priority.
+    /// Starts the process with real-time priority. Returns `None` if the system does not allow that.
     pub fn start(takes: Duration, every: Duration) -> Option<Thief> {
         let mut process = Process::new("chrt");
         process.args(["--fifo", "1"]).arg(std::env::current_exe().unwrap());
         Thief::spawn(process, takes, every)
     }
 
-    /// One of usual priority that wants a core all the time, as a compiler does.
+    /// Starts a process of normal priority that is always busy, like a compiler.
     pub fn busy() -> Thief {
         let second = Duration::from_secs(1);
         Thief::spawn(Process::new(std::env::current_exe().unwrap()), second, second).unwrap()
@@ -127,13 +127,13 @@ impl Thief {
         child.try_wait().unwrap().is_none().then_some(Thief(child))
     }
 
-    /// Steals time if this process was started for that.
+    /// Runs the busy loop if this process was started as the `Thief`.
     pub fn work() {
         let Ok(asked) = std::env::var(THIEF) else { return };
         let times: Vec<u64> = asked.split(' ').map(|us| 1_000 * us.parse::<u64>().unwrap()).collect();
         let pacer = Pacer::start();
         let mut due_ns = 0;
-        // It ends by itself when no one ends it.
+        // Exit after two hours in case the parent never kills this process.
         while due_ns < 7_200_000_000_000 {
             pacer.sleep_until(due_ns);
             while pacer.now_ns() < due_ns + times[0] {}

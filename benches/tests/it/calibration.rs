@@ -1,4 +1,5 @@
-//! Measured costs as a user meets them: calibrated, simulated with, compared with real time, refused.
+//! End-to-end tests of calibrated costs: measuring them, simulating with them, validating them against real time, and
+//! refusing bad files.
 
 use std::path::{Path, PathBuf};
 use std::process::Output;
@@ -7,7 +8,7 @@ use serde_json::Value;
 
 use crate::place::{Place, text};
 
-/// A workspace of its own, so that nothing is written to this one.
+/// A temporary cargo workspace, so that tests write nothing to the real one.
 struct Workspace(Place);
 
 impl Workspace {
@@ -31,13 +32,13 @@ impl Workspace {
         serde_json::from_slice(&output.stdout).unwrap()
     }
 
-    /// Where the costs of this machine are looked for.
+    /// Returns the default path of this machine's costs.
     fn costs(&self) -> PathBuf {
         let fingerprint = consensus_bench::machine::describe().fingerprint;
         self.path().join("baselines").join(fingerprint).join("costs.json")
     }
 
-    /// Costs measured for a moment, where those of this machine are looked for.
+    /// Runs a brief calibration, and writes the costs to their default path.
     fn calibrate(&self, protocols: &str) -> Value {
         let costs = self.costs();
         let path = costs.to_str().unwrap();
@@ -45,7 +46,7 @@ impl Workspace {
     }
 }
 
-/// Exit code and the only line on standard error.
+/// Returns the exit code and standard error, which must be a single line.
 fn refusal(output: &Output) -> (Option<i32>, String) {
     let error = text(&output.stderr);
     assert_eq!(error.lines().count(), 1, "{error}");
@@ -53,7 +54,7 @@ fn refusal(output: &Output) -> (Option<i32>, String) {
 }
 
 #[test]
-fn costs_are_measured_used_and_held_against_real_time() {
+fn costs_are_calibrated_used_and_validated_against_real_time() {
     let place = Workspace::new();
     for arguments in
         ["run --profile calibrated --protocol raft-rs", "validate --brief --protocol raft-rs --load open_low"]
@@ -122,8 +123,8 @@ commits = 500
 recovery = false
 "#;
 
-/// The model says what a commit costs: with an interval in such loads as were calibrated, without one in
-/// others, and why there is none at all.
+/// Checks the model's cost per commit. It has an interval for calibrated loads and none for other loads. If there is no
+/// cost at all, a note explains why.
 fn check_cost_per_commit(place: &Workspace, cells: &Value) {
     std::fs::write(place.path().join("loads.toml"), LOADS).unwrap();
     place.json("run -q --file loads.toml --protocol raft-rs --no-history --format json");
@@ -146,7 +147,7 @@ fn check_cost_per_commit(place: &Workspace, cells: &Value) {
 }
 
 #[test]
-fn costs_that_are_broken_or_of_the_future_are_refused() {
+fn corrupt_newer_or_foreign_cost_files_are_refused() {
     let place = Workspace::new();
     place.calibrate("raft-rs");
     let path = place.costs();
@@ -183,7 +184,7 @@ fn costs_that_are_broken_or_of_the_future_are_refused() {
 }
 
 #[test]
-fn a_file_that_is_broken_or_out_of_date_does_not_keep_a_new_one_away() {
+fn calibrate_replaces_truncated_files_but_not_foreign_ones() {
     let place = Workspace::new();
     place.calibrate("raft-rs,abd");
     let path = place.costs();
@@ -191,7 +192,7 @@ fn a_file_that_is_broken_or_out_of_date_does_not_keep_a_new_one_away() {
     let calibrate = |path: &Path| {
         place.run(&format!("calibrate --brief --protocol openraft --format json --output {}", path.display()))
     };
-    // Cut off within the second protocol: the first one stays.
+    // The file is truncated inside the second protocol, so the first one is kept.
     let cut = good.find("\"abd\"").unwrap() + 30;
     std::fs::write(&path, &good[..cut]).unwrap();
     let output = calibrate(&path);
@@ -203,7 +204,7 @@ fn a_file_that_is_broken_or_out_of_date_does_not_keep_a_new_one_away() {
     let names: Vec<_> = protocols.iter().map(|costs| costs["protocol"].as_str().unwrap()).collect();
     assert_eq!(names, ["raft-rs", "openraft"]);
 
-    // What can't be made again is refused, and left as it is.
+    // A file that cannot be regenerated is refused and left unchanged.
     let here = consensus_bench::machine::describe().fingerprint;
     let elsewhere = place.path().join("elsewhere.json");
     for (text, words) in [
@@ -260,12 +261,12 @@ fn signatures_and_codes_are_timed_and_are_not_in_the_costs_of_messages() {
     assert!(reported.contains("of a commit is cryptography, which no other cost includes"), "{reported}");
     let file: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
     let cost = |protocol: usize, name: &str| file["protocols"][protocol]["costs"][name].as_f64().unwrap();
-    // A signature is checked by arithmetic on a curve, and a code made by one hash.
+    // Verifying a signature takes elliptic-curve arithmetic, but a MAC takes only one hash.
     assert!(cost(0, "verify_ns") > cost(0, "mac_ns") && cost(0, "mac_ns") > 0.0, "{reported}");
     assert_eq!([cost(1, "sign_ns"), cost(1, "verify_ns"), cost(1, "mac_ns")], [0.0; 3]);
 }
 
-/// One scenario with costs of its own, so that its numbers depend on nothing measured.
+/// A scenario with fixed costs, so that its results do not depend on any measurement.
 const SATURATING: &str = r#"
 [[scenario]]
 name = "saturating"
@@ -296,12 +297,12 @@ fn with_costs_throughput_saturates_and_latency_grows() {
     let at = |load: &str, metric: &str| value(&format!("{load}_{metric}"));
     let throughput = |load: &str| at(load, "throughput_per_s");
     let p99 = |load: &str| at(load, "client_latency_ns_p99");
-    // A command costs 2 µs to take up and 1 µs on each of three replicas: no more than 200,000 a second.
+    // A command costs 2 µs to accept and 1 µs on each of three replicas, which allows at most 200,000 per second.
     assert!(throughput("clients_64") > 20.0 * throughput("clients_1"));
     assert!((150_000.0..200_000.0).contains(&throughput("clients_1024")), "{}", throughput("clients_1024"));
     assert!(throughput("clients_1024") < 4.0 * throughput("clients_64"));
     assert!(p99("clients_1") < p99("clients_64") && p99("clients_64") * 5.0 < p99("clients_1024"));
-    // Offered a thousand it serves a thousand; offered a million it serves what it can.
+    // The cluster serves an offered 1,000 per second in full, and saturates at an offered million.
     assert!((throughput("rate_1000") / 1_000.0 - 1.0).abs() < 0.05);
     assert!(throughput("rate_1000000") < 200_000.0 && p99("rate_1000000") > 10.0 * p99("rate_1000"));
 }

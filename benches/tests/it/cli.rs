@@ -1,4 +1,4 @@
-//! The command line as a user meets it: exit codes, one-line errors, files left behind.
+//! End-to-end tests of the command line: exit codes, one-line errors and output files.
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
@@ -35,7 +35,7 @@ kind = "crash"
 target = "majority"
 "#;
 
-/// Files that hold it with one fault of their own.
+/// Invalid variants of `VIRTUAL_FAULTS`: a file name, the text to replace, and its replacement.
 const VIRTUAL_FAULTS_BUT: [(&str, &str, &str); 7] = [
     ("crowded.toml", "\"lan\"", "\"pair.toml\""),
     ("nowhere.toml", "\"lan\"", "\"mars\""),
@@ -46,7 +46,7 @@ const VIRTUAL_FAULTS_BUT: [(&str, &str, &str); 7] = [
     ("wired.toml", "storage", "network = { delay_ms = 2 }\nstorage"),
 ];
 
-/// A load in virtual time whose work costs something.
+/// A load in virtual time with simulated CPU costs.
 const DETUNED: &str = r#"
 [[scenario]]
 name = "detuned"
@@ -67,7 +67,7 @@ fn place() -> Place {
     Place::with("scenarios.toml", SCENARIOS)
 }
 
-/// The one result file of the only run.
+/// Reads the results file of the only run.
 fn results_in(place: &Place) -> serde_json::Value {
     let runs = std::fs::read_dir(place.home()).unwrap();
     let files: Vec<_> =
@@ -256,7 +256,7 @@ fn a_run_is_saved_compared_and_listed() {
 }
 
 #[test]
-fn a_run_that_is_detuned_is_advised_on_and_the_advice_is_tried_and_kept() {
+fn detuned_run_gets_advice_that_is_verified_and_saved() {
     let place = place();
     std::fs::write(place.path().join("detuned.toml"), DETUNED).unwrap();
     let ran = place.run("run -q --file detuned.toml --protocol raft-rs,pbft --set largest_batch_commands=1");
@@ -265,19 +265,19 @@ fn a_run_that_is_detuned_is_advised_on_and_the_advice_is_tried_and_kept() {
     assert_eq!(ran.status.code(), Some(0), "{}", text(&ran.stderr));
     let line = "Try next: set largest_batch_commands from 1 to 1024 (pbft, detuned)";
     assert!(text(&ran.stdout).contains(line), "{}", text(&ran.stdout));
-    // With a part of the run too, what was tried is kept.
+    // Verified advice is saved even if only a part of the run is selected.
     let advised = place.run("recommend --verify=1 --protocol pbft --format json");
     assert_eq!(advised.status.code(), Some(0), "{}", text(&advised.stderr));
     let advice: serde_json::Value = serde_json::from_slice(&advised.stdout).unwrap();
     let first = &advice["recommendations"][0];
     assert_eq!((&first["rule"], &first["status"]["status"]), (&"batch-too-small".into(), &"verified".into()));
-    // What was tried is kept in the run's folder.
+    // The verified advice was saved in the run's folder.
     let again = text(&place.run("recommend latest --protocol pbft").stdout);
     assert!(again.starts_with("1. pbft, detuned: set largest_batch_commands from 1 to 1024"), "{again}");
     assert!(again.contains("; verified: throughput_per_s"), "{again}");
     assert!(again.contains("effect:   throughput +") && again.contains("no price was found"), "{again}");
     assert!(text(&place.run("recommend --format markdown").stdout).starts_with("|  | protocol |"));
-    // A trial that can't be run takes nothing with it, neither what was printed nor what was found before.
+    // A trial that cannot run loses neither the printed output nor the earlier findings.
     let mut results = results_in(&place);
     let mut nowhere = results["results"][0].clone();
     nowhere["scenario"]["name"] = "nowhere".into();
@@ -347,7 +347,7 @@ fn a_run_is_exported_for_other_tools() {
 fn a_run_in_virtual_time_is_compared_with_the_committed_counts() {
     let place = place();
     let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    // Below a workspace, whose committed counts can be changed without harm.
+    // Use a temporary workspace, whose committed counts can be changed safely.
     std::fs::write(place.path().join("Cargo.toml"), "[workspace]\n").unwrap();
     std::fs::create_dir(place.path().join("baselines")).unwrap();
     let committed = std::fs::read_to_string(workspace.join("baselines/exact.json")).unwrap();
@@ -374,7 +374,7 @@ fn a_run_in_virtual_time_is_compared_with_the_committed_counts() {
     assert_eq!(found["changed"].as_array().unwrap().len(), 1);
     assert_eq!((&found["changed"][0]["old"], &found["changed"][0]["new"]), (&3.0.into(), &2.0.into()));
 
-    // Counts of another seed are a row of their own, which this scenario has none of.
+    // Another seed is a separate row, and this scenario has no committed counts for it.
     assert_eq!(place.run("run -q --scenario cost --protocol raft-rs --seed 2").status.code(), Some(0));
     let other = compare("").unwrap();
     assert_eq!(other.status.code(), Some(5));
@@ -411,7 +411,7 @@ fn every_network_and_storage_runs() {
             assert_eq!(result["safety"]["violations"].as_array().unwrap().len(), 0);
         }
     };
-    // At the same time: they mostly wait.
+    // The runs mostly wait, so they can run in parallel.
     std::thread::scope(|scope| {
         for arguments in ["--network tcp", "--storage wal", "--network tcp --storage wal --delay-ms 5"] {
             let check = &check;
@@ -421,7 +421,7 @@ fn every_network_and_storage_runs() {
 }
 
 #[test]
-fn machines_read_json_and_the_history_remembers() {
+fn run_prints_json_and_records_history() {
     let place = place();
     let output =
         place.run("run --file scenarios.toml --scenario brief --protocol raft-rs,openraft --format json -q --namespace nightly --pin");
@@ -445,7 +445,7 @@ fn machines_read_json_and_the_history_remembers() {
 }
 
 #[test]
-fn a_history_that_can_not_be_written_fails_the_run_and_loses_nothing_else() {
+fn unwritable_history_fails_the_run_but_keeps_its_results() {
     let place = place();
     let home = place.path().join("home");
     std::fs::create_dir(&home).unwrap();
@@ -505,7 +505,7 @@ fn an_interrupt_keeps_what_was_measured_and_says_so() {
     // The estimate comes first.
     (0..2).for_each(|_| _ = stderr.read_line(&mut line).unwrap());
     assert!(line.contains("long/raft-rs: running"), "{line}");
-    // Ctrl-C would do the same, but for what a script started in the background.
+    // SIGINT would work too, except in a process that a script started in the background.
     let interrupted =
         Command::new("sh").args(["-c", &format!("kill -TERM {}", child.id())]).status().unwrap();
     assert!(interrupted.success());

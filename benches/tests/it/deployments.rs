@@ -1,4 +1,4 @@
-//! Clusters on simulated machines: cards that limit what passes, clients in regions, and cores.
+//! Tests clusters on simulated machines, with rate-limited network cards, clients in regions, and cores.
 
 use consensus_bench::results::ExactCell;
 
@@ -29,7 +29,7 @@ fn value(cell: &ExactCell, name: &str) -> f64 {
 }
 
 #[test]
-fn a_leader_commits_what_its_card_can_copy_to_its_followers() {
+fn leaders_network_card_limits_throughput() {
     let measure = "replicas = [4, 16, 31], clients = [32], warm_up_commits = 64, commits = 128";
     let found = cells(&exact("card_bytes_per_s = 12.5e6", measure), "raft-rs,openraft,omnipaxos");
     assert_eq!(found.len(), 9);
@@ -40,7 +40,7 @@ fn a_leader_commits_what_its_card_can_copy_to_its_followers() {
 }
 
 #[test]
-fn the_commands_of_clients_pass_the_card_of_every_replica_that_they_go_to() {
+fn client_commands_use_the_card_of_every_receiving_replica() {
     let measure = "replicas = [4, 16, 31], clients = [64], warm_up_commits = 128, commits = 640";
     for (_, cell) in cells(&exact("card_bytes_per_s = { in = 12.5e6, out = 1e9 }", measure), "pbft") {
         let bytes = value(&cell, "busiest_card_in_bytes_per_commit");
@@ -118,7 +118,7 @@ fn a_failure_behind_a_full_card_names_the_remedy() {
 }
 
 #[test]
-fn the_summary_has_the_rate_of_the_most_clients_in_every_size_and_doubts_few_commits() {
+fn summary_shows_loaded_rate_and_warns_of_few_commits() {
     let measure = "replicas = [3], clients = [1, 32], warm_up_commits = 32, commits = 128";
     let place = exact("card_bytes_per_s = 1e7", measure);
     let loaded = value(&cells(&place, "pbft")[1].1, "throughput_per_s");
@@ -144,7 +144,7 @@ fn clients_wait_for_the_round_trip_from_their_region() {
 }
 
 #[test]
-fn more_cores_share_the_work_on_bytes_but_not_the_steps() {
+fn more_cores_divide_byte_costs_but_not_request_costs() {
     let rate = |cores, costs: &str| {
         let measure = format!(
             "replicas = [3], clients = [1], warm_up_commits = 4, commits = 20, costs = {{ {costs} }}"
@@ -179,7 +179,7 @@ fn a_deployment_is_part_of_the_work_and_of_its_receipt() {
 }
 
 #[test]
-fn links_with_a_bandwidth_of_their_own_are_said_to_flatter() {
+fn per_link_bandwidth_gets_a_warning_about_large_clusters() {
     let measure = "{ kind = 'exact', topologies = ['far_follower'], replicas = [3], clients = [1], commits = 8, warm_up_commits = 1 }";
     let place = Place::with("s.toml", format!("[[scenario]]\nname = 's'\nmeasure = {measure}"));
     assert!(place.says("run --file s.toml --protocol raft-rs").contains("That flatters large clusters"));

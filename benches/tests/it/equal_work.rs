@@ -1,4 +1,4 @@
-//! Protocols that are set against each other do the same work, and a choice of an adapter that decides a number is a setting.
+//! Tests that compared protocols do the same work, and that an adapter's choices that affect a metric are settings.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -21,7 +21,7 @@ fn settings(name: &str, values: &[(&str, f64)]) -> Settings {
     Settings::checked(values, &protocol(name).descriptor()).unwrap()
 }
 
-/// Four replicas with logs, which have committed command 0 and are idle.
+/// Returns a simulation of four replicas with logs, which have committed command 0 and are idle.
 fn simulation(name: &str, values: &[(&str, f64)], seed: u64) -> Box<dyn Simulation> {
     let mut spec = SimulationSpec::uniform(4, MILLISECOND, seed);
     (spec.durable, spec.costs.fsync_ns, spec.settings) = (true, 100_000.0, settings(name, values));
@@ -35,7 +35,7 @@ fn rest(simulation: &mut dyn Simulation, milliseconds: u32) {
     simulation.run_until(simulation.now() + MILLISECOND * milliseconds);
 }
 
-/// The virtual milliseconds that a command takes; none if it takes more than three seconds.
+/// Commits a command, and returns its latency in virtual milliseconds, or `None` if that exceeds three seconds.
 fn commit(simulation: &mut dyn Simulation, id: u64) -> Option<u64> {
     let now = simulation.now();
     simulation.submit(now, Command::new(CommandId(id), &[7; 128]), Time(u64::MAX));
@@ -45,13 +45,13 @@ fn commit(simulation: &mut dyn Simulation, id: u64) -> Option<u64> {
     })
 }
 
-/// Commits 128 KiB, and then empty commands until the largest log is smaller than `awaited_bytes`, because replicas compact in the
-/// background. Returns that log's size. The cluster has to come back from its logs.
+/// Commits 128 KiB, and then empty commands until the largest log is smaller than `awaited_bytes`, because replicas
+/// compact in the background. Returns that log's size. Also checks that the cluster restarts from its logs.
 async fn largest_log_bytes(name: &str, compaction_mib: f64, awaited_bytes: u64) -> u64 {
     const COMMANDS: u64 = 32;
     const MOST_COMMANDS: u64 = 1_000;
     let mut values = vec![("compaction_mib", compaction_mib)];
-    // Its log is rewritten at a checkpoint.
+    // PBFT rewrites its log only at a checkpoint.
     values.extend(name.starts_with("pbft").then_some(("checkpoint_interval_batches", 2.0)));
     let (protocol, folder) = (protocol(name), tempfile::tempdir().unwrap());
     let spec = LaunchSpec {
@@ -105,7 +105,7 @@ async fn every_log_is_compacted_by_the_one_setting() {
 
 #[test]
 fn replicas_that_sign_check_the_signatures_of_clients_too() {
-    // Signatures that are checked for ten batches of one command.
+    // Counts the signature verifications for ten batches of one command.
     let checked = |name: &str, values: &[(&str, f64)]| {
         let mut simulation = simulation(name, values, 1);
         let before = simulation.observe().total();

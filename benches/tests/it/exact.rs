@@ -1,6 +1,6 @@
-//! What is counted in virtual time is the same in every run and on every machine, and as committed: one
-//! scenario for every protocol, and more for one. `consensus-bench gate --tier exact` compares all of them,
-//! optimised.
+//! Tests that the counts in virtual time equal the committed ones, in every run and on every machine. They cover one
+//! scenario for every protocol and further scenarios for one protocol. `consensus-bench gate --tier exact` compares all
+//! counts, in an optimised build.
 
 use std::path::Path;
 use std::sync::LazyLock;
@@ -19,7 +19,7 @@ const FOR_ALL: &str = "cost";
 const FOR_ONE: [&str; 2] = ["wan", "virtual_fault_tolerance"];
 const ONE: &str = "raft-rs";
 
-/// The results, measured once for all tests; they are safe and complete.
+/// The results, measured once for all tests and checked to be safe and complete.
 pub static RESULTS: LazyLock<Vec<ScenarioResult>> = LazyLock::new(|| {
     let all = scenario::profile("quick").unwrap();
     let chosen = |name: &str| scenario::find(&all, name).unwrap().clone();
@@ -28,7 +28,7 @@ pub static RESULTS: LazyLock<Vec<ScenarioResult>> = LazyLock::new(|| {
     let one = suite.select(&[ONE.to_string()]).unwrap();
     pairs.extend(one.pairs(&FOR_ONE.map(chosen), Limits::default()).unwrap());
     let next = AtomicUsize::new(0);
-    // On two threads: what one of them allocates must not be in the counts of the other.
+    // Use two threads, to check that one thread's allocations do not appear in the other's counts.
     let work = || {
         let mut results = Vec::new();
         while let Some(pair) = pairs.get(next.fetch_add(1, Ordering::Relaxed)) {
@@ -63,7 +63,7 @@ fn exact_counts_are_as_committed() {
 }
 
 #[test]
-fn where_no_crash_is_borne_no_recovery_is_counted() {
+fn recovery_is_not_measured_if_no_crash_is_tolerated() {
     let all = scenario::profile("quick").unwrap();
     let mut scenario = scenario::find(&all, FOR_ALL).unwrap().clone();
     let Measure::Exact(plan) = &mut scenario.measure else { panic!("{:?}", scenario.measure) };

@@ -1,8 +1,8 @@
-//! `explore` at its limits: of events, and of the user's patience.
+//! Tests `explore` on the command line, including its event limit and interruption.
 
 use crate::place::{Place, text};
 
-/// Heartbeats that make many events in little virtual time.
+/// A command whose frequent heartbeats cause many events in little virtual time.
 const BUSY: &str = "explore --protocol raft-rs --seeds 1 --set heartbeat_ms=1";
 
 #[test]
@@ -39,7 +39,7 @@ fn a_bare_majority_keeps_the_only_replica_that_knows_the_members() {
 }
 
 #[test]
-fn a_finding_is_a_file_that_repeats_it_and_passes_without_its_setting() {
+fn finding_replays_from_its_file_and_passes_without_its_setting() {
     let place = Place::new();
     let found = place
         .run("explore --protocol raft-rs --varied --first-seed 1875 --seeds 5 --set batch_append_flag=1");
@@ -62,7 +62,7 @@ fn a_finding_is_a_file_that_repeats_it_and_passes_without_its_setting() {
 }
 
 #[test]
-fn the_manuals_schedule_runs_on_every_protocol_and_a_slip_in_it_is_named() {
+fn documented_schedule_replays_and_its_errors_name_the_line() {
     let page = include_str!("../../../docs/reference/schedules.md");
     let schedule = page.split("```").nth(1).unwrap().trim_start_matches("text");
     let place = Place::with("a.schedule", schedule.replace("replicas 3", "replicas 4"));
@@ -105,10 +105,10 @@ fn a_log_that_is_never_shortened_leaks() {
 #[cfg(target_os = "linux")]
 #[test]
 fn an_interrupt_keeps_what_was_found() {
-    // Its first seed has a stale read.
+    // The first seed produces a stale read.
     let arguments = "explore --protocol raft-rs --set lease_reads_flag=1 --set election_max_ms=450 --commands 1500 \
                      --first-seed 251 --seeds 100000000";
-    // Two seconds of CPU time are many schedules, however busy the machine is.
+    // Two seconds of CPU time cover many schedules, however busy the machine is.
     let ended = Place::new().interrupted(arguments, 200);
     let said = text(&ended.stdout);
     assert_eq!(ended.status.code(), Some(130), "{said}");

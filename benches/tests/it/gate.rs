@@ -1,4 +1,4 @@
-//! The gate as a pull request meets it: verdicts, exit codes, one-line errors, and what is left behind.
+//! End-to-end tests of the gate: verdicts, exit codes, one-line errors and leftover files.
 
 mod pull_requests;
 
@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 
 use crate::place::{Place, text};
 
-/// One scenario, one schedule and no real runs: the gate in seconds.
+/// A policy that runs in seconds: one scenario, two schedules and nothing in real time.
 const BRIEF_POLICY: &str = r#"
 [safety]
 schedules = 2
@@ -99,13 +99,13 @@ fn counts_of_one_row(counts: &str, row: &str) -> String {
 }
 
 #[test]
-fn what_is_as_committed_passes_and_what_is_not_does_not() {
+fn gate_passes_only_if_counts_match_the_committed_ones() {
     let repository = Repository::new();
     let (code, reported) = repository.gate("--tier safety,exact");
     assert_eq!(code, Some(0), "{reported}");
     assert!(reported.starts_with("pass"), "{reported}");
 
-    // One message less is committed than is sent.
+    // The committed count is one message lower than the actual one.
     let committed = repository.read("baselines/exact.json");
     let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 8";
     assert!(committed.contains(metric));
@@ -120,7 +120,7 @@ fn what_is_as_committed_passes_and_what_is_not_does_not() {
     assert!(repository.read("target/gate.xml").contains("<failure"));
     assert!(repository.read("target/gate.md").starts_with("<!-- consensus-bench gate -->"));
 
-    // One message more: better now, and the committed count would hide the next change.
+    // The committed count is one higher. That is an improvement, but the stale count would hide the next regression.
     repository.write("baselines/exact.json", &committed.replace(metric, &metric.replace('8', "9")));
     assert_eq!(repository.gate("--tier exact").0, Some(5));
     let output = repository.run("baseline exact --protocol raft-rs");
@@ -130,7 +130,7 @@ fn what_is_as_committed_passes_and_what_is_not_does_not() {
 }
 
 #[test]
-fn a_change_that_the_committed_counts_declare_is_told_and_passes() {
+fn declared_count_change_is_reported_and_passes() {
     let repository = Repository::new();
     let now = repository.read("baselines/exact.json");
     let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 8";
@@ -144,7 +144,7 @@ fn a_change_that_the_committed_counts_declare_is_told_and_passes() {
 }
 
 #[test]
-fn what_the_base_branch_gained_is_not_held_against_a_change() {
+fn later_commits_on_the_base_branch_are_ignored() {
     let repository = Repository::new();
     let now = repository.read("baselines/exact.json");
     let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 8";
@@ -164,13 +164,13 @@ fn what_the_base_branch_gained_is_not_held_against_a_change() {
 }
 
 #[test]
-fn a_tier_that_fails_takes_nothing_from_what_others_found() {
+fn failing_tier_keeps_the_findings_of_other_tiers() {
     let repository = Repository::new();
     let committed = repository.read("baselines/exact.json");
     let metric = "\"lan_replicas_3_clients_1_messages_per_commit\": 8";
     repository.write("baselines/exact.json", &committed.replace(metric, &metric.replace('8', "7")));
     repository.commit();
-    // Nothing here builds.
+    // The test repository does not build, so the tier `paired` fails.
     let (code, reported) = repository.gate(
         "--tier exact,paired --base HEAD --write markdown=target/gate.md --write json=target/gate.json",
     );
@@ -187,7 +187,7 @@ fn a_tier_that_fails_takes_nothing_from_what_others_found() {
     assert_eq!(code, Some(5), "{reported}");
 }
 
-/// Nothing here builds, so a tier that needs programs would fail.
+/// The test repository does not build, so any tier that needs programs would fail.
 #[test]
 fn nothing_is_built_for_a_comment_or_once_the_change_is_blocked() {
     let repository = Repository::new();
@@ -207,7 +207,7 @@ fn nothing_is_built_for_a_comment_or_once_the_change_is_blocked() {
 }
 
 #[test]
-fn what_can_not_be_judged_is_told_on_one_line_with_its_exit_code() {
+fn invalid_input_gets_one_line_and_its_exit_code() {
     let repository = Repository::new();
     let committed = repository.read("baselines/exact.json");
     let told_of = |arguments: &str| {
@@ -233,7 +233,7 @@ fn what_can_not_be_judged_is_told_on_one_line_with_its_exit_code() {
     expect("--tier exact --policy other.toml", 2, "rule 1: no protocol is called `no-such`");
     repository
         .write("other.toml", "[[rule]]\ntier = \"targets\"\nmetric = \"respnse_ns_p99\"\nat_most = 1e6");
-    // With two tiers an error that comes once something has run is a line of the report.
+    // With two tiers, an error that occurred after a tier had run would be a line of the report instead.
     expect(
         "--tier exact,targets --policy other.toml",
         2,
@@ -257,7 +257,7 @@ fn what_can_not_be_judged_is_told_on_one_line_with_its_exit_code() {
 }
 
 #[test]
-fn targets_are_held_by_those_of_the_policys_protocols_that_were_asked_for() {
+fn thresholds_apply_only_to_selected_protocols_of_the_policy() {
     let repository = Repository::new();
     let policy = "[targets]\nscenarios = [\"low_load\"]\nprotocols = [\"raft-rs\", \"openraft\"]\n\
                   [[rule]]\ntier = \"targets\"\nmetric = \"success_ratio\"\nat_least = 0.1\n";
@@ -290,7 +290,7 @@ fn a_gate_that_judged_nothing_does_not_pass_and_says_why() {
     let (code, reported) = repository.gate("--tier safety --policy none.toml");
     assert!(code == Some(5) && reported.starts_with("no verdict on safety: 0 metrics judged"), "{reported}");
     assert!(reported.contains("`schedules = 0`"), "{reported}");
-    // Beside a tier that judged something it is a remark, unless all that was named has to hold.
+    // If another tier judged something, the empty tier only gets a note, except with `--strict`.
     let (code, reported) = repository.gate("--tier safety,exact --policy none.toml");
     assert!(
         code == Some(0) && reported.starts_with("pass") && reported.contains("safety: not run: "),
@@ -306,7 +306,7 @@ fn a_gate_that_judged_nothing_does_not_pass_and_says_why() {
     repository.write("other.toml", "[exact]\nscenarios = []\nseeded_scenarios = []\n");
     let (code, reported) = repository.gate("--tier exact --policy other.toml");
     assert!(code == Some(5) && reported.contains("the policy names no scenario"), "{reported}");
-    // Without a target nothing is run either.
+    // Without a threshold, the tier `targets` runs nothing either.
     repository.write("other.toml", &rule.replace("ignore", "warn"));
     let (code, reported) = repository.gate("--tier targets --policy other.toml");
     assert!(code == Some(5) && reported.contains("no rule of the policy sets a target"), "{reported}");
@@ -314,10 +314,10 @@ fn a_gate_that_judged_nothing_does_not_pass_and_says_why() {
 
 #[test]
 #[cfg(unix)]
-fn without_valgrind_the_instructions_are_a_remark_unless_they_were_relied_on() {
+fn missing_valgrind_is_a_note_unless_the_tier_is_required() {
     let repository = Repository::new();
     repository.write("other.toml", &BRIEF_POLICY.replace("[instructions]\neffect = \"ignore\"\n", ""));
-    // A machine that has git and no valgrind.
+    // Build a `PATH` that has git but no valgrind.
     let programs = repository.path().join("target/programs");
     std::fs::create_dir_all(&programs).unwrap();
     let git = Command::new("sh").args(["-c", "command -v git"]).output().unwrap();
@@ -338,7 +338,7 @@ fn without_valgrind_the_instructions_are_a_remark_unless_they_were_relied_on() {
     }
 }
 
-/// A scenario in virtual time and one in real time, each over in a moment.
+/// Two very short scenarios, one in virtual time and one in real time.
 const OWN_SCENARIOS: &str = r#"
 [[scenario]]
 name = "mine"
@@ -362,7 +362,7 @@ rate_per_s = 200
 "#;
 
 #[test]
-fn scenarios_of_ones_own_are_judged_like_built_in_ones() {
+fn custom_scenarios_are_judged_like_built_in_ones() {
     let repository = Repository::new();
     repository.write("ci/loads.toml", OWN_SCENARIOS);
     let policy = r#"
@@ -384,7 +384,7 @@ at_least = 0.01
     let output = repository.run("baseline exact --protocol raft-rs");
     assert_eq!(output.status.code(), Some(0), "{}", text(&output.stderr));
     assert!(repository.read("baselines/exact.json").contains("\"mine/raft-rs\""));
-    // The row of a scenario that the policy does not name any more.
+    // Drop the row of the scenario that the policy no longer names.
     let counts = counts_of_one_row(&repository.read("baselines/exact.json"), "mine/raft-rs");
     repository.write("baselines/exact.json", &counts);
     let (code, reported) = repository.gate("--tier exact,targets --format json");
@@ -408,7 +408,7 @@ at_least = 0.01
 #[test]
 fn a_base_that_lacks_a_scenario_is_compared_without_it() {
     let repository = Repository::new();
-    // The base's program knows no scenario but those of files.
+    // The base's program has no built-in scenarios.
     let program = format!(
         r#"
         fn main() {{
@@ -461,7 +461,7 @@ fn the_script_builds_the_judge_where_the_gate_builds_the_head() {
     let (code, reported) = reported(&output);
     assert_eq!(code, Some(3), "{reported}");
     assert_eq!(text(&output.stdout).trim_end(), r#"["gate", "--base", "HEAD", "--tier", "exact"]"#);
-    // What the gate builds next finds its dependencies there.
+    // The gate's next build reuses the dependencies in this target directory.
     let target = repository.path().join("target");
     assert!(target.join("consensus-bench/gate/head-target/release/consensus-bench").is_file());
     assert!(!target.join("release").exists());
@@ -492,7 +492,7 @@ fn programs_are_measured_against_each_other() {
     let cpu = &findings[0];
     assert_eq!((&cpu["row"], &cpu["metric"]), (&"commit/raft-rs".into(), &"cpu_ns_per_commit".into()));
     assert!(cpu["base"].as_f64().unwrap() > 0.0 && cpu["shift"]["pairs"].as_u64().unwrap() >= 5);
-    // Twice the CPU time is tolerated here: noise between a program and itself stays below that.
+    // The policy tolerates twice the CPU time, which is more than the noise between a program and itself.
     assert_eq!(cpu["verdict"], "passed", "{cpu}");
     assert_eq!(report["tiers"][0]["control"]["alarms"], serde_json::json!([]));
     assert!(report["tiers"][0]["control"]["judged"].as_u64().unwrap() >= 1);

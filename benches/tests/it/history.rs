@@ -1,4 +1,4 @@
-//! The history on the command line: exit codes, one-line errors, what programs read.
+//! Tests the `history` subcommands: exit codes, one-line errors and machine-readable output.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -18,7 +18,7 @@ impl Recorded {
         Recorded(Place::new())
     }
 
-    /// An entry of each protocol, of which the first is pinned.
+    /// Records the sample run, with one entry per protocol. The first entry is pinned.
     fn run() -> Self {
         let recorded = Recorded::nothing();
         let run = files::parse_results(Path::new("results-v1.json"), RUN).unwrap();
@@ -52,13 +52,13 @@ impl Recorded {
     }
 }
 
-/// The run that is recorded, as this version writes it.
+/// Returns the sample run as this version serializes it.
 fn stored() -> serde_json::Value {
     serde_json::to_value(files::parse_results(Path::new("results-v1.json"), RUN).unwrap()).unwrap()
 }
 
 #[test]
-fn without_a_run_there_is_nothing_and_it_is_said_how_to_make_one() {
+fn empty_history_explains_how_to_record_a_run() {
     let place = Recorded::nothing();
     let expected = "no run was recorded yet";
     assert!(place.says("list").contains(expected));
@@ -231,7 +231,7 @@ fn exports_go_into_pipes_and_to_standard_output() {
 fn a_history_that_cant_be_written_can_be_read() {
     let place = Recorded::run();
     let listed = place.says("list");
-    // SQLite can't make its log then, as any user.
+    // A directory at this path keeps SQLite from creating its write-ahead log, whoever the user is.
     std::fs::create_dir(place.path().join("home/history.sqlite-wal")).unwrap();
     assert_eq!(place.says("list"), listed);
     assert!(place.says("show 1").contains("entry 1"));

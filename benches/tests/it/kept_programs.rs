@@ -1,4 +1,4 @@
-//! A baseline whose program can't run any more says so in a line, and keeps its numbers.
+//! Tests that a baseline whose saved program can no longer run reports that in one line, and keeps its numbers.
 
 use std::path::PathBuf;
 
@@ -12,7 +12,7 @@ fn programs(place: &Place) -> Vec<PathBuf> {
 }
 
 #[test]
-fn a_program_that_is_gone_changed_or_was_never_kept_is_named_and_the_numbers_stay() {
+fn missing_or_changed_program_is_reported_and_numbers_remain() {
     let place = Place::with("s.toml", SCENARIO);
     for name in ["before", "again"] {
         let saved = place.run(&format!("run -q --no-history --file s.toml --protocol raft-rs --save {name}"));
@@ -54,7 +54,8 @@ fn a_program_that_could_not_be_kept_fails_the_saving() {
     assert!(saved.status.code() == Some(1) && said.contains("are saved but not the program"), "{said}");
 }
 
-/// The exit code and the output of a comparison with a baseline whose files were all changed.
+/// Saves a baseline, applies `change` to each of its files, and returns the exit code and output of a comparison with
+/// it.
 fn against_changed(scenarios: &str, change: impl Fn(&mut serde_json::Value)) -> (Option<i32>, String) {
     let place = Place::new();
     let run = |flag: &str| {
@@ -92,7 +93,7 @@ fn a_row_that_has_lost_its_counts_is_named_although_the_other_rows_are_equal() {
 }
 
 #[test]
-fn a_program_goes_with_the_last_baseline_that_needs_it() {
+fn saved_program_is_removed_with_its_last_baseline() {
     let place = Place::with("s.toml", SCENARIO);
     for name in ["before", "again"] {
         place.run(&format!("run -q --no-history --file s.toml --protocol raft-rs --save {name}"));

@@ -1,5 +1,5 @@
-//! The instrument against the planted properties of `reference`, as far as the answers hold on every machine. `calibrate
-//! accuracy` checks the rest.
+//! Tests the measurements against the configured properties of the protocol `reference`, as far as the results are the
+//! same on every machine. `calibrate accuracy` checks the rest.
 
 use consensus_bench::results::{RunResults, ScenarioResult};
 
@@ -64,7 +64,7 @@ fn a_generous_target_passes_no_rate_above_the_capacity() {
 fn memory_is_what_the_protocol_keeps_and_not_what_the_harness_records() {
     let memory = |arguments: &str| value(&run(&format!("--scenario memory {arguments}")), "own_heap_bytes");
     assert_near(memory("--protocol reference --set kept_bytes=5000"), 50e6, 0.1);
-    // The histograms of the measured phase alone take several times as much.
+    // The harness's histograms of the measured phase alone take several times this limit.
     assert!(memory("--protocol no-op") < 4e6);
 }
 

@@ -1,5 +1,5 @@
-//! Replicas that are another program: the examples of `new --language`, broken programs, and the libraries of
-//! `benches/manifests`. A test whose compiler or library is missing says so and passes.
+//! Tests replicas that are external programs: the examples of `new --language`, broken programs, and the libraries of
+//! `benches/manifests`. If a compiler or library is missing, its test prints a note and passes.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ name = "low_load"
 phase = [{ kind = "steady", duration_s = 0.5, rate_per_s = 100 }]
 "#;
 
-/// Whether a command works here; if not, one line says what to install.
+/// Returns whether a command succeeds on this machine. If it fails, prints the packages to install.
 fn has(words: &[&str], packages: &str) -> bool {
     let works = Command::new(words[0]).args(&words[1..]).output().is_ok_and(|output| output.status.success());
     if !works {
@@ -35,7 +35,7 @@ fn has_python() -> bool {
     has(&["python3", "--version"], "python3")
 }
 
-/// The example of a language, in the place's own folder, with the name `example`.
+/// Returns a temporary folder with the example for `language`, whose protocol is named `example`.
 fn example(language: &str) -> Place {
     let place = Place::with("small.toml", SMALL);
     place.says(&format!("new example --language {language}"));
@@ -129,7 +129,7 @@ fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
     std::fs::create_dir(place.path().join("ci")).unwrap();
     std::fs::write(place.path().join("ci/policy.toml"), policy).unwrap();
     edit(&place, ".gitignore", "/target", "/home");
-    // With cargo's variable, the program would take the baselines of this repository.
+    // With cargo's variable set, the program would use the baselines of this repository.
     let run = |arguments: &str| place.command(arguments).env_remove("CARGO_MANIFEST_DIR").output().unwrap();
     assert!(run(&format!("baseline exact --protocol {MANIFEST}")).status.success());
     ["init --quiet", "add .", "commit --quiet -m base"].into_iter().for_each(git);
@@ -157,7 +157,7 @@ fn the_gate_blocks_a_doubled_message_and_its_hint_names_the_manifest() {
     assert!(!output.status.success() && said.contains("the base ran"), "{said}");
 }
 
-/// The example in Python, with a mistake. `arguments` are those of `broken_replica.py`.
+/// Returns the Python example with a deliberate bug. `arguments` are passed to `broken_replica.py`.
 fn broken(arguments: &str) -> Place {
     let place = example("python");
     std::fs::write(place.path().join("broken.py"), include_str!("broken_replica.py")).unwrap();
@@ -223,7 +223,7 @@ fn a_program_in_c_goes_on_after_a_signal() {
 }
 
 #[test]
-fn slips_in_a_manifest_and_its_path_get_their_remedy() {
+fn manifest_and_path_errors_name_their_remedy() {
     let place = Place::new();
     place.says("new example --language python");
     assert!(place.refuses("list example", 2).contains("a folder with a manifest: write `./example`"));
@@ -286,7 +286,7 @@ fn a_program_that_fails_later_is_a_failure_in_both_clocks_and_no_violation() {
     }
 }
 
-/// The example with a statement after each proposal.
+/// Runs `explore` on the example with `statement` inserted after each proposal. Returns the folder and the output.
 fn failing_by(statement: &str) -> (Place, String) {
     let place = example("python");
     let after = format!("host.proposed(1)\n            PROPOSALS.append(slot)\n            {statement}");
@@ -297,7 +297,7 @@ fn failing_by(statement: &str) -> (Place, String) {
 }
 
 #[test]
-fn shrinking_keeps_to_the_same_crash_and_to_what_fails_in_a_new_process() {
+fn shrunk_schedule_reproduces_the_same_crash_in_a_new_process() {
     if !has_python() {
         return;
     }
@@ -313,11 +313,11 @@ fn shrinking_keeps_to_the_same_crash_and_to_what_fails_in_a_new_process() {
 }
 
 #[test]
-fn the_story_of_a_stale_read_ends_with_it_and_shows_the_value_that_replaced_its_own() {
+fn stale_read_report_marks_the_read_and_the_newer_write() {
     if !has_python() {
         return;
     }
-    // The primary no longer waits for its backups, which answer reads all the same.
+    // The primary no longer waits for its backups, but they still answer reads.
     let place = example("python");
     edit(&place, "protocol.toml", "[\"ordered-links\"]", "[\"ordered-links\", \"reads\"]");
     edit(&place, "main.py", " and self.acceptances[self.delivered] == self.host.replicas - 1", "");
@@ -423,7 +423,7 @@ fn a_receipt_starts_only_a_program_that_the_user_names() {
     assert!(place.says(&format!("reproduce receipt.json --protocol {MANIFEST}")).contains("reproduced: all"));
 }
 
-/// A copy of a folder of `benches/manifests`, so that tests build side by side.
+/// Copies a folder of `benches/manifests`, so that tests can build it in parallel.
 fn library(name: &str) -> Place {
     let (place, folder): (_, PathBuf) = (
         Place::with("small.toml", SMALL),
@@ -474,7 +474,7 @@ fn libraft_acknowledges_two_commands_for_one_slot_unless_its_replies_are_capped(
     let manifest = consensus_bench_run::manifests::read(&place.path().join(MANIFEST)).unwrap();
     manifest.build().unwrap();
     let protocol = manifest.protocol(&[]).unwrap();
-    // Without the command line, which would spend a minute on shrinking the schedule.
+    // Call the library directly, because the command line would spend a minute on shrinking the schedule.
     let outcome = |is_capped: f64| {
         let settings =
             Settings::checked([("cap_replies_flag".into(), is_capped)].into(), &protocol.descriptor())

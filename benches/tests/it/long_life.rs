@@ -1,4 +1,4 @@
-//! Long lives and durable clusters against planted properties, from their rows to the verdicts on them.
+//! Tests long lives and durable clusters against known, configured properties, from their rows to their verdicts.
 
 use serde_json::Value;
 
@@ -36,7 +36,7 @@ fn value(run: &Value, name: &str) -> Option<f64> {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn a_planted_pause_is_found_at_its_place_and_kept_memory_is_the_settled_level() {
+fn long_life_finds_the_configured_pause_and_retained_memory() {
     let place = Place::with("s.toml", SCENARIOS);
     let planted = "--set pause_ms=300 --set kept_bytes=1000 --set kept_commands=20000";
     let found = run(&place, &format!("--scenario life --protocol reference {planted}"));
@@ -56,7 +56,7 @@ fn memory_that_never_settles_is_a_bound_and_meets_no_target() {
 }
 
 #[test]
-fn a_life_that_its_limit_ends_says_so_and_one_with_sockets_runs_in_real_time() {
+fn long_life_reports_its_time_limit_and_runs_over_tcp() {
     let place = Place::with("s.toml", SCENARIOS);
     let said = place.says("run -q --file s.toml --scenario cut_short --protocol raft-rs");
     assert!(said.contains("raft-rs: the time limit ended its life"), "{said}");
@@ -90,7 +90,7 @@ fn flushes_in_sequence_are_counted_exactly() {
 }
 
 #[test]
-fn two_protocols_are_compared_with_sockets_and_a_log_on_request_and_stored_runs_are_not() {
+fn compare_applies_network_and_storage_flags_only_to_protocols() {
     let policy = "[paired]\nblock_ms = 20\nscreen_pairs = 6\nconfirm_pairs = 10\neffect = \"warn\"\n\
         [[rule]]\ntier = \"paired\"\ntolerance = 1.0\n";
     let place = Place::with("policy.toml", policy);
@@ -101,7 +101,7 @@ fn two_protocols_are_compared_with_sockets_and_a_log_on_request_and_stored_runs_
             .as_f64()
             .unwrap()
     };
-    // Without them the floor makes no system call at all.
+    // Without sockets and a log, `no-op` makes no system calls at all.
     assert!(slowest("--network tcp --storage wal") > slowest(""));
     assert!(place.refuses("compare one other --storage wal", 2).contains("`--storage` does not apply"));
 }

@@ -1,6 +1,7 @@
-//! The suite as its users meet it: what protocols do when they are measured, and the command line.
+//! End-to-end tests of the suite: measurements of the protocols, and the command line.
 //!
-//! One program, as each would be linked with all protocols. What has to have a process of its own is beside it.
+//! They form one executable, because each executable has to link all protocols. Tests that need their own process are
+//! outside this folder.
 #![allow(clippy::unwrap_used)]
 
 mod advice;

@@ -1,6 +1,6 @@
-//! Every kind of measurement, in brief, for one protocol of each kind that the harness drives in its own way:
-//! a state machine with a leader, a library with its own runtime, clients who believe only f + 1, and replicas that
-//! all coordinate; and what has a meaning without an order, for gossip.
+//! Runs every kind of measurement briefly, for one protocol of each kind that the harness drives differently: a state
+//! machine with a leader, a library with its own runtime, clients that wait for f + 1 replies, and replicas that all
+//! coordinate. Gossip gets the measurements that need no order of commands.
 
 use std::path::Path;
 
@@ -11,14 +11,14 @@ use consensus_bench::run::Limits;
 use consensus_bench::scenario::{self, Measure, Scenario, StorageConfig};
 use protocol_core::Order;
 
-/// One of each kind. Those left out differ in what replicas do, which their conformance tests are about.
+/// One protocol of each kind. The others differ only in their replicas' behaviour, which conformance tests cover.
 const KINDS: [&str; 6] = ["raft-rs", "openraft", "pbft", "abd", "plumtree", "swim"];
 
 fn built_in(name: &str) -> Scenario {
     scenario::find(&scenario::profile("quick").unwrap(), name).unwrap().clone()
 }
 
-/// The result of each kind of protocol that orders commands; they are safe and complete.
+/// Runs each kind of protocol with a total order, and asserts that the results are safe and complete.
 fn results(scenario: &Scenario) -> Vec<ScenarioResult> {
     results_of(Order::Total, scenario)
 }
@@ -34,7 +34,7 @@ fn results_of(order: Order, scenario: &Scenario) -> Vec<ScenarioResult> {
     checked(results)
 }
 
-/// As [`results`], of all kinds at the same time: for what mostly waits, and asks for no times.
+/// Runs the same protocols as [`results`] concurrently, for scenarios that mostly wait and tests that check no timings.
 fn results_at_once(scenario: &Scenario) -> Vec<ScenarioResult> {
     let names: Vec<String> = consensus_bench_suite::suite()
         .all()
@@ -66,10 +66,11 @@ fn checked(results: Vec<ScenarioResult>) -> Vec<ScenarioResult> {
     results
 }
 
-/// The gate refuses targets for metrics that it doesn't know before anything runs, so it has to know them all.
+/// Asserts that the gate accepts a threshold for every metric of `result`. The gate refuses unknown metrics before
+/// anything runs, so it has to know them all.
 fn assert_a_target_may_name_all_of(result: &ScenarioResult) {
     let rule = |name: &str| format!("[[rule]]\ntier = \"targets\"\nmetric = \"{name}\"\nat_least = 0.0\n");
-    // The points of a curve are named by rates that differ between runs, so no target can name them.
+    // The points of a curve are named after rates that differ between runs, so they cannot have thresholds.
     let rules: String = result.sound_metrics().map(|metric| rule(&metric.name)).collect();
     let path = Path::new("policy.toml");
     let suite = consensus_bench_suite::suite().select(std::slice::from_ref(&result.protocol)).unwrap();
@@ -77,12 +78,12 @@ fn assert_a_target_may_name_all_of(result: &ScenarioResult) {
     Policy::parse(path, &rules).unwrap().check_targets(path, &pairs).unwrap();
 }
 
-/// Whether its commands read and write registers, and any replica coordinates.
+/// Returns whether the protocol is a register protocol, in which any replica coordinates.
 fn is_register(result: &ScenarioResult) -> bool {
     result.safety.registers.is_some()
 }
 
-/// Of one protocol, whose numbers are known.
+/// Runs only raft-rs, whose numbers are known.
 fn results_of_raft_rs(scenario: &Scenario) -> ScenarioResult {
     scenario.check("test").unwrap();
     let suite = consensus_bench_suite::suite().select(&["raft-rs".to_string()]).unwrap();
@@ -110,7 +111,7 @@ fn the_parts_of_a_request_add_up_to_its_time() {
             assert!((mean("replication") + mean("quorum_wait")) / mean("consensus") - 1.0 < 1e-9);
             assert!(parts.iter().all(|part| mean(part) >= 0.0));
             assert!(mean("fsync") <= mean("quorum_wait"));
-            // An abd write is flushed in its second round trip, when its batch was sent long ago.
+            // An abd write is flushed in its second round trip, long after its batch was sent.
             if storage == StorageConfig::Memory || result.protocol != "abd" {
                 assert_eq!(mean("fsync") > 0.0, storage == StorageConfig::Wal, "{}", result.protocol);
             }
@@ -122,11 +123,11 @@ fn the_parts_of_a_request_add_up_to_its_time() {
 }
 
 #[test]
-fn a_link_of_five_milliseconds_is_waited_for_and_not_submitted() {
+fn link_delay_counts_as_consensus_time() {
     let mut scenario = built_in("latency").brief();
     scenario.network.delay_ms = 5.0;
     for result in results(&scenario) {
-        // There and back, by causality, and none of it while the command was being taken up.
+        // Consensus needs at least one round trip, and none of that time belongs to the submission.
         assert!(value(&result, "consensus_ns_mean") >= 10e6, "{}", result.protocol);
     }
 }
@@ -157,8 +158,8 @@ fn resources_are_counted_per_commit_and_sampled_per_second() {
         {
             assert!(value(&result, metric) > 0.0, "{metric}");
         }
-        // A commit is in the logs of at least two of three replicas, payload and all; of registers, if it is
-        // a write, as half of them are, about.
+        // A commit and its payload are in the logs of at least two of three replicas. Registers log only writes, which
+        // are about half of the commands.
         let logged = if is_register(&result) { 0.8 } else { 2.0 };
         assert!(value(&result, "log_bytes_per_commit") > logged * scenario.payload_bytes as f64);
         if cfg!(target_os = "linux") {
@@ -198,7 +199,7 @@ fn phases_end_in_a_recovery() {
     }
 }
 
-/// All faults of the plan, once each and for as long as an election may take.
+/// Injects each fault of the plan once, for as long as an election may take.
 #[test]
 fn every_fault_is_survived_without_losing_anything() {
     let mut scenario = built_in("fault_tolerance");
@@ -221,9 +222,9 @@ fn every_fault_is_survived_without_losing_anything() {
             if !fault.tolerated {
                 assert_eq!(cycle.acknowledged_during, 0, "{name}");
             }
-            // Where no one leads, no one is elected, and the others go on.
+            // Registers have no leader, so there is no election and the other replicas continue.
             if fault.fault == "crash_leader" && !is_register(&result) {
-                // No one else can be elected before the shortest silence is over.
+                // No other replica can be elected before the minimum election timeout expires.
                 let shortest = result.timing.election_min_ms * 1e6;
                 assert!(cycle.unavailability_ns as f64 > shortest / 2.0, "{name}: {cycle:?}");
                 assert!(cycle.views > 0, "{name}");
@@ -252,10 +253,11 @@ fn every_fault_is_survived_in_virtual_time_too() {
                 assert_eq!(cycle.acknowledged_during > 0, fault.tolerated, "{name}: {cycle:?}");
             }
         }
-        // No one else can be elected before the shortest silence is over, less what passed of it.
+        // No other replica can be elected before the minimum election timeout expires, of which up to one heartbeat
+        // interval has passed before the crash.
         let shortest = (result.timing.election_min_ms - result.timing.heartbeat_ms) * 1e6;
         assert!(value(&result, "crash_leader_unavailability_ns_min") > shortest);
-        // Without costs, two rounds and the clients' ways are all that a healthy follower's crash leaves.
+        // Without CPU costs, the latency during a follower's crash is only two rounds plus the clients' delays.
         assert_eq!(value(&result, "crash_follower_response_ns_p99_during"), 1e6);
     }
 }
@@ -273,7 +275,7 @@ fn a_hundred_and_one_sites_are_simulated_and_growth_is_fitted() {
     let Measure::Exact(plan) = &mut scenario.measure else { panic!() };
     plan.topologies = vec![file.display().to_string()];
     (plan.replicas, plan.clients) = (vec![3, 31, SITES], vec![64]);
-    // The first clients were refused until someone led, and come back one by one.
+    // The first clients are refused until there is a leader, and then retry one by one.
     (plan.warm_up_commits, plan.commits) = (256, 128);
     for result in [results_of_raft_rs(&scenario)] {
         let found = result.exact.unwrap();
@@ -288,7 +290,7 @@ fn a_hundred_and_one_sites_are_simulated_and_growth_is_fitted() {
     }
 }
 
-/// At a rate that any of them carries; what a replica missed counts as failed.
+/// Uses a rate that every gossip protocol sustains. An update that a replica missed counts as failed.
 #[test]
 fn updates_without_an_order_are_measured_too() {
     let mut scenario = built_in("low_load").brief();

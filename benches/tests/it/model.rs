@@ -1,5 +1,5 @@
-//! How wrong the performance model is on settings that it was not fitted to, in virtual time with fixed costs, where
-//! the same numbers come out on every machine. `ci/study model` shows the whole study.
+//! Tests the error of the performance model on settings that it was not fitted to. The tests run in virtual time with
+//! fixed costs, so they give the same numbers on every machine. `ci/study model` shows the whole study.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -15,10 +15,10 @@ use consensus_bench::results::{Outcome, ScenarioResult};
 use consensus_bench::run::{Limits, RunError};
 use consensus_bench::scenario::{CostsConfig, ExactPlan, Measure, NetworkConfig, Scenario, StorageConfig};
 
-/// Links of one rack: so short that work decides, as it does where all replicas are in one process. Over longer
-/// ones a load would have to last longer to come to an equilibrium.
+/// The topology of one rack. Its links are so short that CPU costs dominate, as when all replicas are in one process.
+/// With longer links, a load would need more time to reach a steady state.
 const RACK: &str = "name = \"rack\"\nregions = [\"rack\"]\none_way_ms = [[0.02]]\n";
-/// A few times what `calibrate` finds on machines of today.
+/// CPU costs that are a few times those that `calibrate` measures on current machines.
 const COSTS: WorkCosts = WorkCosts {
     wake_up_ns: 4_000.0,
     message_ns: 800.0,
@@ -30,10 +30,10 @@ const COSTS: WorkCosts = WorkCosts {
     mac_ns: 500.0,
     fsync_ns: 0.0,
 };
-/// How large the median error on held-out settings may be.
+/// The largest allowed median error on held-out settings.
 const AIM_THROUGHPUT: f64 = 0.15;
 const AIM_P99: f64 = 0.25;
-/// Offered rates, as shares of what 256 clients get on the second smallest cluster.
+/// The offered rates, as shares of the throughput of 256 clients on the second smallest cluster.
 const SHARES: [f64; 8] = [0.03, 0.1, 0.2, 0.35, 0.5, 0.65, 0.8, 1.5];
 
 fn measure(protocol: &str, plan: ExactPlan) -> ScenarioResult {
@@ -70,7 +70,7 @@ fn plan(
     }
 }
 
-/// `requests` of each open loop, and half as many commits of each closed one.
+/// Measures a protocol and fits its model. Each open loop sends `requests`, and each closed loop half as many.
 fn study(protocol: &str, sizes: &[usize], requests: u64) -> PlaceModel {
     let folder = tempfile::tempdir().unwrap();
     let place = folder.path().join("rack.toml");
@@ -86,7 +86,7 @@ fn study(protocol: &str, sizes: &[usize], requests: u64) -> PlaceModel {
     PlaceModel::fit(protocol, measured.into_iter().next().unwrap())
 }
 
-/// Median and worst error of a quantity over all that was held out, extrapolations among them.
+/// Returns the median and the worst error of a quantity over all held-out settings, including extrapolations.
 fn errors<'a>(held_out: impl Iterator<Item = &'a HeldOut>, quantity: Quantity) -> (f64, f64) {
     let of_quantity = held_out.filter(|held| held.quantity == quantity);
     let mut sizes: Vec<f64> = of_quantity.map(|held| held.error().abs()).collect();
@@ -94,8 +94,8 @@ fn errors<'a>(held_out: impl Iterator<Item = &'a HeldOut>, quantity: Quantity) -
     (sizes[sizes.len() / 2], sizes[sizes.len() - 1])
 }
 
-/// Fails when the model's median errors are larger than they may be: of throughput, which only closed loops and
-/// saturated open ones tell anything of, and of the 99th percentile in open loops.
+/// Asserts that the model's median errors are within their limits, for throughput and for the 99th percentile. Only
+/// closed loops and saturated open loops give information about throughput.
 fn judge(protocol: &str, sizes: &[usize], requests: u64) {
     let place = study(protocol, sizes, requests);
     println!("{}", place_text(protocol, &place));
@@ -108,7 +108,7 @@ fn judge(protocol: &str, sizes: &[usize], requests: u64) {
     );
     assert!(throughput.0 <= AIM_THROUGHPUT, "{protocol}: throughput {throughput:?}");
     assert!(of_open.0 <= AIM_P99 && all.0 <= AIM_P99, "{protocol}: p99 {all:?}, of open loops {of_open:?}");
-    // What was left out was predicted by a law that did not know it: it can't all be right.
+    // Held-out settings are predicted by a fit that did not include them, so some error must remain.
     assert!(throughput.1 > 0.0 && open().any(|held| held.standing == Standing::NewSize), "{protocol}");
 }
 
@@ -151,7 +151,7 @@ fn the_simulator_predicts_settings_that_no_formula_covers() {
     assert!(error.abs() < 0.1, "{predicted:?} for {after}");
 }
 
-/// A place in virtual time, where work costs [`COSTS`] on one core or nothing.
+/// Returns surroundings in virtual time, where work either costs [`COSTS`] on one core or is free.
 fn surroundings(topology: &str, costs: CostsConfig, settings: &[(&str, f64)]) -> Surroundings {
     Surroundings {
         topology: Some(topology.into()),
@@ -164,7 +164,7 @@ fn surroundings(topology: &str, costs: CostsConfig, settings: &[(&str, f64)]) ->
     }
 }
 
-/// What raft-rs does there by the simulator alone, without cells to correct it by, and what a commit costs.
+/// Predicts raft-rs with the simulator alone, uncorrected by measured cells. Also returns the cost of a commit.
 fn simulated(place: &Surroundings, setting: Setting) -> Result<(Prediction, Option<f64>), RunError> {
     let suite = consensus_bench_suite::suite();
     let simulator = Simulator::new(suite.get("raft-rs").unwrap(), place, None, &BTreeMap::new())?;
@@ -174,7 +174,7 @@ fn simulated(place: &Surroundings, setting: Setting) -> Result<(Prediction, Opti
 }
 
 #[test]
-fn a_load_that_is_too_short_to_tell_is_made_longer_and_not_called_saturated() {
+fn too_short_a_load_is_extended_and_not_called_saturated() {
     let place = surroundings("wan5", CostsConfig::default(), &[]);
     let setting = Setting { replicas: 5, load: Load::Rate(5_000.0) };
     let (predicted, cost) = simulated(&place, setting).unwrap();
@@ -185,7 +185,7 @@ fn a_load_that_is_too_short_to_tell_is_made_longer_and_not_called_saturated() {
 }
 
 #[test]
-fn ten_times_what_a_cluster_does_saturates_it_and_a_busy_core_says_what_a_commit_costs() {
+fn tenfold_load_saturates_and_commit_cost_matches_throughput() {
     let place = surroundings("lan", CostsConfig::Table(COSTS), &[]);
     let at = |load| simulated(&place, Setting { replicas: 3, load }).unwrap();
     let (busy, cost) = at(Load::Clients(1_024));

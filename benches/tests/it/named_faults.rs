@@ -1,10 +1,10 @@
-//! Faults that name a replica or a link, on both clocks.
+//! Tests faults that name a replica or a link, in real and in virtual time.
 
 use serde_json::{Value, json};
 
 use crate::place::Place;
 
-/// The record of the one cycle of a timeline.
+/// Runs one cycle of a timeline, and returns its record.
 fn record(clock: &str, replicas: usize, events: &str) -> Value {
     let measure = format!("kind = {clock} = 1, rate_per_s = 100, for_s = 0.4, event = [{events}]");
     records(replicas, &measure)[0].clone()
@@ -45,7 +45,7 @@ fn cut_links_stop_a_cluster_only_where_no_path_joins_a_quorum() {
 }
 
 #[test]
-fn numbers_count_the_members_whichever_replica_is_kept_to_join() {
+fn replica_numbers_in_faults_skip_the_spare_replica() {
     let events = "{ kind = 'crash', replica = 2 }, { kind = 'add_member', at_s = 1 }";
     let measure = format!("kind = {VIRTUAL} = 4, rate_per_s = 100, for_s = 0.4, event = [{events}]");
     for cycle in records(3, &measure).as_array().unwrap() {

@@ -1,4 +1,5 @@
-//! Outages against what is known about them: how cycles start, how long a cluster is silent, and which time-out decides that.
+//! Tests the measurement of outages: how cycles start, how long a cluster is unavailable, and which timeout determines
+//! that.
 
 use std::sync::{Arc, Mutex};
 

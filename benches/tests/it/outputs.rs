@@ -1,4 +1,4 @@
-//! `--output` on the command line: what a program reads there is the file and nothing else.
+//! Tests `--output`: standard output must contain the file and nothing else.
 
 use crate::place::Place;
 
@@ -37,7 +37,7 @@ fn two_files_do_not_fit_one_output() {
 }
 
 #[test]
-fn a_history_that_breaks_a_promise_has_its_own_exit_code() {
+fn history_with_a_violation_has_its_own_exit_code() {
     let place = Place::with("stale.edn", include_bytes!("../../../harness/tests/it/imports/stale.edn"));
     let output = place.run("import stale.edn");
     assert_eq!(output.status.code(), Some(6));

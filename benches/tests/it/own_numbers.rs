@@ -1,5 +1,5 @@
-//! `--baseline`, `tune` and `profile` load one cluster. A scenario that is about something else is refused, and so are replicas
-//! that a profile can't see.
+//! Tests that `--baseline`, `tune` and `profile` refuse scenarios that are more than one load on one cluster, and that
+//! `profile` refuses replicas in other processes.
 
 use crate::place::{Place, text};
 
@@ -33,7 +33,7 @@ fn replicas_in_other_processes_are_tuned_there_and_not_profiled() {
     let place = Place::with("s.toml", ELSEWHERE);
     assert!(place.refuses("profile high_load raft-rs@processes", 2).contains("profile `raft-rs`, which"));
     assert!(place.refuses("profile far raft-rs --file s.toml", 2).contains("remove `place`"));
-    // An error of a trial names what would have run.
+    // A trial's error message names the row that would have run.
     let error = place.refuses("tune raft-rs --file s.toml --scenario far --goal min-cost --clients 0", 2);
     assert!(error.contains("far/raft-rs@processes"), "{error}");
 }

@@ -1,4 +1,4 @@
-//! A folder of its own for the command line: whatever it keeps is gone after the test.
+//! A temporary folder in which tests run the command line. Everything in it is deleted after the test.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -8,7 +8,7 @@ use serde_json::Value;
 pub struct Place(tempfile::TempDir);
 
 impl Place {
-    /// Cargo knows the command there, as in a package with benchmarks.
+    /// Creates a folder with the cargo alias for the command, as a package with benchmarks has it.
     pub fn new() -> Self {
         let place = Place(tempfile::tempdir().unwrap());
         std::fs::create_dir(place.path().join(".cargo")).unwrap();
@@ -17,7 +17,7 @@ impl Place {
         place
     }
 
-    /// With a file in it.
+    /// Creates a folder that also contains `file`.
     pub fn with(file: &str, content: impl AsRef<[u8]>) -> Self {
         let place = Place::new();
         std::fs::write(place.path().join(file), content).unwrap();
@@ -28,7 +28,7 @@ impl Place {
         self.0.path()
     }
 
-    /// Where runs, baselines and the history are kept.
+    /// Returns the folder for runs, baselines and the history.
     pub fn home(&self) -> PathBuf {
         self.path().join("home")
     }
@@ -71,7 +71,7 @@ impl Place {
         child.wait_with_output().unwrap()
     }
 
-    /// What a command prints that must work.
+    /// Runs a command, asserts that it succeeds, and returns its standard output.
     pub fn says(&self, arguments: &str) -> String {
         let output = self.run(arguments);
         assert_eq!(output.status.code(), Some(0), "{arguments}: {}", text(&output.stderr));
@@ -82,7 +82,7 @@ impl Place {
         serde_json::from_str(&self.says(arguments)).unwrap()
     }
 
-    /// The one line of a command that must not work.
+    /// Runs a command, asserts that it fails with `code` and one line of error, and returns that line.
     pub fn refuses(&self, arguments: &str, code: i32) -> String {
         let output = self.run(arguments);
         let error = text(&output.stderr);

@@ -1,4 +1,4 @@
-//! Plans from the file to the results: timelines, what is refused before the start, and what goes wrong where features meet.
+//! Tests plans from the file to the results: timelines, refusals before the start, and interactions between features.
 
 use consensus_bench::results::{Outcome, RunResults, ScenarioResult};
 
@@ -61,7 +61,7 @@ fn faults_of_a_timeline_overlap_and_each_ends_by_itself() {
     let cuts = "{ kind = 'cut', target = 'follower', for_s = 3 }, { kind = 'cut', target = 'follower', at_s = 1, for_s = 1 }";
     let both = &rows(&Place::with("s.toml", timeline(cuts)), "--protocol raft-rs")[0];
     assert!(!both.faults[0].tolerated && value(both, "timeline_unavailability_ns_min") >= 1e9);
-    // The end of the short cut leaves the long one in force, and the crash takes the majority away again.
+    // The long cut outlasts the short fault, so the crash removes the majority.
     let short = "{ kind = 'cut', target = 'follower', for_s = 4 }, { kind = 'slow', target = 'follower', for_s = 0.1 }, \
                  { kind = 'crash', target = 'follower', at_s = 1, for_s = 2 }";
     let still_cut = &rows(&Place::with("s.toml", timeline(short)), "--protocol raft-rs")[0];
@@ -84,7 +84,7 @@ fn a_fault_of_the_leader_waits_for_the_next_leader() {
 
 #[test]
 fn a_clock_that_jumps_ends_a_wait_early() {
-    // The backups of PBFT wait for the primary by one timer, which runs out at once.
+    // PBFT's backups wait for the primary with a single timer, which a clock jump expires at once.
     let outage = |events: &str| {
         let events = format!("{{ kind = 'pause', target = 'leader', for_s = 2 }}{events}");
         value(
@@ -132,7 +132,7 @@ fn baselines_and_receipts_keep_the_events() {
 }
 
 #[test]
-fn a_settings_file_holds_at_a_place_and_in_a_way_of_reading() {
+fn settings_file_applies_with_a_place_or_a_read_mode() {
     let place = Place::with(
         "s.toml",
         "[[scenario]]\nname = 's'\nphase = [{ kind = 'steady', duration_s = 0.3, rate_per_s = 100 }]",
@@ -194,7 +194,7 @@ fn reads_share_the_costs_of_a_closed_loop() {
         ),
     );
     let rows = rows(&place, "--protocol raft-rs");
-    // A write takes 8 messages, a read by a quorum 4, and one by the lease none.
+    // A write takes 8 messages, a quorum read 4, and a lease read none.
     for (row, expected) in rows.iter().zip([4.4, 0.8, 8.1]) {
         let messages = value(row, "_messages_per_commit");
         assert!((messages / expected - 1.0).abs() < 0.2, "{}: {messages}", row.protocol);
@@ -203,7 +203,7 @@ fn reads_share_the_costs_of_a_closed_loop() {
 }
 
 #[test]
-fn what_would_run_nothing_is_refused_before_the_start() {
+fn plans_that_cannot_run_are_refused_before_the_start() {
     let place = Place::with("s.toml", "scenario = []");
     for (arguments, why) in [
         (
@@ -251,7 +251,7 @@ fn a_program_that_runs_a_refused_pair_gets_no_completed_result() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn time_and_memory_are_held_against_the_limits_of_the_process() {
+fn time_and_memory_estimates_are_checked_against_limits() {
     let place = Place::with("s.toml", timeline("{ kind = 'join', state_mb = 300 }"));
     let limited = std::process::Command::new("sh")
         .args([

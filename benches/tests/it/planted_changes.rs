@@ -1,4 +1,5 @@
-//! Slips of leases, members and snapshots, planted around a replica of raft-rs: random schedules have to find each.
+//! Tests that random schedules find deliberate bugs in leases, membership changes and snapshots. A wrapper adds the
+//! bugs to a raft-rs replica.
 
 use std::sync::Arc;
 
@@ -13,24 +14,24 @@ use protocol_core::{
 use protocol_raft_rs::{Elections, RaftMessage, RaftReplica, RaftRs, RaftSetup, Record};
 use raft::eraftpb::MessageType;
 
-/// Two heartbeats, where no other replica is elected before five.
+/// A lease of two heartbeats. No other replica can be elected in fewer than five.
 const LEASE_TICKS: u32 = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Slip {
-    /// Nothing but the fixed election time-outs of all planted replicas.
+    /// No bug. The replica only has the fixed election timeouts that all variants share.
     None,
-    /// A leader answers reads alone while a lease lasts that it counts in ticks, which stand still with it.
+    /// A leader answers reads alone during a lease that it counts in ticks, which stop while it is paused.
     LeaseOutlivesPause,
-    /// What a member that was added acknowledges counts for another one too.
+    /// The acknowledgements of an added member also count for another member.
     MemberCountedTwice,
     /// A snapshot claims one entry more than it has.
     SnapshotForgetsLastCommand,
-    /// A leader that was asked to leave goes on answering reads.
+    /// A leader that was asked to leave keeps answering reads.
     RemovedLeaderAnswers,
     /// A leader that has left applies a command that no other replica has.
     RemovedLeaderDiverges,
-    /// A leader ignores every change of members, and applies such a command instead.
+    /// A leader ignores every membership change, and instead applies a command that no other replica has.
     DivergesInsteadOfChanging,
 }
 
@@ -60,7 +61,7 @@ struct Planted {
     id: ReplicaId,
     application: Application,
     raft: RaftReplica,
-    /// Ticks that are left.
+    /// The remaining ticks of the lease.
     lease: u32,
     was_removed: bool,
     added: Members,
@@ -74,7 +75,7 @@ impl Replica for Planted {
         match &mut input {
             Input::Timer(_) => self.lease = self.lease.saturating_sub(1),
             Input::Message { from, message: RaftMessage(message) } => match (self.slip, message.msg_type) {
-                // A follower has confirmed it for a read.
+                // A follower has confirmed the leader for a read.
                 (Slip::LeaseOutlivesPause, MessageType::MsgHeartbeatResponse)
                     if !message.context.is_empty() =>
                 {
@@ -151,11 +152,11 @@ fn logs_of_removed_members_and_of_procedures_that_hang_are_checked() {
 }
 
 #[test]
-fn each_slip_is_found_by_a_schedule_that_the_adapter_survives() {
+fn each_bug_is_found_by_a_schedule_that_raft_rs_passes() {
     use consensus_bench::explore::Action::Pause;
     for (slip, promise) in [
         (Slip::LeaseOutlivesPause, Promise::Linearizability),
-        // The library panics when it is told to commit what it does not have.
+        // The library panics when it is told to commit entries that it does not have.
         (Slip::MemberCountedTwice, Promise::Health),
         (Slip::SnapshotForgetsLastCommand, Promise::Agreement),
         (Slip::RemovedLeaderAnswers, Promise::Linearizability),
@@ -176,7 +177,7 @@ fn each_slip_is_found_by_a_schedule_that_the_adapter_survives() {
     }
 }
 
-/// Its leader is gone while a follower's slow disk still saves a snapshot.
+/// In this schedule the leader is gone while a follower's slow disk is still saving a snapshot.
 #[test]
 fn raft_rs_does_not_stand_for_election_before_its_snapshot_is_saved() {
     let schedule = Schedule::of(&Slip::None, &Settings::default(), &Plan::default(), 2_563);

@@ -1,4 +1,4 @@
-//! Replicas with a process each: the same scenarios, checks and faults as on one thread.
+//! Tests replicas in separate processes, with the same scenarios, checks and faults as on one thread.
 
 use std::process::{Command, Output, Stdio};
 
@@ -6,7 +6,7 @@ use consensus_bench::results::{Outcome, RunResults, ScenarioResult};
 
 use crate::place::{Place, text};
 
-/// A busy machine may hold requests up for long, and must neither fail them nor cause an election.
+/// A load with long timeouts, so that delays on a busy machine neither fail requests nor cause an election.
 const LOAD: &str = r#"
 [[scenario]]
 name = "load"
@@ -59,7 +59,7 @@ fn results(scenario: &str, arguments: &str) -> Vec<ScenarioResult> {
 
 #[test]
 fn protocols_of_every_kind_commit_across_processes() {
-    // One of each kind that clients ask in their own way.
+    // One protocol for each way in which clients send requests.
     let results = results(LOAD, "--place processes --protocol raft-rs,openraft,pbft,plumtree,abd");
     assert_eq!(results.len(), 5);
     for result in &results {
@@ -70,7 +70,7 @@ fn protocols_of_every_kind_commit_across_processes() {
     }
 }
 
-/// Sent by several generators, on this machine.
+/// A load that several generators on this machine share.
 const SHARED: &str = r#"
 place = "processes"
 generators = 3
@@ -96,7 +96,7 @@ fn several_generators_send_one_load() {
         (result.protocol.as_str(), result.metric("generators").unwrap().value),
         ("raft-rs@processes", 3.0)
     );
-    // Every request of the part of the schedule that was reached is sent once. All go by the same rate of the ramp.
+    // Every request of the reached part of the schedule is sent once, and all generators use the same ramp rate.
     for phase in &result.phases {
         let due: f64 =
             phase.intervals.iter().map(|one| one.offered_per_s * one.duration_s * one.reached).sum();
@@ -104,14 +104,14 @@ fn several_generators_send_one_load() {
         assert!((0.95..1.05).contains(&(sent as f64 / due)), "{sent} of {due} in {:?}", phase.phase);
     }
     assert!(result.safety.acknowledged >= 300, "{:?}", result.safety);
-    // What each saw is there too.
+    // The results also have each generator's own latencies.
     for generator in ["this-machine", "this-machine-2", "this-machine-3"] {
         assert!(result.metric(&format!("response_ns_p99@{generator}")).is_some(), "{generator}");
         assert!(result.phases[1].histograms.contains_key(&format!("response@{generator}")), "{generator}");
     }
 }
 
-/// Programs of this folder's run that still do something, by the variable that they all inherit.
+/// Counts the live processes of this folder's run, identified by an environment variable that they all inherit.
 #[cfg(target_os = "linux")]
 fn programs_of(place: &Place) -> usize {
     let home = format!("CONSENSUS_BENCH_HOME={}", place.home().display());
@@ -157,7 +157,7 @@ fn killed_stopped_and_cut_off_leaders_are_replaced_without_a_loss() {
     }
 }
 
-/// A ramp is where generators wait for each other.
+/// A load with a ramp, during which generators wait for each other.
 const RAMP: &str = r#"
 place = "processes"
 generators = 2
@@ -176,7 +176,7 @@ fn an_interrupt_keeps_what_several_generators_measured() {
     let arguments = "run --no-history --quiet --format json --file scenario.toml --protocol raft-rs";
     let child = place.command(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     std::thread::sleep(std::time::Duration::from_secs(6));
-    // Ctrl-C would do the same, but for what a script started in the background.
+    // SIGINT would work too, except in a process that a script started in the background.
     let interrupted =
         Command::new("sh").args(["-c", &format!("kill -TERM {}", child.id())]).status().unwrap();
     assert!(interrupted.success());
@@ -185,7 +185,7 @@ fn an_interrupt_keeps_what_several_generators_measured() {
     assert_eq!(results.results[0].outcome, Outcome::Interrupted, "{}", text(&output.stderr));
 }
 
-/// Answers as kubectl 1.30 does, and runs on this machine what was meant for a pod.
+/// A stub that answers like kubectl 1.30, and runs a pod's command on this machine.
 const KUBECTL: &str = r#"#!/bin/sh
 case "$1 $3" in
 "get replica-9") echo 'Error from server (NotFound): pods "replica-9" not found' >&2; exit 1 ;;
@@ -227,7 +227,7 @@ fn pods_are_reached_by_kubectl() {
 }
 
 #[test]
-fn what_has_no_processes_says_so() {
+fn invalid_places_hosts_and_generators_are_refused() {
     let place = Place::new();
     let error = place.refuses("run --protocol raft-rs@moon", 2);
     assert!(error.contains("no protocol `raft-rs@moon`"), "{error}");

@@ -1,4 +1,4 @@
-//! Profiles as a user makes, finds and compares them; and one line for whatever is wrong.
+//! End-to-end tests of `profile`: creating, finding and comparing profiles, and one-line errors.
 
 use crate::place::{Place, text};
 
@@ -83,7 +83,7 @@ fn a_profile_is_made_found_and_compared() {
     assert!((parts - 1.0).abs() < 1e-9);
     assert!(plain["runtime"]["busy"].as_f64().unwrap() > 0.0);
 
-    // Under an open loop, and of a protocol whose work is known: it signs.
+    // Profile an open loop, with a protocol that is known to spend its time on signatures.
     let reported =
         place.says("profile high_load pbft-signed --set client_signatures_flag=0 --rate 500 --time 1500ms");
     assert!(

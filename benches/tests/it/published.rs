@@ -1,4 +1,4 @@
-//! The shapes of published results, from the files of `benches/published` with fewer seeds.
+//! Tests that the files of `benches/published`, with fewer seeds, reproduce the trends of the published results.
 
 use consensus_bench::results::ScenarioResult;
 
@@ -11,7 +11,7 @@ const PLAIN: &str = "--set pre_vote_flag=0 --set check_quorum_flag=0";
 fn only_omni_paxos_survives_all_three_cases_of_partial_connectivity() {
     let shorter = include_str!("../../published/omni-paxos.toml").replace("for_s = 20", "for_s = 6");
     let place = Place::with("s.toml", shorter.replace("seeds = 10", "seeds = 3"));
-    // Quorum loss, constrained election, chained.
+    // The three cases are quorum loss, constrained election and chained, in this order.
     let outcomes = |arguments: &str| {
         let outcome = |row: &ScenarioResult| match value(row, "timeline_unavailability_ns") / 1e9 {
             ..0.1 => "goes on",

@@ -1,5 +1,5 @@
-//! What links take from a command, by prediction and in the simulator, and the ranking of quorums as a user
-//! meets it.
+//! Tests the predicted network latency of commands against the simulator, and the ranking of quorums on the command
+//! line.
 
 use std::process::Output;
 
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 use crate::place::Place;
 
-/// A choice that sets nothing: the protocol's own quorums.
+/// Returns a choice without settings, which uses the protocol's default quorums.
 fn as_it_is(protocol: &dyn Protocol, replicas: usize) -> (Choice, Pattern) {
     let settings = Settings::default();
     let pattern = Pattern::of(&protocol.descriptor(), &settings, replicas).unwrap().unwrap();
@@ -32,7 +32,7 @@ fn as_it_is(protocol: &dyn Protocol, replicas: usize) -> (Choice, Pattern) {
 }
 
 #[test]
-fn links_take_what_is_predicted_from_every_family() {
+fn predicted_latency_matches_the_simulator_for_every_family() {
     for (name, sizes, topologies) in [
         ("raft-rs", [3, 5], ["wan3", "wan5"]),
         ("omnipaxos", [3, 5], ["lan", "wan5"]),
@@ -63,7 +63,7 @@ fn links_take_what_is_predicted_from_every_family() {
                 "{name} on {replicas} of {topology}, led by {:?}: writes {writes:+.4}, reads {reads:+.4?}",
                 found.leader
             );
-            // A read meets a write on its way now and then, and stores what it read.
+            // Reads get a larger tolerance, because a read sometimes overlaps a write and must then write back.
             assert!(writes.abs() < 0.02, "{name} on {topology}: {writes}");
             assert!(reads.is_none_or(|error| error.abs() < 0.1), "{name} on {topology}: {reads:?}");
         }
@@ -140,7 +140,7 @@ fn quorums_are_ranked_priced_and_verified_on_the_command_line() {
 }
 
 #[test]
-fn wrong_wishes_are_refused_in_one_line() {
+fn invalid_arguments_are_refused_in_one_line() {
     for (arguments, code, expected) in [
         ("quorums raft-rs --topology wan5", 2, "its quorums can't be set"),
         ("quorums zab --topology wan5", 2, "no protocol `zab`"),

@@ -1,5 +1,5 @@
-//! Quorums are as large as descriptors say: with this many replicas left a protocol goes on, and with one
-//! less it stops. In virtual time, for every protocol that has quorums.
+//! Tests that descriptors give the true quorum sizes: a protocol makes progress with that many replicas, and stops with
+//! one fewer. The tests run in virtual time, for every protocol that has quorums.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -10,10 +10,10 @@ use protocol_core::{
     SimulationSpec, Time,
 };
 
-/// Longer than any protocol here takes for a new leader, ones that are down as well in between.
+/// A timeout longer than any protocol here needs to find a new leader, even if it first tries crashed replicas.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What a command has to do; in an election the leader is the first to crash.
+/// The step that a command needs. For `Election`, the leader crashes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Step {
     Commit,
@@ -43,7 +43,7 @@ impl Trial<'_> {
         (self.protocol.descriptor().quorums)(self.replicas, &self.settings).unwrap()
     }
 
-    /// Whether the step is still done with this many replicas left, after it was done by all.
+    /// Returns whether the step, after succeeding with all replicas, still succeeds with only `live` of them.
     fn is_done_by(&self, live: usize, step: Step) -> bool {
         let descriptor = self.protocol.descriptor();
         let mut ids =
@@ -66,7 +66,7 @@ impl Trial<'_> {
     fn check(&self) {
         let Descriptor { name, order, .. } = self.protocol.descriptor();
         let (quorums, n) = (self.quorums(), self.replicas);
-        // A step and the quorums that it needs, as far as a protocol knows them.
+        // Each step with the quorums that it needs. A protocol may declare only some of them.
         let steps: &[(Step, &[&str])] = match order {
             Order::Total => {
                 &[(Step::Commit, &["commit"]), (Step::Election, &["commit", "election", "view_change"])]

@@ -1,4 +1,4 @@
-//! A receipt is written in one folder, and run again in another one that has nothing else.
+//! Tests that a receipt written in one folder can be reproduced in an otherwise empty folder.
 
 use consensus_bench::receipt::{Bounded, Receipt};
 
@@ -20,7 +20,7 @@ fn of_a_stranger(receipt: &mut Receipt, command: &str) {
     receipt.manifest.command = vec![command.into()];
 }
 
-/// Calls the counts of the first row times of its machine, and makes them a hundred times better.
+/// Relabels the first row's counts as machine-dependent timings, and makes them a hundred times better.
 fn with_counts_moved(receipt: &mut Receipt) {
     let row = &mut receipt.rows[0];
     for (name, count) in std::mem::take(&mut row.equal) {

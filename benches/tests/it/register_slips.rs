@@ -1,6 +1,6 @@
-//! Seeded schedules of faults for ABD: the shipped protocol survives them, and slips that are planted in it are
-//! found. The shipped adapters can't be made to slip: these build replicas by rules that they refuse, or
-//! take records away before a restart.
+//! Tests ABD under seeded fault schedules: the real protocol passes them, and deliberate bugs are found. The real
+//! adapters cannot be configured to have these bugs, so the tests build replicas with rules that the adapters refuse,
+//! or remove records before a restart.
 
 use consensus_bench::explore::{Plan, Promise, Schedule, Sweep, run, shrink, sweep};
 use protocol_core::{
@@ -8,26 +8,26 @@ use protocol_core::{
 };
 use protocol_register::{Abd, Record, RegisterReplica, RegisterSetup, Rules};
 
-/// A slip.
+/// A deliberate bug.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Planted {
-    /// None: the protocol as it is shipped.
+    /// No bug.
     None,
-    /// Reads answer without writing back. Shows when a read meets a write that only some replicas have,
-    /// and a later read others.
+    /// Reads answer without writing back. This shows when one read sees a write that only some replicas have, and a
+    /// later read asks other replicas.
     NoWriteBack,
-    /// Quorums of reads and writes need not meet: r + w = n.
+    /// Read and write quorums need not intersect: r + w = n.
     QuorumsMiss,
     /// A write is answered as soon as its coordinator has stored it: w = 1.
     WritesOne,
     /// A restart forgets every value.
     ForgetValues,
-    /// A restart forgets which life it is, and hands out tags again.
+    /// A restart forgets the incarnation number, and so reuses tags.
     ForgetIncarnation,
 }
 
-/// The first seed that finds each slip. Runs are repeatable, so this holds until schedules are drawn
-/// differently; `how_often_each_slip_shows` then finds the new ones.
+/// The first seed that finds each bug. Runs are deterministic, so these are valid until schedules are drawn
+/// differently. `how_often_each_slip_shows` then finds the new seeds.
 const FIRST_FOUND: [(Planted, u64); 5] = [
     (Planted::NoWriteBack, 31),
     (Planted::QuorumsMiss, 6),
@@ -77,7 +77,7 @@ impl Protocol for Quarry {
 }
 
 #[test]
-fn the_shipped_protocol_keeps_its_promises() {
+fn correct_abd_has_no_violations() {
     for (replicas, seeds) in [(1, 5), (2, 10), (3, 60), (5, 30)] {
         let options = Sweep { plan: Plan { replicas, ..Plan::default() }, seeds, shrink_budget: 0 };
         let report = sweep(&Abd, &Settings::default(), &options, || {}).unwrap();
@@ -86,7 +86,7 @@ fn the_shipped_protocol_keeps_its_promises() {
 }
 
 #[test]
-fn each_planted_slip_is_found_and_its_schedule_shrinks() {
+fn each_bug_is_found_and_its_schedule_shrinks() {
     for (slip, seed) in FIRST_FOUND {
         let (protocol, settings) = (Quarry(slip), Settings::default());
         let outcome = |schedule: &Schedule| run(&protocol, &settings, schedule).unwrap();
@@ -96,7 +96,7 @@ fn each_planted_slip_is_found_and_its_schedule_shrinks() {
         let fails = |candidate: &Schedule| outcome(candidate).breaks(Promise::Linearizability);
         let shrunk = shrink(&schedule, 20, fails).schedule;
         assert!(fails(&shrunk) && shrunk.size() <= schedule.size(), "{slip:?}");
-        // Without the slip the same schedule is survived.
+        // Without the bug, the same schedule passes.
         assert_eq!(run(&Quarry(Planted::None), &settings, &schedule).unwrap().violations, [], "{slip:?}");
     }
 }

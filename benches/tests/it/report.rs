@@ -1,4 +1,4 @@
-//! Reports as a user meets them: where they are, what they say, and what wrong words lead to.
+//! End-to-end tests of reports: their location, their content, and the errors for invalid arguments.
 
 use std::path::{Path, PathBuf};
 
@@ -55,7 +55,7 @@ fn a_run_ends_with_its_page_and_the_page_can_be_made_again() {
 }
 
 #[test]
-fn what_a_program_reads_stands_alone() {
+fn machine_readable_output_has_no_other_text() {
     let place = place();
     measured(&place, "text");
     let ran = place.run("report --format json --data numbers");
@@ -65,7 +65,7 @@ fn what_a_program_reads_stands_alone() {
 }
 
 #[test]
-fn a_page_goes_where_its_run_is_and_over_no_other() {
+fn page_is_written_beside_its_run_and_overwrites_no_other() {
     let place = place();
     let [first, second] = [page_of(&measured(&place, "text")), page_of(&measured(&place, "text"))];
     let (before, mine) = (std::fs::read(&second).unwrap(), place.path().join("report.html"));
@@ -107,7 +107,7 @@ fn two_runs_are_compared_and_several_can_be_one() {
 }
 
 #[test]
-fn wrong_words_are_one_line_and_exit_with_two() {
+fn invalid_arguments_give_one_line_and_exit_code_two() {
     let place = place();
     measured(&place, "text");
     for wrong in [

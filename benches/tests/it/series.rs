@@ -1,4 +1,4 @@
-//! Members that change, replicas that join and many groups, from the command line to the page.
+//! Tests membership changes, joining replicas and many groups, from the command line to the report page.
 
 use consensus_bench::results::{RunResults, ScenarioResult};
 
@@ -61,7 +61,7 @@ fn groups_have_their_numbers_or_say_what_they_would_need() {
     assert!(said.contains("not run") && said.contains("needs "), "{said}");
 }
 
-/// openraft reserves its queues at once, and touches little of them.
+/// openraft allocates its queues up front, and touches little of that memory.
 #[test]
 #[cfg(target_os = "linux")]
 fn memory_of_a_group_is_taken_from_allocator_and_kernel() {
@@ -72,7 +72,7 @@ fn memory_of_a_group_is_taken_from_allocator_and_kernel() {
 }
 
 #[test]
-fn only_what_is_sent_to_a_replica_while_it_is_down_counts_as_such() {
+fn traffic_to_down_replicas_counts_crashes_but_not_pauses() {
     let place = Place::new();
     let scenario = "[[scenario]]\nname = 's'\nstorage = 'wal'\nmeasure = { kind = 'virtual_fault_tolerance', rate_per_s = 100, \
                     for_s = 1, seeds = 1, fault = [{ kind = 'crash', target = 'follower' }, { kind = 'pause', target = 'follower' }] }";
@@ -99,7 +99,7 @@ fn the_floor_of_a_transfer_is_its_time_on_the_link_between_replicas() {
 }
 
 #[test]
-fn on_long_links_a_change_does_not_spoil_the_time_before_it_and_its_failures_are_shown() {
+fn wan_membership_changes_keep_prior_latency_and_show_failures() {
     let place = Place::new();
     let scenario = "[[scenario]]\nname = 's'\nreplicas = 5\nstorage = 'wal'\n\
                     measure = { kind = 'virtual_members', topology = 'wan5', rate_per_s = 200, seeds = 2 }";

@@ -1,4 +1,4 @@
-//! What becomes of everyday commands when there is ten and a hundred times as much as usual. `ci/study sizes` runs it.
+//! Tests how everyday commands scale to ten and a hundred times the usual amount of data. `ci/study sizes` runs it.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -11,21 +11,21 @@ use rusqlite::Connection;
 
 const RUN: &[u8] = consensus_bench::files::SAMPLE;
 
-/// Memory that a command may ask for, in KiB.
+/// The memory limit of a command, in KiB.
 const MEMORY_KIB: u64 = 2 << 20;
-/// How much more than by its count work may grow: caches and trees cost a little more when they are large.
+/// The factor by which CPU time may exceed linear growth, because large caches and trees cost a little more.
 const SLACK: f64 = 1.5;
-/// Less CPU time than this says nothing of growth.
+/// The smallest CPU time from which growth can be judged, in seconds.
 const SURE_S: f64 = 0.2;
 
-/// A command, and what there is of what it looks at.
+/// A command, and the data that it is scaled over.
 struct Work {
     arguments: &'static str,
-    /// What is counted.
+    /// The name of the items that are counted.
     of: &'static str,
     /// The usual count; ten and a hundred times as many follow.
     usual: usize,
-    /// Puts this many into an empty folder.
+    /// Creates the given number of items in an empty folder.
     prepare: fn(&Path, usize),
 }
 
@@ -63,7 +63,7 @@ const ALL: [Work; 11] = [
     Work { arguments: "history prune --older-than 40d", of: "entries", usual: 1_000, prepare: entries },
 ];
 
-/// What a command took.
+/// The time and memory that a command used.
 struct Taken {
     cpu_s: f64,
     wall_s: f64,
@@ -101,7 +101,7 @@ fn stored_runs(folder: &Path, count: usize) {
     }
 }
 
-/// Copies of one entry over 80 days.
+/// Fills the history with copies of one entry, spread over 80 days.
 fn entries(folder: &Path, count: usize) {
     let path = folder.join("home/history.sqlite");
     let mut run = run();
@@ -120,7 +120,7 @@ fn entries(folder: &Path, count: usize) {
     Connection::open(&path).unwrap().execute_batch(&copies).unwrap();
 }
 
-/// Runs a command under the limit. A process that ended keeps its times until it is waited for.
+/// Runs and measures a command under the memory limit. An exited process keeps its CPU times until it is reaped.
 fn take(folder: &Path, arguments: &str) -> Taken {
     let started = Instant::now();
     let mut child = Command::new("sh")
@@ -139,7 +139,7 @@ fn take(folder: &Path, arguments: &str) -> Taken {
             .find_map(|line| line.strip_prefix("VmHWM:")?.trim().split(' ').next()?.parse().ok());
         peak_kib = peak.unwrap_or(peak_kib);
         let stat = about("stat");
-        // After the name, which may hold anything: the state, and from the twelfth field on the times.
+        // The name may contain anything. After it, the first field is the state, and the times begin at the twelfth.
         let fields: Vec<&str> = stat.rsplit(") ").next().unwrap().split(' ').collect();
         if fields[0] == "Z" {
             break fields[11..13].iter().map(|ticks| ticks.parse::<f64>().unwrap()).sum();
@@ -154,8 +154,8 @@ fn take(folder: &Path, arguments: &str) -> Taken {
 
 #[test]
 #[ignore = "a study of minutes: `ci/study sizes`"]
-fn work_grows_with_what_there_is() {
-    // Some of them, by a word of the command or of what is counted.
+fn cpu_time_grows_linearly_with_the_data() {
+    // `ONLY` selects cases by a word of the command or of the counted items.
     let asked = std::env::var("ONLY").unwrap_or_default();
     println!("{:>9} {:<12} {:>8} {:>8} {:>8}  command", "count", "of", "CPU s", "s", "MiB");
     let mut too_much = Vec::new();

@@ -1,4 +1,5 @@
-//! Whatever `run` accepts, the gate, `compare` and the history accept and keep apart: random timelines in virtual time.
+//! Tests with random timelines in virtual time that the gate, `compare` and the history accept every timeline that
+//! `run` accepts, and distinguish different ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +21,8 @@ const PROCEDURES: [&str; 3] =
 struct Timeline {
     seed: u64,
     reads: bool,
-    /// When each event begins, in tenths of a second, and its other keys. Few times make simultaneous events common.
+    /// The start of each event in tenths of a second, and its other keys. There are few distinct times, so simultaneous
+    /// events are common.
     events: Vec<(u32, String)>,
 }
 
@@ -43,14 +45,14 @@ impl Timeline {
         format!("seed_{}", self.seed)
     }
 
-    /// The same events, listed in another order.
+    /// Returns the same events, listed in another order.
     fn reordered(mut self) -> Timeline {
         self.events.shuffle(&mut ChaCha8Rng::seed_from_u64(self.seed));
         self.events.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
         self
     }
 
-    /// Other work under the same name.
+    /// Delays the last event, which gives different work under the same name.
     fn later(mut self) -> Timeline {
         self.events.iter_mut().max_by_key(|(at, _)| *at).unwrap().0 += 1;
         self
@@ -149,7 +151,7 @@ fn what_run_accepts_the_gate_compare_and_history_accept_and_keep_apart() {
     assert!(tier["judged"] == 0 && list(&tier["findings"]).iter().all(is_of_scenario), "{tier}");
     assert_eq!(list(&tier["findings"]).len(), rows);
 
-    // The first two runs make one series, and the third one of its own.
+    // The first two runs form one series, and the third run forms another.
     let mut lengths: BTreeMap<String, BTreeSet<usize>> = BTreeMap::new();
     let trends = project.json("history trend --metric timeline_unavailability_ns", 0);
     for series in list(&trends["trends"]) {
@@ -160,7 +162,7 @@ fn what_run_accepts_the_gate_compare_and_history_accept_and_keep_apart() {
 }
 
 #[test]
-fn the_targets_of_the_gate_take_timelines_and_reads_that_other_protocols_lack() {
+fn gate_thresholds_support_timelines_and_skip_unsupported_reads() {
     let project = Project(Place::new());
     let events = vec![(0, "kind = 'pause', target = 'leader', for_s = 1".to_string())];
     project.write(&[

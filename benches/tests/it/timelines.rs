@@ -1,4 +1,5 @@
-//! Timelines run as they are written, and are judged by what happened. Random ones are seeded, and run in virtual time.
+//! Tests that timelines run as written, and are judged by what actually happened. Random timelines are seeded, and run
+//! in virtual time.
 
 use consensus_bench::results::{NumberKind, Outcome};
 use consensus_bench::run::Limits;
@@ -20,7 +21,7 @@ fn fault(kind: &str, target: &str, at_s: f64, for_s: f64) -> String {
     format!("kind = '{kind}', target = '{target}', at_s = {at_s}, for_s = {for_s}")
 }
 
-/// The first event is in line 7.
+/// Returns a scenario file whose first event is on line 7.
 fn file(clock: &str, keys: &str, events: &[String]) -> String {
     let events: String = events.iter().map(|event| format!("{{ {event} }},\n")).collect();
     format!(
@@ -29,7 +30,7 @@ fn file(clock: &str, keys: &str, events: &[String]) -> String {
     )
 }
 
-/// The row, or why it was refused.
+/// Runs the file's scenario, and returns its row or the reason for its refusal.
 fn try_run(protocol: &str, file: &str) -> Result<Row, String> {
     let plan = Plans::parse("s.toml", file).map_err(|error| error.to_string())?.all.remove(0);
     let job = job_of(consensus_bench_suite::suite().get(protocol).unwrap(), &plan, Limits::default());
@@ -51,7 +52,7 @@ fn outage(row: &Row) -> (NumberKind, f64) {
     (number.kind, number.metric.value)
 }
 
-/// The name of each event, its replicas, and when it began and ended in milliseconds.
+/// Returns the name of each event, its affected replicas, and its start and end in milliseconds.
 fn strikes(row: &Row) -> Vec<(String, Vec<u32>, u64, u64)> {
     let of = |one: &Strike| (one.event.name(), one.replicas.clone(), one.began_ns / MS, one.lifted_ns / MS);
     record(row).strikes.iter().map(of).collect()
@@ -126,7 +127,7 @@ fn only_the_overlap_of_two_faults_is_beyond_tolerance() {
 }
 
 #[test]
-fn a_disk_that_flushes_nothing_takes_no_numbers_from_the_other_events() {
+fn disk_fault_without_flushes_keeps_the_other_events_metrics() {
     let row = run(
         "raft-rs",
         VIRTUAL,
@@ -163,7 +164,7 @@ fn a_timeline_without_a_record_and_another_workload_are_other_work() {
     assert!(differs(&Row { record: Default::default(), ..row.clone() }).contains("an earlier version"));
     for (setting, value, expected) in [
         ("payload_sizes_flag", 0.0, ""),
-        // Even at its default, it makes a log write registers.
+        // Setting this, even to its default, makes a log protocol write registers.
         ("keys_skew", 0.0, "its workload differs: keys none ≠ 1000.0"),
         ("payload_sizes_flag", 1.0, "its workload differs: payload_sizes_flag none ≠ 1.0"),
     ] {
@@ -254,7 +255,7 @@ impl Drawn {
     }
 }
 
-/// Times are few, so that many events are simultaneous or follow each other at once.
+/// Draws an event. There are few distinct times, so many events are simultaneous or back to back.
 fn event(random: &mut ChaCha8Rng) -> String {
     let kind = *Vec::from_iter(EventKind::all()).choose(random).unwrap();
     let (name, at_s) = (kind.name(), *[0.0, 0.0, 0.1, 0.3, 0.9].choose(random).unwrap());
@@ -304,7 +305,7 @@ fn a_harmless_event_changes_no_verdict_and_removes_no_bound() {
         let (at_s, for_s) =
             (*[0.0, 0.05, 0.3, 1.0].choose(random).unwrap(), *[0.05, 0.4, 3.0].choose(random).unwrap());
         let last_s = record(before).moments.last().map_or(0.0, |last| last.until_ns as f64 / 1e9);
-        // One that does anything at all could decide an election, so it comes when all is over.
+        // An event with any effect could decide an election, so such events come after all others.
         let harmless = match random.random_range(0..4) {
             0 => fault("slow", target, at_s, for_s) + ", extra_delay_ms = 0",
             1 => fault("loss", target, at_s, for_s) + ", loss = 0",

@@ -1,4 +1,4 @@
-//! Trials of real protocols: what settings do, by themselves and side by side, in virtual and in real time.
+//! Tests trials of real protocols: the effects of settings, alone and side by side, in virtual and in real time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +19,7 @@ fn trial(protocol: &str, scenario: &Scenario, goal: Goal) -> Trial {
     Trial::of(suite.get(protocol).unwrap().pair(scenario, Limits::default()), goal)
 }
 
-/// Three replicas that share a core, whose work costs something.
+/// Returns a scenario in virtual time with CPU costs, in which three replicas share a core.
 fn counted(storage: StorageConfig, rates_per_s: Vec<f64>) -> Scenario {
     let plan = ExactPlan {
         topologies: vec!["lan".into()],
@@ -99,14 +99,14 @@ fn lingering_makes_commits_cheaper_and_answers_later() {
 }
 
 #[test]
-fn a_change_that_misses_the_target_is_refused_whatever_it_brings() {
+fn change_that_misses_the_latency_target_is_always_refused() {
     let mut trial = trial("raft-rs", &counted(StorageConfig::Memory, vec![20_000.0]), Goal::MinCost);
     trial.target = Some("p99<2ms".parse::<P99Target>().unwrap());
     let found = compared(&trial, &[("linger_us", 5_000.0)]);
     let Verdict::Refused { reason } = &found.verdict else { panic!("{found:?}") };
     assert!(reason.starts_with("misses p99<2ms: p99 is "), "{reason}");
     assert!(!reason.contains("without the change"), "{reason}");
-    // Neither holds it.
+    // Neither setting meets this latency target.
     trial.target = Some("p99<1us".parse::<P99Target>().unwrap());
     let found = compared(&trial, &[("linger_us", 5_000.0)]);
     let Verdict::Refused { reason } = &found.verdict else { panic!("{found:?}") };
@@ -114,7 +114,7 @@ fn a_change_that_misses_the_target_is_refused_whatever_it_brings() {
 }
 
 #[test]
-fn holding_a_target_that_is_missed_now_is_better_whatever_it_takes() {
+fn meeting_a_missed_latency_target_outweighs_the_goal() {
     let mut trial = trial("raft-rs", &counted(StorageConfig::Memory, vec![20_000.0]), Goal::MinCost);
     let (lingering, prompt) = (set(&[("linger_us", 5_000.0)]), set(&[("linger_us", 0.0)]));
     let compared = |trial: &Trial| side_by_side(trial, &lingering, &prompt, &ROUNDS).unwrap();
@@ -154,12 +154,12 @@ fn a_twin_has_the_scenarios_links_and_logs_and_no_twin_of_its_own() {
     let simulated = twin(&real, None).unwrap();
     assert!(simulated.is_virtual() && twin(&simulated, None).is_none());
     let found = simulated.block(&BTreeMap::new(), Duration::ZERO, 1).unwrap();
-    // A round trip between replicas, and no less than a flush.
+    // The latency is one round trip between replicas plus at least one flush.
     assert!(found.response_ns_p50 > 20e6 && found.response_ns_p50 < 30e6, "{found:?}");
 }
 
 #[test]
-fn shared_tunables_are_in_force_in_real_time_and_results_tell_the_times() {
+fn shared_tunables_apply_in_real_time_and_appear_in_results() {
     let phase = |kind| Phase { kind, duration_s: 0.2, requests: None, rate_per_s: 200.0, ramp: None };
     let scenario = Scenario {
         storage: StorageConfig::Wal,

@@ -1,5 +1,5 @@
-//! The tuner against an exhaustive grid, in virtual time: what it finds is nearly the best there is, for a fraction
-//! of the runs. `ci/study tune` does so for whole grids.
+//! Compares the tuner with an exhaustive grid search in virtual time. The tuner must come close to the optimum with a
+//! fraction of the runs. `ci/study tune` runs all grids.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,7 +20,7 @@ struct Case {
     storage: StorageConfig,
     load: Load,
     goal: Goal,
-    /// What is set at the start, where that is not the default.
+    /// The initial settings that differ from the defaults.
     detuned: &'static [(&'static str, f64)],
     tunables: &'static [&'static str],
 }
@@ -111,7 +111,7 @@ fn value(trial: &Trial, settings: &SettingValues, seed: u64) -> Option<f64> {
     trial.block(settings, Duration::ZERO, seed).ok()?.metric(trial.goal.metric())
 }
 
-/// Every point of a space.
+/// Returns every point of a space.
 fn points(space: &Space) -> impl Iterator<Item = Vec<usize>> {
     let sizes: Vec<usize> = space.dimensions().iter().map(|one| one.levels.len()).collect();
     (0..space.size()).map(move |mut index| {
@@ -124,7 +124,7 @@ fn points(space: &Space) -> impl Iterator<Item = Vec<usize>> {
     })
 }
 
-/// What is found with a fifth of the grid's runs, as a share of the grid's best: of the worst seed.
+/// Tunes with a fifth of the grid's runs, and returns the worst seed's result as a share of the grid's best.
 fn found_in_a_fifth(case: &Case, seeds: std::ops::Range<u64>) -> f64 {
     let trial = case.trial();
     let names: Vec<String> = case.tunables.iter().map(|name| name.to_string()).collect();
@@ -133,7 +133,7 @@ fn found_in_a_fifth(case: &Case, seeds: std::ops::Range<u64>) -> f64 {
     let grid = points(&space).filter_map(|point| value(&trial, &space.settings(&point), SEEDS.start));
     let higher = case.goal.better() == Better::Higher;
     let best = grid.fold(if higher { 0.0 } else { f64::INFINITY }, if higher { f64::max } else { f64::min });
-    // As a share of the best, however the goal counts.
+    // The share is 1 for the best value, whether the goal is to maximise or to minimise.
     let share = |value: f64| if higher { value / best } else { best / value };
     let (mut worst, mut most) = (f64::INFINITY, 0);
     for seed in seeds {
@@ -171,7 +171,7 @@ fn grids() {
 }
 
 #[test]
-fn a_tuning_in_virtual_time_is_proven_small_and_the_same_again() {
+fn tuning_in_virtual_time_is_verified_and_deterministic() {
     let case = &CASES[2];
     let trial = case.trial();
     let options = case.options(7, 40);
@@ -185,7 +185,7 @@ fn a_tuning_in_virtual_time_is_proven_small_and_the_same_again() {
     assert_eq!(tried.len(), tuning.trials);
     assert_eq!(tune(&trial, &options, None, &[], |one| again.push(one.clone())).unwrap(), tuning);
     assert_eq!(again, tried);
-    // What one tuning learned, the next need not try.
+    // A later tuning reuses the trials of an earlier one.
     let known = tried.iter().filter_map(|one| Some((one.settings.clone(), one.sample.clone()?)));
     let known: Vec<_> = known.collect();
     let later = search(&trial, &case.options(8, 4), None, &known, |_| {}).unwrap();
@@ -194,10 +194,10 @@ fn a_tuning_in_virtual_time_is_proven_small_and_the_same_again() {
 }
 
 #[test]
-fn a_change_that_does_nothing_is_dropped_side_by_side_whatever_the_search_saw_in_it() {
+fn ineffective_change_is_dropped_by_the_paired_comparison() {
     let case = Case { tunables: &["linger_us", "max_inflight_messages"], ..CASES[3] };
     let trial = case.trial();
-    // An earlier tuning swears by both, and there is budget for the default alone.
+    // A faked earlier trial strongly favours both changes, and the budget covers only the default.
     let both: SettingValues =
         [("linger_us".to_string(), 256.0), ("max_inflight_messages".to_string(), 512.0)].into();
     let mut sample = trial.block(&both, Duration::ZERO, 1).unwrap();
@@ -210,13 +210,13 @@ fn a_change_that_does_nothing_is_dropped_side_by_side_whatever_the_search_saw_in
     assert_eq!(tuning.dropped, ["max_inflight_messages"], "{tuning}");
     let best = tuning.best.as_ref().unwrap();
     assert_eq!((named(best), best.expected), (vec!["linger_us".to_string()], None), "{tuning}");
-    // What was promised stands beside what it was.
+    // The finalist shows both the expected effect and the measured one.
     let effect = tuning.finalists[0].effect.as_ref().unwrap();
     assert!(tuning.finalists[0].expected.unwrap() < 0.5 * effect.ratio, "{tuning}");
 }
 
 #[test]
-fn a_value_that_follows_a_target_settles_below_what_breaks_it() {
+fn adapted_value_settles_within_the_latency_target() {
     for (protocol, tunable) in [("raft-rs", "linger_us"), ("omnipaxos", "linger_us"), ("abd", "linger_us")] {
         let case = Case { protocol, load: Load::PerSecond(8_000.0), ..CASES[2] };
         let options = LiveOptions {
@@ -236,8 +236,8 @@ fn a_value_that_follows_a_target_settles_below_what_breaks_it() {
 }
 
 #[test]
-fn a_default_that_misses_the_target_gives_way_whatever_the_goal_loses() {
-    // Lingering saves work, and answers come too late for it.
+fn settings_that_miss_the_latency_target_are_always_replaced() {
+    // Lingering saves CPU time, but makes the answers too late.
     let case = Case { detuned: &[("linger_us", 5_000.0)], tunables: &["linger_us"], ..CASES[2] };
     let mut trial = case.trial();
     let stands = tune(&trial, &case.options(1, 20), None, &[], |_| {}).unwrap();
@@ -252,7 +252,7 @@ fn a_default_that_misses_the_target_gives_way_whatever_the_goal_loses() {
     assert!(tuning.now_p99_ns.unwrap() > target.below_ns, "{tuning}");
     assert!(tuning.to_string().contains("Meets p99<4ms, on fresh blocks: linger_us 5000 → "), "{tuning}");
 
-    // Where nothing holds it, that is said.
+    // If no setting meets the latency target, the output says so.
     trial.target = Some("p99<1us".parse().unwrap());
     let tuning = tune(&trial, &case.options(1, 20), None, &[], |_| {}).unwrap();
     let text = tuning.to_string();
@@ -268,7 +268,7 @@ fn a_default_that_misses_the_target_gives_way_whatever_the_goal_loses() {
 
 #[test]
 fn quorums_that_are_named_are_searched_though_most_values_break_their_constraint() {
-    // Half of the commands write: a quorum of all for reads makes one replica enough for writes.
+    // Half of the commands are writes. If reads use all replicas, a write quorum of one is enough.
     let case = Case {
         protocol: "abd",
         topology: "wan5",
@@ -316,7 +316,7 @@ fn in_real_time_a_value_follows_its_target_and_the_run_is_safe() {
         trial.load = LoadKind::Open { rate_per_s: 300.0 };
         let options = LiveOptions {
             tunable: Some(tunable.into()),
-            // Nothing holds this, so that the value has to go down.
+            // No value meets this latency target, so the value has to go down.
             target: "p99<1ns".parse().unwrap(),
             intervals: 6,
             interval_s: 0.05,
@@ -328,7 +328,7 @@ fn in_real_time_a_value_follows_its_target_and_the_run_is_safe() {
 }
 
 #[test]
-fn in_real_time_a_cluster_does_what_the_value_says() {
+fn adapted_value_takes_effect_in_real_time() {
     let suite = consensus_bench_suite::suite();
     for protocol in ["raft-rs", "omnipaxos", "pbft", "abd"] {
         let mut pair = suite.get(protocol).unwrap().pair(&Scenario::named("live"), Limits::default());
@@ -337,7 +337,7 @@ fn in_real_time_a_cluster_does_what_the_value_says() {
         trial.load = LoadKind::Open { rate_per_s: 100.0 };
         let options = LiveOptions {
             tunable: Some("linger_us".into()),
-            // Nothing holds this, so that the value goes down to a sixth.
+            // No value meets this latency target, so the value goes down to a sixth.
             target: "p99<1ns".parse().unwrap(),
             intervals: 6,
             interval_s: 0.4,
@@ -369,7 +369,7 @@ fn what_does_not_change_live_is_refused_in_one_line() {
 }
 
 #[test]
-fn a_default_that_nothing_beats_stands() {
+fn default_is_kept_if_nothing_is_better() {
     let case = Case { goal: Goal::MinP99, tunables: &["group_commit_flag"], ..CASES[3] };
     let tuning = tune(&case.trial(), &case.options(1, 20), None, &[], |_| {}).unwrap();
     assert_eq!((tuning.best.as_ref(), tuning.trials), (None, 2), "{tuning}");

@@ -1,9 +1,8 @@
-//! `tune` on the command line: what it finds is written down, applied, remembered, and reported in one line
-//! when it can't be found.
+//! Tests `tune` on the command line: results are written, applied and remembered, and errors take one line.
 
 use crate::place::Place;
 
-/// In virtual time, so that it takes no time: a pipeline that is far too narrow for its links.
+/// A scenario for a pipeline that is far too narrow for its links. It uses virtual time, so it runs quickly.
 const SCENARIO: &str = r#"
 [[scenario]]
 name = "narrow"
@@ -18,7 +17,7 @@ costs = { wake_up_ns = 1500, message_ns = 500, request_ns = 400, delivery_ns = 1
 cores = 1
 "#;
 
-/// The same on several clusters.
+/// A similar scenario with several topologies and cluster sizes.
 const WIDE: &str = r#"
 [[scenario]]
 name = "wide"
@@ -64,7 +63,7 @@ fn what_is_found_is_applied_and_the_next_tuning_starts_from_it() {
     let other = place.json(&format!("{TUNE} --clients 32 --format json"));
     assert_eq!(other["known"], 0, "another load, another answer");
 
-    // A default that stands leaves the file as it is.
+    // If the current settings are kept, the file stays unchanged.
     let stands = "tune raft-rs --file s.toml --scenario narrow --goal max-throughput \
                   --tunable batch_append_flag --trials 4 --apply tuned.toml";
     let text = place.says(stands);
@@ -80,7 +79,7 @@ fn what_is_found_is_applied_and_the_next_tuning_starts_from_it() {
 }
 
 #[test]
-fn of_a_scenario_with_several_clusters_one_is_chosen_and_told() {
+fn scenario_with_several_clusters_requires_choosing_one() {
     let place = place();
     let tune = "tune raft-rs --file s.toml --scenario wide --goal max-throughput \
                 --tunable batch_append_flag --trials 4 --no-history";
@@ -95,7 +94,7 @@ fn of_a_scenario_with_several_clusters_one_is_chosen_and_told() {
 }
 
 #[test]
-fn a_value_followed_live_is_a_table_over_time() {
+fn adapt_prints_a_table_over_time() {
     let place = place();
     let text = place.says(
         "tune raft-rs --file s.toml --scenario narrow --adapt --target p99<400ms --tunable linger_us \
@@ -107,7 +106,7 @@ fn a_value_followed_live_is_a_table_over_time() {
 }
 
 #[test]
-fn what_can_not_be_tuned_is_told_in_one_line() {
+fn invalid_tuning_arguments_are_refused_in_one_line() {
     let place = place();
     for (arguments, expected) in [
         (

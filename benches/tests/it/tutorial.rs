@@ -1,4 +1,4 @@
-//! The manual as a new user meets it: the tutorial's commands work, and links lead somewhere.
+//! Tests the manual: the tutorial's commands work, and its links are valid.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -9,7 +9,8 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
 }
 
-/// The lines of a page that are in blocks of shell commands, or those that are in no block.
+/// Returns the lines of a page that are in shell code blocks if `of_shell` is set, or else those outside all code
+/// blocks.
 fn lines(page: &str, of_shell: bool) -> impl Iterator<Item = &str> {
     let mut block = None;
     page.lines().filter(move |line| match line.strip_prefix("```") {
@@ -37,7 +38,7 @@ fn the_commands_of_the_tutorial_work() {
     assert!(ran >= 6, "{ran}");
 }
 
-/// The text files in and below a folder, without those that tools made.
+/// Returns the text files in and below a folder, except for those in folders that tools generate.
 fn texts(folder: &Path) -> Vec<(PathBuf, String)> {
     let mut found = Vec::new();
     let paths = std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());

@@ -1,11 +1,11 @@
-//! Numbers that are the benchmark's do not pass for the system's.
+//! Tests that artefacts of the benchmark are not reported as properties of the measured system.
 
 use serde_json::{Value, json};
 
 use crate::place::Place;
 
-/// A leader that receives nothing, which openraft does not replace within a second; a follower that nobody misses; and
-/// a leader whose crash is over after an election.
+/// Three faults: a leader that receives nothing, which openraft does not replace within a second; a follower's crash,
+/// which causes no outage; and a leader's crash, whose outage ends with an election.
 const FAULTS: &str = "[[scenario]]
 name = 'faults'
 storage = 'wal'
@@ -69,7 +69,7 @@ fn doubling_marks_what_follows_a_knob_and_nothing_else() {
 #[test]
 fn a_library_does_not_spin_beside_a_row_that_cannot() {
     let phase = "timeout_ms = 20000\nphase = [{ kind = 'steady', duration_s = 0.3, rate_per_s = 200 }]";
-    // Rows take turns in processes of their own, unless the scenario has hooks.
+    // Rows are interleaved in separate processes, unless the scenario has hooks.
     let scenarios = format!(
         "[[scenario]]\nname = 'turns'\n{phase}\n[[scenario]]\nname = 'apart'\n{phase}\nhooks = {{ pre = ['true'] }}"
     );

@@ -1,4 +1,5 @@
-//! Reads, keys, skew and sizes reach the replicas of every protocol, on both clocks, or are refused.
+//! Tests that the settings for reads, keys, skew and sizes take effect for every protocol, in real and in virtual time,
+//! or are refused.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +19,7 @@ fn settings(protocol: &Descriptor, values: &[(&str, f64)]) -> Result<Settings, S
     Settings::checked(values, protocol).map_err(|error| error.to_string())
 }
 
-/// A cluster that has answered one command after the other, with the output of each.
+/// Submits commands one at a time, and returns the simulation and the output of each command.
 fn answered(protocol: &dyn Protocol, settings: &Settings) -> (Box<dyn Simulation>, Vec<u64>) {
     let descriptor = protocol.descriptor();
     let spec = SimulationSpec::uniform(descriptor.size_for(3), Duration::from_millis(1), 1);
@@ -33,7 +34,8 @@ fn answered(protocol: &dyn Protocol, settings: &Settings) -> (Box<dyn Simulation
     (simulation, outputs)
 }
 
-/// A read returns the last write to its key. So the outputs alone show how often commands meet at a key.
+/// Asserts that the key settings take effect. A read returns the last write to its key, so the outputs alone show how
+/// often commands share a key.
 pub fn assert_skew_shows(protocol: &dyn Protocol) {
     let descriptor = protocol.descriptor();
     let recent_reads = |keys, skew| {

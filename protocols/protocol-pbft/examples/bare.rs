@@ -1,5 +1,5 @@
-//! The core without a driver: all replicas in one loop on one thread, messages handed over as they are. What
-//! this gives is the most that a benchmark on one core can give.
+//! Runs the PBFT core without a driver: all replicas share one loop on one thread, and messages are not serialized. The
+//! result is an upper bound for any benchmark on one core.
 //!
 //! `cargo run --release -p protocol-pbft --example bare`
 #![allow(clippy::unwrap_used)]
@@ -12,7 +12,7 @@ use protocol_core::{
 };
 use protocol_pbft::{Pbft, PbftMessage, PbftReplica, SignatureScheme};
 
-/// Commands under way.
+/// The number of commands in flight.
 const WINDOW_COMMANDS: u64 = 4_000;
 
 struct Node {
@@ -21,7 +21,7 @@ struct Node {
     inbox: VecDeque<(ReplicaId, PbftMessage)>,
 }
 
-/// Nanoseconds that this thread was on a processor.
+/// Returns the CPU time of this thread, in nanoseconds.
 fn cpu_ns() -> u64 {
     let schedstat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap();
     schedstat.split(' ').next().unwrap().parse().unwrap()

@@ -1,26 +1,25 @@
-//! Batches: what one sequence number stands for. A list of requests' names, without the requests.
+//! Batches, the unit that gets a sequence number. A batch lists the ids and digests of requests, without payloads.
 
 use bytes::Bytes;
 use protocol_core::CommandId;
 
 use crate::authenticator::Digest;
 
-/// The names of a batch's requests in their order, and the digest of that list.
+/// The ordered entries of a batch's requests, and the digest of that list.
 ///
-/// A batch from the wire carries the digest that its sender claims; [`is_genuine`](Batch::is_genuine) shows
-/// whether that is so.
+/// A received batch carries the digest that its sender claims. [`is_genuine`](Batch::is_genuine) verifies it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Batch {
     digest: Digest,
     entries: Bytes,
 }
 
-/// The name of a request: its id, and the digest of id and payload.
+/// A reference to a request in a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// Id.
+    /// The request's id.
     pub id: CommandId,
-    /// Digest.
+    /// The digest of the request's id and payload.
     pub digest: Digest,
 }
 
@@ -36,7 +35,7 @@ impl Entry {
 }
 
 impl Batch {
-    /// A batch of these requests.
+    /// Creates a batch from `entries`.
     pub fn of(entries: impl IntoIterator<Item = Entry>) -> Self {
         let mut bytes = Vec::new();
         for entry in entries {
@@ -46,47 +45,48 @@ impl Batch {
         Batch { digest: Digest::of(&bytes), entries: bytes.into() }
     }
 
-    /// The batch without requests, with which a new primary fills gaps (OSDI '99 §4.4).
+    /// Returns the empty batch, with which a new primary fills gaps (OSDI '99 §4.4).
     pub fn null() -> Self {
         Batch::of([])
     }
 
-    /// A batch as it came over the wire; none when the bytes are not a whole number of entries.
+    /// Creates a batch from received bytes without verifying the digest. Returns `None` if the bytes are not a whole
+    /// number of entries.
     pub fn claimed(digest: Digest, entries: Bytes) -> Option<Self> {
         entries.len().is_multiple_of(Entry::BYTES).then_some(Batch { digest, entries })
     }
 
-    /// Whether the claimed digest is that of the entries.
+    /// Returns whether the claimed digest matches the entries.
     pub fn is_genuine(&self) -> bool {
         Digest::of(&self.entries) == self.digest
     }
 
-    /// The digest, as claimed.
+    /// Returns the claimed digest.
     pub fn digest(&self) -> Digest {
         self.digest
     }
 
-    /// The entries' bytes.
+    /// Returns the encoded entries.
     pub fn bytes(&self) -> &Bytes {
         &self.entries
     }
 
-    /// Number of requests.
+    /// Returns the number of requests.
     pub fn len(&self) -> usize {
         self.entries.len() / Entry::BYTES
     }
 
-    /// Whether it is a null batch.
+    /// Returns whether this is the null batch.
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    /// The names in order.
+    /// Returns the entries in order.
     pub fn entries(&self) -> impl Iterator<Item = Entry> + '_ {
         self.entries.chunks_exact(Entry::BYTES).map(Entry::read)
     }
 
-    /// The name at this place.
+    /// Returns the entry at `index`, or `None` if it is out of range.
     pub fn entry(&self, index: usize) -> Option<Entry> {
         let from = index.checked_mul(Entry::BYTES)?;
         self.entries.get(from..from + Entry::BYTES).map(Entry::read)
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_is_named_by_what_is_in_it_and_in_which_order() {
+    fn batch_digest_depends_on_entries_and_their_order() {
         let entry = |id: u64| Entry { id: CommandId(id), digest: Digest::of(&id.to_le_bytes()) };
         let batch = Batch::of([entry(1), entry(2)]);
         assert_eq!(batch.entries().collect::<Vec<_>>(), [entry(1), entry(2)]);

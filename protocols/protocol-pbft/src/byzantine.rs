@@ -1,4 +1,4 @@
-//! What a Byzantine PBFT replica can make of its messages, with its own keys.
+//! The forged messages that a Byzantine PBFT replica can create with its own keys.
 
 use std::sync::Arc;
 
@@ -11,13 +11,13 @@ use crate::certificates::{CheckpointVote, NewView, Seen, ViewChange};
 use crate::messages::{Body, PbftMessage, Vote};
 use crate::replica::PbftReplica;
 
-/// Names what never was.
+/// The bytes whose digest refers to a batch or state that never existed.
 const MADE_UP: &[u8] = b"made up";
-/// Sequence numbers that a false view change covers.
+/// The number of sequence numbers for which a forged view change makes claims.
 const FALSE_CLAIMS: u64 = 4;
 
 impl PbftReplica {
-    /// Authenticates something else instead of a message, for the same receiver.
+    /// Returns `body` as an authenticated replacement for `message`, for the same receiver.
     fn instead_of(&self, message: &PbftMessage, body: Body) -> Option<PbftMessage> {
         let proof = match (&message.proof, self.options.authentication) {
             _ if body.proves_itself() => Proof::Inside,
@@ -29,23 +29,23 @@ impl PbftReplica {
         Some(PbftMessage { body, proof })
     }
 
-    /// For whom a code was made. Only its maker can compute it.
+    /// Finds the receiver of a MAC by recomputing it for each peer, which only its sender can do.
     fn receiver(&self, body: &Body, tag: &crate::authenticator::Tag) -> Option<ReplicaId> {
         let statement = body.statement();
         self.peers().find(|&to| self.keys.tag(to, statement.bytes()) == *tag)
     }
 
-    /// What one half gets instead of a vote: the vote for what it got instead of the batch.
+    /// Returns the vote for the conflicting batch, which half of the peers received instead of the real one.
     fn other_vote(&self, vote: &Vote) -> Vote {
         let content = self.log.get(vote.seq).and_then(|slot| slot.content(&vote.digest));
         Vote { digest: content.map_or(Digest::of(MADE_UP), |content| twin(&content.batch).digest()), ..*vote }
     }
 
-    /// A view change that keeps quiet about what was prepared last, or names something else in its place.
+    /// Forges a view change that omits the prepared batches, or claims other batches in their place.
     fn other_past(&self, change: &ViewChange) -> ViewChange {
         let made_up = |seq| Seen { seq, view: change.view - 1, digest: Digest::of(MADE_UP) };
         let low = change.low();
-        // In every other view nothing was ever prepared; in the rest, much that others know nothing of.
+        // Alternates between claiming that nothing was prepared and claiming batches that no other replica knows.
         let silent = (change.view / self.replicas as u64).is_multiple_of(2);
         let claims: Vec<Seen> = (low + 1..=low + FALSE_CLAIMS).filter(|_| !silent).map(made_up).collect();
         let forged = ViewChange { prepared: claims.clone(), preprepared: claims, ..change.clone() };
@@ -53,7 +53,7 @@ impl PbftReplica {
     }
 }
 
-/// The same requests in reverse; of a single one, none.
+/// Returns a conflicting batch: the requests in reverse order, or an empty batch if there is only one request.
 fn twin(batch: &Batch) -> Batch {
     let mut entries: Vec<_> = batch.entries().collect();
     entries.reverse();
@@ -81,7 +81,7 @@ impl Corruptible for PbftReplica {
                 Body::NewView(Arc::new(NewView { changes, ..(**new_view).clone() }.signed(&self.keys)))
             }
             Body::State { certificate, snapshot } => {
-                // The application's own digest is wrong in it; all else is in order.
+                // Corrupts only the application's own digest inside the snapshot.
                 let mut bytes = snapshot.to_vec();
                 bytes.iter_mut().skip(16).take(8).for_each(|byte| *byte ^= 1);
                 Body::State { certificate: certificate.clone(), snapshot: Bytes::from(bytes) }

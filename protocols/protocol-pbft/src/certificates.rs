@@ -1,5 +1,5 @@
-//! What replicas show each other as proof, signed so that it also convinces replicas that it is relayed to:
-//! checkpoints, and what a view change is made of.
+//! Checkpoint certificates and the messages of a view change. They are signed, so that replicas can also verify them
+//! after they have been relayed.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::authenticator::{Digest, Keyring, Signature};
 use crate::encoding::{Put, Reader, Statement};
 use crate::quorums::Quorums;
 
-/// Tells the statements of signatures from each other, and from those of messages.
+/// The first byte of a signed statement, which distinguishes it from other kinds of statement and message.
 const CHECKPOINT: u8 = 240;
 const VIEW_CHANGE: u8 = 241;
 const NEW_VIEW: u8 = 242;
@@ -22,9 +22,9 @@ pub struct CheckpointVote {
     pub seq: u64,
     /// Digest of the application's snapshot.
     pub state: Digest,
-    /// Who says so.
+    /// The replica that votes.
     pub replica: ReplicaId,
-    /// Its signature.
+    /// The replica's signature.
     pub signature: Signature,
 }
 
@@ -69,15 +69,15 @@ fn checkpoint_statement(seq: u64, state: &Digest) -> Statement {
 pub struct Certificate {
     /// Sequence number.
     pub seq: u64,
-    /// Digest of the application's snapshot there.
+    /// Digest of the application's snapshot at `seq`.
     pub state: Digest,
-    /// Who signed that, ascending.
+    /// The signers and their signatures, in ascending order of replica.
     pub votes: Vec<(ReplicaId, Signature)>,
 }
 
 impl Certificate {
-    /// Whether exactly a quorum of replicas signed. All signatures are checked as one batch, so that all
-    /// replicas come to the same result.
+    /// Returns whether exactly a quorum of replicas signed. The signatures are verified as one batch, so that all
+    /// replicas get the same result.
     pub(crate) fn is_proof(&self, quorums: &Quorums, keys: &Keyring) -> bool {
         let ascending = self.votes.windows(2).all(|pair| pair[0].0 < pair[1].0);
         if self.votes.len() != quorums.certificate() || !ascending {
@@ -113,7 +113,7 @@ impl Certificate {
     }
 }
 
-/// That a replica saw a batch at a sequence number in a view: an element of the sets P and Q.
+/// An element of the sets P and Q: a batch that a replica saw at a sequence number in a view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Seen {
     /// Sequence number.
@@ -124,20 +124,21 @@ pub struct Seen {
     pub digest: Digest,
 }
 
-/// A VIEW-CHANGE message: what a replica brings into a new view.
+/// A VIEW-CHANGE message, with the state that a replica carries into a new view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ViewChange {
-    /// The view that it wants to enter.
+    /// The view that the sender wants to enter.
     pub view: u64,
-    /// Its last stable checkpoint with the proof; none at the very beginning.
+    /// The certificate of the sender's last stable checkpoint, or `None` before the first one.
     pub stable: Option<Arc<Certificate>>,
-    /// The set P: for each sequence number above that, what it prepared last. Ascending.
+    /// The set P: the batch last prepared at each sequence number above the checkpoint, in ascending order.
     pub prepared: Vec<Seen>,
-    /// The set Q: every batch that it pre-prepared there, with the last view in which it did. Ascending.
+    /// The set Q: every batch pre-prepared above the checkpoint, with the last view in which it was, in ascending
+    /// order.
     pub preprepared: Vec<Seen>,
-    /// Who says so.
+    /// The sender.
     pub replica: ReplicaId,
-    /// Its signature.
+    /// The sender's signature.
     pub signature: Signature,
 }
 
@@ -151,13 +152,13 @@ impl ViewChange {
         keys.verify(self.replica, self.statement().bytes(), &self.signature)
     }
 
-    /// The sequence number of its stable checkpoint.
+    /// Returns the sequence number of the sender's stable checkpoint.
     pub fn low(&self) -> u64 {
         self.stable.as_ref().map_or(0, |stable| stable.seq)
     }
 
-    /// Whether it makes sense by itself: sets in order, within the watermarks, of earlier views, and the
-    /// checkpoint proved. What the sets claim is weighed by [`decide`](crate::decision::decide).
+    /// Returns whether the sets are sorted, lie within the watermarks and refer to earlier views, and whether the
+    /// checkpoint's certificate is valid. [`decide`](crate::decision::decide) evaluates the claims in the sets.
     pub(crate) fn is_well_formed(&self, log_window: u64, quorums: &Quorums, keys: &Keyring) -> bool {
         let low = self.low();
         let within = |seen: &Seen| {
@@ -218,14 +219,14 @@ impl ViewChange {
     }
 }
 
-/// A NEW-VIEW message: the view changes that a new primary has, and what follows from them.
+/// A NEW-VIEW message: the view changes that the new primary collected, and the batches that it chose from them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewView {
     /// The view that begins.
     pub view: u64,
-    /// The set V: view changes of a quorum or more, by replica.
+    /// The set V: the view changes of at least a quorum, ordered by replica.
     pub changes: Vec<Arc<ViewChange>>,
-    /// The set O: which batch each sequence number above the chosen checkpoint gets.
+    /// The set O: the batch for each sequence number above the chosen checkpoint.
     pub chosen: Vec<(u64, Digest)>,
     /// The new primary's signature.
     pub signature: Signature,

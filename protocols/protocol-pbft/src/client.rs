@@ -1,8 +1,8 @@
-//! What clients put on their requests, and how replicas check it.
+//! The seals with which clients authenticate their requests, and their verification by replicas.
 //!
-//! A request's digest covers id and payload. Its seal authenticates that digest: by a code for every
-//! replica (the paper's authenticator, OSDI '99 §5.2), or by one signature. The seal stays on the request for
-//! as long as replicas pass it on, so that each can check for itself; it is taken off before delivery.
+//! A request's digest covers its id and payload. The seal authenticates that digest, either with one MAC for each
+//! replica (the paper's authenticator, OSDI '99 §5.2) or with one signature. The seal stays on the request while
+//! replicas forward it, so that each replica can verify it. It is removed before delivery.
 
 use std::sync::Arc;
 
@@ -11,7 +11,7 @@ use protocol_core::{Command, Seal};
 
 use crate::authenticator::{Authentication, Digest, KeySource, Keyring, Signature, Tag};
 
-/// Before the digest, so that a request is never taken for anything else.
+/// The prefix of a request's statement, which distinguishes it from all other statements.
 const REQUEST: u8 = 250;
 const STATEMENT_BYTES: usize = 1 + Digest::BYTES;
 const SIGNATURE_BYTES: usize = 64;
@@ -22,7 +22,7 @@ fn statement(digest: &Digest) -> [u8; STATEMENT_BYTES] {
     statement
 }
 
-/// What the client of this cluster puts on its requests.
+/// Returns the seal with which this cluster's client authenticates its requests.
 pub(crate) fn seal(source: &KeySource, authentication: Authentication) -> Seal {
     match authentication {
         Authentication::Mac => {
@@ -42,13 +42,13 @@ pub(crate) fn seal(source: &KeySource, authentication: Authentication) -> Seal {
     }
 }
 
-/// A request as a replica sees it.
+/// The result of verifying a request's seal.
 pub(crate) struct Opened {
     pub(crate) digest: Digest,
     pub(crate) authentic: bool,
 }
 
-/// How requests are sealed.
+/// The format of the seals on requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SealKind {
     pub(crate) authentication: Authentication,
@@ -63,12 +63,12 @@ impl SealKind {
         }
     }
 
-    /// The command without its seal; none when it is too short to have one.
+    /// Returns the command without its seal, or `None` if it is too short to have one.
     pub(crate) fn strip(&self, sealed: &Command) -> Option<Command> {
         sealed.unsealed(self.bytes()).ok().map(|(command, _)| command)
     }
 
-    /// Digest and authenticity; none when it is too short to have a seal.
+    /// Computes the command's digest and verifies its seal. Returns `None` if it is too short to have a seal.
     pub(crate) fn open(&self, sealed: &Command, keys: &Keyring) -> Option<Opened> {
         let encoded = sealed.encoded();
         let end = encoded.len().checked_sub(self.bytes()).filter(|&end| end >= Command::HEADER_BYTES)?;
@@ -96,7 +96,7 @@ mod tests {
     use protocol_core::{CommandId, ReplicaId};
 
     #[test]
-    fn every_replica_believes_the_clients_seal_and_no_other() {
+    fn replicas_accept_only_the_clients_seal() {
         let kinds = [
             (Authentication::Mac, SignatureScheme::Ed25519),
             (Authentication::Signature, SignatureScheme::Ed25519),

@@ -1,4 +1,4 @@
-//! Messages in bytes.
+//! Serialization of messages.
 
 use std::sync::Arc;
 
@@ -210,7 +210,7 @@ mod tests {
     use crate::batch::Entry;
     use crate::certificates::Seen;
 
-    /// One message of every kind.
+    /// Returns one message of every kind.
     pub(crate) fn examples() -> Vec<Body> {
         let keys = KeySource::new(SignatureScheme::Ed25519, 1, 4).keyring(ReplicaId(2));
         let digest = Digest::of(b"state");
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_decode_to_themselves_know_their_length_and_bear_no_cut() {
+    fn messages_round_trip_and_reject_wrong_lengths() {
         let keys = KeySource::new(SignatureScheme::Ed25519, 1, 4).keyring(ReplicaId(2));
         let proofs = [Proof::Inside, Proof::Tag([7; 16]), Proof::Signature(keys.sign(b"x"))];
         for (body, proof) in examples().into_iter().flat_map(|body| proofs.map(|proof| (body.clone(), proof)))

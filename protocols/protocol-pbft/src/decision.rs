@@ -1,29 +1,29 @@
-//! What a new view begins with: a pure function of the view changes that its primary collected.
+//! The choice of a new view's initial batches: a pure function of the view changes that its primary collected.
 //!
-//! The sets P and Q inside a view change are claims, signed by their maker and proved by nothing
-//! else: with authentication codes there are no PREPAREs that could be shown to others. The procedure is
-//! that of the TOCS 2002 paper, which lets such claims stand only where enough replicas agree; what the
-//! paper does with VIEW-CHANGE-ACKs, to have all replicas see the same view changes, signatures do here.
+//! The sets P and Q inside a view change are claims that only their sender signs. With MACs, a replica cannot prove
+//! them by showing PREPAREs to others. The procedure follows the TOCS 2002 paper, which accepts such claims only if
+//! enough replicas agree. The paper uses VIEW-CHANGE-ACKs to make all replicas see the same view changes; this code
+//! uses signatures instead.
 //!
 //! # Why a committed batch is never lost
 //!
-//! Let `d` be committed at `n` in view `v`: 2f + 1 replicas voted to commit it, so at least f + 1 honest ones
-//! have `(n, d, v)` in P, or a later view in its place, until `n` is below their stable checkpoint. Take the
-//! first later view that begins with anything but `d` at `n`.
+//! Let `d` be committed at `n` in view `v`: 2f + 1 replicas voted to commit it, so at least f + 1 honest ones have
+//! `(n, d, v)` in P, or a later view in its place, until `n` is below their stable checkpoint. Consider the first later
+//! view that begins with anything but `d` at `n`. There are three cases:
 //!
-//! - A checkpoint at or above `n` was chosen: it is proved, so a quorum executed `n`.
-//! - Nothing was prepared (condition B): 2f + 1 view changes say so, one of them by an honest replica
-//!   that prepared `d`.
-//! - Another batch `e`, prepared in view `w`: by A1, 2f + 1 view changes have nothing later than `w`, and
-//!   nothing else in `w`, one of them by an honest replica that prepared `d` in `v` or later: so `w > v`. By
-//!   A2, f + 1 replicas pre-prepared `e` in view `w` or later, one of them honest. But views after `v` and
-//!   before this one began with `d`, and an honest replica accepts no second batch there.
+//! - A checkpoint at or above `n` was chosen: it has a certificate, so a quorum executed `n`.
+//! - Nothing was prepared (condition B): 2f + 1 view changes say so, but one of them is from an honest replica that
+//!   prepared `d`.
+//! - Another batch `e`, prepared in view `w`: by A1, 2f + 1 view changes have nothing later than `w`, and nothing else
+//!   in `w`. One of them is from an honest replica that prepared `d` in `v` or later, so `w > v`. By A2, f + 1 replicas
+//!   pre-prepared `e` in view `w` or later, one of them honest. But views after `v` and before this one began with `d`,
+//!   and an honest replica accepts no second batch there.
 //!
 //! # Why a decision is reached
 //!
-//! Once the view changes of all 2f + 1 honest replicas are there: take the latest batch that one of them
-//! prepared. It meets A1; and 2f + 1 replicas accepted it before, so f + 1 honest ones have it in Q. If none
-//! prepared any, B is met.
+//! Once the view changes of all 2f + 1 honest replicas have arrived, consider the latest batch that one of them
+//! prepared. It meets A1, and 2f + 1 replicas accepted it before, so f + 1 honest ones have it in Q. If no honest
+//! replica prepared a batch, B is met.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,16 +33,17 @@ use crate::batch::Batch;
 use crate::certificates::{Certificate, ViewChange};
 use crate::quorums::Quorums;
 
-/// What a new view begins with.
+/// The checkpoint and the batches with which a new view begins.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Decision {
-    /// The latest stable checkpoint of all.
+    /// The latest stable checkpoint in any of the view changes.
     pub(crate) stable: Option<Arc<Certificate>>,
-    /// The batch of each sequence number above that, up to the last that is not null.
+    /// The batch for each sequence number above the checkpoint, up to the last one that is not null.
     pub(crate) chosen: Vec<(u64, Digest)>,
 }
 
-/// Decides, or finds that it takes more view changes. They are of different replicas, and well formed.
+/// Returns the decision, or `None` if more view changes are needed. The `changes` must be well formed and come from
+/// different replicas.
 pub(crate) fn decide(changes: &[Arc<ViewChange>], quorums: &Quorums) -> Option<Decision> {
     if changes.len() < quorums.certificate() {
         return None;
@@ -72,7 +73,7 @@ pub(crate) fn decide(changes: &[Arc<ViewChange>], quorums: &Quorums) -> Option<D
     Some(Decision { stable, chosen })
 }
 
-/// Conditions A1 and A2.
+/// Returns whether a batch meets conditions A1 and A2.
 fn is_supported(
     seq: u64,
     (view, digest): (u64, Digest),
@@ -91,7 +92,7 @@ fn is_supported(
         && changes.iter().filter(vouches).count() >= quorums.honest()
 }
 
-/// Replicas that prepared nothing here: condition B.
+/// Counts the replicas that prepared nothing at `seq`, for condition B.
 fn nothing_prepared(seq: u64, changes: &[Arc<ViewChange>]) -> usize {
     changes.iter().filter(|change| prepared_at(change, seq).is_none()).count()
 }
@@ -115,7 +116,8 @@ mod tests {
         Digest([name; 32])
     }
 
-    /// What a replica brings: pairs of view and name that it prepared and pre-prepared at sequence number 1.
+    /// Builds a view change from the (view, batch name) pairs that a replica prepared and pre-prepared at sequence
+    /// number 1.
     fn change(replica: u32, prepared: Option<(u64, u8)>, preprepared: &[(u64, u8)]) -> Arc<ViewChange> {
         let seen = |&(view, name): &(u64, u8)| Seen { seq: 1, view, digest: digest(name) };
         Arc::new(ViewChange {
@@ -133,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn what_one_honest_replica_prepared_and_two_saw_is_kept() {
+    fn batch_prepared_once_and_pre_prepared_twice_is_chosen() {
         let (a, b, c) =
             (change(0, Some((0, 1)), &[(0, 1)]), change(1, None, &[(0, 1)]), change(2, None, &[]));
         assert_eq!(chosen(&[a.clone(), b.clone(), c.clone()]), Some(vec![(1, digest(1))]));
@@ -141,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_one_claims_to_have_seen_takes_more_view_changes() {
+    fn unconfirmed_claim_requires_more_view_changes() {
         let corrupted = change(3, Some((5, 9)), &[(5, 9)]);
         let nothing = |replica| change(replica, None, &[]);
         assert_eq!(chosen(&[nothing(0), nothing(1), corrupted.clone()]), None, "it may be true");
@@ -149,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_prepared_batches_the_later_view_has_it() {
+    fn batch_prepared_in_the_later_view_wins() {
         let early = change(0, Some((0, 1)), &[(0, 1)]);
         let late = |replica| change(replica, Some((3, 2)), &[(3, 2)]);
         assert_eq!(chosen(&[early.clone(), late(1), late(2)]), Some(vec![(1, digest(2))]));
@@ -158,9 +160,9 @@ mod tests {
     }
 
     proptest! {
-        /// Batch 1 was committed in view 2: three of four prepared it there, one of which may deny it;
-        /// any later claim is the Byzantine replica's alone. No three or four view changes may choose
-        /// anything else.
+        /// Batch 1 was committed in view 2. Three of four replicas prepared it there, and one of them may deny that.
+        /// Only the Byzantine replica makes claims about later views. No set of three or four view changes may choose
+        /// another batch.
         #[test]
         fn a_committed_batch_is_never_lost(
             false_claim in proptest::option::of((0u64..9, 1u8..4)),

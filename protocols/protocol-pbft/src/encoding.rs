@@ -1,17 +1,17 @@
-//! The byte encoding of messages and records: little endian, lists after their length.
+//! The byte encoding of messages and records. Integers are little endian, and lists are prefixed with their length.
 
 use bytes::{Buf, Bytes};
 use protocol_core::{ReplicaId, WireError};
 
 use crate::authenticator::{Digest, Signature};
 
-/// Appends values.
+/// Appends encoded values to a buffer.
 pub(crate) trait Put {
     fn number(&mut self, value: u64);
     fn short(&mut self, value: u32);
     fn digest(&mut self, digest: &Digest);
     fn signature(&mut self, signature: &Signature);
-    /// Bytes after their length.
+    /// Appends `bytes`, prefixed with their length.
     fn block(&mut self, bytes: &[u8]);
 }
 
@@ -38,7 +38,7 @@ impl Put for Vec<u8> {
     }
 }
 
-/// Reads values, and says where the bytes ended too early.
+/// A decoder that reports truncated input as an error.
 pub(crate) struct Reader {
     what: &'static str,
     bytes: Bytes,
@@ -97,7 +97,8 @@ impl Reader {
         Ok(self.bytes.split_to(length))
     }
 
-    /// A list whose items take at least `least` bytes each, so that a false length takes no memory.
+    /// Reads a list whose items take at least `least` bytes each. The length is checked first, so that a forged length
+    /// allocates no memory.
     pub(crate) fn list<T>(
         &mut self,
         least: usize,
@@ -112,7 +113,7 @@ impl Reader {
         WireError::Malformed { what: self.what, reason }
     }
 
-    /// Nothing may be left over.
+    /// Fails if any bytes are left over.
     pub(crate) fn end(self) -> Result<(), WireError> {
         match self.bytes.len() {
             0 => Ok(()),
@@ -121,7 +122,7 @@ impl Reader {
     }
 }
 
-/// The bytes that a proof is about: the message, or its digest when it is long.
+/// The bytes that a proof authenticates: the message, or its digest if the message is long.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Statement {
     bytes: [u8; Statement::LONGEST],
@@ -129,9 +130,9 @@ pub(crate) struct Statement {
 }
 
 impl Statement {
-    /// One block of the hash function.
+    /// The block size of the hash function.
     const LONGEST: usize = 64;
-    /// Before a digest; no message begins with it.
+    /// The prefix of a digest. No message begins with this byte.
     pub(crate) const DIGESTED: u8 = 255;
 
     pub(crate) fn of(encoded: &[u8]) -> Self {
@@ -145,7 +146,7 @@ impl Statement {
         Statement { bytes, length: 1 + Digest::BYTES }
     }
 
-    /// A view, a sequence number and a digest.
+    /// Returns the statement for a view, a sequence number and a digest.
     pub(crate) fn of_vote(tag: u8, [view, seq]: [u64; 2], digest: &Digest) -> Self {
         let mut bytes = [0; Self::LONGEST];
         bytes[0] = tag;

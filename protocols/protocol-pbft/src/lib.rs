@@ -1,8 +1,8 @@
 //! PBFT: agreement among n = 3f + 1 replicas, of which f may be Byzantine.
 //!
-//! A sans-IO core of our own, after M. Castro and B. Liskov, *Practical Byzantine Fault Tolerance* (OSDI '99), and
-//! *Practical Byzantine Fault Tolerance and Proactive Recovery* (ACM TOCS 20(4), 2002). Comments cite their
-//! sections. The README says what is as in the papers, what is not, and why.
+//! This is our own sans-IO implementation, based on M. Castro and B. Liskov, *Practical Byzantine Fault Tolerance*
+//! (OSDI '99), and *Practical Byzantine Fault Tolerance and Proactive Recovery* (ACM TOCS 20(4), 2002). Comments cite
+//! their sections. The README explains where it follows the papers, where it differs, and why.
 
 mod authenticator;
 mod batch;
@@ -58,19 +58,19 @@ const fn tunables(authentication: Authentication) -> [Tunable; 13] {
 const CONSTRAINTS: &[Constraint] =
     &[setup::ROOM_FOR_A_CHECKPOINT, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT];
 
-/// The protocols `pbft`, whose replicas and clients authenticate by codes, and `pbft-signed`, where both sign.
+/// The protocols `pbft`, whose replicas and clients authenticate with MACs, and `pbft-signed`, where both sign.
 #[derive(Clone, Copy, Debug)]
 pub struct Pbft {
     authentication: Authentication,
 }
 
 impl Pbft {
-    /// With message authentication codes.
+    /// PBFT with message authentication codes (MACs).
     pub const MAC: Pbft = Pbft { authentication: Authentication::Mac };
-    /// With signatures.
+    /// PBFT with signatures.
     pub const SIGNED: Pbft = Pbft { authentication: Authentication::Signature };
 
-    /// What clients put on their commands.
+    /// Returns the seal with which clients authenticate their commands.
     pub fn seal(&self, setup: &Setup) -> Seal {
         client::seal(&setup.keys, setup.client_authentication)
     }
@@ -84,7 +84,7 @@ impl Pbft {
         Replicas::new(options, move |boot| replica(boot, &setup))
     }
 
-    /// A cluster in virtual time whose replicas are made with this setup, such as one with a fault planted.
+    /// Starts a cluster in virtual time with a custom `setup`, such as one with a deliberate bug.
     pub fn simulate_with(
         &self,
         spec: &SimulationSpec,
@@ -93,15 +93,15 @@ impl Pbft {
         self.replicas_with(setup).simulate(spec)
     }
 
-    /// In real time signatures are always real.
+    /// Builds the setup. The scheme `simulated` applies only in virtual time; real time always uses Ed25519.
     fn setup(&self, spec: &ClusterSpec, simulated: SignatureScheme) -> Result<Setup, LaunchError> {
         let scheme = if spec.virtual_time { simulated } else { SignatureScheme::Ed25519 };
         let keys = KeySource::new(scheme, spec.seed, spec.replicas);
         Setup::new(keys, self.authentication, &spec.timing, &spec.settings, spec.durable)
     }
 
-    /// The setup of a simulation whose replicas and clients sign by this scheme. Counts and bytes are the same
-    /// by either; with [`SignatureScheme::Ed25519`] the machine that simulates really does the work.
+    /// Returns the setup of a simulation whose replicas and clients sign with `scheme`. Both schemes give the same
+    /// counts and bytes, but with [`SignatureScheme::Ed25519`] the simulation really computes the signatures.
     pub fn simulated_setup(
         &self,
         spec: &SimulationSpec,
@@ -138,7 +138,7 @@ impl Protocol for Pbft {
             constraints: CONSTRAINTS,
             particulars: Particulars {
                 behaviours: &Behaviour::LIES,
-                // Quorums of 2f + 1 are the right ones for no other size.
+                // Quorums of 2f + 1 are correct only for these sizes.
                 sizes: Some(SizeRule { rule: "n = 3f + 1", fits: |replicas| replicas % 3 == 1 }),
                 ..Particulars::default()
             },
@@ -146,7 +146,7 @@ impl Protocol for Pbft {
         }
     }
 
-    /// A request that waits for so long has its primary suspected.
+    /// Returns the time that a request may wait before the primary is suspected.
     fn election_window(&self, timing: Timing, _: &Settings) -> (Duration, Duration) {
         (timing.election_min, timing.election_min)
     }
@@ -156,8 +156,8 @@ impl Protocol for Pbft {
     }
 }
 
-/// Proofs of votes that the replicas check together, at least. A backup checks a PRE-PREPARE and 2f − 1 PREPAREs
-/// beside its own, the primary 2f PREPAREs, and everyone 2f COMMITs beside its own: 4f for each.
+/// Returns the minimum number of vote proofs that all replicas together verify per batch. A backup verifies a
+/// PRE-PREPARE and 2f − 1 PREPAREs, the primary 2f PREPAREs, and every replica 2f COMMITs of others: 4f per replica.
 fn least_checks(replicas: usize) -> f64 {
     let faults = replicas.saturating_sub(1) / 3;
     (4 * faults * replicas) as f64
@@ -167,7 +167,8 @@ fn messages_per_batch(replicas: usize) -> f64 {
     2.0 * replicas as f64 * replicas.saturating_sub(1) as f64
 }
 
-/// A code is made for every message, and each replica checks the client's code on every request.
+/// Returns the floors with MACs. Every message needs a MAC, and each replica verifies the client's MAC on every
+/// request.
 fn floors_with_codes(replicas: usize) -> Floors {
     let messages = messages_per_batch(replicas);
     let macs_per_batch = messages + least_checks(replicas);
@@ -178,8 +179,8 @@ fn floors_with_codes(replicas: usize) -> Floors {
     }
 }
 
-/// Every replica signs twice, the primary PRE-PREPARE and COMMIT, a backup PREPARE and COMMIT. Checks of signatures have no
-/// floor for a batch, because they grow with its commands.
+/// Returns the floors with signatures. Every replica signs twice: the primary PRE-PREPARE and COMMIT, a backup PREPARE
+/// and COMMIT. Verifications have no floor per batch, because their number grows with the batch's commands.
 fn floors_with_signatures(replicas: usize) -> Floors {
     Floors {
         signatures_per_batch: 2.0 * replicas as f64,
@@ -187,7 +188,7 @@ fn floors_with_signatures(replicas: usize) -> Floors {
     }
 }
 
-/// A replica that can be made Byzantine. When it is slow, it is just faster than others tolerate.
+/// Creates a replica that can be made Byzantine. Its slow behaviour stays just below the other replicas' timeout.
 fn replica(boot: Boot<Record>, setup: &Setup) -> Result<Byzantine<PbftReplica>, LaunchError> {
     let (id, replicas) = (boot.id, boot.replicas);
     let slow_by = setup.options.patience * 4 / 5;
@@ -200,7 +201,7 @@ mod tests {
     use protocol_core::{LaunchSpec, ReplicaId};
 
     #[test]
-    fn real_time_signs_by_ed25519() {
+    fn real_time_always_uses_ed25519() {
         let spec = ClusterSpec::from(&LaunchSpec::in_memory(4));
         let real = KeySource::new(SignatureScheme::Ed25519, spec.seed, 4).keyring(ReplicaId(1));
         for protocol in [Pbft::MAC, Pbft::SIGNED] {

@@ -1,5 +1,4 @@
-//! The log between the watermarks: what is known of each sequence number that is not yet part of a stable
-//! checkpoint.
+//! The log between the watermarks: the state of each sequence number that no stable checkpoint covers yet.
 
 use std::collections::VecDeque;
 
@@ -9,19 +8,19 @@ use crate::authenticator::Digest;
 use crate::batch::{Batch, Entry};
 use crate::records::Record;
 
-/// What became of a vote.
+/// The result of recording a vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cast {
-    /// It counts.
+    /// The vote is new and was counted.
     Counted,
-    /// It was there, or its sender voted in a later view.
+    /// The vote is a duplicate, or its sender has voted in a later view.
     Known,
-    /// Its sender voted for another batch in the same view.
+    /// The sender has voted for another batch in the same view.
     Contradiction,
 }
 
-/// Votes for one sequence number. A replica has one vote, that of its latest view: so Byzantine replicas
-/// can't fill memory, and votes of a view that this replica has yet to enter are not lost.
+/// The votes for one sequence number. Only the vote from each replica's latest view is kept. Byzantine replicas
+/// therefore cannot fill memory, and votes for a view that this replica has not entered yet are not lost.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Votes {
     ballots: Vec<Ballot>,
@@ -55,19 +54,19 @@ impl Votes {
         Cast::Counted
     }
 
-    /// Votes for this batch in this view.
+    /// Returns the number of votes for `digest` in `view`.
     pub(crate) fn count(&self, view: u64, digest: &Digest) -> usize {
         let ballot = self.ballots.iter().find(|ballot| ballot.view == view && ballot.digest == *digest);
         ballot.map_or(0, |ballot| ballot.voters.count_ones() as usize)
     }
 
-    /// The batch that this many replicas voted for in one view.
+    /// Returns the batch that at least `quorum` replicas voted for in one view, if any.
     pub(crate) fn elected(&self, quorum: usize) -> Option<Digest> {
         let elected = self.ballots.iter().find(|ballot| ballot.voters.count_ones() as usize >= quorum);
         elected.map(|ballot| ballot.digest)
     }
 
-    /// Replicas that voted for this batch in any view.
+    /// Returns a bit mask of the replicas that voted for `digest` in any view.
     pub(crate) fn backers(&self, digest: &Digest) -> u128 {
         let for_it = self.ballots.iter().filter(|ballot| ballot.digest == *digest);
         for_it.fold(0, |all, ballot| all | ballot.voters)
@@ -78,16 +77,16 @@ impl Votes {
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) command: Command,
-    /// Whether its client's authenticator convinced this replica.
+    /// Whether this replica has verified the client's seal.
     pub(crate) authentic: bool,
 }
 
-/// A batch with as many of its requests as are here.
+/// A batch with those of its requests that this replica has received.
 #[derive(Clone, Debug)]
 pub(crate) struct Content {
     pub(crate) batch: Batch,
     pub(crate) requests: Vec<Option<Request>>,
-    /// Places of the requests that are not here.
+    /// The indices of the missing requests.
     pub(crate) missing: Vec<u32>,
 }
 
@@ -97,11 +96,11 @@ impl Content {
         Content { batch, requests: vec![None; length], missing: (0..length as u32).collect() }
     }
 
-    /// Puts requests that `find` knows in their places. Those executed earlier are needed no more.
+    /// Fills in the requests that `find` returns. Requests that were already executed no longer count as missing.
     pub(crate) fn fill(&mut self, executed: &IdSet, mut find: impl FnMut(u32, &Entry) -> Option<Request>) {
         let Content { batch, requests, missing } = self;
         if missing.len() == batch.len() {
-            // Nothing is here yet: go through the list once.
+            // All requests are missing, so iterate over the entries once.
             missing.clear();
             for (place, entry) in (0..).zip(batch.entries()) {
                 requests[place as usize] = find(place, &entry);
@@ -118,19 +117,19 @@ impl Content {
         });
     }
 
-    /// Whether every request is here.
+    /// Returns whether no request is missing.
     pub(crate) fn is_complete(&self) -> bool {
         self.missing.is_empty()
     }
 
-    /// Whether every request is here that was not executed earlier.
+    /// Returns whether every request is either present or already executed.
     pub(crate) fn is_executable(&self, executed: &IdSet) -> bool {
         let is_done =
             |&place: &u32| self.batch.entry(place as usize).is_some_and(|entry| executed.contains(entry.id));
         self.missing.iter().all(is_done)
     }
 
-    /// What of it goes into the log on disk.
+    /// Returns the record that stores this batch and its requests on disk.
     pub(crate) fn record(&self, seq: u64) -> Record {
         let requests = (0..).zip(&self.requests);
         let requests =
@@ -138,22 +137,22 @@ impl Content {
         Record::Content(seq, self.batch.clone(), requests.collect())
     }
 
-    /// Whether every request's client convinced this replica.
+    /// Returns whether all requests that are present have a valid client seal.
     pub(crate) fn is_authentic(&self) -> bool {
         self.requests.iter().flatten().all(|request| request.authentic)
     }
 }
 
-/// One sequence number.
+/// The state of one sequence number.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Slot {
-    /// What the primary of the current view put here.
+    /// The batch that the primary of the current view proposed.
     pub(crate) proposal: Option<Digest>,
-    /// Whether that came with the NEW-VIEW, which f + 1 replicas' sets Q stand behind.
+    /// Whether the proposal came from the NEW-VIEW, and is therefore backed by the sets Q of f + 1 replicas.
     pub(crate) chosen: bool,
     /// A PRE-PREPARE of a view that this replica has yet to enter.
     pub(crate) early: Option<(u64, Batch)>,
-    /// Batches that were proposed here and are known; more than one only after a view change.
+    /// The known batches that were proposed for this slot. There are several only after a view change.
     pub(crate) contents: Vec<Content>,
     /// This replica's part of the set Q.
     pub(crate) preprepared: Vec<(Digest, u64)>,
@@ -161,11 +160,11 @@ pub(crate) struct Slot {
     pub(crate) prepared: Option<(u64, Digest)>,
     pub(crate) prepares: Votes,
     pub(crate) commits: Votes,
-    /// What others say to be committed.
+    /// The claims of other replicas that a batch is committed.
     pub(crate) claims: Votes,
-    /// Whether this replica's PRE-PREPARE or PREPARE of the current view is out.
+    /// Whether this replica has sent its PRE-PREPARE or PREPARE in the current view.
     pub(crate) sent_prepare: bool,
-    /// Whether its COMMIT of the current view is out.
+    /// Whether this replica has sent its COMMIT in the current view.
     pub(crate) sent_commit: bool,
     pub(crate) committed: Option<Digest>,
     /// Whether clients were answered before the commit.
@@ -173,8 +172,8 @@ pub(crate) struct Slot {
 }
 
 impl Slot {
-    /// Elements of Q per sequence number. Leaving out old ones can't break agreement: a smaller Q only
-    /// makes the next primary wait for more view changes.
+    /// The maximum number of elements of Q per sequence number. Dropping old ones cannot violate agreement: a smaller Q
+    /// only makes the next primary wait for more view changes.
     const KEPT_PREPREPARED: usize = 8;
 
     pub(crate) fn content(&self, digest: &Digest) -> Option<&Content> {
@@ -185,12 +184,12 @@ impl Slot {
         self.contents.iter_mut().find(|content| content.batch.digest() == *digest)
     }
 
-    /// The batch that this sequence number needs now: what was committed, or else proposed.
+    /// Returns the digest of the committed batch, or else that of the proposed one.
     pub(crate) fn wanted(&self) -> Option<Digest> {
         self.committed.or(self.proposal)
     }
 
-    /// Enters a batch into Q.
+    /// Adds a batch to Q.
     pub(crate) fn preprepare(&mut self, view: u64, digest: Digest) {
         self.preprepared.retain(|(known, _)| *known != digest);
         if self.preprepared.len() == Self::KEPT_PREPREPARED {
@@ -199,7 +198,7 @@ impl Slot {
         self.preprepared.push((digest, view));
     }
 
-    /// Forgets what belongs to the view that ends. P, Q, contents and votes stay.
+    /// Clears the state of the view that ends. P, Q, contents and votes are kept.
     pub(crate) fn leave_view(&mut self) {
         (self.proposal, self.chosen) = (None, false);
         (self.sent_prepare, self.sent_commit) = (false, false);
@@ -219,17 +218,17 @@ impl Log {
         Log { low: 0, window, slots: VecDeque::new() }
     }
 
-    /// h.
+    /// Returns the low watermark h.
     pub(crate) fn low(&self) -> u64 {
         self.low
     }
 
-    /// h + L.
+    /// Returns the high watermark h + L.
     pub(crate) fn high(&self) -> u64 {
         self.low + self.window
     }
 
-    /// The last sequence number of which anything is known.
+    /// Returns the highest sequence number that has a slot.
     pub(crate) fn last(&self) -> u64 {
         self.low + self.slots.len() as u64
     }
@@ -242,7 +241,7 @@ impl Log {
         self.slots.get_mut(seq.checked_sub(self.low + 1)? as usize)
     }
 
-    /// The slot, made when it is between the watermarks.
+    /// Returns the slot for `seq`, creating it if necessary, or `None` if `seq` is outside the watermarks.
     pub(crate) fn entry(&mut self, seq: u64) -> Option<&mut Slot> {
         let index = seq.checked_sub(self.low + 1)?;
         if index >= self.window {
@@ -262,7 +261,7 @@ impl Log {
         (self.low + 1..).zip(&mut self.slots)
     }
 
-    /// Raises the low watermark, and forgets what is below.
+    /// Raises the low watermark, and drops the slots up to it.
     pub(crate) fn advance(&mut self, low: u64) {
         let below = low.saturating_sub(self.low).min(self.slots.len() as u64);
         self.slots.drain(..below as usize);
@@ -278,7 +277,7 @@ mod tests {
     const B: Digest = Digest([2; 32]);
 
     #[test]
-    fn a_replica_has_one_vote_that_of_its_latest_view() {
+    fn only_a_replicas_vote_in_its_latest_view_counts() {
         let mut votes = Votes::default();
         assert_eq!(votes.cast(1, A, ReplicaId(0)), Cast::Counted);
         assert_eq!(votes.cast(1, A, ReplicaId(0)), Cast::Known);

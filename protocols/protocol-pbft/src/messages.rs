@@ -1,4 +1,4 @@
-//! Messages between replicas, and what of them is authenticated.
+//! Messages between replicas, and the parts of them that are authenticated.
 
 use std::sync::Arc;
 
@@ -10,16 +10,16 @@ use crate::batch::Batch;
 use crate::certificates::{Certificate, CheckpointVote, NewView, ViewChange};
 use crate::encoding::Statement;
 
-/// A message with the proof that it is its sender's.
+/// A message with the proof that it comes from its sender.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PbftMessage {
-    /// What it says.
+    /// The content of the message.
     pub body: Body,
-    /// The proof of its sender.
+    /// The proof that authenticates the sender.
     pub proof: Proof,
 }
 
-/// That the sender votes for a batch at a sequence number in a view.
+/// A vote for a batch at a sequence number in a view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Vote {
     /// View.
@@ -30,39 +30,40 @@ pub struct Vote {
     pub digest: Digest,
 }
 
-/// How far a replica is.
+/// The progress of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Status {
-    /// Its view.
+    /// The replica's view.
     pub view: u64,
-    /// Whether it has entered that view; it waits for a NEW-VIEW otherwise.
+    /// Whether the replica has entered that view. Otherwise it is waiting for a NEW-VIEW.
     pub active: bool,
-    /// Its last stable checkpoint.
+    /// The replica's last stable checkpoint.
     pub stable: u64,
-    /// The last sequence number that it executed.
+    /// The last sequence number that the replica executed.
     pub executed: u64,
-    /// It has something to do and got nowhere since its last status: others are to send what it may lack.
+    /// Whether the replica has pending work but made no progress since its last status. If so, its peers resend the
+    /// messages that it may have missed.
     pub stuck: bool,
 }
 
-/// What a message says. Sections are those of the OSDI '99 paper.
+/// The content of a message. Section numbers refer to the OSDI '99 paper.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Body {
-    /// The primary puts a batch at a sequence number (§4.2).
+    /// The primary assigns a sequence number to a batch (§4.2).
     PrePrepare {
         /// View.
         view: u64,
         /// Sequence number.
         seq: u64,
-        /// The requests' names; the requests come from the clients.
+        /// The ids and digests of the requests. Replicas receive the requests themselves from the clients.
         batch: Batch,
     },
-    /// A backup accepted that (§4.2).
+    /// A backup has accepted a PRE-PREPARE (§4.2).
     Prepare(Vote),
-    /// A replica knows that a quorum accepted that (§4.2).
+    /// A replica knows that a quorum has accepted a PRE-PREPARE (§4.2).
     Commit(Vote),
-    /// The sender knows that this batch is committed, in whichever view: with f + 1 such messages, one of them
-    /// of an honest replica, a replica that missed the phases knows it too.
+    /// The sender knows that this batch was committed in some view. Of f + 1 such messages one is from an honest
+    /// replica, so they prove the commit to a replica that missed the three phases.
     Committed {
         /// Sequence number.
         seq: u64,
@@ -75,7 +76,7 @@ pub enum Body {
     ViewChange(Arc<ViewChange>),
     /// The new primary begins its view (§4.4).
     NewView(Arc<NewView>),
-    /// How far the sender is (§5.2 of the TOCS paper: retransmission by the receiver's status).
+    /// The sender's progress, which triggers retransmission (§5.2 of the TOCS paper).
     Status(Status),
     /// A checkpoint is stable: replicas that are behind have to fetch its state.
     Stable(Arc<Certificate>),
@@ -85,26 +86,26 @@ pub enum Body {
         seq: u64,
         /// The batch's digest.
         digest: Digest,
-        /// Places of the requests that are missed; without any, only the names are asked for.
+        /// The indices of the missing requests. If empty, only the batch's entries are requested.
         missing: Vec<u32>,
     },
-    /// The answer to that.
+    /// The reply to `Fetch`.
     Content {
         /// Sequence number.
         seq: u64,
         /// The batch.
         batch: Batch,
-        /// Requests by their places.
+        /// The requests, each with its index in the batch.
         requests: Vec<(u32, Command)>,
     },
-    /// Asks for the state at a stable checkpoint, this one or a later one.
+    /// Asks for the state at the stable checkpoint `seq` or a later one.
     FetchState {
-        /// The checkpoint.
+        /// The checkpoint's sequence number.
         seq: u64,
     },
-    /// The answer to that.
+    /// The reply to `FetchState`.
     State {
-        /// Proof of what the state's digest is.
+        /// The certificate for the state's digest.
         certificate: Arc<Certificate>,
         /// The application's state.
         snapshot: Bytes,
@@ -132,13 +133,13 @@ impl Body {
     pub(crate) const STATE: u8 = 11;
     pub(crate) const COMMITTED: u8 = 12;
 
-    /// Whether it carries the signatures that make it believable, regardless of who relays it.
+    /// Returns whether the body contains its own signatures, so that it can be verified whoever relays it.
     pub fn proves_itself(&self) -> bool {
         use Body::{Checkpoint, NewView, Stable, ViewChange};
         matches!(self, Checkpoint(_) | ViewChange(_) | NewView(_) | Stable(_))
     }
 
-    /// Whether the sender is bound by it, so that a restart must not make it forget.
+    /// Returns whether the message binds its sender, which must then remember it after a restart.
     pub(crate) fn is_promise(&self) -> bool {
         use Body::{Checkpoint, Commit, NewView, PrePrepare, Prepare, ViewChange};
         matches!(
@@ -147,7 +148,8 @@ impl Body {
         )
     }
 
-    /// What the sender's proof is about. A batch is in it by its digest, which the receiver checks.
+    /// Returns the bytes that the sender's proof authenticates. A PRE-PREPARE's batch is represented by its digest,
+    /// which the receiver verifies.
     pub(crate) fn statement(&self) -> Statement {
         match self {
             Body::PrePrepare { view, seq, batch } => {
@@ -196,7 +198,7 @@ impl Message for PbftMessage {
     }
 }
 
-/// Who leads a view (§4.1 of the paper: p = v mod |R|).
+/// Returns the primary of `view` (§4.1 of the paper: p = v mod |R|).
 pub(crate) fn primary_of(view: u64, replicas: usize) -> ReplicaId {
     ReplicaId((view % replicas as u64) as u32)
 }

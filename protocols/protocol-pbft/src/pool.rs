@@ -1,4 +1,4 @@
-//! Clients' requests that wait to be executed, and what became of the last ones.
+//! The client requests that are waiting for execution, and the slots of recently executed ones.
 
 use std::collections::VecDeque;
 
@@ -8,7 +8,7 @@ use crate::authenticator::Digest;
 use crate::batch::Entry;
 use crate::log::Request;
 
-/// A request that is not executed; its client's seal convinced this replica.
+/// A request that has a valid client seal and has not been executed yet.
 #[derive(Clone, Debug)]
 struct Waiting {
     command: Command,
@@ -21,7 +21,7 @@ pub(crate) struct Pool {
     waiting: protocol_core::Pool<Waiting>,
     /// Requests that this replica, as primary, has yet to propose. Some may be executed already.
     queue: VecDeque<CommandId>,
-    /// Where the last requests were executed, for clients that ask late.
+    /// The slots of recently executed requests, for replies to clients that ask late.
     answers: Places,
 }
 
@@ -30,12 +30,12 @@ impl Pool {
         Pool { waiting: Default::default(), queue: VecDeque::new(), answers: Places::with_room() }
     }
 
-    /// Takes a request in; false when one of this id waits already.
+    /// Adds a request. Returns `false` if one with the same id is already waiting.
     pub(crate) fn insert(&mut self, command: Command, digest: Digest) -> bool {
         self.waiting.insert(command.id(), Waiting { command, digest })
     }
 
-    /// The request of this name.
+    /// Returns the waiting request whose id and digest match `entry`.
     pub(crate) fn find(&self, entry: &Entry) -> Option<Request> {
         let waiting = self.waiting.get(entry.id).filter(|waiting| waiting.digest == entry.digest)?;
         Some(Request { command: waiting.command.clone(), authentic: true })
@@ -46,7 +46,7 @@ impl Pool {
         self.answers.remember(id, slot);
     }
 
-    /// Where a request was executed, if it is remembered.
+    /// Returns the slot in which a request was executed, if it is still cached.
     pub(crate) fn answer(&self, id: CommandId) -> Option<Slot> {
         self.answers.of(id)
     }
@@ -59,7 +59,7 @@ impl Pool {
         self.waiting.contains(id)
     }
 
-    /// The one that waits with the smallest id, which is about the oldest.
+    /// Returns the smallest id of a waiting request, which is approximately the oldest one.
     pub(crate) fn oldest(&self) -> Option<CommandId> {
         self.waiting.iter().next().map(|(id, _)| id)
     }
@@ -68,12 +68,12 @@ impl Pool {
         self.waiting.is_empty()
     }
 
-    /// Has a request proposed by this replica, in its turn.
+    /// Queues a request for this replica to propose.
     pub(crate) fn enqueue(&mut self, id: CommandId) {
         self.queue.push_back(id);
     }
 
-    /// Has all that wait proposed again, but those for which `under_way` holds.
+    /// Refills the queue with all waiting requests, except those for which `under_way` returns `true`.
     pub(crate) fn requeue(&mut self, mut under_way: impl FnMut(CommandId) -> bool) {
         self.queue.clear();
         self.queue.extend(self.waiting.iter().map(|(id, _)| id).filter(|&id| !under_way(id)));
@@ -83,7 +83,7 @@ impl Pool {
         self.queue.clear();
     }
 
-    /// The next requests to propose, at most this many.
+    /// Removes and returns at most `most` requests to propose next.
     pub(crate) fn next_batch(&mut self, most: usize) -> Vec<Entry> {
         let mut entries = Vec::with_capacity(most.min(self.queue.len()));
         while entries.len() < most {

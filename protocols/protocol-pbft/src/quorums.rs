@@ -1,21 +1,21 @@
-//! How many replicas it takes.
+//! Quorum sizes.
 
 /// Quorum sizes of a cluster of n = 3f + 1 (OSDI '99 §4.2, §4.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Quorums {
     faults: usize,
-    /// What is wrong on purpose, to see whether tests find it.
+    /// A deliberate bug, to check that tests detect it.
     pub(crate) flaw: Option<Flaw>,
 }
 
-/// A fault planted into the protocol.
+/// A bug that is introduced into the protocol deliberately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flaw {
     /// A batch counts as prepared and as committed with 2f votes instead of 2f + 1.
     SmallQuorum,
-    /// A replica leaves what it prepared out of its view changes.
+    /// A replica omits its prepared batches from its view changes.
     ForgottenPrepared,
-    /// Certificates and view changes are believed without looking at their signatures.
+    /// Certificates and view changes are accepted without verifying their signatures.
     ForgedCertificates,
 }
 
@@ -24,22 +24,22 @@ impl Quorums {
         Quorums { faults: replicas.saturating_sub(1) / 3, flaw: None }
     }
 
-    /// Among this many, one is correct.
+    /// Returns f + 1, the size of a set that contains at least one correct replica.
     pub(crate) fn honest(&self) -> usize {
         self.faults + 1
     }
 
-    /// Two sets of this many have a correct replica in common.
+    /// Returns 2f + 1. Any two sets of this size have a correct replica in common.
     pub(crate) fn certificate(&self) -> usize {
         2 * self.faults + 1
     }
 
-    /// PREPAREs of backups that, with the primary's PRE-PREPARE, make a batch prepared.
+    /// Returns the number of backups' PREPAREs that, with the primary's PRE-PREPARE, make a batch prepared.
     pub(crate) fn prepares(&self) -> usize {
         self.agreement() - 1
     }
 
-    /// COMMITs that make a batch committed.
+    /// Returns the number of COMMITs that make a batch committed.
     pub(crate) fn commits(&self) -> usize {
         self.agreement()
     }
@@ -51,13 +51,13 @@ impl Quorums {
         }
     }
 
-    /// Equal answers that a client waits for: one of them honest, or with tentative answers so many that
-    /// they are final (TOCS 2002 §5.1.2).
+    /// Returns the number of matching replies that a client waits for: enough to include an honest one, or with
+    /// tentative execution enough to make the result final (TOCS 2002 §5.1.2).
     pub(crate) fn answers(&self, tentative: bool) -> usize {
         if tentative { self.certificate() } else { self.honest() }
     }
 
-    /// All of them, for the descriptor. A batch's PRE-PREPARE counts among those that prepare it.
+    /// Returns all quorum sizes, for the descriptor. The PRE-PREPARE counts towards the prepare quorum.
     pub(crate) fn sizes(&self, tentative: bool) -> protocol_core::Quorums {
         protocol_core::Quorums::from([
             ("prepare", self.prepares() + 1),

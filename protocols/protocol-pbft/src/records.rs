@@ -1,4 +1,4 @@
-//! What a replica writes to its log, so that after a crash it does not contradict itself.
+//! The records that a replica writes to its log, so that it does not contradict itself after a crash.
 
 use std::sync::Arc;
 
@@ -14,17 +14,17 @@ use crate::messages::Vote;
 /// An entry of a replica's log. Later ones override earlier ones.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
-    /// It left its view and asked for this one.
+    /// The replica left its view and asked for this one.
     ViewChange(Arc<ViewChange>),
-    /// It entered this view.
+    /// The replica entered this view.
     NewView(Arc<NewView>),
-    /// It accepted a batch of the view's primary, or proposed it as primary.
+    /// The replica accepted a batch from the view's primary, or proposed it as primary.
     PrePrepared(Vote),
-    /// A batch and its requests, by place.
+    /// A sequence number, its batch, and the batch's requests with their indices.
     Content(u64, Batch, Vec<(u32, Command)>),
-    /// It knew the batch prepared.
+    /// The batch became prepared at this replica.
     Prepared(Vote),
-    /// A stable checkpoint and the application's state there; what is below is void.
+    /// A stable checkpoint and the application's state at it. Records of earlier sequence numbers are obsolete.
     Stable(Arc<Certificate>, Bytes),
 }
 

@@ -1,9 +1,8 @@
-//! One replica: what it knows, and the way in and out of it.
+//! The state of a replica, and the dispatch of its inputs.
 //!
-//! The protocol's parts are in files of their own, each a set of methods of [`PbftReplica`]: `exchange` (proofs,
-//! and what waits for the disk), `agreement` (the three phases and execution), `checkpoint` (garbage collection
-//! and state transfer), `view_change`, `retransmission` (what others may lack, and requests that this replica
-//! lacks), `recovery` (its log).
+//! Each part of the protocol is a submodule with methods of [`PbftReplica`]: `exchange` (authentication, and messages
+//! that wait for an fsync), `agreement` (the three phases and execution), `checkpoint` (garbage collection and state
+//! transfer), `view_change`, `retransmission` (lost messages and missing requests) and `recovery` (the log on disk).
 
 mod agreement;
 mod checkpoint;
@@ -33,19 +32,19 @@ use crate::quorums::Quorums;
 use crate::records::Record;
 use crate::setup::{Options, Setup};
 
-/// What this replica wants done.
+/// The effects that this replica outputs.
 pub(crate) type Out = Effects<PbftReplica>;
 
 pub(crate) const TICK: TimerId = TimerId(0);
 pub(crate) const SUSPICION: TimerId = TimerId(1);
 pub(crate) const FETCH: TimerId = TimerId(2);
 
-/// What the suspicion timer was set for.
+/// The event that the suspicion timer is waiting for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Suspicion {
-    /// This request is to be executed.
+    /// The execution of this request.
     Request(CommandId),
-    /// The primary of this view is to begin it.
+    /// The NEW-VIEW of this view's primary.
     View(u64),
 }
 
@@ -60,45 +59,45 @@ pub struct PbftReplica {
     pub(crate) options: Options,
     pub(crate) application: Application,
 
-    /// The view that it is in, or waits to enter.
+    /// The view that the replica is in, or is waiting to enter.
     pub(crate) view: u64,
-    /// Whether it has entered it.
+    /// Whether the replica has entered `view`.
     pub(crate) active: bool,
     pub(crate) log: Log,
-    /// The last sequence number that it executed.
+    /// The last sequence number that was executed.
     pub(crate) executed: u64,
-    /// The requests that took effect, and the slot of the last one.
+    /// The ids of the executed requests. `last_slot` is the slot of the last one.
     pub(crate) executed_ids: IdSet,
     pub(crate) last_slot: Option<Slot>,
-    /// The sequence number that it gives out next, as primary.
+    /// The next sequence number that this replica assigns as primary.
     pub(crate) next: u64,
     pub(crate) pool: Pool,
     pub(crate) checkpoints: Checkpoints,
 
     /// The latest view change of each replica.
     pub(crate) changes: Vec<Option<Arc<ViewChange>>>,
-    /// How the view that it is in began; none for view 0.
+    /// The NEW-VIEW of the last view that the replica entered, or `None` for view 0.
     pub(crate) new_view: Option<Arc<NewView>>,
-    /// Sequence numbers up to here were decided when the view began.
+    /// The highest sequence number that the NEW-VIEW decided.
     pub(crate) settled: u64,
-    /// Views that failed one after the other.
+    /// The number of consecutive failed views.
     pub(crate) failures: u32,
     pub(crate) suspicion: Option<Suspicion>,
 
-    /// What was executed at the last tick.
+    /// The value of `executed` at the last tick.
     pub(crate) executed_at_tick: u64,
-    /// The view that was entered or awaited at the last tick.
+    /// The value of `view` at the last tick.
     pub(crate) view_at_tick: u64,
-    /// What each replica says to have executed.
+    /// The last sequence number that each replica claims to have executed.
     pub(crate) claimed: Vec<u64>,
-    /// Whose turn it is to be asked.
+    /// The round-robin cursor over the peers.
     pub(crate) turn: u32,
     /// Whether the timer for missing requests is set.
     pub(crate) fetching: bool,
     /// Sequence numbers whose batch waits for requests.
     pub(crate) incomplete: BTreeSet<u64>,
 
-    /// Signed messages of this round, to be checked together.
+    /// The signed messages of this round, which are verified as a batch.
     pub(crate) unchecked: Vec<(ReplicaId, PbftMessage)>,
     pub(crate) durability: Durability,
     pub(crate) held: VecDeque<HeldVote>,
@@ -106,7 +105,7 @@ pub struct PbftReplica {
 }
 
 impl PbftReplica {
-    /// A replica that continues where its records end.
+    /// Creates a replica and recovers its state from the records in `boot`.
     pub fn new(boot: Boot<Record>, setup: &Setup) -> Result<Self, LaunchError> {
         let Boot { id, replicas, application, records } = boot;
         let mut replica = PbftReplica {
@@ -159,7 +158,7 @@ impl PbftReplica {
         ReplicaId::all(self.replicas).filter(move |&peer| peer != me)
     }
 
-    /// The next peer in turn.
+    /// Returns the next peer in round-robin order.
     pub(crate) fn next_peer(&mut self) -> ReplicaId {
         self.turn = (self.turn + 1) % self.replicas as u32;
         if self.turn == self.id.0 {
@@ -168,19 +167,19 @@ impl PbftReplica {
         ReplicaId(self.turn)
     }
 
-    /// Doubles with every view that failed (OSDI '99 §4.5.2).
+    /// Returns the suspicion timeout, which doubles with every failed view (OSDI '99 §4.5.2).
     pub(crate) fn patience(&self) -> Duration {
         self.options.patience * 2u32.saturating_pow(self.failures.min(Options::MOST_DOUBLINGS))
     }
 
-    /// Reports a peer, once for each thing that it does.
+    /// Reports a peer's misbehaviour, once for each kind.
     pub(crate) fn accuse(&mut self, replica: ReplicaId, what: &'static str, out: &mut Out) {
         if self.accused.insert((replica, what)) {
             out.misbehaviour(Misbehaviour { replica, what: what.to_string() });
         }
     }
 
-    /// A believable message, of a peer or of this replica itself.
+    /// Handles an authenticated message from a peer or from this replica itself.
     pub(crate) fn take(&mut self, from: ReplicaId, body: Body, out: &mut Out) {
         match body {
             Body::PrePrepare { view, seq, batch } => self.on_pre_prepare(from, view, seq, batch, out),
@@ -199,7 +198,7 @@ impl PbftReplica {
         }
     }
 
-    /// Clients' requests (OSDI '99 §4.1). They come to every replica, and every replica answers.
+    /// Handles client requests (OSDI '99 §4.1). Every replica receives them, and every replica replies.
     fn on_requests(&mut self, commands: Vec<Command>, out: &mut Out) {
         match self.seal.authentication {
             Authentication::Mac => out.maced(commands.len() as u64),
@@ -211,7 +210,7 @@ impl PbftReplica {
                 continue;
             }
             if self.executed_ids.contains(id) {
-                // Whoever asks late, or twice, gets the answer that there is (§4.1: the last reply is kept).
+                // A late or repeated request gets the cached reply (§4.1: the last reply is kept).
                 if let Some(slot) = self.pool.answer(id) {
                     out.reply(id, slot, 0);
                 }
@@ -225,7 +224,7 @@ impl PbftReplica {
         self.complete_batches(out);
     }
 
-    /// Moves the suspicion timer to what this replica waits for now (OSDI '99 §4.4, §4.5.2).
+    /// Sets the suspicion timer for the event that this replica is now waiting for (OSDI '99 §4.4, §4.5.2).
     fn mind_suspicion(&mut self, out: &mut Out) {
         let wanted = if self.active {
             let still = match self.suspicion {
@@ -279,7 +278,7 @@ impl Replica for PbftReplica {
             Input::Timer(timer) => self.on_timer(timer, out),
             Input::Requests(commands) => self.on_requests(commands, out),
             Input::Synced(token) => self.synced(token, out),
-            // What a peer missed while its link was down it asks for by its next status.
+            // A peer's next status requests the messages that it missed while its link was down.
             Input::Link { .. } => {}
             Input::Tune { name, value } => self.options.tune(name, value),
             // Byzantine behaviour comes from the wrapper around this replica.
@@ -293,7 +292,7 @@ impl Replica for PbftReplica {
         self.propose(out);
         self.mind_suspicion(out);
         if self.durability.is_dirty() | self.awaits_application() {
-            // Without a log this returns within the round; either way it comes after the deliveries.
+            // Without a log the sync completes within this round. It always completes after the deliveries.
             out.sync(self.durability.ask());
         }
     }

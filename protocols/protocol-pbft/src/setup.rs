@@ -1,4 +1,4 @@
-//! What every replica of a cluster is made with, and the settings that it follows from.
+//! The configuration that all replicas of a cluster share, and the tunables from which it is derived.
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub(crate) const TENTATIVE: Tunable = Tunable::flag("tentative_flag", false)
     .about("1: answers are given once a batch is prepared, and clients wait for 2f + 1 of them")
     .trades("answers that a change of view may have to take back");
 
-/// Clients authenticate as replicas do, unless this setting says otherwise.
+/// Returns the tunable for client signatures. By default clients authenticate in the same way as replicas.
 pub(crate) const fn client_signatures(replicas: Authentication) -> Tunable {
     match replicas {
         Authentication::Mac => Seal::CLIENT_SIGNATURES,
@@ -36,7 +36,7 @@ pub(crate) const fn client_signatures(replicas: Authentication) -> Tunable {
     }
 }
 
-/// Otherwise the log is full before a checkpoint frees any of it.
+/// The constraint that keeps the log from filling up before a checkpoint frees any of it.
 pub(crate) const ROOM_FOR_A_CHECKPOINT: Constraint = Constraint {
     says: "log_window_batches ≥ checkpoint_interval_batches",
     broken: |Situation { settings, .. }| no_room_for_a_checkpoint(settings),
@@ -53,7 +53,7 @@ fn no_room_for_a_checkpoint(settings: &Settings) -> Option<String> {
     })
 }
 
-/// Settings, as a replica uses them.
+/// The settings in the form that a replica uses.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Options {
     pub(crate) authentication: Authentication,
@@ -64,16 +64,16 @@ pub(crate) struct Options {
     pub(crate) tentative: bool,
     /// Whether records survive a crash.
     pub(crate) durable: bool,
-    /// Bytes appended to a log on disk before it is rewritten without what is void.
+    /// The number of bytes appended to the log on disk before it is rewritten without obsolete records.
     pub(crate) compaction_bytes: usize,
-    /// Between two statuses.
+    /// The interval between two statuses.
     pub(crate) tick: Duration,
-    /// How long a request may take before the primary is suspected.
+    /// The time that a request may wait before the primary is suspected.
     pub(crate) patience: Duration,
 }
 
 impl Options {
-    /// A tunable that changes live has another value.
+    /// Applies a new value of a tunable that can change at run time.
     pub(crate) fn tune(&mut self, name: &str, value: f64) {
         if name == LARGEST_BATCH.name {
             self.largest_batch = value as usize;
@@ -82,11 +82,11 @@ impl Options {
         }
     }
 
-    /// After this many failed views, patience grows no more.
+    /// The number of failed views after which the suspicion timeout stops doubling.
     pub(crate) const MOST_DOUBLINGS: u32 = 8;
 }
 
-/// What every replica of a cluster is made with.
+/// The configuration that all replicas of a cluster share.
 #[derive(Clone, Debug)]
 pub struct Setup {
     pub(crate) options: Options,
@@ -96,7 +96,7 @@ pub struct Setup {
 }
 
 impl Setup {
-    /// Checks that the settings fit together. There are as many replicas as have keys.
+    /// Creates a setup for as many replicas as have keys. Fails if the settings are inconsistent.
     pub fn new(
         keys: KeySource,
         authentication: Authentication,
@@ -127,12 +127,12 @@ impl Setup {
         Ok(Setup { options, quorums: Quorums::of(keys.replicas()), keys, client_authentication })
     }
 
-    /// Equal answers that a client waits for.
+    /// Returns the number of matching replies that a client waits for.
     pub(crate) fn answers(&self) -> usize {
         self.quorums.answers(self.options.tentative)
     }
 
-    /// The same setup with a fault planted.
+    /// Returns this setup with a deliberate bug.
     #[cfg(any(test, feature = "planted-faults"))]
     pub fn with_flaw(mut self, flaw: crate::quorums::Flaw) -> Self {
         self.quorums.flaw = Some(flaw);

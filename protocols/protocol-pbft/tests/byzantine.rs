@@ -1,4 +1,4 @@
-//! Honest replicas agree and go on, whatever f others do.
+//! Tests that honest replicas agree and make progress, whatever f Byzantine replicas do.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeSet;
@@ -12,13 +12,13 @@ use protocol_pbft::{Pbft, SignatureScheme};
 
 const IDEAL: SignatureScheme = SignatureScheme::Ideal;
 
-/// What came out of a run.
+/// The result of a run.
 struct Outcome {
     answered: usize,
     asked: usize,
     /// Honest replicas' logs.
     logs: Vec<(ReplicaId, AppliedLog)>,
-    /// Who was accused by an honest replica.
+    /// The replicas that an honest replica accused.
     accused: BTreeSet<ReplicaId>,
     byzantine: BTreeSet<ReplicaId>,
 }
@@ -54,8 +54,8 @@ fn next(random: &mut u64) -> u64 {
     mixed ^ (mixed >> 27)
 }
 
-/// Commands at random times, small batches, links that reorder and lose, Byzantine replicas that are
-/// primaries early on, and an honest replica that is cut off for a while.
+/// Runs a simulation with commands at random times, small batches, and links that reorder and lose messages. The
+/// Byzantine replicas are the primaries of early views, and one honest replica is cut off for a while.
 fn run(protocol: Pbft, replicas: usize, behaviour: Behaviour, seed: u64, scheme: SignatureScheme) -> Outcome {
     let mut random = seed;
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(2), seed);
@@ -95,7 +95,7 @@ fn run(protocol: Pbft, replicas: usize, behaviour: Behaviour, seed: u64, scheme:
     }
     simulation.run_until(Time(1_200_000_000));
     simulation.inject(Fault::Heal).unwrap();
-    // Failed views double the patience, so that some runs take long; most are done at once.
+    // Failed views double the timeout, so some runs take long. Most finish in the first step.
     for seconds in (5..=120).step_by(5) {
         simulation.run_until(Time(seconds * 1_000_000_000));
         if simulation.audit().iter().all(|(_, log)| log.ids().len() == asked as u64) {
@@ -118,7 +118,7 @@ fn outcome(simulation: &mut dyn Simulation, asked: usize, byzantine: BTreeSet<Re
     Outcome { answered, asked, logs, accused, byzantine }
 }
 
-/// `SOAK_SEEDS=1000` makes it longer.
+/// Returns the number of seeds. Set `SOAK_SEEDS=1000` for a longer test.
 fn seeds() -> u64 {
     std::env::var("SOAK_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(3)
 }
@@ -142,7 +142,7 @@ fn honest_replicas_agree_and_answer_whatever_two_of_seven_do() {
 }
 
 #[test]
-fn signed_votes_are_no_worse() {
+fn signed_variant_tolerates_one_byzantine_replica() {
     for behaviour in Behaviour::LIES {
         for seed in 0..seeds() {
             let what = format!("{behaviour:?}, signed, seed {seed}");
@@ -152,7 +152,7 @@ fn signed_votes_are_no_worse() {
 }
 
 #[test]
-fn lies_that_can_be_seen_are_reported() {
+fn detectable_misbehaviour_is_reported() {
     for (protocol, scheme) in
         [(Pbft::MAC, IDEAL), (Pbft::SIGNED, IDEAL), (Pbft::SIGNED, SignatureScheme::Ed25519)]
     {
@@ -160,8 +160,7 @@ fn lies_that_can_be_seen_are_reported() {
         outcome.assert_good(&format!("{scheme:?}"));
         assert_eq!(outcome.accused, outcome.byzantine);
     }
-    // Neither half sees the difference, but the Byzantine replica's messages meet when messages are sent
-    // again.
+    // Each half of the peers sees only one version, but retransmission can bring both versions to one replica.
     let found = (0..20).any(|seed| !run(Pbft::MAC, 4, Behaviour::Equivocate, seed, IDEAL).accused.is_empty());
     assert!(found);
 }

@@ -1,4 +1,4 @@
-//! PBFT keeps the contract, with authentication codes and with signed votes.
+//! Tests that PBFT conforms to the contract, with MACs and with signed votes.
 
 use protocol_pbft::Pbft;
 

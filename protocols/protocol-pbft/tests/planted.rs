@@ -1,5 +1,5 @@
-//! Faults planted into the protocol are found by the search that finds nothing in the sound one, which is run
-//! over `SOAK_SEEDS` seeds (100).
+//! Tests that a random search detects deliberate bugs in the protocol, and finds no violation in the correct protocol
+//! over `SOAK_SEEDS` seeds (100 by default).
 #![allow(clippy::unwrap_used)]
 
 use std::time::Duration;
@@ -9,7 +9,7 @@ use protocol_core::{
 };
 use protocol_pbft::{Flaw, Pbft, SignatureScheme};
 
-/// Seeds within which a planted fault has to show.
+/// The number of seeds within which a deliberate bug must be detected.
 const SEEDS: u64 = 2_000;
 
 fn next(random: &mut u64) -> u64 {
@@ -18,8 +18,8 @@ fn next(random: &mut u64) -> u64 {
     mixed ^ (mixed >> 27)
 }
 
-/// A short run with one Byzantine replica of four and views that change often; what honest replicas disagree
-/// on.
+/// Runs a short simulation with one Byzantine replica of four and frequent view changes. Returns the first disagreement
+/// between honest replicas, if any.
 fn disagreement(
     flaw: Option<Flaw>,
     behaviours: &[Behaviour],
@@ -61,7 +61,7 @@ fn disagreement(
         match next(&mut random) % 6 {
             0 | 1 if from != to && look < 16 => simulation.inject(Fault::Cut { from, to }).unwrap(),
             2 | 3 => simulation.inject(Fault::Heal).unwrap(),
-            // A crash makes a Byzantine replica honest, and one that is down can't crash.
+            // A crash would make the Byzantine replica honest, and a replica that is down cannot crash.
             4 if to != corrupted && down.is_none() => {
                 simulation.inject(Fault::Crash(to)).unwrap();
                 down = Some(to);
@@ -114,7 +114,7 @@ fn view_changes_that_drop_what_was_prepared_are_found() {
 }
 
 #[test]
-fn believing_forged_certificates_is_found() {
+fn accepting_forged_certificates_is_detected() {
     found(Flaw::ForgedCertificates, &[Behaviour::Equivocate]);
 }
 

@@ -1,5 +1,4 @@
-//! PBFT in virtual time: what it costs, that it agrees, and that it goes on after every fault that it is to
-//! bear.
+//! Tests PBFT in virtual time: its costs, agreement, and progress after every fault that it should tolerate.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -24,14 +23,14 @@ fn set(spec: &mut SimulationSpec, protocol: Pbft, values: &[(&str, f64)]) {
     spec.settings = Settings::checked(values, &protocol.descriptor()).unwrap();
 }
 
-/// Statuses so rare that none is sent while something is counted.
+/// Makes statuses so rare that none is sent while messages are being counted.
 fn without_statuses(spec: &mut SimulationSpec) {
     spec.timing.heartbeat = Duration::from_secs(1_000);
     spec.timing.election_min = Duration::from_secs(10_000);
     spec.timing.election_max = Duration::from_secs(20_000);
 }
 
-/// Sends commands one after the other, each when the last is answered; their latencies.
+/// Sends commands one at a time, each after the previous reply, and returns their latencies.
 fn closed_loop(simulation: &mut dyn Simulation, ids: std::ops::Range<u64>) -> Vec<u64> {
     ids.map(|id| {
         let now = simulation.now();
@@ -53,7 +52,7 @@ fn run_for(simulation: &mut dyn Simulation, seconds: u64) {
     simulation.run_until(Time(now + seconds * 1_000_000_000));
 }
 
-/// Every live replica applied this many commands, and the same.
+/// Asserts that `live` replicas are running, and that each applied the same `commands` commands.
 fn assert_agree(simulation: &dyn Simulation, live: usize, commands: u64) {
     let logs = simulation.audit();
     assert_eq!(logs.len(), live);
@@ -88,7 +87,7 @@ fn a_batch_costs_what_the_paper_says() {
         closed_loop(&mut *simulation, 0..10);
         run_for(&mut *simulation, 1);
         let (cost, latencies) = counted(&mut *simulation, 10..60);
-        // PRE-PREPARE n − 1, PREPARE (n − 1)², COMMIT n (n − 1); requests and replies are the clients'.
+        // There are n − 1 PRE-PREPAREs, (n − 1)² PREPAREs and n (n − 1) COMMITs. Client messages are not counted.
         let n = replicas as u64;
         assert_eq!(cost.of(MessageKind::Protocol).messages, 50 * 2 * n * (n - 1));
         assert_eq!(cost.of(MessageKind::StateTransfer).messages, 0);
@@ -97,12 +96,12 @@ fn a_batch_costs_what_the_paper_says() {
         assert_eq!(cost.of(MessageKind::Protocol).messages as f64, 50.0 * floors.messages_per_batch);
         assert_eq!(cost.signatures as f64, 50.0 * floors.signatures_per_batch);
         let most = |floor: f64| 50.0 * (floor + if floor > n as f64 { n as f64 } else { 0.0 });
-        // Batches of one command.
+        // Each batch has one command.
         let macs = floors.macs_per_batch + floors.macs_per_command;
-        // The votes that quorums take, and the client's signature at each replica.
+        // Replicas verify the votes that the quorums need, and each verifies the client's signature.
         let checks = if cost.signatures > 0 { (4 * ((n - 1) / 3) * n + n) as f64 } else { 0.0 };
         for (count, floor) in [(cost.verifications, checks), (cost.macs, macs)] {
-            // A vote may be checked before this replica's own one makes it unnecessary.
+            // A replica may verify a vote before its own vote makes that unnecessary.
             assert!(count as f64 >= 50.0 * floor && count as f64 <= most(floor), "{count} against {floor}");
         }
         assert_eq!((cost.proposals, cost.proposed_commands), (50, 50));
@@ -111,8 +110,7 @@ fn a_batch_costs_what_the_paper_says() {
     }
 }
 
-/// Signed votes and commands, checkpoints, a primary that crashes, and a Byzantine replica whose signatures
-/// don't hold.
+/// Covers signed votes and commands, checkpoints, a crashing primary, and a Byzantine replica with invalid signatures.
 #[test]
 fn ideal_signatures_count_weigh_and_convict_as_ed25519_does() {
     let protocol = Pbft::SIGNED;
@@ -169,8 +167,8 @@ fn primaries_that_crash_one_after_the_other_are_replaced() {
     }
 }
 
-/// The primary is cut off. The replicas `late` get the commands, and so suspect it, later than the others by
-/// so much; with `pause` they also stand still meanwhile. Yet all stay in the view that the first ask for.
+/// Cuts off the primary, and asserts that one view change is enough. The replicas in `late` receive the commands, and
+/// therefore suspect the primary, `late_by_ms` after the others. With `pause` they are also paused meanwhile.
 fn assert_that_the_next_view_is_given_its_time(replicas: usize, late: &[u32], late_by_ms: u64, pause: bool) {
     for protocol in BOTH {
         let mut spec = uniform(replicas, 5, 1);
@@ -187,7 +185,7 @@ fn assert_that_the_next_view_is_given_its_time(replicas: usize, late: &[u32], la
         }
         let start = simulation.now().0;
         submit_at_once(&mut *simulation, 100..300);
-        // The first ones suspect the primary at `patience`, and their VIEW-CHANGEs take 5 ms.
+        // The other replicas suspect the primary at `patience`, and their VIEW-CHANGEs take 5 ms.
         simulation.run_until(Time(start + patience + 1_000_000));
         if pause {
             late.iter().for_each(|&id| simulation.inject(Fault::Pause(ReplicaId(id))).unwrap());
@@ -209,15 +207,15 @@ fn submit_at_once(simulation: &mut dyn Simulation, ids: std::ops::Range<u64>) {
     ids.for_each(|id| simulation.submit(now, Command::new(CommandId(id), &[7; 128]), NEVER));
 }
 
-/// In one round it hears those whom it follows, and then its own timer, set in the view that is over.
+/// In a single round, the late replica receives the others' VIEW-CHANGEs and then the timeout of the previous view.
 #[test]
-fn a_timer_that_runs_out_as_its_view_ends_does_not_end_the_next_one() {
+fn timeout_of_the_previous_view_is_ignored() {
     assert_that_the_next_view_is_given_its_time(4, &[3], 20, true);
 }
 
-/// f + 1 ask for the view; while less than 2f + 1 do, those who follow them wait for that alone.
+/// f + 1 replicas ask for the view. The replicas that join them run no timer until 2f + 1 have asked.
 #[test]
-fn a_timer_of_a_view_that_ended_is_off_while_view_changes_are_awaited() {
+fn previous_views_timer_is_cancelled_while_awaiting_view_changes() {
     assert_that_the_next_view_is_given_its_time(7, &[4, 5, 6], 7, false);
 }
 
@@ -271,7 +269,7 @@ fn lossy(seed: u64) -> SimulationSpec {
 }
 
 #[test]
-fn lossy_links_slow_it_down_and_no_more() {
+fn replicas_agree_and_progress_over_lossy_links() {
     for (protocol, seed) in BOTH.into_iter().flat_map(|protocol| (0..4).map(move |seed| (protocol, seed))) {
         let mut simulation = protocol.simulate(&lossy(seed)).unwrap();
         closed_loop(&mut *simulation, 0..100);
@@ -347,7 +345,7 @@ fn all_replicas_restart_at_once_and_go_on() {
 }
 
 #[test]
-fn what_can_not_be_launched_says_so() {
+fn invalid_sizes_and_settings_are_refused_with_a_reason() {
     let refused = |replicas| match Pbft::MAC.simulate(&uniform(replicas, 1, 1)) {
         Ok(_) => panic!("{replicas} replicas were launched"),
         Err(error) => error.to_string(),

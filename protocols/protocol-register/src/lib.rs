@@ -1,8 +1,7 @@
-//! Quorum registers of our own: multi-writer ABD with crash recovery, and the same replicas by Dynamo's
-//! rules.
+//! Our own quorum registers: multi-writer ABD with crash recovery, and the same replicas with Dynamo's rules.
 //!
-//! Any replica coordinates what clients give it. It groups a batch of commands into one question to every
-//! replica, waits for a quorum, and, where the protocol wants a second phase, groups that too.
+//! Any replica coordinates the commands that clients send it. It sends one request per batch to every replica and waits
+//! for a quorum. If the protocol needs a second phase, that phase is batched too.
 
 mod messages;
 mod replica;
@@ -35,12 +34,12 @@ const READ_REPAIR: Tunable = Tunable::flag("read_repair_flag", true)
     .about("1: replicas that answer a read with an old value are sent the new one")
     .trades("how long replicas stay stale");
 
-/// A read has to ask a replica that took part in the latest write.
+/// The constraint that every read quorum includes a replica that took part in the latest write.
 const MEETING_QUORUMS: Constraint = Constraint {
     says: "read_quorum + write_quorum > n, neither more than n",
     broken: |Situation { replicas, settings, .. }| how_broken(Abd::rules(settings, *replicas)),
 };
-/// More answers than replicas never come.
+/// The constraint that no quorum is larger than the cluster.
 const POSSIBLE_QUORUMS: Constraint = Constraint {
     says: "read_quorum ≤ n and write_quorum ≤ n",
     broken: |Situation { replicas, settings, .. }| how_broken(Dynamo::rules(settings, *replicas)),
@@ -61,22 +60,22 @@ pub struct Abd;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Dynamo;
 
-/// One round trip to all others: no read or write of a quorum protocol takes less. A multi-writer ABD
-/// write takes two, so a batch that holds one is at twice the floor.
+/// Returns the floors of one round trip to all other replicas, the minimum for any quorum read or write. A multi-writer
+/// ABD write takes two, so a batch that contains one costs twice the floor.
 fn one_round_trip(replicas: usize) -> Floors {
     let delays = if replicas > 1 { 2.0 } else { 0.0 };
     Floors::without_cryptography(2.0 * replicas.saturating_sub(1) as f64, delays)
 }
 
-/// Whoever is left must make a quorum for reads and one for writes. None can fail where a quorum is asked of
-/// more replicas than there are, which is refused.
+/// Returns the number of replicas that may fail while a read quorum and a write quorum remain. It is zero if a quorum
+/// is larger than the cluster, a setting that is refused.
 fn beyond_both_quorums(replicas: usize, settings: &Settings) -> usize {
     let largest =
         [READ_QUORUM, WRITE_QUORUM].map(|tunable| quorum(settings, &tunable, replicas).unwrap_or(replicas));
     replicas.saturating_sub(largest[0].max(largest[1]))
 }
 
-/// The quorum that is set, of at most all replicas.
+/// Returns the configured quorum size. Fails if it is larger than the cluster.
 fn quorum(settings: &Settings, tunable: &Tunable, replicas: usize) -> Result<usize, LaunchError> {
     match settings.get(tunable) as usize {
         0 => Ok(replicas / 2 + 1),
@@ -89,7 +88,7 @@ fn quorum(settings: &Settings, tunable: &Tunable, replicas: usize) -> Result<usi
 }
 
 impl Abd {
-    /// The rules under these settings. Quorums of reads and writes must meet.
+    /// Returns the rules for these settings. Fails unless read and write quorums intersect.
     pub fn rules(settings: &Settings, replicas: usize) -> Result<Rules, LaunchError> {
         let read_quorum = quorum(settings, &READ_QUORUM, replicas)?;
         let write_quorum = quorum(settings, &WRITE_QUORUM, replicas)?;
@@ -113,7 +112,7 @@ impl Abd {
 }
 
 impl Dynamo {
-    /// The rules under these settings. Quorums need not meet: that is the trade that Dynamo offers.
+    /// Returns the rules for these settings. Dynamo deliberately allows quorums that do not intersect.
     pub fn rules(settings: &Settings, replicas: usize) -> Result<Rules, LaunchError> {
         Ok(Rules {
             read_quorum: quorum(settings, &READ_QUORUM, replicas)?,

@@ -1,26 +1,26 @@
-//! What replicas say to each other and write to their logs, and its encoding: integers in little endian,
-//! lists and values with their length in front.
+//! The messages and log records of replicas, and their encoding. Integers are little endian, and lists and values are
+//! prefixed with their length.
 
 use bytes::{Buf, Bytes};
 use protocol_core::{Command, Message, Wire, WireError};
 
 use crate::tag::Tag;
 
-/// A question for the tag of a register.
+/// A request for the tag of a register.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Query {
     /// The register.
     pub key: u64,
-    /// Whether its value is wanted too: a read needs it, a write does not.
+    /// Whether the value is requested too. A read needs it, but a write does not.
     pub value: bool,
 }
 
-/// A register as a replica has it.
+/// The state of a register at one replica, in reply to a query.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// Its tag.
+    /// The register's tag.
     pub tag: Tag,
-    /// Its value; none when it was not asked for, or nothing was written.
+    /// The register's value, or `None` if it was not requested or the register was never written.
     pub value: Option<Command>,
 }
 
@@ -29,7 +29,7 @@ pub struct Found {
 pub struct Stored {
     /// The register.
     pub key: u64,
-    /// Orders it among the values of this register.
+    /// The tag that orders this value among the values of the register.
     pub tag: Tag,
     /// The command that wrote it.
     pub value: Command,
@@ -38,25 +38,25 @@ pub struct Stored {
 /// A message for a whole batch of commands.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegisterMessage {
-    /// What a coordinator asks of all replicas at once.
+    /// A coordinator's request to all replicas.
     Ask {
-        /// Names the round trip, among all of this coordinator.
+        /// The id of the round trip, unique for this coordinator.
         trip: u64,
-        /// Registers that it wants to know.
+        /// The registers to read.
         queries: Vec<Query>,
-        /// Values to store, unless newer ones are there.
+        /// The values to store, unless the receiver has newer ones.
         stores: Vec<Stored>,
     },
-    /// All of it is durable here.
+    /// The reply to `Ask`, sent once the queried and stored registers are durable.
     Answer {
-        /// Of the question.
+        /// The id of the round trip.
         trip: u64,
-        /// One for each query, in their order.
+        /// One result per query, in the same order.
         found: Vec<Found>,
     },
-    /// Newer values than the receiver answered with. There is no answer to it.
+    /// A read repair, for a replica that answered with stale values. It gets no reply.
     Repair {
-        /// Those.
+        /// The newer values.
         stores: Vec<Stored>,
     },
 }
@@ -144,10 +144,10 @@ impl Wire for RegisterMessage {
     }
 }
 
-/// What a replica writes to its log.
+/// A record in a replica's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// The number of a life that begins.
+    /// The incarnation number, written each time the replica starts.
     Incarnation(u32),
     /// A value that replaced an older one.
     Stored(Stored),
@@ -197,7 +197,7 @@ fn stores_len(stores: &[Stored]) -> usize {
     LENGTH_BYTES + stores.iter().map(stored_len).sum::<usize>()
 }
 
-/// Lists and values are far shorter than 2^32: a batch has 1,024 commands.
+/// Encodes a length as `u32`. Lists and values are far shorter than 2^32, because a batch has 1,024 commands.
 fn encode_length(length: usize, buffer: &mut Vec<u8>) {
     buffer.extend_from_slice(&(length as u32).to_le_bytes());
 }
@@ -278,8 +278,8 @@ impl Reader {
         self.list(8 + TAG_BYTES + LENGTH_BYTES + Command::HEADER_BYTES, Reader::stored)
     }
 
-    /// A list of items that take at least this many bytes each: a length that the rest can't hold must not
-    /// ask for memory.
+    /// Reads a list whose items take at least `least` bytes each. The length is checked first, so that a corrupt length
+    /// allocates no memory.
     fn list<T>(
         &mut self,
         least: usize,
@@ -345,7 +345,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn messages_decode_to_themselves_and_a_part_is_an_error(message in message(), cut in any::<u16>()) {
+        fn messages_round_trip_and_reject_truncation(message in message(), cut in any::<u16>()) {
             let bytes = encoded(&message);
             prop_assert_eq!(RegisterMessage::decode(bytes.clone().into()).unwrap(), message);
             let part = Bytes::copy_from_slice(&bytes[..usize::from(cut) % bytes.len()]);

@@ -1,4 +1,4 @@
-//! One replica: it keeps registers for others, and coordinates the commands that clients give it.
+//! A replica, which stores the registers and coordinates the commands that clients send it.
 //!
 //! References: "ABD" is H. Attiya, A. Bar-Noy, D. Dolev, *Sharing Memory Robustly in Message-Passing
 //! Systems*, 1995; "LS" is N. Lynch, A. Shvartsman, *Robust Emulation of Shared Memory Using Dynamic
@@ -19,15 +19,15 @@ use crate::tag::Tag;
 use crate::trip::{Finishing, Trip};
 
 const RETRY: TimerId = TimerId(0);
-/// A question is asked again after a heartbeat, then after twice as long, up to this many heartbeats.
+/// The longest retry interval, in heartbeats. The interval starts at one heartbeat and doubles with each retry.
 const LONGEST_RETRY_HEARTBEATS: u32 = 8;
 
-/// What is known of another replica as one that answers.
+/// The latest answers from another replica.
 #[derive(Clone, Copy, Debug, Default)]
 struct Peer {
-    /// When it answered last.
+    /// The time of the peer's last answer.
     at: Time,
-    /// The latest trip that it answered.
+    /// The latest trip that the peer answered.
     trip: u64,
 }
 
@@ -39,13 +39,13 @@ pub struct RegisterReplica {
     setup: RegisterSetup,
     incarnation: u32,
     store: Store,
-    /// Commands that came before the incarnation was durable, until it is.
+    /// The commands that arrive before the incarnation number is durable. `None` once it is.
     early: Option<Vec<Command>>,
     trips: BTreeMap<u64, Trip>,
     peers: Vec<Peer>,
     last_trip: u32,
     retry_is_set: bool,
-    /// Whether this round changed what must survive a crash.
+    /// Whether this round wrote records that need a sync.
     dirty: bool,
     asked: SyncToken,
     durable: SyncToken,
@@ -56,7 +56,7 @@ pub struct RegisterReplica {
 }
 
 impl RegisterReplica {
-    /// A replica that goes on where its records end.
+    /// Creates a replica and recovers its state from the records in `boot`.
     pub fn new(boot: Boot<Record>, setup: RegisterSetup) -> Self {
         let (mut store, mut incarnation) = (Store::default(), 0);
         for record in boot.records {
@@ -85,7 +85,7 @@ impl RegisterReplica {
         }
     }
 
-    /// A new life: its number must be durable before anyone hears of it, in a tag or in the name of a trip.
+    /// Starts a new incarnation. Its number must be durable before it is sent in a tag or a trip id.
     fn start(&mut self, effects: &mut Effects<Self>) {
         for (tag, value) in self.store.values() {
             effects.deliver(Slot(tag.counter), value.clone());
@@ -96,7 +96,7 @@ impl RegisterReplica {
         }
     }
 
-    /// Groups a batch: one question to each replica for all of its commands.
+    /// Starts a batch, with one request to each replica for all its commands.
     fn begin(&mut self, now: Time, commands: Vec<Command>, effects: &mut Effects<Self>) {
         if let Some(early) = &mut self.early {
             return early.extend(commands);
@@ -127,7 +127,7 @@ impl RegisterReplica {
         let queries = wanted.into_iter().map(|(key, value)| Query { key, value }).collect();
         let (mut stores, mut finishing) = (Vec::new(), Vec::new());
         if !self.setup.rules.writes_query {
-            // Dynamo 6, reconciliation by timestamps: the last writer wins. They are those of Lamport 1978.
+            // Dynamo section 6, reconciliation by timestamps: the last writer wins. They are logical (Lamport 1978).
             for (command, key) in writes.drain(..) {
                 let counter = self.store.highest_counter() + 1;
                 self.write(key, counter, command, &mut stores, &mut finishing, effects);
@@ -140,7 +140,7 @@ impl RegisterReplica {
         self.ask(now, trip, effects);
     }
 
-    /// Gives a write its tag. It is stored here at once, so that the next tag of this register is higher.
+    /// Assigns a tag to a write. The write is stored locally at once, so that the register's next tag is higher.
     fn write(
         &mut self,
         key: u64,
@@ -154,12 +154,12 @@ impl RegisterReplica {
         let stored = Stored { key, tag, value: command.clone() };
         self.put(stored.clone(), effects);
         stores.push(stored);
-        // Delivered here with its answer: a delivery would answer the client.
+        // The coordinator delivers the write only when it completes, because a delivery answers the client.
         finishing.push(Finishing::Write { slot: Slot(counter), command });
     }
 
-    /// A trip of its own name. Lives are part of the name: what was asked before a crash may be answered
-    /// after it.
+    /// Creates a trip with a unique id. The id includes the incarnation, because a request sent before a crash may be
+    /// answered after it.
     fn trip(&mut self, now: Time, queries: Vec<Query>, stores: Vec<Stored>) -> Trip {
         self.last_trip += 1;
         let trip = u64::from(self.incarnation) << 32 | u64::from(self.last_trip);
@@ -183,9 +183,9 @@ impl RegisterReplica {
         }
     }
 
-    /// A replica's part in either phase (ABD, LS): stores what is newer, and answers with what it has. The
-    /// answer promises that all of it is durable, what others stored included: a read takes equal answers
-    /// for a quorum.
+    /// Serves a request of either phase (ABD, LS): stores the newer values and looks up the queried registers. The
+    /// answer must wait for the returned sync. This also covers values that other coordinators stored, because a read
+    /// counts equal answers towards a write quorum.
     fn serve(
         &mut self,
         queries: &[Query],
@@ -200,7 +200,7 @@ impl RegisterReplica {
         (found, token.unwrap_or(SyncToken(0)))
     }
 
-    /// Stores and applies what is newer.
+    /// Stores and delivers those values that are newer than the local ones.
     fn take(&mut self, stores: Vec<Stored>, effects: &mut Effects<Self>) {
         for stored in stores {
             if self.put(stored.clone(), effects) {
@@ -210,7 +210,7 @@ impl RegisterReplica {
     }
 
     fn put(&mut self, stored: Stored, effects: &mut Effects<Self>) -> bool {
-        // Of the sync that this round will ask for.
+        // The token of the sync that this round will request.
         let token = if self.setup.durable { SyncToken(self.asked.0 + 1) } else { SyncToken(0) };
         let is_newer = self.store.put(stored.clone(), token);
         if is_newer && self.setup.durable {
@@ -266,14 +266,14 @@ impl RegisterReplica {
                 self.repair(&mut trip, effects);
             }
         }
-        // Later answers may show who is to be repaired.
+        // Later answers may reveal replicas that need repair.
         let all_repaired = !rules.read_repair || trip.newest.is_empty() || trip.answers == self.replicas;
         if !(trip.queried && trip.stored && all_repaired) {
             self.trips.insert(name, trip);
         }
     }
 
-    /// A read quorum has answered.
+    /// Continues a trip once a read quorum has answered.
     fn decide(&mut self, now: Time, trip: &mut Trip, effects: &mut Effects<Self>) {
         let rules = self.setup.rules;
         let RegisterMessage::Ask { queries, .. } = &trip.ask else { return };
@@ -286,9 +286,9 @@ impl RegisterReplica {
             let output = value.map_or(0, |value| value.id().0 + 1);
             let read = Finishing::Read { command, slot, output };
             match value {
-                // ABD, the reader's write-back, LS, the propagation phase of a read: after it none sees an
-                // older value. It is left out when a write quorum has this one already; what nobody
-                // wrote is everywhere.
+                // The reader's write-back (ABD), or a read's propagation phase (LS), ensures that no later read sees an
+                // older value. It is skipped if a write quorum already has the value, or if the register was never
+                // written.
                 Some(value)
                     if rules.writes_back
                         && !(rules.one_round_reads && newest.holders >= rules.write_quorum) =>
@@ -301,8 +301,7 @@ impl RegisterReplica {
             }
         }
         let mut stores: Vec<Stored> = back.into_values().collect();
-        // LS, from the query to the propagation phase of a write: its tag is higher than all that a quorum
-        // knows.
+        // A write moves from the query phase to the propagation phase (LS), with a tag higher than any in the quorum.
         let writes: Vec<(Command, u64, u64)> = trip
             .writes
             .drain(..)
@@ -319,7 +318,7 @@ impl RegisterReplica {
         }
     }
 
-    /// Dynamo 5, read repair: replicas that answered with an old value are sent the new one.
+    /// Sends the newest value to replicas that answered with a stale one (read repair, Dynamo section 5).
     fn repair(&mut self, trip: &mut Trip, effects: &mut Effects<Self>) {
         let RegisterMessage::Ask { queries, .. } = &trip.ask else { return };
         for (replica, tags) in trip.tags.drain(..) {
@@ -338,10 +337,9 @@ impl RegisterReplica {
         }
     }
 
-    /// Asks again those whose answer seems lost: they have answered a later question, or nothing for a
-    /// while. One that is merely slow answers earlier questions, and must not get more of them. When no
-    /// quorum answers anything any more, this replica may be cut off: commands go back to the client
-    /// where that is harmless.
+    /// Resends requests whose answer seems lost: the peer has answered a later request, or none for a while. A peer
+    /// that is only slow still answers earlier requests, and must not get more load. If no quorum answers any more,
+    /// this replica may be cut off, and it rejects the commands that the client can safely retry.
     fn retry(&mut self, now: Time, effects: &mut Effects<Self>) {
         let Timing { heartbeat, election_min, .. } = self.setup.timing;
         let (me, peers) = (self.me, &self.peers);
@@ -373,7 +371,7 @@ impl RegisterReplica {
         }
     }
 
-    /// A link is back: what was lost on it need not wait for the timer.
+    /// Resends unanswered requests to a peer whose link is back up, without waiting for the timer.
     fn ask_again(&mut self, peer: ReplicaId, effects: &mut Effects<Self>) {
         for trip in self.trips.values().filter(|trip| !trip.has_answered(peer)) {
             effects.send(peer, trip.ask.clone());
@@ -387,7 +385,7 @@ impl RegisterReplica {
                 self.answered(now, self.me, name, found, effects);
             }
         }
-        // The first sync was that of the incarnation.
+        // The first sync makes the incarnation number durable.
         if let Some(early) = self.early.take().filter(|early| !early.is_empty()) {
             self.begin(now, early, effects);
         }
@@ -412,7 +410,7 @@ impl Replica for RegisterReplica {
             Input::Message { from, message } => self.receive(now, from, message, effects),
             Input::Timer(_) => self.retry(now, effects),
             Input::Link { peer, up: true } => self.ask_again(peer, effects),
-            // All that changes live is the driver's.
+            // The driver handles all tunables that change at run time.
             Input::Tune { .. } | Input::Link { up: false, .. } | Input::Corrupt(_) => {}
             Input::Synced(token) => self.synced(now, token, effects),
         }

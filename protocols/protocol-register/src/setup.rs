@@ -2,40 +2,40 @@
 
 use protocol_core::{Quorums, Settings, Timing};
 
-/// How a register is read and written. The protocols of this crate allow only some combinations; others
-/// are for tests that must see them fail.
+/// The rules for reading and writing a register. This crate's protocols use only some combinations. The others exist
+/// for tests that expect them to fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// Answers that a read, or the query of a write, waits for.
+    /// The number of answers that a read, or the query phase of a write, waits for.
     pub read_quorum: usize,
-    /// Replicas that must have stored a value.
+    /// The number of replicas that must have stored a value.
     pub write_quorum: usize,
-    /// Whether a write first asks for the newest tag. Otherwise it goes by the coordinator's own clock.
+    /// Whether a write first asks for the newest tag. Otherwise it uses the coordinator's logical clock.
     pub writes_query: bool,
-    /// Whether a read stores what it saw before it answers.
+    /// Whether a read writes its value back before it answers.
     pub writes_back: bool,
-    /// Whether it need not when a write quorum has that already.
+    /// Whether a read skips the write-back if a write quorum already has the value.
     pub one_round_reads: bool,
     /// Whether replicas that answered a read with an old value are sent the new one.
     pub read_repair: bool,
 }
 
 impl Rules {
-    /// Their quorums, for the descriptor. The query of a write takes a read quorum.
+    /// Returns the quorum sizes, for the descriptor. The query phase of a write uses a read quorum.
     pub(crate) fn quorums(&self) -> Quorums {
         Quorums::from([("read", self.read_quorum), ("write", self.write_quorum)])
     }
 }
 
-/// What every replica of a cluster is made with.
+/// The configuration that all replicas of a cluster share.
 #[derive(Clone, Debug)]
 pub struct RegisterSetup {
-    /// How registers are read and written.
+    /// The rules for reads and writes.
     pub rules: Rules,
-    /// Questions are asked again every heartbeat or so; an election's shortest time-out is how long a
-    /// command may wait for a quorum before the client is sent elsewhere.
+    /// The timeouts. Requests are retried about every heartbeat. A command may wait for a quorum for the minimum
+    /// election timeout before the client is sent to another replica.
     pub timing: Timing,
-    /// Which commands read and which write what.
+    /// The settings that map each command to a read or a write of a key.
     pub settings: Settings,
     /// Whether records survive a crash.
     pub durable: bool,

@@ -12,7 +12,7 @@ use crate::tag::Tag;
 struct Register {
     tag: Tag,
     value: Command,
-    /// Durable once this is.
+    /// The sync that makes this value durable.
     token: SyncToken,
 }
 
@@ -25,7 +25,7 @@ pub(crate) struct Store {
 }
 
 impl Store {
-    /// Takes a value unless a newer one, or this one, is there; whether it took it.
+    /// Stores a value if its tag is higher than the register's. Returns whether it was stored.
     pub(crate) fn put(&mut self, stored: Stored, token: SyncToken) -> bool {
         let Stored { key, tag, value } = stored;
         self.highest = self.highest.max(tag.counter);
@@ -36,17 +36,17 @@ impl Store {
         true
     }
 
-    /// The register's tag.
+    /// Returns the register's tag.
     pub(crate) fn tag(&self, key: u64) -> Tag {
         self.registers.get(&key).map_or(Tag::NONE, |register| register.tag)
     }
 
-    /// The highest counter of any tag that came by.
+    /// Returns the highest counter of any tag seen so far.
     pub(crate) fn highest_counter(&self) -> u64 {
         self.highest
     }
 
-    /// What a register holds, as far as it was asked for.
+    /// Returns the register's tag, and its value if the query asks for it.
     pub(crate) fn find(&self, query: &Query) -> Found {
         match self.registers.get(&query.key) {
             Some(register) => Found { tag: register.tag, value: query.value.then(|| register.value.clone()) },
@@ -54,17 +54,17 @@ impl Store {
         }
     }
 
-    /// What a register holds is durable once this is.
+    /// Returns the sync that makes the register's current value durable.
     pub(crate) fn durable_with(&self, key: u64) -> SyncToken {
         self.registers.get(&key).map_or(SyncToken(0), |register| register.token)
     }
 
-    /// The values, by key.
+    /// Returns the tags and values in order of key.
     pub(crate) fn values(&self) -> impl Iterator<Item = (Tag, &Command)> {
         self.registers.values().map(|register| (register.tag, &register.value))
     }
 
-    /// What a restart needs.
+    /// Returns the records from which a restart can rebuild the store.
     pub(crate) fn records(&self) -> impl Iterator<Item = Record> {
         self.registers.iter().map(|(&key, register)| {
             Record::Stored(Stored { key, tag: register.tag, value: register.value.clone() })

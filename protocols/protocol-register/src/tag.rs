@@ -1,22 +1,21 @@
 //! Tags order the writes of a register.
 
-/// What a write is ordered by: a counter, and who wrote, to distinguish two writers that chose the same
-/// counter (Lynch and Shvartsman 1997).
+/// The timestamp that orders writes: a counter, and the writer as a tie-breaker (Lynch and Shvartsman 1997).
 ///
-/// The writer is a replica in one of its lives. A coordinator that crashed can't know which tags it had
-/// handed out, and asking a quorum does not show it: the one replica that a store reached may not be in it.
-/// So each life has its own number, durable before its first message.
+/// The writer is one incarnation of a replica. A coordinator that crashed cannot know which tags it had issued. Asking
+/// a quorum does not help, because a write may have reached only one replica outside that quorum. Each incarnation
+/// therefore has its own number, which is durable before its first message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tag {
-    /// Higher than all that the writer had heard of.
+    /// A counter higher than any that the writer had seen.
     pub counter: u64,
     /// The replica that wrote.
     pub writer: u32,
-    /// Which life of it; the first is 1.
+    /// The writer's incarnation, starting at 1.
     pub incarnation: u32,
 }
 
 impl Tag {
-    /// Of a register without a write.
+    /// The tag of a register that was never written.
     pub const NONE: Tag = Tag { counter: 0, writer: 0, incarnation: 0 };
 }

@@ -7,12 +7,12 @@ use protocol_core::{Command, CommandId, ReplicaId, Slot, Time};
 use crate::messages::{Found, RegisterMessage};
 use crate::tag::Tag;
 
-/// What is known of a register that was asked for.
+/// The newest state of a queried register among the answers so far.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Newest {
-    /// The newest that any answer held.
+    /// The result with the highest tag.
     pub(crate) found: Option<Found>,
-    /// Answers that held it.
+    /// The number of answers with that tag.
     pub(crate) holders: usize,
 }
 
@@ -31,7 +31,7 @@ impl Newest {
     }
 }
 
-/// A command that is over once a write quorum has stored its value.
+/// A command that completes once a write quorum has stored its value.
 #[derive(Clone, Debug)]
 pub(crate) enum Finishing {
     /// A read, with its answer.
@@ -43,27 +43,27 @@ pub(crate) enum Finishing {
 /// A round trip.
 #[derive(Debug)]
 pub(crate) struct Trip {
-    /// What was asked, to ask again.
+    /// The request, kept for retries.
     pub(crate) ask: RegisterMessage,
     pub(crate) begun: Time,
-    /// When it is asked again, and how long to wait after that.
+    /// The time of the next retry. `again_after` is the current retry interval.
     pub(crate) again_at: Time,
     pub(crate) again_after: Duration,
     answered: Vec<bool>,
     pub(crate) answers: usize,
-    /// Whether a read quorum is not needed, or was there.
+    /// Whether a read quorum has answered or is not needed.
     pub(crate) queried: bool,
-    /// Whether a write quorum is not needed, or was there.
+    /// Whether a write quorum has answered or is not needed.
     pub(crate) stored: bool,
-    /// Reads that wait for a read quorum, with the places of their registers among the queries.
+    /// Reads that wait for a read quorum, each with the index of its query.
     pub(crate) reads: Vec<(CommandId, usize)>,
     /// Writes that wait for a read quorum, because they have no tag yet.
     pub(crate) writes: Vec<(Command, usize)>,
     /// Commands that wait for a write quorum.
     pub(crate) finishing: Vec<Finishing>,
-    /// By query.
+    /// The newest result for each query.
     pub(crate) newest: Vec<Newest>,
-    /// Tags that replicas answered with, by query, as long as they may have to be repaired.
+    /// The tags that each replica answered, one per query, kept until read repair has checked them.
     pub(crate) tags: Vec<(ReplicaId, Vec<Tag>)>,
 }
 
@@ -90,7 +90,7 @@ impl Trip {
         }
     }
 
-    /// Takes an answer; false when this replica had answered before, or answers something else.
+    /// Records an answer. Returns `false` if it is a duplicate or does not match the queries.
     pub(crate) fn answer(&mut self, from: ReplicaId, found: Vec<Found>, keep_tags: bool) -> bool {
         if self.has_answered(from) || found.len() != self.newest.len() {
             return false;
@@ -110,8 +110,8 @@ impl Trip {
         self.answered[replica.index()]
     }
 
-    /// Commands that can still be given back to the client: reads, and writes of which nothing was
-    /// stored. They are not part of this trip any more.
+    /// Removes and returns the commands that the client can safely retry: reads, and writes that are not yet stored
+    /// anywhere.
     pub(crate) fn give_back(&mut self) -> Vec<CommandId> {
         let mut given: Vec<CommandId> = self.reads.drain(..).map(|(id, _)| id).collect();
         given.extend(self.writes.drain(..).map(|(command, _)| command.id()));
@@ -125,7 +125,7 @@ impl Trip {
         given
     }
 
-    /// Whether no command waits for it.
+    /// Returns whether no command waits for this trip.
     pub(crate) fn is_over(&self) -> bool {
         self.reads.is_empty() && self.writes.is_empty() && self.finishing.is_empty()
     }

@@ -1,5 +1,5 @@
-//! The registers in real time, on every network and storage: from ABD a client that waits for each answer
-//! reads what it wrote last, whichever replicas it asks.
+//! Tests the registers in real time, on every network and storage. With ABD, a client that waits for each answer reads
+//! its own last write, whichever replicas it asks.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -26,14 +26,14 @@ mod dynamo {
     }
 }
 
-/// By key, the output of the next read.
+/// The expected output of the next read, by key.
 type Newest = BTreeMap<u64, u64>;
 
 fn settings(protocol: &dyn Protocol) -> Settings {
     Settings::checked([("keys".to_string(), 20.0)].into(), &protocol.descriptor()).unwrap()
 }
 
-/// Sends commands one after the other, and checks what the reads among them see.
+/// Sends commands one at a time, and checks the results of the reads.
 async fn read_and_write(
     cluster: &Arc<dyn Cluster>,
     settings: &Settings,
@@ -58,7 +58,7 @@ fn wal(spec: LaunchSpec) -> (LaunchSpec, TempDir) {
     (LaunchSpec { storage, ..spec }, folder)
 }
 
-/// A cluster on every network and storage.
+/// Launches a cluster for each combination of network and storage.
 async fn everywhere(protocol: &dyn Protocol, settings: &Settings) -> Vec<(Arc<dyn Cluster>, TempDir)> {
     let mut clusters = Vec::new();
     for network in [NetworkSpec::channel(), NetworkSpec::tcp()] {
@@ -79,7 +79,8 @@ async fn abd_reads_see_the_last_write_on_every_network_and_storage() {
     }
 }
 
-/// Its reads may be stale even then: a write whose coordinator has not heard of the last one loses to it.
+/// Reads are not checked, because they may be stale even for a sequential client: a write loses to the previous one if
+/// its coordinator has not seen that write.
 #[tokio::test]
 async fn dynamo_answers_all_on_every_network_and_storage() {
     let settings = settings(&Dynamo);
@@ -89,7 +90,7 @@ async fn dynamo_answers_all_on_every_network_and_storage() {
     }
 }
 
-/// Commands at once; all are answered.
+/// Submits the commands concurrently, and asserts that all are answered.
 async fn commit_all(cluster: &Arc<dyn Cluster>, ids: std::ops::Range<u64>) {
     let tasks: Vec<_> = ids
         .map(|id| {
@@ -103,7 +104,7 @@ async fn commit_all(cluster: &Arc<dyn Cluster>, ids: std::ops::Range<u64>) {
 }
 
 #[tokio::test]
-async fn a_replica_that_crashed_is_done_without_and_comes_back() {
+async fn abd_works_while_each_replica_crashes_and_restarts() {
     let settings = settings(&Abd);
     let (spec, _folder) = wal(LaunchSpec { settings: settings.clone(), ..LaunchSpec::in_memory(3) });
     let cluster = Abd.launch(spec).await.unwrap();

@@ -1,4 +1,4 @@
-//! The registers in virtual time: what reads and writes cost, who has to answer, and what a restart keeps.
+//! Tests the registers in virtual time: the costs of reads and writes, quorums, and recovery after a restart.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ fn spec(replicas: usize, values: &[(&str, f64)], protocol: &dyn Protocol) -> Sim
     SimulationSpec { settings, ..SimulationSpec::uniform(replicas, ONE_WAY, 1) }
 }
 
-/// Commands whose ids make them what they are: the next read, the next write.
+/// A source of ids for reads and writes. A command's id determines its operation.
 struct Ids<'a> {
     settings: &'a Settings,
     next: u64,
@@ -50,7 +50,7 @@ impl Ids<'_> {
     }
 }
 
-/// Sends commands at once, and waits for all; by id.
+/// Sends the commands at once, and returns all answers by id.
 fn batch(simulation: &mut dyn Simulation, ids: &[u64]) -> BTreeMap<u64, Answered> {
     let now = simulation.now();
     for &id in ids {
@@ -61,7 +61,7 @@ fn batch(simulation: &mut dyn Simulation, ids: &[u64]) -> BTreeMap<u64, Answered
         assert!(simulation.run_until_answer(Time(now.0 + 60_000_000_000)), "{ids:?}: {answers:?}");
         answers.extend(simulation.take_answers().into_iter().map(|answer| (answer.id.0, answer)));
     }
-    // What is still on its way is part of the cost.
+    // Messages that are still in flight count towards the cost.
     let now = simulation.now();
     simulation.run_until(now + 4 * ONE_WAY);
     answers
@@ -71,7 +71,7 @@ fn messages(observation: &Observation) -> u64 {
     observation.total().of(MessageKind::Protocol).messages
 }
 
-/// Sends one command; messages that it took, nanoseconds, and its output.
+/// Sends one command, and returns its message count, its latency in nanoseconds, and its output.
 fn cost(simulation: &mut dyn Simulation, id: u64) -> (u64, u64, u64) {
     let before = messages(&simulation.observe());
     let answer = batch(simulation, &[id])[&id];
@@ -88,7 +88,7 @@ fn an_abd_write_takes_two_round_trips_and_a_quiet_read_one() {
     assert_eq!(cost(&mut *simulation, ids.read()), (8, ROUND_TRIP_NS, 0), "nothing is written");
     for _ in 0..20 {
         let write = ids.write();
-        // A query, a store, and the answers of both, to and from each of four others.
+        // A query, a store and their two answers, for each of the four other replicas.
         assert_eq!(cost(&mut *simulation, write), (16, 2 * ROUND_TRIP_NS, 0));
         assert_eq!(cost(&mut *simulation, ids.read()), (8, ROUND_TRIP_NS, write + 1));
     }
@@ -147,7 +147,7 @@ fn read_repair_brings_a_replica_up_to_date() {
     }
     let write = by_another(&mut ids, true);
     cost(&mut *simulation, write);
-    // Two of three are enough, and no one tells the third any more.
+    // Two of three replicas are a write quorum, so the write is not resent to the third.
     let delivered = |simulation: &dyn Simulation| simulation.observe().replicas[2].delivered;
     assert_eq!(delivered(&*simulation), 0);
     simulation.inject(Fault::Heal).unwrap();
@@ -208,7 +208,7 @@ fn the_same_seed_gives_the_same_run_and_another_seed_another() {
 }
 
 #[test]
-fn quorums_that_can_miss_each_other_are_refused_with_the_nearest_that_can_not() {
+fn disjoint_quorums_are_refused_with_the_nearest_valid_sizes() {
     let why = |protocol: &dyn Protocol, values: &[(&str, f64)]| {
         let refused = protocol.simulate(&spec(5, values, protocol));
         match refused.map(drop) {
@@ -239,7 +239,7 @@ fn a_coordinator_that_is_cut_off_gives_its_commands_back() {
         simulation.inject(Fault::Cut { from: alone, to: peer }).unwrap();
         simulation.inject(Fault::Cut { from: peer, to: alone }).unwrap();
     }
-    // Each of these begins at the one that is cut off.
+    // The isolated replica is the first coordinator of each of these commands.
     let answers = batch(&mut *simulation, &[0, 3, 6, 9]);
     for answer in answers.values() {
         answer.outcome.unwrap();

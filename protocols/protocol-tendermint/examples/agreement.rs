@@ -1,5 +1,5 @@
-//! What agreement alone costs: replicas in one thread, messages passed by a queue, no network, no clients
-//! and no disk. Prints CPU time per decision, all replicas together, and commands per second.
+//! Measures the cost of agreement alone. All replicas run in one thread and pass messages through a queue, without
+//! network, clients or disk. Prints the CPU time of all replicas per decision, and commands per second.
 //!
 //! `cargo run --release -p protocol-tendermint --example agreement`
 #![allow(clippy::disallowed_methods, clippy::disallowed_macros, reason = "measures in real time, and prints")]
@@ -9,19 +9,19 @@ use std::time::{Duration, Instant};
 use protocol_core::{Command, CommandId, Counters, Protocol, SimulationSpec, Time};
 use protocol_tendermint::Tendermint;
 
-/// Decisions before the clock starts, and while it runs for so long.
+/// The number of decisions before the measurement starts.
 const WARM_UP: u64 = 20;
 const MEASURED: Duration = Duration::from_secs(2);
 
-/// What this thread took of a processor, which neighbours do not change; where the system doesn't say, the
-/// time that passed.
+/// Returns this thread's CPU time, which other processes do not affect. Falls back to the elapsed time if the system
+/// does not report it.
 fn taken(since: Instant) -> Duration {
     let on_processor = std::fs::read_to_string("/proc/thread-self/schedstat").ok();
     let nanos = on_processor.and_then(|text| text.split(' ').next()?.parse().ok());
     nanos.map_or_else(|| since.elapsed(), Duration::from_nanos)
 }
 
-/// Decides batch after batch; decisions, the time they took, and what replicas counted.
+/// Decides batches one after another. Returns the number of decisions, their CPU time, and the replicas' counters.
 fn measure(protocol: Tendermint, replicas: usize, batch: u64) -> (u64, Duration, Counters) {
     let spec = SimulationSpec::uniform(replicas, Duration::from_millis(1), 1);
     let Ok(mut cluster) = protocol.simulate_with_real_signatures(&spec) else {

@@ -1,7 +1,7 @@
-//! Whether certificates hold: enough different replicas, each with a proof of their vote.
+//! Verification of certificates, which need valid votes from enough distinct replicas.
 //!
-//! Every proof in a certificate is checked, also of votes that were checked when they came one by one, because
-//! the library's own engine does so.
+//! Every proof in a certificate is verified, even if the vote was already verified on arrival, because the library's
+//! own engine does the same.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ use crate::messages::Decision;
 
 type Verdict = Result<(), CertificateError<Chain>>;
 
-/// Votes of a certificate, each voter once.
+/// The distinct voters of a certificate.
 struct Tally<'a> {
     keys: &'a mut Keyring,
     replicas: usize,
@@ -30,7 +30,7 @@ impl<'a> Tally<'a> {
         Tally { keys, replicas, voters: BTreeSet::new() }
     }
 
-    /// Whether the proof is its voter's own; a second vote or a stranger's is an error.
+    /// Counts a vote, and returns whether its proof is valid. Fails for a duplicate vote or an unknown voter.
     fn holds(&mut self, vote: &Vote, proof: &[u8]) -> Result<bool, CertificateError<Chain>> {
         let Address(voter) = vote.voter;
         if voter.index() >= self.replicas {
@@ -52,7 +52,7 @@ impl<'a> Tally<'a> {
     }
 }
 
-/// +2/3 prevoted for the batch.
+/// Verifies that more than 2/3 of the replicas prevoted for the batch.
 pub(crate) fn check_polka(
     keys: &mut Keyring,
     replicas: usize,
@@ -69,7 +69,8 @@ pub(crate) fn check_polka(
     tally.reaches(ThresholdParam::TWO_F_PLUS_ONE)
 }
 
-/// +2/3 precommitted in a round, whatever for; or more than a third voted in a later one.
+/// Verifies that more than 2/3 of the replicas precommitted any value in a round, or that more than 1/3 voted in a
+/// later round.
 pub(crate) fn check_round(
     keys: &mut Keyring,
     replicas: usize,
@@ -89,7 +90,7 @@ pub(crate) fn check_round(
     tally.reaches(threshold)
 }
 
-/// +2/3 precommitted the batch.
+/// Verifies that more than 2/3 of the replicas precommitted the batch.
 pub(crate) fn check_commit(
     keys: &mut Keyring,
     replicas: usize,
@@ -106,7 +107,7 @@ pub(crate) fn check_commit(
     tally.reaches(ThresholdParam::TWO_F_PLUS_ONE)
 }
 
-/// Whether +2/3 precommitted the batch, and the batch is the one they named.
+/// Returns whether more than 2/3 of the replicas precommitted the batch's id, and the id matches its commands.
 pub(crate) fn is_decided(keys: &mut Keyring, replicas: usize, decision: &Decision) -> bool {
     let signature =
         |(signer, proof): &(ReplicaId, Bytes)| CommitSignature::new(Address(*signer), proof.clone());
@@ -129,7 +130,7 @@ mod tests {
 
     const REPLICAS: usize = 4;
 
-    /// The certificate of a batch that these replicas precommitted, and the keys of replica 0, which was first.
+    /// Returns the keys of replica 0, and the certificate of a batch that `voters` precommitted.
     fn certificate(kind: Authentication, voters: &[u32]) -> (Keyring, CommitCertificate<Chain>) {
         let (height, round, value_id) = (Height(3), Round::new(1), BatchId([7; 32]));
         let mut own = Keyring::new(kind, ReplicaId(0), REPLICAS, 1);
@@ -146,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn every_proof_of_a_commit_certificate_is_checked_and_one_that_does_not_hold_spoils_it() {
+    fn commit_certificate_needs_a_quorum_of_valid_proofs() {
         for kind in [Authentication::Signatures, Authentication::IdealSignatures, Authentication::Codes] {
             let (mut keys, good) = certificate(kind, &[0, 1, 3]);
             assert_eq!(check_commit(&mut keys, REPLICAS, &good), Ok(()));

@@ -1,4 +1,4 @@
-//! How values are laid out in bytes: fixed-width little-endian numbers, and a length before what varies.
+//! The byte encoding: fixed-width little-endian numbers, and a length prefix before variable-length values.
 
 use bytes::{Buf, Bytes};
 use malachitebft_core_types::{NilOrVal, Round, Value, VoteType};
@@ -9,10 +9,10 @@ use crate::context::{Address, Batch, BatchId, Height, Proposal, Vote};
 pub(crate) const U8: usize = 1;
 pub(crate) const U32: usize = 4;
 pub(crate) const U64: usize = 8;
-/// What [`vote`](Writer::vote) appends when the vote is for no batch.
+/// The number of bytes that [`vote`](Writer::vote) appends for a nil vote.
 const NIL_VOTE: usize = U8 + U64 + U32 + U32;
 
-/// Bytes of what varies in length.
+/// Returns the encoded length of `bytes`, including the length prefix.
 pub(crate) fn bytes_len(bytes: &Bytes) -> usize {
     U32 + bytes.len()
 }
@@ -54,7 +54,7 @@ impl Writer<'_> {
         self.0.extend_from_slice(bytes);
     }
 
-    /// A round, or the highest number for none.
+    /// Appends a round. The nil round is encoded as `u32::MAX`.
     pub(crate) fn round(&mut self, round: Round) {
         self.u32(round.as_u32().unwrap_or(u32::MAX));
     }
@@ -93,7 +93,7 @@ impl Writer<'_> {
     }
 }
 
-/// Takes from a buffer, without copies.
+/// Reads from a buffer without copying.
 pub(crate) struct Reader {
     pub(crate) what: &'static str,
     pub(crate) bytes: Bytes,
@@ -112,7 +112,7 @@ impl Reader {
         WireError::Malformed { what: self.what, reason }
     }
 
-    /// The value, if nothing is left over.
+    /// Returns `value`, or an error if any bytes are left over.
     pub(crate) fn end<T>(self, value: T) -> Result<T, WireError> {
         match self.bytes.len() {
             0 => Ok(value),
@@ -159,7 +159,7 @@ impl Reader {
     }
 
     pub(crate) fn commands(&mut self) -> Result<Vec<Command>, WireError> {
-        // A false length must not reserve memory for what does not come.
+        // Limit the capacity, so that a forged count cannot allocate memory for data that is not there.
         let count = self.u32()? as usize;
         let mut commands = Vec::with_capacity(count.min(self.bytes.len() / U32));
         for _ in 0..count {

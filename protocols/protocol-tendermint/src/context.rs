@@ -1,5 +1,4 @@
-//! The types that the library is generic over: who the validators are, what they agree on, and how a
-//! proposal and a vote look.
+//! The types that the library is generic over: validators, batches, proposals and votes.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -14,11 +13,11 @@ use malachitebft_core_types::{
 };
 use protocol_core::{Command, ReplicaId};
 
-/// The library's parameter: everything below by name.
+/// The library's `Context`, which ties together the types of this module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Chain;
 
-/// A validator is named by its replica.
+/// The address of a validator, which is its replica id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Address(pub ReplicaId);
 
@@ -30,7 +29,7 @@ impl fmt::Display for Address {
 
 impl AddressBounds for Address {}
 
-/// Position of a block, from 1.
+/// The position of a block, starting at 1.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Height(pub u64);
 
@@ -57,7 +56,7 @@ impl HeightBounds for Height {
     }
 }
 
-/// BLAKE3 of a batch's encoding.
+/// The BLAKE3 hash of a batch's encoding.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BatchId(pub [u8; 32]);
 
@@ -78,39 +77,39 @@ impl fmt::Debug for BatchId {
     }
 }
 
-/// What replicas agree on at one height: clients' commands with their seals. Clones share the commands.
+/// The value that replicas agree on at one height: client commands with their seals. Clones share the commands.
 #[derive(Clone, Debug)]
 pub struct Batch {
     id: BatchId,
     commands: Arc<[Command]>,
-    /// Bytes of all commands together.
+    /// The total size of the commands in bytes.
     bytes: usize,
 }
 
 impl Batch {
-    /// A batch, with its id computed.
+    /// Creates a batch and computes its id.
     pub fn new(commands: Vec<Command>) -> Self {
         let id = Batch::id_of(&commands);
         Batch::claimed(id, commands)
     }
 
-    /// A batch with the id that its sender claims; [`Batch::is_genuine`] says whether it is so.
+    /// Creates a batch with the id that its sender claims. [`Batch::is_genuine`] verifies the id.
     pub fn claimed(id: BatchId, commands: Vec<Command>) -> Self {
         let bytes = commands.iter().map(|command| command.encoded().len()).sum();
         Batch { id, commands: commands.into(), bytes }
     }
 
-    /// Whether the id is that of the commands.
+    /// Returns whether the id matches the commands.
     pub fn is_genuine(&self) -> bool {
         Batch::id_of(&self.commands) == self.id
     }
 
-    /// Clients' commands, sealed.
+    /// Returns the sealed client commands.
     pub fn commands(&self) -> &[Command] {
         &self.commands
     }
 
-    /// Bytes of all commands together.
+    /// Returns the total size of the commands in bytes.
     pub fn command_bytes(&self) -> usize {
         self.bytes
     }
@@ -160,11 +159,11 @@ pub struct Proposal {
     pub height: Height,
     /// Round.
     pub round: Round,
-    /// What is proposed.
+    /// The proposed batch.
     pub batch: Batch,
-    /// The earlier round in which +2/3 prevoted for it, if any.
+    /// The earlier round in which more than 2/3 of the replicas prevoted for the batch, if any.
     pub pol_round: Round,
-    /// Who proposes.
+    /// The proposer.
     pub proposer: Address,
 }
 
@@ -192,15 +191,15 @@ impl ProposalBounds<Chain> for Proposal {
 /// A prevote or a precommit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Vote {
-    /// Which of the two.
+    /// Whether this is a prevote or a precommit.
     pub kind: VoteType,
     /// Height.
     pub height: Height,
     /// Round.
     pub round: Round,
-    /// For which batch, or for none.
+    /// The batch voted for, or nil.
     pub batch: NilOrVal<BatchId>,
-    /// Whose vote.
+    /// The voter.
     pub voter: Address,
 }
 
@@ -229,13 +228,13 @@ impl VoteBounds<Chain> for Vote {
     fn take_extension(&mut self) -> Option<SignedExtension<Chain>> {
         None
     }
-    /// Votes carry no extensions here: the policy that asks for them is off.
+    /// Ignores the extension, because vote extensions are disabled.
     fn extend(self, _: SignedExtension<Chain>) -> Self {
         self
     }
 }
 
-/// Proposals come whole, never in parts.
+/// A placeholder for proposal parts. Proposals are always sent whole.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NoParts;
 
@@ -248,7 +247,7 @@ impl ProposalPart<Chain> for NoParts {
     }
 }
 
-/// One replica, with one vote. Keys are held apart, by the replica's number.
+/// A replica, with a voting power of one. Its keys are stored separately, by replica id.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Validator(Address);
 
@@ -269,7 +268,7 @@ impl ValidatorBounds<Chain> for Validator {
 pub struct Validators(Arc<[Validator]>);
 
 impl Validators {
-    /// The replicas of a cluster of this size.
+    /// Creates the validator set of a cluster of `replicas` replicas.
     pub fn new(replicas: usize) -> Self {
         Validators(ReplicaId::all(replicas).map(|id| Validator(Address(id))).collect())
     }
@@ -290,7 +289,8 @@ impl ValidatorSetBounds<Chain> for Validators {
     }
 }
 
-/// Proofs are bytes to the library; [`Keyring`](crate::Keyring) makes and checks them.
+/// The signing scheme. The library treats proofs as opaque bytes; [`Keyring`](crate::Keyring) creates and verifies
+/// them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Proofs;
 
@@ -314,7 +314,7 @@ impl SigningScheme for Proofs {
     }
 }
 
-/// The replica that proposes: another one with each height and each round.
+/// Returns the proposer, which rotates with each height and each round.
 pub(crate) fn proposer(height: Height, round: Round, replicas: usize) -> ReplicaId {
     let turn = height.0.wrapping_add(round.as_u32().unwrap_or(0).into());
     ReplicaId((turn % replicas as u64) as u32)

@@ -1,4 +1,4 @@
-//! What the library asks of its host: to send, to prove and check, to remember, to wait.
+//! The host, which carries out the library's effects: sending, authentication, logging and timers.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,17 +17,17 @@ use crate::messages::TendermintMessage;
 use crate::records::Record;
 use crate::timers::Timers;
 
-/// Commands in one batch that any setting allows; a proposal with more is refused.
+/// The largest batch size that any setting allows. A larger proposal is refused.
 pub(crate) const MOST_COMMANDS: usize = 65_536;
-/// Commands that a replica holds for its clients, at most. Those beyond are refused and come again.
+/// The maximum number of pending client commands at a replica. Further commands are refused, and retried later.
 const MOST_PENDING: usize = 100_000;
 
-/// Everything of a replica that is not the library's.
+/// The state of a replica outside the library.
 pub(crate) struct Host {
     pub(crate) me: ReplicaId,
     pub(crate) replicas: usize,
     pub(crate) durable: bool,
-    /// Appended to the log since it was last rewritten.
+    /// The number of bytes appended to the log since it was last rewritten.
     pub(crate) log_bytes: usize,
     pub(crate) timers: Timers,
     pub(crate) now: Time,
@@ -35,23 +35,23 @@ pub(crate) struct Host {
     /// Commands whose seal was checked.
     pub(crate) pool: Pool,
     pub(crate) ledger: Ledger,
-    /// The library waits for a batch for this height and round.
+    /// The height and round for which the library is waiting for a batch.
     pub(crate) wanted: Option<(Height, Round)>,
-    /// The library decided, and the decision is yet to be executed.
+    /// The library's decision that has not been executed yet.
     pub(crate) decided: Option<CommitCertificate<Chain>>,
-    /// A proposal of this round was refused for what is in it.
+    /// The round whose proposal was refused because of its content.
     pub(crate) refused: Option<Round>,
-    /// What the log holds of the height that is being replayed.
+    /// The log's records of the height that is being replayed.
     pub(crate) replayed: Vec<Record>,
-    /// Rounds that failed at heights decided so far.
+    /// The number of failed rounds at all heights decided so far.
     pub(crate) failed_rounds: u64,
-    /// The batch of this height that was found in order last.
+    /// The last batch of this height that passed validation.
     checked: Option<BatchId>,
     accused: BTreeSet<(ReplicaId, &'static str)>,
-    /// The last sync asked for, and the last one that is over.
+    /// The last sync that was requested. `synced` is the last one that completed.
     asked: SyncToken,
     synced: SyncToken,
-    /// Whether messages wait for the sync that this round is to ask for.
+    /// Whether messages are waiting for the sync that the end of this round will request.
     wants_sync: bool,
 }
 
@@ -85,7 +85,7 @@ impl Host {
         }
     }
 
-    /// Does what the library asks, and has it go on.
+    /// Carries out an effect of the library, and returns the value with which the library resumes.
     pub(crate) fn carry_out(&mut self, effect: Effect<Chain>, effects: &mut Queues) -> Resume<Chain> {
         match effect {
             Effect::CancelAllTimeouts(r) => {
@@ -168,9 +168,9 @@ impl Host {
             Effect::VerifyCommitCertificate(certificate, _, _, r) => {
                 r.resume_with(check_commit(&mut self.keys, self.replicas, &certificate))
             }
-            // Proposals come whole, and are published again beside this.
+            // Proposals are sent whole, and the library republishes them with a separate effect.
             Effect::RestreamProposal(.., r) => r.resume_with(()),
-            // Nothing is synced through the library, and votes have no extensions, so these don't come.
+            // These effects never occur, because the library's sync and vote extensions are not used.
             Effect::CertVerifiedSyncValue(_, _, r) | Effect::CertRejectedSyncValue(_, _, _, r) => {
                 r.resume_with(())
             }
@@ -180,7 +180,7 @@ impl Host {
         }
     }
 
-    /// Sends to all others, once what this replica promises by it is durable.
+    /// Broadcasts a message once the records that it depends on are durable.
     fn publish(&mut self, message: TendermintMessage, effects: &mut Queues) {
         if !self.durable {
             return effects.broadcast(self.me, self.replicas, &message);
@@ -195,7 +195,7 @@ impl Host {
         SyncToken(self.asked.0 + u64::from(self.wants_sync))
     }
 
-    /// Asks for the sync that messages of this round wait for.
+    /// Requests the sync that this round's messages are waiting for, and reports the cryptographic operations.
     pub(crate) fn end_round(&mut self, effects: &mut Queues) {
         if std::mem::take(&mut self.wants_sync) {
             self.asked = SyncToken(self.asked.0 + 1);
@@ -224,12 +224,12 @@ impl Host {
         self.synced = token;
     }
 
-    /// Whether all that this replica promised is durable.
+    /// Returns whether the records behind all published messages are durable.
     pub(crate) fn is_synced(&self) -> bool {
         !self.durable || self.synced >= self.coming_sync()
     }
 
-    /// Records what the library needs again after a restart.
+    /// Logs an input that the library must replay after a restart.
     fn log(&mut self, height: Height, input: &Input<Chain>, effects: &mut Queues) {
         if !self.durable {
             return;
@@ -248,7 +248,7 @@ impl Host {
         }
     }
 
-    /// Whether a message is its author's, and a proposal in order.
+    /// Returns whether a message has a valid proof from its author and, if it is a proposal, a valid batch.
     fn accepts(&mut self, message: &SignedMessage<Chain, ConsensusMsg<Chain>>, effects: &mut Queues) -> bool {
         let (author, bytes) = match &message.message {
             ConsensusMsg::Vote(vote) => (vote.voter.0, vote_bytes(vote)),
@@ -264,8 +264,8 @@ impl Host {
         }
     }
 
-    /// Whether a proposal's batch is what it claims: commands that clients sealed, none of them executed
-    /// and none twice.
+    /// Returns whether a proposal's batch is valid: its id matches, and its commands are sealed by clients, not yet
+    /// executed, and free of duplicates.
     fn is_in_order(&mut self, proposal: &Proposal, effects: &mut Queues) -> bool {
         let batch = &proposal.batch;
         if self.checked == Some(batch.id()) {
@@ -285,12 +285,12 @@ impl Host {
         in_order
     }
 
-    /// Whether a command may be decided now.
+    /// Returns whether a command has a valid seal and has not been executed.
     fn is_fit(&mut self, command: &Command) -> bool {
         !self.ledger.has_executed(command.id()) && (self.holds(command) || self.keys.is_sealed(command))
     }
 
-    /// Has a command that came from elsewhere wait, if it may be decided.
+    /// Adds a command to the pool if there is room and it may be decided. Returns whether it was accepted.
     pub(crate) fn admit(&mut self, command: &Command) -> bool {
         let fit = self.pool.len() < MOST_PENDING && self.is_fit(command);
         if fit {
@@ -299,17 +299,17 @@ impl Host {
         fit
     }
 
-    /// Whether this very command, seal included, waits here.
+    /// Returns whether the pool contains exactly this command, including its seal.
     pub(crate) fn holds(&self, command: &Command) -> bool {
         self.pool.get(command.id()) == Some(command)
     }
 
-    /// The oldest commands, which stay until they are decided.
+    /// Returns the oldest commands. They stay in the pool until they are decided.
     pub(crate) fn oldest(&self, most: usize) -> Vec<Command> {
         self.pool.iter().map(|(_, command)| command).take(most).cloned().collect()
     }
 
-    /// A batch for the library to propose.
+    /// Returns a batch for the library to propose.
     pub(crate) fn batch(&self, most: usize) -> Batch {
         Batch::new(self.oldest(most))
     }
@@ -323,14 +323,14 @@ impl Host {
         }
     }
 
-    /// Reports a kind of misbehaviour of a replica, the first time.
+    /// Reports a replica's misbehaviour, once for each kind.
     pub(crate) fn accuse(&mut self, replica: ReplicaId, what: &'static str, effects: &mut Queues) {
         if replica != self.me && self.accused.insert((replica, what)) {
             effects.misbehaviour(Misbehaviour { replica, what: what.into() });
         }
     }
 
-    /// Forgets what concerns the height that ended.
+    /// Clears the state of the height that ended.
     pub(crate) fn end_height(&mut self, effects: &mut Queues) {
         (self.wanted, self.decided, self.refused, self.checked) = (None, None, None, None);
         self.timers.cancel_all(effects);
@@ -359,7 +359,8 @@ mod tests {
         ids.iter().map(|&id| seal.apply(&Command::new(CommandId(id), b"payload"))).collect()
     }
 
-    /// What replica 1 proposes, with its proof, as the library has it checked.
+    /// Has `host` validate `batch` as a proposal of replica 1. Returns whether it was accepted, and whether it was
+    /// refused for its content.
     fn judge(host: &mut Host, batch: Batch) -> (bool, bool) {
         let proposer = Address(ReplicaId(1));
         let proposal =
@@ -372,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proposal_is_in_order_when_clients_sealed_all_of_it() {
+    fn proposal_is_valid_only_with_a_well_formed_sealed_batch() {
         for kind in KINDS_OF_PROOF {
             let (client, forger) = (client_seal(kind, 4, 1), client_seal(kind, 4, 2));
             let genuine = sealed(&client, &[1, 2, 3]);
@@ -393,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_executed_is_not_in_order_again() {
+    fn proposal_with_an_executed_command_is_refused() {
         for kind in KINDS_OF_PROOF {
             let (mut host, batch) = (host(kind), Batch::new(sealed(&client_seal(kind, 4, 1), &[1])));
             let (height, round) = (Height(1), Round::new(0));
@@ -405,7 +406,7 @@ mod tests {
     }
 
     #[test]
-    fn a_forged_command_does_not_wait_to_be_proposed() {
+    fn forged_command_is_not_added_to_the_pool() {
         for kind in KINDS_OF_PROOF {
             let mut host = host(kind);
             assert!(!host.admit(&sealed(&client_seal(kind, 4, 2), &[1])[0]));

@@ -1,9 +1,9 @@
-//! Proofs of who said what: signatures, or vectors of BLAKE3 authentication codes.
+//! Authentication of messages, with signatures or with vectors of BLAKE3 message authentication codes (MACs).
 //!
-//! A vector holds one code per replica, made with the key that its maker shares with that replica
-//! (Castro and Liskov, "Practical Byzantine Fault Tolerance", OSDI 1999, section 5.2). A replica can
-//! check its own code, also in a message that a third one passed on; that the other codes hold, it can't
-//! know. All keys come from the run's seed, and a replica is given its own ones only.
+//! A vector holds one MAC per replica, computed with the key that the author shares with that replica (Castro and
+//! Liskov, "Practical Byzantine Fault Tolerance", OSDI 1999, section 5.2). A replica can verify its own entry, even in
+//! a relayed message, but cannot know whether the other entries are valid. All keys are derived from the run's seed,
+//! and each replica gets only its own.
 
 use bytes::Bytes;
 use malachitebft_core_types::{NilOrVal, Round, VoteType};
@@ -12,20 +12,20 @@ use protocol_core::{Command, ReplicaId, Seal};
 use crate::context::{Proposal, Vote};
 use crate::signature::{SIGNATURE_BYTES, Signer, Verifier};
 
-/// How messages are proven.
+/// The authentication method for messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Authentication {
-    /// Ed25519 signatures: anyone can check them, and pass them on as proof. Always these in real time.
+    /// Ed25519 signatures, which any replica can verify and relay as proof. Signatures in real time are always these.
     Signatures,
-    /// Signatures without cryptography ([`IdealKey`](protocol_core::IdealKey)), as long and as many: for
-    /// virtual time, where they are charged for and need not be made.
+    /// Signatures without cryptography ([`IdealKey`](protocol_core::IdealKey)), of the same size and number. They are
+    /// for virtual time, where their cost is simulated and they need not be computed.
     IdealSignatures,
-    /// A BLAKE3 code for each receiver: a hundred times cheaper, and proof to that receiver only.
+    /// A BLAKE3 MAC for each receiver. It is a hundred times cheaper, but only that receiver can verify it.
     Codes,
 }
 
 impl Authentication {
-    /// The same to count and to send, with signatures that take no cryptography.
+    /// Replaces real signatures with ideal ones, which give the same counts and message sizes.
     pub(crate) fn ideal(self) -> Self {
         match self {
             Authentication::Signatures | Authentication::IdealSignatures => Authentication::IdealSignatures,
@@ -39,11 +39,11 @@ pub(crate) const CODE_BYTES: usize = 16;
 
 type Key = [u8; 32];
 
-/// Whoever has keys.
+/// An owner of keys.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Party {
     Replica(ReplicaId),
-    /// All clients in one.
+    /// All clients, which share one identity.
     Clients,
 }
 
@@ -76,7 +76,7 @@ fn code(key: &Key, message: &[u8]) -> [u8; CODE_BYTES] {
     code
 }
 
-/// Compares in a time that does not depend on where they differ.
+/// Compares in constant time.
 fn same(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.iter().zip(b).fold(0, |differ, (a, b)| differ | (a ^ b)) == 0
 }
@@ -86,7 +86,7 @@ enum Keys {
     Codes { replicas: Vec<Key> },
 }
 
-/// What a replica checks the seals of clients with.
+/// The key with which a replica verifies client seals.
 enum ClientKey {
     Signature(Box<Verifier>),
     Code { key: Key, replicas: usize },
@@ -107,13 +107,13 @@ impl ClientKey {
     }
 }
 
-/// The keys of one replica, and how many proofs it made and checked since it was last asked.
+/// The keys of one replica, with counters of the proofs that it has created and verified.
 pub struct Keyring {
     me: ReplicaId,
     authentication: Authentication,
     keys: Keys,
     clients: ClientKey,
-    /// The latest own proof and what it is of: the library has own messages checked too.
+    /// This replica's latest message and its proof, cached because the library also verifies its own messages.
     latest: (Vec<u8>, Bytes),
     made: u64,
     checked: u64,
@@ -121,12 +121,12 @@ pub struct Keyring {
 }
 
 impl Keyring {
-    /// The keys of replica `me` of this many in the run with this seed.
+    /// Derives the keys of replica `me` in a cluster of `replicas` replicas from the run's `seed`.
     pub fn new(authentication: Authentication, me: ReplicaId, replicas: usize, seed: u64) -> Self {
         Keyring::with_clients(authentication, authentication, me, replicas, seed)
     }
 
-    /// The same where clients authenticate in a way of their own.
+    /// Derives the keys of replica `me`, with a separate authentication method for clients.
     pub(crate) fn with_clients(
         authentication: Authentication,
         clients: Authentication,
@@ -159,12 +159,12 @@ impl Keyring {
         }
     }
 
-    /// Which kind of proofs these keys make.
+    /// Returns the kind of proof that these keys create.
     pub fn authentication(&self) -> Authentication {
         self.authentication
     }
 
-    /// Proves that this replica said these bytes.
+    /// Returns this replica's proof for `message`.
     pub fn prove(&mut self, message: Vec<u8>) -> Bytes {
         let (proof, made) = self.proof(&message);
         self.made += made;
@@ -172,7 +172,7 @@ impl Keyring {
         proof
     }
 
-    /// A proof, and how many signatures or codes it took.
+    /// Returns a proof for `message`, and the number of signatures or MACs that it took.
     pub(crate) fn proof(&self, message: &[u8]) -> (Bytes, u64) {
         match &self.keys {
             Keys::Signatures { own, .. } => (Bytes::copy_from_slice(&own.sign(message)), 1),
@@ -183,13 +183,14 @@ impl Keyring {
         }
     }
 
-    /// Whether a replica said these bytes. This replica's own latest proof needs no second look.
+    /// Returns whether `proof` shows that `by` wrote `message`. This replica's own latest proof is accepted without
+    /// verification.
     pub fn holds(&mut self, by: ReplicaId, message: &[u8], proof: &[u8]) -> bool {
         let just_made = by == self.me && self.latest.0 == message && self.latest.1 == proof;
         just_made || self.verify(by, message, proof)
     }
 
-    /// Checks whether a replica said these bytes.
+    /// Verifies that `proof` shows that `by` wrote `message`.
     pub(crate) fn verify(&mut self, by: ReplicaId, message: &[u8], proof: &[u8]) -> bool {
         self.checked += 1;
         match &self.keys {
@@ -205,7 +206,7 @@ impl Keyring {
         }
     }
 
-    /// Bytes of a client's seal.
+    /// Returns the size of a client's seal in bytes.
     pub fn seal_bytes(&self) -> usize {
         match self.clients {
             ClientKey::Signature(_) => SIGNATURE_BYTES,
@@ -213,7 +214,7 @@ impl Keyring {
         }
     }
 
-    /// Bytes of a proof: a signature, or a code for each replica.
+    /// Returns the size of a proof in bytes: one signature, or one MAC for each replica.
     pub fn proof_bytes(&self) -> usize {
         match &self.keys {
             Keys::Signatures { .. } => SIGNATURE_BYTES,
@@ -221,7 +222,7 @@ impl Keyring {
         }
     }
 
-    /// Whether a client sealed this command.
+    /// Returns whether the command has a valid client seal.
     pub fn is_sealed(&mut self, command: &Command) -> bool {
         let Ok((bare, seal)) = command.unsealed(self.seal_bytes()) else { return false };
         self.seals_checked += 1;
@@ -234,19 +235,19 @@ impl Keyring {
         }
     }
 
-    /// Signatures and codes of clients that were checked since the last call.
+    /// Returns the numbers of client signatures and client MACs verified since the last call.
     pub(crate) fn take_seal_counts(&mut self) -> (u64, u64) {
         let checked = std::mem::take(&mut self.seals_checked);
         if matches!(self.clients, ClientKey::Signature(_)) { (checked, 0) } else { (0, checked) }
     }
 
-    /// Proofs of replicas made and checked since the last call.
+    /// Returns the numbers of replica proofs created and verified since the last call.
     pub(crate) fn take_counts(&mut self) -> (u64, u64) {
         (std::mem::take(&mut self.made), std::mem::take(&mut self.checked))
     }
 }
 
-/// What clients append to their commands: a signature, or a code for each replica.
+/// Returns the seal that clients append to their commands: a signature, or one MAC for each replica.
 pub fn client_seal(authentication: Authentication, replicas: usize, seed: u64) -> Seal {
     let signed = |signer: fn(&Key) -> Signer| {
         let key = signer(&signing_key(seed, Party::Clients));
@@ -265,12 +266,11 @@ pub fn client_seal(authentication: Authentication, replicas: usize, seed: u64) -
     }
 }
 
-/// A round in eight bytes.
 fn round_bytes(round: Round) -> [u8; 8] {
     round.as_i64().to_le_bytes()
 }
 
-/// What the proof of a vote is of.
+/// Returns the bytes that a vote's proof authenticates.
 pub(crate) fn vote_bytes(vote: &Vote) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(64);
     bytes.push(match vote.kind {
@@ -286,7 +286,7 @@ pub(crate) fn vote_bytes(vote: &Vote) -> Vec<u8> {
     bytes
 }
 
-/// What the proof of a proposal is of.
+/// Returns the bytes that a proposal's proof authenticates.
 pub(crate) fn proposal_bytes(proposal: &Proposal) -> Vec<u8> {
     use malachitebft_core_types::Value;
     let mut bytes = Vec::with_capacity(64);
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn a_proof_holds_for_its_author_and_its_bytes_at_every_replica() {
+    fn proof_is_valid_only_for_its_author_and_message() {
         for kind in KINDS {
             let proof = keyring(kind, 1, 7).prove(b"said".to_vec());
             assert_eq!(proof.len(), keyring(kind, 1, 7).proof_bytes());
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn the_latest_own_proof_needs_no_second_look_but_an_altered_one_does() {
+    fn own_latest_proof_skips_verification_unless_altered() {
         for kind in KINDS {
             let mut keys = keyring(kind, 1, 7);
             let proof = keys.prove(b"said".to_vec());
@@ -344,7 +344,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seal_holds_at_every_replica_and_for_no_other_command() {
+    fn seal_is_valid_everywhere_but_only_for_its_command() {
         for kind in KINDS {
             let seal = client_seal(kind, 4, 7);
             let command = seal.apply(&Command::new(CommandId(3), b"payload"));

@@ -1,7 +1,7 @@
-//! What was decided: executed in order of height, kept for replicas that lag, and cut off at checkpoints.
+//! The decided batches. They are executed in order of height, kept for lagging replicas, and pruned at checkpoints.
 //!
-//! A checkpoint comes when this many heights or bytes were decided since the last one. That is a function
-//! of what was decided, so all replicas take the same ones, and their snapshots can be compared.
+//! A checkpoint is due after a fixed number of heights or bytes. This depends only on the decisions, so all replicas
+//! take the same checkpoints, and their snapshots can be compared.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -13,18 +13,18 @@ use crate::context::Height;
 use crate::messages::{Decision, Snapshot, TendermintMessage};
 use crate::records::Record;
 
-/// Decided since the last checkpoint when the next one comes.
+/// The number of decided bytes after which a checkpoint is due.
 const CHECKPOINT_BYTES: usize = 4 << 20;
 const CHECKPOINT_HEIGHTS: usize = 512;
 
-/// Effects by the types of this protocol's messages and records.
+/// The effect queues for this protocol's message and record types.
 pub(crate) type Queues = EffectQueues<TendermintMessage, Record>;
 
-/// One replica's decided batches and what came of them.
+/// One replica's decided batches and the state of their execution.
 pub(crate) struct Ledger {
     application: Application,
     seal_bytes: usize,
-    /// Bytes of a certificate of the fewest votes that will do. Those of real ones differ between replicas.
+    /// The size in bytes of a minimal certificate. Actual sizes differ between replicas.
     certificate_bytes: usize,
     next: Height,
     executed: IdSet,
@@ -53,12 +53,12 @@ impl Ledger {
         }
     }
 
-    /// The same with a checkpoint at least once in this many bytes, which has to be the same for all replicas.
+    /// Makes a checkpoint due at least every `bytes` bytes. The value must be the same for all replicas.
     pub(crate) fn checkpointing_within(self, bytes: usize) -> Self {
         Ledger { checkpoint_bytes: bytes.min(CHECKPOINT_BYTES), ..self }
     }
 
-    /// The height to be decided next.
+    /// Returns the next height to decide.
     pub(crate) fn next(&self) -> Height {
         self.next
     }
@@ -67,7 +67,7 @@ impl Ledger {
         self.executed.contains(id)
     }
 
-    /// Where a command was executed, if that was not long ago.
+    /// Returns the slot of a recently executed command.
     pub(crate) fn place_of(&self, id: CommandId) -> Option<Slot> {
         self.places.of(id)
     }
@@ -89,12 +89,12 @@ impl Ledger {
         self.history.push_back(decision);
     }
 
-    /// Whether nothing more may be executed before a checkpoint is taken.
+    /// Returns whether a checkpoint must be taken before anything more is executed.
     pub(crate) fn is_checkpoint_due(&self) -> bool {
         self.since_checkpoint.0 >= CHECKPOINT_HEIGHTS || self.since_checkpoint.1 >= self.checkpoint_bytes
     }
 
-    /// Takes the checkpoint that is due, once the driver has applied what was delivered.
+    /// Takes the checkpoint that is due. Returns `None` until the driver has applied all deliveries.
     pub(crate) fn take_checkpoint(&mut self) -> Option<Snapshot> {
         let (slot, state) = self.application.snapshot();
         if slot.map_or(0, |slot| slot.0) != self.last_slot {
@@ -102,7 +102,7 @@ impl Ledger {
         }
         let snapshot = Snapshot { height: Height(self.next.0 - 1), state };
         let before = self.snapshot.replace(snapshot.clone()).map_or(0, |before| before.height.0);
-        // Two intervals are kept, so that a snapshot is never all that a replica can offer for long.
+        // Keep the previous interval too, so that a replica can usually offer decisions and not only a snapshot.
         while self.history.front().is_some_and(|decision| decision.height.0 <= before) {
             self.history.pop_front();
         }
@@ -110,13 +110,13 @@ impl Ledger {
         Some(snapshot)
     }
 
-    /// Passes over a checkpoint that was taken in an earlier life and is not in the log, so that later
-    /// ones are still those of all replicas.
+    /// Skips a checkpoint that was taken before a restart but is not in the log, so that later checkpoints still match
+    /// those of the other replicas.
     pub(crate) fn pass_checkpoint(&mut self) {
         self.since_checkpoint = (0, 0);
     }
 
-    /// Goes on from a snapshot; gives the application's state.
+    /// Continues from a snapshot, and returns the application's state.
     pub(crate) fn install(&mut self, snapshot: Snapshot) -> Result<Bytes, WireError> {
         let restored = Application::default();
         restored.restore(snapshot.state.clone())?;
@@ -131,8 +131,8 @@ impl Ledger {
         Ok(state)
     }
 
-    /// Decided batches from a height on, this many bytes of them or the first one; none when they are not
-    /// kept.
+    /// Returns about `bytes` bytes of decisions starting at `height`, or `None` if that height is not kept. The
+    /// decision that crosses the limit is included.
     pub(crate) fn from(&self, height: Height, bytes: usize) -> Option<Arc<[Arc<Decision>]>> {
         let first = self.history.front()?.height.0;
         let skipped = usize::try_from(height.0.checked_sub(first)?).ok()?;
@@ -146,12 +146,12 @@ impl Ledger {
         (!decisions.is_empty()).then(|| decisions.into())
     }
 
-    /// Notes a broken invariant where the safety check finds it.
+    /// Records a violated invariant for the safety check to report.
     pub(crate) fn violate(&self, what: String) {
         self.application.log().violate(what);
     }
 
-    /// The latest snapshot.
+    /// Returns the latest snapshot.
     pub(crate) fn snapshot(&self) -> Option<&Snapshot> {
         self.snapshot.as_ref()
     }

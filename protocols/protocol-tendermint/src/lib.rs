@@ -1,8 +1,8 @@
 //! consensus-bench adapter over Malachite's Tendermint (Buchman, Kwon and Milosevic, "The latest gossip on
 //! BFT consensus", 2018): its sans-IO core as a [`Replica`](protocol_core::Replica).
 //!
-//! One crate gives two protocols, which differ in nothing but the proofs that messages carry: signatures,
-//! or authentication codes.
+//! The crate provides two protocols, which differ only in how messages are authenticated: with signatures, or with
+//! message authentication codes (MACs).
 
 mod certificates;
 mod codec;
@@ -43,7 +43,7 @@ pub(crate) const LARGEST_BATCH: Tunable =
         .about("commands in one proposal")
         .role(Role::BatchSize);
 
-/// Cluster size that tolerates one Byzantine replica.
+/// The smallest cluster that tolerates one Byzantine replica.
 const FEWEST: usize = 4;
 
 /// The protocols `tendermint` and `tendermint-mac`.
@@ -55,11 +55,11 @@ pub struct Tendermint {
 impl Tendermint {
     /// `tendermint`: replicas and clients sign.
     pub const SIGNATURES: Tendermint = Tendermint { authentication: Authentication::Signatures };
-    /// `tendermint-mac`: they make an authentication code for each receiver.
+    /// `tendermint-mac`: replicas and clients compute a MAC for each receiver.
     pub const CODES: Tendermint = Tendermint { authentication: Authentication::Codes };
 
-    /// [`simulate`](Protocol::simulate) with signatures that are really made and checked, to measure what
-    /// they cost this machine. Counts and bytes are the same.
+    /// Starts a simulation like [`simulate`](Protocol::simulate), but computes real signatures in order to measure
+    /// their cost on this machine. Counts and bytes are the same.
     pub fn simulate_with_real_signatures(
         &self,
         spec: &SimulationSpec,
@@ -84,7 +84,7 @@ impl Tendermint {
     }
 }
 
-/// Its proposals begin with a height and not with a request: there is nothing to linger for.
+/// Returns the tunables. There is no linger, because a new height triggers a proposal, not a request.
 const fn tunables(authentication: Authentication) -> [Tunable; 7] {
     [
         LARGEST_BATCH,
@@ -97,7 +97,8 @@ const fn tunables(authentication: Authentication) -> [Tunable; 7] {
     ]
 }
 
-/// A proposal to all others, and from each replica two votes to all others.
+/// Returns the floors without cryptography: one proposal to all other replicas, and two votes from each replica to all
+/// others.
 fn logical_floors(replicas: usize) -> Floors {
     let n = replicas as f64;
     Floors::without_cryptography((n - 1.0) * (2.0 * n + 1.0), 3.0)
@@ -107,7 +108,7 @@ fn tolerated(replicas: usize) -> usize {
     replicas.saturating_sub(1) / 3
 }
 
-/// Equal answers that a client waits for: one of them is honest.
+/// Returns the number of matching replies that a client waits for, so that one of them is honest.
 fn answers(replicas: usize) -> usize {
     tolerated(replicas) + 1
 }
@@ -129,7 +130,7 @@ impl Protocol for Tendermint {
             cluster_sizes: (FEWEST, 101),
             commit_means: "precommitted by +2/3, durably when the storage is, and applied by f + 1 that say so",
             quorums: |replicas, _| {
-                // The library's own, by which its core counts votes.
+                // These are the thresholds with which the library counts votes.
                 let ThresholdParams { quorum, honest } = ThresholdParams::default();
                 let least = |part: ThresholdParam| part.min_expected(replicas as VotingPower) as usize;
                 Ok(Quorums::from([
@@ -168,7 +169,7 @@ impl Protocol for Tendermint {
         }
     }
 
-    /// How long the proposer has in the first round of a height.
+    /// Returns the proposer's timeout in the first round of a height.
     fn election_window(&self, timing: Timing, _: &Settings) -> (Duration, Duration) {
         (timing.election_min, timing.election_min)
     }

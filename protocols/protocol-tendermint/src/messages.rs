@@ -14,16 +14,16 @@ use crate::codec::{
 };
 use crate::context::{Address, Batch, BatchId, Chain, Height};
 
-/// A batch that was decided, with what proves it.
+/// A decided batch with its certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// Where.
+    /// The height of the decision.
     pub height: Height,
     /// The round of the precommits.
     pub round: Round,
-    /// What.
+    /// The decided batch.
     pub batch: Batch,
-    /// Proofs of precommits of +2/3 of the replicas.
+    /// The proofs of the precommits of more than 2/3 of the replicas.
     pub certificate: Vec<(ReplicaId, Bytes)>,
 }
 
@@ -61,7 +61,7 @@ pub(crate) fn read_certificate(reader: &mut Reader) -> Result<Vec<(ReplicaId, By
 /// The application's state after a height.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Snapshot {
-    /// The last height whose commands are in it.
+    /// The last height that the state includes.
     pub height: Height,
     /// The state.
     pub state: Bytes,
@@ -74,17 +74,17 @@ pub enum TendermintMessage {
     Vote(SignedVote<Chain>),
     /// A proposal with its batch.
     Proposal(SignedProposal<Chain>),
-    /// That +2/3 prevoted for a batch, for a replica that missed it.
+    /// A certificate that more than 2/3 of the replicas prevoted for a batch, for a replica that missed the votes.
     Polka(Arc<PolkaCertificate<Chain>>),
-    /// That a round is over, or that enough are in a later one.
+    /// A certificate that a round has ended, or that enough replicas are in a later round.
     Round(Arc<RoundCertificate<Chain>>),
-    /// Commands that wait here while a round makes no progress: others may not have them.
+    /// The sender's pending commands, relayed while a round makes no progress because other replicas may lack them.
     Relay(Arc<[Command]>),
-    /// The height that the sender is to decide next.
+    /// The next height that the sender will decide.
     Status(Height),
     /// Decided batches in order of height, for a replica that fell behind.
     Decisions(Arc<[Arc<Decision>]>),
-    /// State for a replica that fell further behind.
+    /// The state, for a replica that is too far behind to catch up from decisions.
     Snapshot(Snapshot),
 }
 

@@ -1,4 +1,4 @@
-//! How a validator's messages can be twisted with its own keys.
+//! The forged messages that a Byzantine validator can create with its own keys.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::keys::{proposal_bytes, vote_bytes};
 use crate::messages::{Decision, Snapshot, TendermintMessage};
 use crate::replica::TendermintReplica;
 
-/// The id of no batch that exists.
+/// An id that belongs to no batch.
 const INVENTED: BatchId = BatchId([0xEE; BatchId::BYTES]);
 
 impl TendermintReplica {
@@ -31,7 +31,8 @@ impl TendermintReplica {
         TendermintMessage::Proposal(SignedMessage::new(proposal, proof))
     }
 
-    /// Hides the round in which the batch had +2/3 of the prevotes, or invents one.
+    /// Forges a proposal that omits the round in which the batch had more than 2/3 of the prevotes, or invents such a
+    /// round.
     fn with_other_past(&self, proposal: &SignedProposal<Chain>) -> Option<TendermintMessage> {
         let Proposal { round, pol_round, proposer, .. } = proposal.message;
         let earlier = round.as_u32()?.checked_sub(1)?;
@@ -41,7 +42,7 @@ impl TendermintReplica {
     }
 }
 
-/// The batch without its last command.
+/// Returns the batch without its last command.
 fn shortened(batch: &Batch) -> Batch {
     let kept = batch.commands().len().saturating_sub(1);
     Batch::new(batch.commands()[..kept].to_vec())
@@ -117,7 +118,7 @@ impl Corruptible for TendermintReplica {
         })
     }
 
-    /// What was in earlier rounds, and at earlier heights.
+    /// Forges the claims about earlier rounds and heights.
     fn rewrite_history(&self, message: &TendermintMessage) -> Option<TendermintMessage> {
         match message {
             TendermintMessage::Proposal(proposal) => self.with_other_past(proposal),

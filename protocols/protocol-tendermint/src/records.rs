@@ -1,4 +1,4 @@
-//! What a replica writes to its log: what it and others said at the height at hand, and what was decided.
+//! The records in a replica's log: its own and its peers' messages at the current height, and the decisions.
 
 use bytes::Bytes;
 use malachitebft_core_consensus::Input;
@@ -20,30 +20,31 @@ pub enum Record {
     Vote(SignedVote<Chain>),
     /// A proposal, this replica's own or one that it accepted.
     Proposal(SignedProposal<Chain>),
-    /// A certificate of prevotes that it accepted.
+    /// A certificate of prevotes that this replica accepted.
     Polka(PolkaCertificate<Chain>),
-    /// A step that took too long.
+    /// A timeout that expired in a step.
     Timeout(Height, Timeout),
-    /// The batch of a proposal of this height, which is in the log, was decided.
+    /// A decision for a batch whose proposal is already in the log.
     Decided {
-        /// Where.
+        /// The height of the decision.
         height: Height,
         /// The round of the precommits.
         round: Round,
-        /// What.
+        /// The id of the decided batch.
         batch: BatchId,
-        /// As in [`Decision`].
+        /// The proofs of the precommits, as in [`Decision`].
         certificate: Vec<(ReplicaId, Bytes)>,
     },
-    /// A batch was decided, as another replica reported.
+    /// A decision that was learned from another replica.
     Learned(Decision),
     /// The application's state, replacing everything up to its height.
     Snapshot(Snapshot),
 }
 
 impl Record {
-    /// What the library wants to have in its log; nothing for what this log has in another form. The
-    /// batch that a replica proposes is in its proposal, written in the same round.
+    /// Returns the record for an input that the library wants logged, or `None` if the log has the input in another
+    /// form. For example, the batch that a replica proposes is part of its proposal, which is written in the same
+    /// round.
     pub(crate) fn of_input(height: Height, input: &Input<Chain>) -> Option<Record> {
         match input {
             Input::Vote(vote) => Some(Record::Vote(vote.clone())),
@@ -54,7 +55,7 @@ impl Record {
         }
     }
 
-    /// The height that it is about.
+    /// Returns the height to which the record belongs.
     pub(crate) fn height(&self) -> Height {
         match self {
             Record::Vote(vote) => vote.message.height,
@@ -66,7 +67,7 @@ impl Record {
         }
     }
 
-    /// What to give the library again after a restart.
+    /// Returns the input to replay to the library after a restart, if any.
     pub(crate) fn into_input(self) -> Option<Input<Chain>> {
         match self {
             Record::Vote(vote) => Some(Input::Vote(vote)),
@@ -161,10 +162,10 @@ impl Wire for Record {
     }
 }
 
-/// The steps whose time-outs are logged, in the order of their numbers.
+/// The steps whose timeouts are logged. A step is encoded as its index.
 const STEPS: [TimeoutKind; 3] = [TimeoutKind::Propose, TimeoutKind::Prevote, TimeoutKind::Precommit];
 
-/// The library logs no other time-outs than those.
+/// Encodes a step. The library logs only the timeouts in `STEPS`.
 fn step_number(kind: TimeoutKind) -> u8 {
     STEPS.iter().position(|&step| step == kind).unwrap_or(STEPS.len()) as u8
 }

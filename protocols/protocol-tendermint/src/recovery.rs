@@ -1,4 +1,4 @@
-//! What a log says, in the order in which a restart needs it.
+//! Reads a log into the parts that a restart needs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,18 +10,18 @@ use crate::context::{Batch, BatchId, Height};
 use crate::messages::{Decision, Snapshot};
 use crate::records::Record;
 
-/// A log, taken apart.
+/// The contents of a log, grouped for recovery.
 pub(crate) struct Recovery {
     /// The last snapshot.
     pub(crate) snapshot: Option<Snapshot>,
-    /// What was decided after it.
+    /// The decisions after the snapshot.
     pub(crate) decisions: Vec<Arc<Decision>>,
-    /// What was said at any height after it.
+    /// The messages and timeouts of the heights that are not decided yet.
     pub(crate) records: Vec<Record>,
 }
 
 impl Recovery {
-    /// None of an empty log.
+    /// Groups the records of a log. Returns `None` if the log is empty.
     pub(crate) fn of(records: Vec<Record>) -> Result<Option<Recovery>, LaunchError> {
         if records.is_empty() {
             return Ok(None);
@@ -30,7 +30,7 @@ impl Recovery {
         let mut proposed: BTreeMap<BatchId, Batch> = BTreeMap::new();
         for record in records {
             match record {
-                // A snapshot may come before what was written in the same round.
+                // A snapshot may precede older records that were written in the same round.
                 Record::Snapshot(Snapshot { height, .. }) if recovery.is_before(height) => {}
                 Record::Snapshot(snapshot) => {
                     recovery =
@@ -63,7 +63,7 @@ impl Recovery {
         Ok(Some(recovery))
     }
 
-    /// Whether the snapshot has it already.
+    /// Returns whether the snapshot already covers `height`.
     fn is_before(&self, height: Height) -> bool {
         self.snapshot.as_ref().is_some_and(|snapshot| height <= snapshot.height)
     }

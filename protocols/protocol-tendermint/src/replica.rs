@@ -1,8 +1,8 @@
-//! One replica: the library's state machine between clients, peers and log.
+//! A replica, which connects the library's state machine to clients, peers and the log.
 //!
-//! No height begins without a reason, so nothing is proposed and no time-out runs while nothing wants
-//! anything. A reason is a command that waits here, or messages of that height from f + 1 replicas, of
-//! which one is honest and has a reason.
+//! A height starts only when there is work, so an idle cluster proposes nothing and runs no timeouts. There is work if
+//! a command is pending locally, or if f + 1 replicas have sent messages for that height, because one of them is honest
+//! and has work.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -29,12 +29,12 @@ use crate::recovery::Recovery;
 use crate::setup::TendermintSetup;
 use crate::sync::Sync;
 
-/// Timers below these are the library's.
+/// The heartbeat timer. Lower timer ids belong to the library's timeouts.
 const TICK: TimerId = TimerId(4);
 const CHECKPOINT: TimerId = TimerId(5);
-/// Heights ahead of which messages are kept.
+/// The number of future heights for which messages are buffered.
 const HEIGHTS_AHEAD: u64 = 16;
-/// Commands sent to others at once when a round makes no progress.
+/// The maximum number of commands relayed at once when a round makes no progress.
 const RELAYED: usize = 256;
 
 /// One validator.
@@ -43,39 +43,39 @@ pub struct TendermintReplica {
     core: State<Chain>,
     sync: Sync,
     validators: Validators,
-    /// Whether the library is at work on the next height, or waits for a reason.
+    /// Whether the library has started the next height. Otherwise the replica is waiting for work.
     running: bool,
-    /// By replica, the latest height of which it said something.
+    /// The latest height for which each replica has sent a message.
     active: Vec<Height>,
     heartbeat: Duration,
     largest_batch: usize,
     compaction_bytes: usize,
     recovery: Option<Recovery>,
-    /// Whether a wake-up for the checkpoint that is due was asked for.
+    /// Whether a timer is set to retry the checkpoint that is due.
     awaits_checkpoint: bool,
 }
 
 impl TendermintSetup {
-    /// A replica that can be made Byzantine.
+    /// Creates a replica that can be made Byzantine.
     pub fn replica(&self, boot: Boot<Record>) -> Result<Byzantine<TendermintReplica>, LaunchError> {
         self.replica_for(self.clients(), boot)
     }
 
-    /// The same for clients that authenticate so.
+    /// Creates a replica that can be made Byzantine, for clients that authenticate with `clients`.
     pub(crate) fn replica_for(
         &self,
         clients: Authentication,
         boot: Boot<Record>,
     ) -> Result<Byzantine<TendermintReplica>, LaunchError> {
         let (me, replicas) = (boot.id, boot.replicas);
-        // Most of what others wait for a proposal; the rest is the way there.
+        // A slow replica uses most of the proposal timeout, and leaves the rest for the network delay.
         let slow_by = self.timing.election_min * 4 / 5;
         Ok(Byzantine::new(TendermintReplica::with_clients(boot, self, clients)?, me, replicas, slow_by))
     }
 }
 
 impl TendermintReplica {
-    /// A replica that continues where its records end.
+    /// Creates a replica that recovers its state from the records in `boot`.
     pub fn new(boot: Boot<Record>, setup: &TendermintSetup) -> Result<Self, LaunchError> {
         TendermintReplica::with_clients(boot, setup, setup.clients())
     }
@@ -115,7 +115,7 @@ impl TendermintReplica {
         })
     }
 
-    /// Gives the library an input. A refused proposal is answered as one that did not come in time.
+    /// Passes an input to the library. A refused proposal is treated as a proposal timeout.
     fn feed(&mut self, input: CoreInput<Chain>, effects: &mut Queues) {
         let (core, host) = (&mut self.core, &mut self.host);
         let done: Result<(), Error<Chain>> = process!(
@@ -133,7 +133,7 @@ impl TendermintReplica {
         }
     }
 
-    /// Begins the next height.
+    /// Starts the next height.
     fn start_height(&mut self, replays: bool, effects: &mut Queues) {
         self.running = true;
         let (height, validators) = (self.host.ledger.next(), self.validators.clone());
@@ -141,8 +141,8 @@ impl TendermintReplica {
         self.feed(CoreInput::StartHeight(height, validators, replays, None, extensions), effects);
     }
 
-    /// Goes on after a restart: what was decided is delivered again, and the library is given again what
-    /// it knew of the height at hand.
+    /// Recovers after a restart: delivers the decided commands again, and replays the inputs of the current height to
+    /// the library.
     fn recover(&mut self, recovery: Recovery, effects: &mut Queues) {
         if let Some(snapshot) = recovery.snapshot {
             match self.host.ledger.install(snapshot) {
@@ -167,7 +167,7 @@ impl TendermintReplica {
             inputs.into_iter().for_each(|input| self.feed(input, effects));
             self.core.reset_entries_index();
             self.host.replayed.clear();
-            // What the library asked for first, it may have got since.
+            // The replay may have supplied the proposal that the library asked for when the height started.
             if !self.core.driver.step_is_propose() {
                 self.host.wanted = None;
             }
@@ -200,7 +200,7 @@ impl TendermintReplica {
                 }
                 let author = proposal.message.proposer.0;
                 if author != from {
-                    // Passed on, so its author is not to blame when it is forged.
+                    // The proposal was relayed, so a forgery is blamed on the sender and not on the claimed author.
                     let bytes = proposal_bytes(&proposal.message);
                     if !self.host.keys.holds(author, &bytes, &proposal.signature) {
                         return self.host.accuse(from, "a message with an invalid proof", effects);
@@ -234,7 +234,8 @@ impl TendermintReplica {
         }
     }
 
-    /// Whether a message of this height is of use. Those of decided heights come late all the time.
+    /// Notes the sender's height, and returns whether a message for `height` is still useful. Late messages for decided
+    /// heights are common.
     fn concerns(&mut self, from: ReplicaId, height: Height) -> bool {
         let next = self.host.ledger.next();
         self.sync.heard(from, height);
@@ -248,7 +249,7 @@ impl TendermintReplica {
         self.running && height == self.host.ledger.next()
     }
 
-    /// A proposal of the height that waits for a reason is one, if its commands are in order.
+    /// Adds the valid commands of a proposal to the pool if its height has not started yet, so that the height starts.
     fn consider(&mut self, proposal: &crate::context::Proposal) {
         let due = proposer(proposal.height, proposal.round, self.host.replicas);
         if !self.running && proposal.height == self.host.ledger.next() && proposal.proposer.0 == due {
@@ -296,7 +297,7 @@ impl TendermintReplica {
         }
     }
 
-    /// Does what can be done now, until nothing more can.
+    /// Executes, commits and proposes until no more progress is possible.
     fn go_on(&mut self, effects: &mut Queues) {
         let mut learned = false;
         while self.host.ledger.is_checkpoint_due() && self.take_checkpoint(effects)
@@ -308,7 +309,7 @@ impl TendermintReplica {
                 self.host.persist(Record::Learned((*decision).clone()), effects);
                 self.execute(decision, effects);
             } else if self.host.decided.is_some() {
-                // An answer to a client must not be lost with the promises that it rests on.
+                // Clients get no reply until the votes behind the decision are durable.
                 if !self.host.is_synced() {
                     break;
                 }
@@ -331,7 +332,7 @@ impl TendermintReplica {
                 true
             }
             None if !self.awaits_checkpoint => {
-                // The driver applies what was delivered before it hands over anything else.
+                // The driver applies the deliveries before it passes the next input.
                 self.awaits_checkpoint = true;
                 effects.set_timer(CHECKPOINT, Duration::ZERO);
                 false
@@ -340,7 +341,7 @@ impl TendermintReplica {
         }
     }
 
-    /// A restart begins at the last snapshot. One takes the place of a log that grew long.
+    /// Persists a snapshot, from which a restart begins. If the log has grown long, the snapshot replaces it.
     fn save(&mut self, snapshot: Snapshot, effects: &mut Queues) {
         if self.host.log_bytes >= self.compaction_bytes {
             self.host.log_bytes = 0;
@@ -350,7 +351,7 @@ impl TendermintReplica {
         }
     }
 
-    /// Proposes what waits here, if the library wants something to propose.
+    /// Proposes pending commands if the library is waiting for a batch. Returns whether it proposed.
     fn propose(&mut self, effects: &mut Queues) -> bool {
         if self.host.pool.is_empty() {
             return false;
@@ -371,7 +372,7 @@ impl TendermintReplica {
         !self.host.pool.is_empty() || active > (self.host.replicas - 1) / 3
     }
 
-    /// Executes what the library decided.
+    /// Logs and executes the library's decision.
     fn commit(&mut self, effects: &mut Queues) {
         let (Some(certificate), Some((_, batch))) = (self.host.decided.take(), self.core.decided_value())
         else {
@@ -396,7 +397,7 @@ impl TendermintReplica {
 
     fn leave_height(&mut self, effects: &mut Queues) {
         self.running = false;
-        // Whose turn comes is who is missed next.
+        // Report the next proposer as the leader, because its failure would be noticed first.
         let next = proposer(self.host.ledger.next(), Round::ZERO, self.host.replicas);
         effects.new_view(View(self.host.failed_rounds), Some(next));
         self.host.end_height(effects);

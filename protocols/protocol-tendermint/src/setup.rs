@@ -1,14 +1,14 @@
-//! What replicas are made with.
+//! The configuration of replicas.
 
 use malachitebft_core_types::LinearTimeouts;
 use protocol_core::{Seal, Settings, Timing, Tunable};
 
 use crate::keys::Authentication;
 
-/// What every replica of a cluster is made with.
+/// The configuration that all replicas of a cluster share.
 #[derive(Clone, Debug)]
 pub struct TendermintSetup {
-    /// How messages are proven.
+    /// The authentication method for messages.
     pub authentication: Authentication,
     /// Failure detection.
     pub timing: Timing,
@@ -16,11 +16,11 @@ pub struct TendermintSetup {
     pub settings: Settings,
     /// Whether records survive a crash.
     pub durable: bool,
-    /// All keys come from it.
+    /// The seed from which all keys are derived.
     pub seed: u64,
 }
 
-/// Clients authenticate as replicas do, unless this setting says otherwise.
+/// Returns the tunable for client signatures. By default clients authenticate in the same way as replicas.
 pub(crate) const fn client_signatures(replicas: Authentication) -> Tunable {
     match replicas {
         Authentication::Codes => Seal::CLIENT_SIGNATURES,
@@ -29,7 +29,7 @@ pub(crate) const fn client_signatures(replicas: Authentication) -> Tunable {
 }
 
 impl TendermintSetup {
-    /// How clients authenticate their commands.
+    /// Returns the authentication method for client commands.
     pub(crate) fn clients(&self) -> Authentication {
         match (self.settings.get(&client_signatures(self.authentication)) != 0.0, self.authentication) {
             (false, _) => Authentication::Codes,
@@ -38,8 +38,7 @@ impl TendermintSetup {
         }
     }
 
-    /// The library's time-outs. Whoever does not propose in time is suspected as early as a silent leader
-    /// is elsewhere.
+    /// Returns the library's timeouts. A proposer has as much time as a silent leader has in the other protocols.
     pub fn timeouts(&self) -> LinearTimeouts {
         let Timing { heartbeat, election_min, election_max } = self.timing;
         LinearTimeouts {

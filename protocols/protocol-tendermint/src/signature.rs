@@ -1,4 +1,4 @@
-//! Keys of signatures: Ed25519 in real time, ideal ones where signing is charged for and need not be done.
+//! Signature keys: Ed25519 in real time, and ideal keys where the cost of signing is only simulated.
 
 use ed25519_dalek::{Signature, Signer as _, SigningKey, VerifyingKey};
 use protocol_core::IdealKey;
@@ -8,7 +8,7 @@ pub(crate) const SIGNATURE_BYTES: usize = ed25519_dalek::SIGNATURE_LENGTH;
 
 const _: () = assert!(SIGNATURE_BYTES == IdealKey::SIGNATURE_BYTES);
 
-/// A key to sign with.
+/// A signing key.
 pub(crate) enum Signer {
     Ed25519(Box<SigningKey>),
     Ideal(IdealKey),
@@ -38,14 +38,14 @@ impl Signer {
     }
 }
 
-/// A key to check with.
+/// A key that verifies signatures.
 pub(crate) enum Verifier {
     Ed25519(VerifyingKey),
     Ideal(IdealKey),
 }
 
 impl Verifier {
-    /// Strictly: every replica comes to the same result.
+    /// Verifies strictly, so that every replica gets the same result.
     pub(crate) fn verify(&self, message: &[u8], proof: &[u8]) -> bool {
         match self {
             Verifier::Ed25519(key) => {

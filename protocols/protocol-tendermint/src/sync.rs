@@ -1,10 +1,10 @@
-//! How a replica that fell behind learns what was decided.
+//! Catch-up for lagging replicas.
 //!
-//! Every replica sends another one its height now and then, a different one each time, and is sent what it
-//! lacks. A decided batch is believed for its certificate, in which a replica checks signatures, or the codes
-//! that were made for it. A Byzantine replica's codes may be valid for some replicas and not for others, so
-//! without signatures a certificate can fail that is good. Then, and for snapshots, something is believed
-//! when f + 1 replicas say the same: one of them is honest.
+//! Every replica periodically sends its height to one peer, in round-robin order, and receives the decisions that it
+//! lacks. It accepts a decided batch if the signatures in the certificate, or the MACs addressed to it, are valid. A
+//! Byzantine replica's MACs may be valid for some replicas only, so with MACs a correct certificate can fail
+//! verification. In that case, and for snapshots, a replica accepts a value that f + 1 replicas send, because one of
+//! them is honest.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,22 +19,22 @@ use crate::keys::{Authentication, Keyring};
 use crate::ledger::{Ledger, Queues};
 use crate::messages::{Decision, Snapshot, TendermintMessage};
 
-/// Decided batches sent in one answer, in bytes.
+/// The approximate limit on the bytes of decided batches in one reply.
 const ANSWER_BYTES: usize = 1 << 20;
-/// Heights ahead of which decisions are kept until it is their turn.
+/// The number of future heights for which received decisions are buffered.
 const WINDOW: u64 = 4_096;
 
-/// What others say about heights.
+/// The catch-up state: the peers' heights, and the decisions and snapshots that they sent.
 pub(crate) struct Sync {
     me: ReplicaId,
     replicas: usize,
-    /// By replica, the height that it is to decide next, as far as it said.
+    /// The highest height that each replica has reported.
     known: Vec<Height>,
-    /// By replica, which height it was last helped from, and when.
+    /// The starting height and the time of the last reply to each replica.
     helped: Vec<(Height, Time)>,
-    /// Decisions to be believed, by height.
+    /// The accepted decisions, by height.
     believed: BTreeMap<Height, Arc<Decision>>,
-    /// Decisions that some replicas claim, by height.
+    /// The unverified decisions that peers have sent, by height.
     claims: BTreeMap<Height, BTreeMap<ReplicaId, Arc<Decision>>>,
     snapshots: BTreeMap<ReplicaId, Snapshot>,
     ticks: u64,
@@ -56,13 +56,14 @@ impl Sync {
         }
     }
 
-    /// A peer spoke of a height, so it has decided those before.
+    /// Notes that a peer sent a message for `height`, and has therefore decided all earlier heights.
     pub(crate) fn heard(&mut self, from: ReplicaId, height: Height) {
         let known = &mut self.known[from.index()];
         *known = height.max(*known);
     }
 
-    /// Time to inform one replica; or all, when others are ahead and nothing moved since the last time.
+    /// Sends this replica's height to the next peer, or to all peers if it is behind and made no progress since the
+    /// last tick.
     pub(crate) fn tick(&mut self, next: Height, effects: &mut Queues) {
         let stuck = self.last_tick == next && self.is_behind(next);
         (self.last_tick, self.ticks) = (next, self.ticks + 1);
@@ -75,17 +76,18 @@ impl Sync {
         effects.send(ReplicaId(to as u32), TendermintMessage::Status(next));
     }
 
-    /// Tells everyone, who send what this replica lacks.
+    /// Sends this replica's height to all peers, which reply with the decisions that it lacks.
     pub(crate) fn ask(&self, next: Height, effects: &mut Queues) {
         effects.broadcast(self.me, self.replicas, &TendermintMessage::Status(next));
     }
 
-    /// Whether anyone says that it is further.
+    /// Returns whether any peer has reported a height above `next`.
     pub(crate) fn is_behind(&self, next: Height) -> bool {
         self.known.iter().any(|&known| known > next)
     }
 
-    /// Sends a peer what it lacks, once in this much time as long as it lacks the same.
+    /// Sends a peer the decisions or the snapshot that it lacks. A reply for the same height is repeated only after the
+    /// pause.
     pub(crate) fn help(
         &mut self,
         peer: ReplicaId,
@@ -110,7 +112,7 @@ impl Sync {
         effects.send(peer, message);
     }
 
-    /// A peer's answer. False when it is certainly false.
+    /// Handles the decisions that a peer sent. Returns `false` if one is certainly invalid.
     pub(crate) fn learn(
         &mut self,
         from: ReplicaId,
@@ -144,7 +146,7 @@ impl Sync {
         }
     }
 
-    /// A peer's snapshot; gives it back once enough replicas sent the same.
+    /// Records a peer's snapshot, and returns it once f + 1 replicas have sent the same one.
     pub(crate) fn learn_snapshot(
         &mut self,
         from: ReplicaId,
@@ -159,19 +161,19 @@ impl Sync {
         (same >= self.honest()).then_some(snapshot)
     }
 
-    /// The decision of a height, if it is to be believed.
+    /// Removes and returns the accepted decision for `height`, if any.
     pub(crate) fn take(&mut self, height: Height) -> Option<Arc<Decision>> {
         self.believed.remove(&height)
     }
 
-    /// Forgets what lies before a height.
+    /// Drops the decisions and snapshots of heights before `next`.
     pub(crate) fn forget_before(&mut self, next: Height) {
         self.believed.retain(|&height, _| height >= next);
         self.claims.retain(|&height, _| height >= next);
         self.snapshots.retain(|_, snapshot| snapshot.height >= next);
     }
 
-    /// So many that one of them is honest.
+    /// Returns f + 1, the size of a set that contains at least one honest replica.
     fn honest(&self) -> usize {
         (self.replicas - 1) / 3 + 1
     }
@@ -188,14 +190,14 @@ mod tests {
 
     const NEXT: Height = Height(1);
 
-    /// A decision without a certificate: its sender's word.
+    /// Returns a decision without a certificate.
     fn word(id: u64) -> Arc<Decision> {
         let batch = Batch::new(vec![Command::new(CommandId(id), b"payload")]);
         Arc::new(Decision { height: NEXT, round: Round::new(0), batch, certificate: Vec::new() })
     }
 
     #[test]
-    fn a_word_is_believed_when_enough_say_the_same_and_never_where_there_are_signatures() {
+    fn uncertified_decision_needs_macs_and_enough_matching_claims() {
         let mut keys = Keyring::new(Authentication::Codes, ReplicaId(0), 7, 1);
         let mut sync = Sync::new(ReplicaId(0), 7);
         for (from, id, believed) in
@@ -214,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_is_believed_when_enough_send_the_same() {
+    fn snapshot_is_accepted_when_enough_peers_send_it() {
         let mut sync = Sync::new(ReplicaId(0), 4);
         let snapshot = |state| Snapshot { height: Height(9), state: Bytes::from_static(state) };
         assert_eq!(sync.learn_snapshot(ReplicaId(1), snapshot(b"bad"), NEXT), None);

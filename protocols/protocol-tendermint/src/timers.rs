@@ -1,18 +1,18 @@
-//! The library's time-outs as timers of the replica.
+//! Maps the library's timeouts to the replica's timers.
 
 use malachitebft_core_types::{LinearTimeouts, Round, Timeout, TimeoutKind};
 use protocol_core::TimerId;
 
 use crate::ledger::Queues;
 
-/// The library's time-outs, each at the timer of its place.
+/// The kinds of timeout. The index of a kind is its timer id.
 const KINDS: [TimeoutKind; 4] =
     [TimeoutKind::Propose, TimeoutKind::Prevote, TimeoutKind::Precommit, TimeoutKind::Rebroadcast];
 
-/// One timer for each kind: only the current round has any.
+/// One timer for each kind of timeout, because only the current round has timeouts.
 pub(crate) struct Timers {
     durations: LinearTimeouts,
-    /// By kind, the round of the time-out that is set.
+    /// The round of the pending timeout of each kind.
     armed: [Option<Round>; KINDS.len()],
 }
 
@@ -44,7 +44,7 @@ impl Timers {
         }
     }
 
-    /// The time-out that ran out with a timer, if it is still wanted.
+    /// Returns the timeout that belongs to an expired timer, or `None` if it was cancelled.
     pub(crate) fn ran_out(&mut self, timer: TimerId) -> Option<Timeout> {
         let index = timer.0 as usize;
         let round = self.armed.get_mut(index)?.take()?;

@@ -1,4 +1,4 @@
-//! Up to f replicas are Byzantine, and the others agree, answer, and accuse no one else.
+//! Tests that with up to f Byzantine replicas, the honest ones agree, answer, and accuse no honest replica.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use protocol_tendermint::{Authentication, Tendermint, TendermintSetup, client_se
 const COMMANDS: u64 = 8;
 const SECOND: u64 = 1_000_000_000;
 
-/// Runs when the environment says nothing.
+/// Returns the number of seeds: `SOAK_SEEDS` if it is set, or else `otherwise`.
 fn seeds(otherwise: u64) -> u64 {
     match std::env::var("SOAK_SEEDS") {
         Ok(number) => number.parse().expect("SOAK_SEEDS is a number"),
@@ -21,7 +21,7 @@ fn seeds(otherwise: u64) -> u64 {
     }
 }
 
-/// Links that reorder and lose a little.
+/// Returns a cluster whose links reorder messages and lose a few.
 fn spec(replicas: usize, seed: u64) -> SimulationSpec {
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(2), seed);
     for link in spec.links.iter_mut().flatten() {
@@ -30,7 +30,7 @@ fn spec(replicas: usize, seed: u64) -> SimulationSpec {
     spec
 }
 
-/// Runs a cluster with f Byzantine replicas; whom the honest ones accuse.
+/// Runs a cluster with f Byzantine replicas, and returns the kinds of misbehaviour that honest replicas report.
 fn run_byzantine(protocol: Tendermint, behaviour: Behaviour, replicas: usize, seed: u64) -> BTreeSet<String> {
     let case = format!("{behaviour:?}, {replicas} replicas, seed {seed}");
     let mut simulation = protocol.simulate(&spec(replicas, seed)).unwrap();
@@ -73,7 +73,7 @@ fn run_byzantine(protocol: Tendermint, behaviour: Behaviour, replicas: usize, se
         .collect()
 }
 
-/// Runs many seeds; everything that anyone was accused of.
+/// Runs many seeds, and returns all kinds of misbehaviour that were reported.
 fn lie_often(behaviour: Behaviour) -> BTreeSet<String> {
     let mut accusations = BTreeSet::new();
     for replicas in [4, 7] {
@@ -102,13 +102,13 @@ fn slow_replicas_are_waited_for_or_passed_over() {
 }
 
 #[test]
-fn replicas_that_say_two_things_are_found_out() {
+fn equivocation_is_detected() {
     let accusations = lie_often(Behaviour::Equivocate);
     assert!(accusations.is_superset(&accuses("two votes in one step of a round")), "{accusations:?}");
 }
 
 #[test]
-fn proofs_that_do_not_hold_are_noticed() {
+fn invalid_proofs_are_detected() {
     let accusations = lie_often(Behaviour::CorruptSignatures);
     assert!(accusations.is_superset(&accuses("a message with an invalid proof")), "{accusations:?}");
 }
@@ -124,7 +124,7 @@ fn old_messages_are_ignored() {
 }
 
 #[test]
-fn replicas_that_talk_to_some_only_hold_no_one_up() {
+fn selective_sending_does_not_block_progress() {
     assert_eq!(lie_often(Behaviour::SelectiveSending), BTreeSet::new());
 }
 
@@ -138,7 +138,7 @@ fn setup(authentication: Authentication) -> TendermintSetup {
     }
 }
 
-/// Clients that seal some commands as others than themselves: those are never decided.
+/// Every other command is sealed with the wrong keys, and must never be decided.
 #[test]
 fn forged_commands_are_refused_everywhere() {
     for authentication in [Authentication::Signatures, Authentication::IdealSignatures, Authentication::Codes]

@@ -1,4 +1,4 @@
-//! The library keeps the contract, with authentication codes and with signatures.
+//! Tests that the library conforms to the contract, with MACs and with signatures.
 
 use protocol_tendermint::Tendermint;
 

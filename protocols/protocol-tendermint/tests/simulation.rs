@@ -1,4 +1,4 @@
-//! The protocol in virtual time: the same seed gives the same bytes, and costs what it must.
+//! Tests the protocol in virtual time: determinism, costs and catch-up.
 #![allow(clippy::unwrap_used)]
 
 use std::time::Duration;
@@ -32,8 +32,7 @@ fn run(mut simulation: Box<dyn Simulation>) -> (Vec<u64>, Observation, u64) {
     (latencies, simulation.observe(), simulation.events())
 }
 
-/// With votes, certificates and commands that are signed, a restart, and a Byzantine replica whose signatures
-/// don't hold.
+/// Covers signed votes, certificates and commands, a restart, and a Byzantine replica with invalid signatures.
 #[test]
 fn ideal_signatures_count_weigh_and_convict_as_ed25519_does() {
     let (protocol, spec) = (Tendermint::SIGNATURES, lossy(7));
@@ -51,8 +50,8 @@ fn ideal_signatures_count_weigh_and_convict_as_ed25519_does() {
     assert_eq!((latencies, observation, events), lied_to(real()));
 }
 
-/// Three delays: the proposal, the prevotes, the precommits. Messages: the proposal to all others, and
-/// from each replica two votes to all others. It signs twice, and the proposal's author once more.
+/// The three delays are the proposal, the prevotes and the precommits. The proposal goes to all other replicas, and so
+/// do two votes from each replica. Each replica signs twice, and the proposer once more.
 #[test]
 fn a_commit_costs_three_delays_and_the_floor_of_messages() {
     for protocol in BOTH {
@@ -84,7 +83,7 @@ fn a_commit_costs_three_delays_and_the_floor_of_messages() {
 }
 
 #[test]
-fn while_no_one_wants_anything_nothing_is_proposed_and_no_round_fails() {
+fn idle_cluster_proposes_nothing_and_no_round_fails() {
     for protocol in BOTH {
         let spec = SimulationSpec::uniform(4, Duration::from_millis(1), 1);
         let mut simulation = protocol.simulate(&spec).unwrap();
@@ -101,8 +100,8 @@ fn while_no_one_wants_anything_nothing_is_proposed_and_no_round_fails() {
     }
 }
 
-/// More heights than are kept, so that the replica is sent a snapshot and what follows it. Then it
-/// restarts from the log that it has of that.
+/// The replica misses more heights than are kept, so it receives a snapshot and the later decisions. It then restarts
+/// from the log in which it stored them.
 #[test]
 fn a_replica_beyond_the_kept_heights_gets_a_snapshot() {
     for protocol in BOTH {

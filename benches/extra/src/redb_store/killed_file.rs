@@ -1,5 +1,5 @@
-//! A database's file that stays as a killed process leaves it. A replica that crashes in this process drops its database,
-//! and redb would take that for a clean shutdown.
+//! A database file that is left as if its process had been killed. A replica that crashes inside this process drops its
+//! database, which redb would otherwise treat as a clean shutdown.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -10,14 +10,14 @@ use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use redb::backends::FileBackend;
 use redb::{BackendError, StorageBackend};
 
-/// Takes no writes once its [`Kill`] is dropped.
+/// A file that refuses writes once its [`Kill`] is dropped.
 #[derive(Debug)]
 pub(super) struct KilledFile {
     file: FileBackend,
     is_killed: Arc<AtomicBool>,
 }
 
-/// Ends the writes to a file when it is dropped.
+/// A guard that stops the writes to a file when it is dropped.
 pub(super) struct Kill(Arc<AtomicBool>);
 
 impl Drop for Kill {
@@ -27,7 +27,7 @@ impl Drop for Kill {
 }
 
 impl KilledFile {
-    /// Opens or creates it.
+    /// Opens or creates the file.
     pub(super) fn open(path: &Path) -> io::Result<(KilledFile, Kill)> {
         let file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         let is_killed = Arc::new(AtomicBool::new(false));

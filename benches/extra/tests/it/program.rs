@@ -1,4 +1,4 @@
-//! The suite as its users meet it.
+//! End-to-end tests of the suite's program.
 
 use std::process::Command;
 
@@ -25,7 +25,7 @@ name = "counted"
 measure = { kind = "exact", topologies = ["lan"], replicas = [4], clients = [1], warm_up_commits = 10, commits = 100, recovery = false }
 "#;
 
-/// Runs the program, which has to succeed, and leaves what it printed in the file `printed`.
+/// Runs the program, asserts that it succeeds, and saves its output in the file `printed`.
 fn call(arguments: &str) -> TempDir {
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("s.toml"), SCENARIOS).unwrap();
@@ -43,7 +43,7 @@ fn results(arguments: &str) -> Vec<ScenarioResult> {
 }
 
 #[test]
-fn each_outlasts_a_crash_with_a_verdict() {
+fn each_protocol_survives_a_crash_and_is_safety_checked() {
     let results = results("--scenario crash --protocol simplex,hotstuff,gossipsub,chitchat");
     assert_eq!(results.len(), 4);
     for ScenarioResult { protocol, safety, faults, .. } in results {
@@ -61,7 +61,7 @@ fn simplex_sends_its_floor_and_both_certificates_from_all_to_all() {
 }
 
 #[test]
-fn simplex_keeps_its_promises_beside_a_byzantine_replica() {
+fn simplex_has_no_violations_with_a_byzantine_replica() {
     let folder = call("explore --protocol simplex --byzantine 1 --seeds 4 --commands 30 --horizon-ms 2000");
     assert!(std::fs::read_to_string(folder.path().join("printed")).unwrap().contains("no violations"));
 }

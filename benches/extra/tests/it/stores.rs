@@ -1,4 +1,4 @@
-//! A log in somebody else's store, in the suite and by itself.
+//! Tests of a log in a third-party store, both alone and in the suite.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ fn what_was_flushed_to_redb_outlasts_a_crash() {
     stores::what_was_flushed_outlasts_a_crash(&Redb);
 }
 
-/// Whether redb repairs a copy of this file when it opens it.
+/// Returns whether redb repairs a copy of this file on opening it.
 fn needs_repair(path: &Path) -> bool {
     let (copy, repaired) = (path.with_extension("copy"), Arc::new(AtomicBool::new(false)));
     std::fs::copy(path, &copy).unwrap();

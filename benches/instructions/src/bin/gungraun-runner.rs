@@ -1,5 +1,5 @@
-//! What the bench target starts to have valgrind run it: gungraun's own runner, built with the benches and so
-//! of their version, with nothing to install.
+//! The runner that the bench target starts in order to run under valgrind. It is gungraun's own runner, built with the
+//! benches so that the versions match and nothing has to be installed.
 
 use std::io::Read;
 use std::process::{Command, ExitCode, Stdio};

@@ -1,5 +1,5 @@
-//! Runs every workload once without valgrind, checks it, and prints as JSON how many operations it has and what
-//! they take from the heap. Instruction counts are of the whole run: here is what to divide them by.
+//! Runs every workload once without valgrind, checks it, and prints its number of operations and its heap allocations
+//! as JSON. Instruction counts cover a whole run, and are divided by this number of operations.
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;

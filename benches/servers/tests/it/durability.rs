@@ -1,4 +1,4 @@
-//! `conformance` on servers that claim the disks of a majority, honestly and not.
+//! Tests `conformance` on servers that claim, truly or falsely, to acknowledge after a majority has flushed.
 
 use std::io::Write;
 use std::process::Command;
@@ -42,13 +42,13 @@ fn every_way_to_write_synchronously_is_durable() {
 }
 
 #[test]
-fn flushes_that_no_answer_waits_for_are_not() {
+fn flushes_that_answers_do_not_wait_for_are_not_durable() {
     check("late", 3, "is in the memory of a majority");
     check("leader", 3, "with the flushes of nodes 1 and 2 held");
 }
 
 #[test]
-fn writes_that_can_not_be_held_leave_no_verdict() {
+fn writes_that_cannot_be_stalled_give_no_verdict() {
     check(
         "new-files",
         7,

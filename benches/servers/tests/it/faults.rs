@@ -1,4 +1,4 @@
-//! What the standard checks find when a server does wrong, and what a run says of one that ends.
+//! Tests that the standard checks detect a faulty server, and that a run reports a server that exits.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ fn run_with(server: Server, settings: &[(&str, f64)], scenario: &str) -> Scenari
 }
 
 #[test]
-fn a_server_that_does_right_is_measured() {
+fn correct_server_is_measured() {
     for server in [Mock::ordering(Slip::None), Mock::registers(Slip::None)] {
         let result = run(server, &load(1_000, 1.0));
         assert_eq!(result.outcome, Outcome::Completed, "{:?}", result.safety);
@@ -58,7 +58,7 @@ fn one_lost_command_in_ten_thousand_is_found() {
     assert!(result.metrics.is_empty(), "numbers of an unsafe run are withheld");
 }
 
-/// So few that each is soon read after a write, however few commands a busy machine sends.
+/// So few keys that each is soon read after a write, even if a busy machine sends few commands.
 const FEW_KEYS: [(&str, f64); 1] = [("keys", 20.0)];
 
 #[test]
@@ -86,7 +86,7 @@ fn skewed_keys_reach_a_server() {
 }
 
 #[test]
-fn registers_promise_what_an_acknowledgement_is_worth() {
+fn register_guarantee_depends_on_acknowledgement_durability() {
     let (more, less) = (Mock::registers(Slip::ReadsStale), Mock::registers(Slip::PromisesLittle));
     assert_ne!(more.promise(), less.promise(), "they would be ranked together");
     let result = run_with(less, &FEW_KEYS, &load(2_000, 1.5));
@@ -100,7 +100,7 @@ pub const LEADER_KILLED: &str = "[[scenario]]\nname = \"faults\"\nstorage = \"wa
 
 #[test]
 fn a_killed_leader_is_replaced_without_a_loss() {
-    // All registers are soon written, so that nodes hold no more of them afterwards.
+    // With few keys all registers are soon written, so the number that nodes hold stops growing.
     let registers = (Mock::registers(Slip::None), &[("keys", 5.0)][..]);
     for (server, settings) in [(Mock::ordering(Slip::None), &[][..]), registers] {
         let result = run_with(server, settings, LEADER_KILLED);
@@ -114,7 +114,7 @@ fn a_killed_leader_is_replaced_without_a_loss() {
 }
 
 #[test]
-fn a_leader_whose_disk_fails_is_replaced_and_one_whose_disk_stands_still_is_not() {
+fn leader_is_replaced_on_disk_errors_but_not_on_stalls() {
     if let Err(missing) = std::process::Command::new("strace").arg("--version").output() {
         eprintln!("not tested: strace: {missing}");
         return;
@@ -141,14 +141,14 @@ fn a_leader_whose_disk_fails_is_replaced_and_one_whose_disk_stands_still_is_not(
 }
 
 #[test]
-fn a_leader_that_acknowledges_alone_is_found_wherever_two_faults_take_its_quorum() {
+fn acknowledging_without_a_quorum_is_detected_when_faults_overlap() {
     let outcome = |second_at_s: f64| {
         let pause = "kind = 'pause', target = 'follower', for_s = 1";
         let text = format!(
             "[[scenario]]\nname = 's'\nstorage = 'wal'\nnetwork.kind = 'tcp'\n[scenario.measure]\nkind = 'fault_tolerance'\n\
              rate_per_s = 100\nbefore_s = 0.2\nafter_s = 0.2\ncycles = 1\nevent = [{{ {pause} }}, {{ {pause}, at_s = {second_at_s} }}]"
         );
-        // Its nodes share one log, and so the leader waits for nobody.
+        // The mock's nodes share one log, so the leader waits for no follower.
         let suite = Suite::of([Arc::new(Mock::ordering(Slip::None)) as Arc<_>]).unwrap();
         let job = job_of(&suite.all()[0], &Plans::parse("test", &text).unwrap().all[0], Limits::default());
         job.run(tempfile::tempdir().unwrap().path(), &Progress::default()).result.outcome
@@ -157,7 +157,7 @@ fn a_leader_that_acknowledges_alone_is_found_wherever_two_faults_take_its_quorum
 }
 
 #[test]
-fn a_server_without_room_ends_the_run_with_its_own_words() {
+fn full_server_fails_the_run_with_its_own_error() {
     let result = run(Mock::ordering(Slip::GetsFull), &load(200, 600.0));
     let Outcome::Failed { reason } = &result.outcome else { panic!("{:?}", result.outcome) };
     assert_eq!(reason, "write: no space left on device");
@@ -165,7 +165,7 @@ fn a_server_without_room_ends_the_run_with_its_own_words() {
 }
 
 #[test]
-fn a_server_that_ends_has_the_last_word() {
+fn exiting_server_fails_the_run_with_its_own_error() {
     for (slip, words) in
         [(Slip::EndsAtStart, "address already in use"), (Slip::EndsOnTheWay, "no space left on device")]
     {

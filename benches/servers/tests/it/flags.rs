@@ -1,11 +1,11 @@
-//! The flags that choose servers are part of the command line like all others.
+//! Tests that the flags that choose servers behave like all other flags.
 
 use std::fs::{Permissions, write};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
-/// Exit code and output of the program, in a folder where `./etcd` is a stand-in that only knows its version. No
-/// other program is on the path.
+/// Runs the program, and returns its exit code and output. In its folder, `./etcd` is a stub that only prints a
+/// version. `PATH` is empty.
 fn said(arguments: &str) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("etcd");
@@ -22,7 +22,7 @@ fn said(arguments: &str) -> (Option<i32>, String) {
 }
 
 #[test]
-fn help_lists_them_and_slips_get_a_suggestion() {
+fn help_lists_server_flags_and_typos_get_a_suggestion() {
     for arguments in ["--help", "run --help", "history list -h"] {
         let (code, help) = said(arguments);
         let flags = ["--program <NAME=FILE>", "--endpoints <", "--yes-load-this-cluster"];
@@ -39,7 +39,7 @@ fn help_lists_them_and_slips_get_a_suggestion() {
 }
 
 #[test]
-fn they_count_before_and_after_the_subcommand_but_not_after_two_dashes() {
+fn server_flags_apply_anywhere_before_two_dashes() {
     let (code, listed) = said("--program etcd-one=./etcd list --program=etcd-two=./etcd");
     assert!(code == Some(0) && listed.contains("etcd-one") && listed.contains("etcd-two"), "{listed}");
     let (_, error) = said("import -- --program");

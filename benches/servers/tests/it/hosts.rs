@@ -1,4 +1,4 @@
-//! Servers on another host, which is this one behind a stand-in for ssh. Several hosts are made by `ci/hosts`.
+//! Tests servers on a remote host, which is really this machine behind a stub for ssh. `ci/hosts` tests several hosts.
 
 use std::fs::{Permissions, write};
 use std::os::unix::fs::PermissionsExt;
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use consensus_bench::results::{Outcome, RunResults};
 
-/// Runs here what was meant for the host, after `-T -o BatchMode=yes -- NAME`.
+/// A stub for ssh that skips `-T -o BatchMode=yes -- NAME` and runs the command locally.
 const SSH: &str = "#!/bin/sh\nshift 5\nexec sh -c \"$*\"\n";
 
 const SCENARIOS: &str = r#"

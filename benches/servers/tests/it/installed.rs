@@ -1,4 +1,4 @@
-//! The servers that this machine has, each in brief. One that is missing costs a line.
+//! Brief tests of the servers that are installed on this machine. A missing server is skipped with a message.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ const SOON: Duration = Duration::from_secs(30);
 const BRIEF: &str = "[[scenario]]\nname = \"brief\"\nstorage = \"wal\"\nnetwork = { kind = \"tcp\" }\ntimeout_ms = 20000\n\
                      [[scenario.phase]]\nkind = \"steady\"\nduration_s = 1\nrate_per_s = 100\n";
 
-/// Of those that start soon; the bench targets try all.
+/// Covers only the servers that start quickly. The bench targets run all of them.
 #[test]
 fn each_serves_and_keeps_what_it_acknowledged() {
     let suite = consensus_bench_servers::installed().unwrap();
@@ -29,9 +29,10 @@ fn each_serves_and_keeps_what_it_acknowledged() {
     }
 }
 
-/// What each is ranked by is what can be seen of it. The slowest to start are left to the bench target.
+/// The guarantee by which a system is ranked must match the observed one. Servers that start slowly are left to the
+/// bench target.
 #[test]
-fn acknowledgements_are_worth_what_is_said() {
+fn observed_durability_matches_the_declared_guarantee() {
     let suite = consensus_bench_servers::installed().unwrap();
     for name in ["etcd", "redis", "raft-rs"] {
         let Ok(one) = suite.get(name) else { continue };
@@ -46,9 +47,9 @@ fn acknowledgements_are_worth_what_is_said() {
     }
 }
 
-/// A master that is cut off goes on acknowledging, and drops those writes when it is back.
+/// A master that is cut off keeps acknowledging writes, and drops them when it reconnects.
 #[test]
-fn what_redis_loses_behind_a_cut_is_documented_and_keeps_its_numbers() {
+fn redis_partition_loss_is_documented_and_metrics_are_kept() {
     const CUT: &str = "[[scenario]]\nname = 'cut'\nstorage = 'wal'\nnetwork = { kind = 'tcp' }\ntimeout_ms = 5000\n\
         [scenario.measure]\nkind = 'fault_tolerance'\nrate_per_s = 100\nbefore_s = 0.5\nfor_s = 8\nafter_s = 0.5\n\
         cycles = 1\nfault = [{ kind = 'cut', target = 'leader' }]";

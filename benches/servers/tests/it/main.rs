@@ -1,4 +1,4 @@
-//! Servers under the harness: a stand-in for all that can go wrong, and those that this machine has.
+//! Tests servers under the harness: a mock for all kinds of failure, and the servers that are installed.
 #![allow(clippy::unwrap_used)]
 
 mod durability;

@@ -1,4 +1,4 @@
-//! The servers of `benches/manifests`. A test whose server is missing says so and passes.
+//! Tests the servers of `benches/manifests`. If a server is missing, its test prints a note and passes.
 
 use std::io::Write;
 use std::path::Path;

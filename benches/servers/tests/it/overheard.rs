@@ -1,4 +1,4 @@
-//! Clients of others, heard on their way to a server of others.
+//! Tests observing third-party clients through a relay in front of an external server.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -10,7 +10,7 @@ use protocol_live::{Access, Running, Server, endpoints};
 const SET: &[u8] = b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$5\r\nvalue\r\n";
 const GET: &[u8] = b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n";
 
-/// Says back what it is told.
+/// Starts an echo server, and returns its address.
 fn echo() -> String {
     let door = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = door.local_addr().unwrap().to_string();
@@ -27,7 +27,7 @@ fn echo() -> String {
 }
 
 #[test]
-fn all_they_say_reaches_the_server_and_is_counted() {
+fn client_requests_are_forwarded_and_counted() {
     let address = echo();
     let running = Running { endpoints: endpoints(&address).unwrap(), access: Access::default() };
     let server = Server::attach(Arc::new(protocol_redis::Redis), running).unwrap();

@@ -1,4 +1,4 @@
-//! Nothing of a run stays behind, however it ends.
+//! Tests that a run leaves no processes or data behind, however it ends.
 
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -8,10 +8,10 @@ use protocol_core::{DiskFault, LaunchSpec, Protocol, ReplicaId};
 
 use crate::mock::{Mock, Slip};
 
-/// Set for a run that this one kills.
+/// The variable that marks the child process that this test kills.
 const VICTIM: &str = "CONSENSUS_BENCH_VICTIM";
 
-/// What this program does when it is to be killed; in every other run there is nothing to test here.
+/// The entry point of the child process that gets killed. It does nothing in a normal test run.
 #[tokio::test]
 async fn runs_until_it_is_killed_where_that_is_asked_for() {
     if std::env::var_os(VICTIM).is_none() {
@@ -19,7 +19,7 @@ async fn runs_until_it_is_killed_where_that_is_asked_for() {
     }
     let cluster = Mock::ordering(Slip::None).launch(LaunchSpec::in_memory(3)).await.unwrap();
     let mut processes: Vec<u32> = cluster.processes().into_iter().map(|one| one.process).collect();
-    // Without a tracer there is one thing less that could stay behind.
+    // If a tracer can be started, check that it does not stay behind either.
     if cluster.break_disk(ReplicaId(0), DiskFault::Stall).await.is_ok() {
         processes.extend(tracer_of(processes[0]));
     }
@@ -29,7 +29,7 @@ async fn runs_until_it_is_killed_where_that_is_asked_for() {
 }
 
 #[tokio::test]
-async fn servers_end_with_a_benchmark_that_is_killed_and_their_data_goes_later() {
+async fn killed_benchmark_stops_servers_and_next_run_removes_data() {
     if !cfg!(target_os = "linux") {
         eprintln!("not tested: only Linux ends processes with their parent");
         return;
@@ -48,7 +48,7 @@ async fn servers_end_with_a_benchmark_that_is_killed_and_their_data_goes_later()
         let names = Path::new("/dev/shm").read_dir().unwrap().flatten().map(|entry| entry.file_name());
         names.filter(|name| name.to_string_lossy().starts_with(&prefix)).count()
     };
-    // Before the kill: afterwards a cluster of another test may be the one that cleans up.
+    // Check before the kill, because afterwards another test's cluster may clean up.
     assert_eq!(left(), 1);
     victim.kill().unwrap();
     victim.wait().unwrap();
@@ -59,14 +59,14 @@ async fn servers_end_with_a_benchmark_that_is_killed_and_their_data_goes_later()
     assert_eq!(left(), 0, "the next run cleans up");
 }
 
-/// Who traces a process.
+/// Returns the id of the process that traces `process`, if any.
 fn tracer_of(process: u32) -> Option<u32> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).ok()?;
     let tracer = status.lines().find_map(|line| line.strip_prefix("TracerPid:"))?.trim().parse().ok()?;
     (tracer != 0).then_some(tracer)
 }
 
-/// Whether a process still does anything: who has ended may still wait for its parent to notice.
+/// Returns whether a process exists and is not a zombie.
 fn runs(process: &Path) -> bool {
     std::fs::read_to_string(process.join("stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }

@@ -1,4 +1,4 @@
-//! Clusters that run already. Here the test is who else runs them.
+//! Tests externally managed clusters. The tests start them, in the role of their owner.
 
 use std::collections::BTreeMap;
 use std::net::{TcpListener, TcpStream};
@@ -27,7 +27,7 @@ fn attached(service: Arc<dyn Service>, addresses: &[String]) -> Server {
 const BIG: &str = "[[scenario]]\nname = \"big\"\npayload_bytes = 100000\nnetwork = { kind = \"tcp\" }\n\
                    [[scenario.phase]]\nkind = \"steady\"\nduration_s = 4\nrate_per_s = 100\n";
 
-/// A server that someone else started.
+/// An externally started server, which is killed on drop.
 struct Theirs(Child);
 
 impl Drop for Theirs {
@@ -37,9 +37,9 @@ impl Drop for Theirs {
     }
 }
 
-/// Beyond its quota an etcd takes no writes, from anybody.
+/// Once etcd exceeds its quota, it refuses the writes of all clients.
 #[test]
-fn a_store_that_a_run_would_fill_still_takes_the_writes_of_its_owner() {
+fn run_stops_before_it_fills_an_external_store() {
     let folder = tempfile::tempdir().unwrap();
     let ports = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
     let [client, peer] = ports.map(|port| format!("http://{}", port.local_addr().unwrap()));
@@ -76,7 +76,7 @@ fn a_store_that_a_run_would_fill_still_takes_the_writes_of_its_owner() {
 }
 
 #[test]
-fn they_are_measured_and_left_as_they_were() {
+fn external_clusters_are_measured_and_left_unchanged() {
     let services: [Arc<dyn Service>; 3] =
         [Arc::new(protocol_etcd::Etcd), Arc::new(protocol_nats::Nats), Arc::new(protocol_redis::Redis)];
     let runtime = tokio::runtime::Runtime::new().unwrap();
@@ -104,7 +104,7 @@ fn they_are_measured_and_left_as_they_were() {
         let refused = faults[0].run(tempfile::tempdir().unwrap().path(), &Progress::default());
         let Outcome::Failed { reason } = &refused.outcome else { panic!("{name}: {:?}", refused.outcome) };
         assert!(reason.starts_with("not run: this cluster is managed externally"), "{name}: {reason}");
-        // Redis counts what it holds.
+        // Redis reports how many commands it holds.
         if name == "redis" {
             let deadline = Instant::now() + Duration::from_secs(10);
             let holds = || cluster.observe().replicas.iter().any(|replica| replica.delivered > 0);

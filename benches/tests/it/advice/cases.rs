@@ -1,4 +1,4 @@
-//! The cases: what is planted in each, and which rule has to see it.
+//! The test cases, each with a deliberate problem and the rule that must detect it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,32 +9,32 @@ use consensus_bench::scenario::{self, Scenario};
 
 use super::planted::{Plant, Planted};
 
-/// What work costs, so that something is scarce: in the order of what `calibrate` measures.
+/// The simulated costs of work, which create a bottleneck. They are of the magnitude that `calibrate` measures.
 const COSTS: &str = "costs = { wake_up_ns = 1500, message_ns = 500, byte_ns = 0.3, request_ns = 400, \
                      delivery_ns = 100, sign_ns = 18000, verify_ns = 36000, mac_ns = 100, fsync_ns = 500000 }";
 
-/// A case.
+/// A deliberately detuned protocol and the advice that it must get.
 pub struct Case {
     pub name: &'static str,
-    /// What is planted, in words; a setting by its name.
+    /// The text that the advice must name. For a setting, this is the setting's name.
     pub planted: &'static str,
     /// The rule that has to come first.
     pub rule: &'static str,
     /// The detuned pair.
     pub pair: Pair,
-    /// How it is known that it was the cause.
+    /// The method that confirms the cause.
     pub proof: Proof,
 }
 
-/// How it is known that what was planted was the cause.
+/// A method of confirming that the deliberate problem was the cause.
 pub enum Proof {
-    /// The recommendation is a setting: a trial with it.
+    /// A trial with the recommended setting.
     Trial,
-    /// The same without what was planted, and the number that it is about.
+    /// A comparison of one metric with the same pair without the problem.
     Without(Box<Pair>, Number),
 }
 
-/// A number of a result, with its name and the way in which it is better.
+/// A metric of a result, with its name and the direction in which it improves.
 #[derive(Clone, Copy)]
 pub struct Number {
     pub name: &'static str,
@@ -66,9 +66,9 @@ const REACHED: Number = Number {
 struct Virtual<'a> {
     topologies: &'a [&'a str],
     replicas: usize,
-    /// The plan's `clients`, and its `rates_per_s` where it has some.
+    /// The TOML for the plan's `clients` and, if it has any, `rates_per_s`.
     load: &'a str,
-    /// Keys of the scenario itself.
+    /// The TOML for top-level keys of the scenario.
     keys: &'a str,
 }
 
@@ -100,7 +100,7 @@ pub fn pair(protocol: &str, scenario: &Scenario, settings: &[(&str, f64)]) -> Pa
     pair
 }
 
-/// A case of settings.
+/// Returns a case with detuned settings.
 fn set(
     name: &'static str,
     rule: &'static str,
@@ -112,7 +112,7 @@ fn set(
     Case { name, planted, rule, pair: pair(protocol, &place.scenario(), settings), proof: Proof::Trial }
 }
 
-/// A case of something planted in a protocol.
+/// Returns a case with a problem inside the protocol.
 fn hidden(
     name: &'static str,
     rule: &'static str,
@@ -125,7 +125,7 @@ fn hidden(
     Case { name, planted, rule, pair: detuned, proof: Proof::Without(Box::new(healthy), number) }
 }
 
-/// The cases of virtual time, which are the same on every machine.
+/// Returns the cases in virtual time, which give the same results on every machine.
 pub fn in_virtual_time() -> Vec<Case> {
     let many = Virtual { load: "clients = [256]", ..LAN };
     let four = Virtual { replicas: 4, ..LAN };
@@ -214,13 +214,13 @@ pub fn in_virtual_time() -> Vec<Case> {
     ]
 }
 
-/// A window of one in these places.
+/// Returns a pair with a window of one message, in these topologies.
 pub fn window_in(topologies: &[&str]) -> Pair {
     let places = Virtual { topologies, ..WAN_OPEN };
     pair("raft-rs", &places.scenario(), &[("max_inflight_messages", 1.0)])
 }
 
-/// The case that takes a clock: an open loop at a rate that no generator sends.
+/// Returns the only case in real time: an open loop at a rate that no generator can reach.
 pub fn overloaded_generator() -> Case {
     let at = |rate: f64| {
         let text = format!(

@@ -1,4 +1,4 @@
-//! Large entries over narrow links, in virtual time: what is advised has to serve them.
+//! Tests in virtual time that the advised timeouts let large entries commit over slow links.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ const PAYLOAD_BYTES: usize = 1 << 20;
 const BYTES_PER_S: f64 = 1.5e6;
 const USUAL: TimingUsed = TimingUsed { heartbeat_ms: 50.0, election_min_ms: 300.0, election_max_ms: 600.0 };
 
-/// Two entries a second for ten seconds: the share that is served, and how the cluster behaved.
+/// Offers two entries per second for ten seconds. Returns the share that is served, and the cluster's behaviour.
 fn served(timing: TimingUsed) -> (f64, ClusterConduct) {
     let suite = consensus_bench_suite::suite();
     let milliseconds = |ms: f64| Duration::from_secs_f64(ms / 1e3);
@@ -50,7 +50,7 @@ fn served(timing: TimingUsed) -> (f64, ClusterConduct) {
 }
 
 #[test]
-fn elections_that_outlast_an_entry_serve_what_shorter_ones_lose() {
+fn advised_election_timeout_lets_large_entries_commit() {
     let (before, conduct) = served(USUAL);
     let knob =
         |name: &str, role| Knob { name: name.into(), role, value: 0.0, default: 0.0, range: (0.0, 6e5) };
@@ -61,7 +61,7 @@ fn elections_that_outlast_an_entry_serve_what_shorter_ones_lose() {
         order: Some(Order::Total),
         timing: Some(USUAL),
         round_trip_ns_max: Some(0.0),
-        // What holds up a cluster may hold up the generator too.
+        // Whatever delays the cluster may delay the generator too.
         achieved_over_offered: Some(0.9),
         conduct: Some(conduct),
         knobs: vec![

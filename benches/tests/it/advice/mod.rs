@@ -1,6 +1,6 @@
-//! Does advice name what is wrong, and only that? Twelve cases that are detuned on purpose, and untouched ones.
+//! Tests that advice names the problem in twelve deliberately detuned cases, and reports none for the defaults.
 //!
-//! `ci/study detuned` runs all of it, optimised, with a trial of every recommendation.
+//! `ci/study detuned` runs the full study, optimised, with a trial of every recommendation.
 
 mod cases;
 mod links;
@@ -21,9 +21,9 @@ use consensus_bench::trial::Plan;
 
 use crate::exact::RESULTS;
 
-/// Rounds of a trial, and seeds without what was planted.
+/// The number of rounds in a trial, and of seeds in a comparison without the problem.
 const ROUNDS: usize = 6;
-/// Cases that may be missed.
+/// The number of cases that may be missed.
 const MISSED_AT_MOST: usize = 1;
 /// Scenarios of virtual time in which the defaults of every protocol are well tuned.
 const CONTROLS: [&str; 3] = ["cost", "wan", "virtual_scalability"];
@@ -59,7 +59,7 @@ fn first_of(case: &Case) -> Option<Recommendation> {
     advice_on(vec![run(&case.pair)]).recommendations.into_iter().next()
 }
 
-/// Whether a recommendation names what was planted.
+/// Returns whether a recommendation names the case's rule and problem.
 fn names(first: &Recommendation, case: &Case) -> bool {
     let what = match &first.change {
         Change::Setting { name, .. } => name == case.planted,
@@ -80,7 +80,7 @@ fn change(recommendation: &Recommendation) -> String {
     }
 }
 
-/// What came of a proof, in words, and whether it confirms the gain.
+/// Runs a case's proof. Returns a description of the result, and whether it confirms the gain.
 fn proven(first: &Recommendation, case: Case) -> (String, bool) {
     match case.proof {
         Proof::Trial => {
@@ -96,8 +96,8 @@ fn proven(first: &Recommendation, case: Case) -> (String, bool) {
     }
 }
 
-/// The same without what was planted: the number over several seeds, and whether its median is better and the rule
-/// silent then.
+/// Compares the detuned and the healthy pair over several seeds. Returns a description of the result, and whether the
+/// healthy pair has a better median and does not trigger the rule.
 fn without(rule: &str, pairs: [Pair; 2], number: Number) -> (String, bool) {
     let (mut ratios, mut is_silent) = (Vec::new(), true);
     for seed in 1..=ROUNDS as u64 {
@@ -145,7 +145,7 @@ fn the_first_recommendation_names_what_was_planted() {
 }
 
 #[test]
-fn advice_is_tried_where_it_was_found() {
+fn advice_is_verified_in_the_topology_that_caused_it() {
     let result = run(&cases::window_in(&["lan", "wan3"]));
     let advice = advice_on(vec![result.clone()]);
     let found = advice.recommendations.iter().find(|one| one.rule == "window-too-small").unwrap();
@@ -155,7 +155,7 @@ fn advice_is_tried_where_it_was_found() {
     let tried = |pair| verify(found, pair, &Plan { rounds: ROUNDS, ..Plan::default() }).unwrap();
     let status = tried(pair);
     assert!(matches!(status, Some(Status::Verified { .. })), "{status:?}");
-    // In virtual time, to the last digit.
+    // Virtual time is deterministic, so the results are exactly equal.
     assert_eq!(status, tried(cases::window_in(&["wan3"])));
 }
 

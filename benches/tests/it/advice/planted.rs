@@ -1,5 +1,4 @@
-//! Protocols with a fault of their own, which no setting shows: the study plants these in wrappers, so that nothing of
-//! it is in the protocols.
+//! Wrappers that give a protocol a problem that no setting explains. The protocols themselves stay unchanged.
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -11,16 +10,16 @@ use protocol_core::{
     Observation, Protocol, ReplicaId, Simulation, SimulationSpec, Time,
 };
 
-/// What is wrong.
+/// A deliberate problem.
 #[derive(Clone, Copy, Debug)]
 pub enum Plant {
-    /// Every command takes this many allocations more.
+    /// Every command makes this many extra allocations.
     Allocations(usize),
-    /// The last replica's links are slower by this, both ways, and the links' settings don't say so.
+    /// The last replica's links have this extra delay in both directions, which their settings do not show.
     SlowFollower(Duration),
 }
 
-/// A protocol with something planted.
+/// A protocol with a deliberate problem.
 pub struct Planted {
     pub protocol: Arc<dyn Protocol>,
     pub plant: Plant,
@@ -55,7 +54,7 @@ impl Protocol for Planted {
     }
 }
 
-/// Takes from the heap what nobody needs.
+/// A simulation that makes needless allocations for every command.
 struct Allocating {
     inner: Box<dyn Simulation>,
     per_command: usize,

@@ -1,4 +1,4 @@
-//! The dimensions of a plan, and cases that have every pair of their values between them.
+//! The dimensions of a plan, and a set of cases that covers every pair of their values.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +8,10 @@ use protocol_core::{Change, Descriptor, Members, Order, ReplicaId};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// Cases that are drawn for each one that is kept.
+/// The number of candidates drawn for each case that is kept.
 const CANDIDATES: usize = 300;
 
-/// What happens to the cluster.
+/// The kind of work or event that a case runs.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Happening {
     Nothing,
@@ -52,7 +52,7 @@ pub struct Case {
     pub command: Subcommand,
 }
 
-/// What a protocol says that it can do.
+/// The capabilities that a protocol declares.
 struct Abilities {
     descriptor: Descriptor,
     changes_members: bool,
@@ -70,7 +70,7 @@ type Indices = [usize; 9];
 type ValuePair = ((usize, usize), (usize, usize));
 
 impl Dimensions {
-    /// One protocol of each family, the one with its own runtime, and every kind of event.
+    /// Creates the dimensions with one protocol of each family, openraft for its own runtime, and every kind of event.
     pub fn new() -> Self {
         let mut protocols: Vec<Abilities> = Vec::new();
         for one in consensus_bench_suite::suite().all() {
@@ -109,7 +109,7 @@ impl Dimensions {
         }
     }
 
-    /// Whether the documentation promises that a case runs. A refusal is wrong for those.
+    /// Returns whether the documentation guarantees that a case runs, so that a refusal is a bug.
     pub fn must_run(&self, case: &Case) -> bool {
         let abilities = self.protocols.iter().find(|one| one.descriptor.name == case.protocol).unwrap();
         let (protocol, has_log) = (&abilities.descriptor, case.storage == StorageConfig::Wal);
@@ -144,8 +144,8 @@ impl Dimensions {
         reads && happens && applies && (is_plain || !case.is_virtual)
     }
 
-    /// Cases with every pair of values. A pair is in a case that must run wherever such a case is found, as a refusal for
-    /// another reason would say nothing about it.
+    /// Returns cases that cover every pair of values. Where possible, a pair is covered by a case that must run,
+    /// because a refusal for another reason would not test it.
     pub fn all_pairs(&self, seed: u64) -> Vec<Case> {
         let (lengths, mut random) = (self.lengths(), ChaCha8Rng::seed_from_u64(seed));
         let values = || (0..lengths.len()).flat_map(|at| (0..lengths[at]).map(move |value| (at, value)));
@@ -185,12 +185,12 @@ fn pairs(indices: Indices) -> impl Iterator<Item = ValuePair> {
 }
 
 impl Case {
-    /// The protocol as the command line names it.
+    /// Returns the protocol's name on the command line.
     pub fn named(&self) -> String {
         self.reading.map_or(self.protocol.into(), |way| format!("{}:{way}", self.protocol))
     }
 
-    /// Its scenario `s`, as a file.
+    /// Returns a scenario file that defines this case as the scenario `s`.
     pub fn file(&self) -> String {
         let place = if self.in_processes { "place = 'processes'\n" } else { "" };
         let (network, storage) = (self.network.name(), self.storage.name());

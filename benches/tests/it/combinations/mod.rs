@@ -1,5 +1,5 @@
-//! Every pair of values of a plan's dimensions runs right or is refused with a reason. A seeded sample runs with all
-//! tests, and `ci/study combinations` runs all.
+//! Tests that every pair of values of a plan's dimensions runs correctly or is refused with a reason. A seeded sample
+//! runs with the other tests, and `ci/study combinations` runs all cases.
 
 mod cases;
 
@@ -21,11 +21,11 @@ use rand_chacha::ChaCha8Rng;
 use crate::place::{Place, text};
 
 const SEED: u64 = 1;
-/// Cases of the sample that must run, and as many others.
+/// The number of sampled cases that must run. The sample has as many other cases.
 const SAMPLE: usize = 6;
-/// Cases at one time. Most of them wait for their cluster.
+/// The number of concurrent cases. They mostly wait for their clusters.
 const AT_ONCE: usize = 3;
-/// Settings whose effect results show, and which no protocol has by default.
+/// A setting whose effect is visible in the results and that no protocol has by default, as is `LINGER_US`.
 const HEARTBEAT_MS: f64 = 40.0;
 const LINGER_US: f64 = 3_000.0;
 
@@ -73,7 +73,7 @@ fn try_all(dimensions: &Dimensions, cases: &[Case]) {
 struct Trial {
     case: Case,
     place: Place,
-    /// What it sets, by its flag or its file.
+    /// The settings that the case applies, by flags or by a file.
     settings: Vec<(&'static str, f64)>,
     flags: String,
 }
@@ -101,12 +101,12 @@ impl Trial {
         Trial { case, place, settings, flags }
     }
 
-    /// Whether it ran.
+    /// Runs and checks the case. Returns `false` if it was refused.
     fn try_it(&self, must_run: bool) -> bool {
         let (name, flags) = (self.case.named(), &self.flags);
         let first = self.place.run(&match self.case.command {
             Subcommand::Tune => format!("tune {name} --scenario s {flags} --goal min-p99 --trials 4 --budget 20s --block-ms 100 --format json"),
-            // A load that mostly waits gives a profile too few samples.
+            // A mostly idle load would give the profile too few samples.
             Subcommand::Profile => format!("profile s {name} {flags} --clients 1024 --time {}s --format json", patient(Duration::from_secs(2)).as_secs()),
             _ => self.run("--save first"),
         });
@@ -131,7 +131,8 @@ impl Trial {
         format!("run --protocol {} {} --quiet --format json {more}", self.case.named(), self.flags)
     }
 
-    /// The row of a run. Reads by a lease may be stale under a fault, as the setting says; then there is none.
+    /// Checks a run and returns its row. Returns `None` if lease reads were stale under a fault, which that setting
+    /// allows.
     fn row(&self, output: &Output) -> Option<ScenarioResult> {
         let errors = text(&output.stderr);
         let mut run: RunResults =
@@ -165,13 +166,13 @@ impl Trial {
         let Some(row) = self.row(first) else { return };
         self.check_what_was_in_force(&row);
         match self.case.command {
-            // A run that has no row to compare with ends with a code of its own.
+            // If the baseline had no matching row, the run would fail with a different exit code.
             Subcommand::Baseline => _ = self.row(&self.place.run(&self.run("--baseline first"))),
             Subcommand::Receipt => {
                 self.place.says("receipt latest --output receipt.json");
                 let again = self.place.run("reproduce receipt.json");
                 let (said, is_stale) = (text(&again.stdout), again.status.code() == Some(EXIT_UNSAFE.into()));
-                // A short run in real time may have nothing that decides.
+                // A short run in real time may be inconclusive.
                 let is_undecided = !row.scenario.measure.is_virtual() && said.contains("\nundecided");
                 assert!(
                     said.contains("\nreproduced")
@@ -220,7 +221,7 @@ impl Trial {
             assert_eq!(row.settings.get(name), Some(&value), "{name}");
         }
         assert_eq!(row.timing.heartbeat_ms == HEARTBEAT_MS, !self.settings.is_empty());
-        // No command is answered before the wait for others is over, however fast the machine is.
+        // A command waits for the linger before it is answered, however fast the machine is.
         if self.settings.contains(&("linger_us", LINGER_US)) {
             let tails = row
                 .metrics
@@ -233,7 +234,7 @@ impl Trial {
         }
     }
 
-    /// The same plan gives the same verdict in the other clock, where it runs there.
+    /// Checks that the plan gives the same verdicts on the other clock, real or virtual, if it runs there.
     fn check_other_clock(&self, row: &ScenarioResult) {
         let (is_virtual, network) = (!self.case.is_virtual, TransportKind::Channel);
         let other = Trial::new(Case { is_virtual, network, in_processes: false, ..self.case });
@@ -251,7 +252,7 @@ impl Trial {
         assert!(other.row(&output).is_none_or(|other| verdicts(&other) == verdicts(row)));
     }
 
-    /// A tuner's or a profile's answer names what it ran.
+    /// Checks that the output of `tune` or `profile` names the protocol and the settings that ran.
     fn check_study(&self, output: &Output) {
         let said = text(&output.stdout);
         assert_eq!(output.status.code(), Some(EXIT_OK.into()), "{:?}: {}", self.case, text(&output.stderr));

@@ -1,10 +1,10 @@
-//! The gate on what a pull request brings along: schedules, acceptances, changed packages and a new suite.
+//! Tests the gate on the contents of a pull request: schedules, accepted findings, changed packages and a new suite.
 
 use super::{Repository, reported};
 use crate::place::text;
 
 #[test]
-fn a_committed_schedule_is_a_regression_test_whose_story_is_in_the_comment() {
+fn committed_schedule_is_replayed_and_reported_in_the_comment() {
     let repository = Repository::new();
     let panics = include_str!("../../../../protocols/protocol-raft-rs/batch-append.schedule");
     std::fs::create_dir(repository.path().join("ci/schedules")).unwrap();
@@ -31,7 +31,7 @@ fn a_committed_schedule_is_a_regression_test_whose_story_is_in_the_comment() {
 }
 
 #[test]
-fn a_known_finding_is_shown_and_excuses_nothing_else() {
+fn accepted_finding_is_shown_and_covers_no_other() {
     let repository = Repository::new();
     let panics = include_str!("../../../../protocols/protocol-raft-rs/batch-append.schedule");
     std::fs::create_dir(repository.path().join("ci/schedules")).unwrap();
@@ -110,7 +110,7 @@ fn the_change_that_adds_a_suite_in_a_folder_has_no_base_to_build() {
 }
 
 #[test]
-fn each_side_is_built_apart_although_cargo_has_one_build_folder_and_errors_have_no_colours() {
+fn base_and_head_build_separately_with_uncoloured_errors() {
     let repository = Repository::new();
     repository.write(
         "Cargo.toml",

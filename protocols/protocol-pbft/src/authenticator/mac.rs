@@ -1,11 +1,11 @@
-//! Message authentication codes: BLAKE3 with a key, cut to 128 bits.
+//! Message authentication codes (MACs): keyed BLAKE3, truncated to 128 bits.
 
 use blake3::Hash;
 
-/// A code.
+/// A message authentication code.
 pub type Tag = [u8; 16];
 
-/// A key that two know.
+/// A secret key that two parties share.
 #[derive(Clone)]
 pub(crate) struct MacKey([u8; 32]);
 
@@ -19,13 +19,13 @@ impl MacKey {
     }
 
     pub(crate) fn check(&self, statement: &[u8], tag: &Tag) -> bool {
-        // The duration must not reveal to peers how many bytes were right.
+        // Compares in constant time, so that peers cannot learn how many bytes were correct.
         let difference = self.tag(statement).iter().zip(tag).fold(0, |all, (a, b)| all | (a ^ b));
         std::hint::black_box(difference) == 0
     }
 }
 
-/// Keys stay out of logs.
+/// Omits the key, so that it never appears in logs.
 impl std::fmt::Debug for MacKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("MacKey")

@@ -1,12 +1,12 @@
-//! Who says what: the keys of a replica, and the proofs that it makes and checks with them.
+//! Authentication: the keys of a replica, and the proofs that it creates and verifies with them.
 //!
-//! Two kinds of proof, as in the paper (OSDI '99 §5.2). A *message authentication code* is made for one
-//! receiver with a key that only the two share: it costs next to nothing and convinces no third replica. A
-//! *signature* convinces everybody. CHECKPOINT, VIEW-CHANGE and NEW-VIEW are relayed inside other messages,
-//! so they are signed under either setting; the rest is as the setting says.
+//! There are two kinds of proof, as in the paper (OSDI '99 §5.2). A *message authentication code* (MAC) is computed for
+//! one receiver, with a key that only sender and receiver share. It is very cheap, but no third replica can verify it.
+//! Every replica can verify a *signature*. CHECKPOINT, VIEW-CHANGE and NEW-VIEW are relayed inside other messages, so
+//! they are always signed. The other messages use the configured kind of proof.
 //!
-//! The paper's replicas multicast one vector of codes to all. Links here have two ends, so each receiver is
-//! sent its own entry of that vector and not those of the others: the same work, fewer bytes.
+//! In the paper, a replica multicasts one vector of MACs to all others. Links here are point-to-point, so each receiver
+//! gets only its own entry of that vector. This takes the same work and fewer bytes.
 
 mod mac;
 mod signature;
@@ -26,10 +26,10 @@ pub(crate) use signature::{Claim, Signer, Verifier};
 pub struct Digest(pub [u8; Digest::BYTES]);
 
 impl Digest {
-    /// Bytes of a digest.
+    /// The length of a digest in bytes.
     pub const BYTES: usize = 32;
 
-    /// The digest of these bytes.
+    /// Returns the digest of `bytes`.
     pub fn of(bytes: &[u8]) -> Digest {
         Digest(*blake3::hash(bytes).as_bytes())
     }
@@ -41,34 +41,34 @@ impl std::fmt::Debug for Digest {
     }
 }
 
-/// How messages that are not relayed are authenticated.
+/// The authentication method for messages that are not relayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Authentication {
-    /// By message authentication codes (keyed BLAKE3, 128 bits).
+    /// Message authentication codes (keyed BLAKE3, 128 bits).
     Mac,
-    /// By signatures.
+    /// Signatures.
     Signature,
 }
 
-/// What convinces the receiver that a message is its sender's.
+/// The proof that a message comes from its sender.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Proof {
-    /// A code for this receiver.
+    /// A MAC for this receiver.
     Tag(Tag),
     /// A signature of the sender.
     Signature(Signature),
-    /// The message carries signatures of its own.
+    /// No separate proof, because the message body contains its own signatures.
     Inside,
 }
 
-/// Everyone's public keys.
+/// The public keys of all replicas and of the client.
 #[derive(Debug)]
 pub struct Directory {
     pub(crate) replicas: Vec<Verifier>,
     pub(crate) client: Verifier,
 }
 
-/// Makes the keys of a cluster out of its seed, the same on every machine.
+/// Derives the keys of a cluster from its seed. The keys are the same on every machine.
 #[derive(Clone, Debug)]
 pub struct KeySource {
     seed: u64,
@@ -77,7 +77,7 @@ pub struct KeySource {
 }
 
 impl KeySource {
-    /// Keys for this many replicas, which sign by this scheme.
+    /// Creates the keys for `replicas` replicas that sign with `scheme`.
     pub fn new(scheme: SignatureScheme, seed: u64, replicas: usize) -> Self {
         let public = |owner: Owner| signer(scheme, seed, owner).verifier();
         let of_replica = |id| public(Owner::Replica(id));
@@ -86,13 +86,13 @@ impl KeySource {
         KeySource { seed, scheme, directory: Arc::new(directory) }
     }
 
-    /// How many replicas have keys.
+    /// Returns the number of replicas that have keys.
     pub fn replicas(&self) -> usize {
         self.directory.replicas.len()
     }
 
-    /// What replica `id` knows: its own secret keys, the keys that it shares with each peer and with the
-    /// client, and everyone's public keys.
+    /// Returns the keys of replica `id`: its secret keys, the keys that it shares with each peer and with the client,
+    /// and all public keys.
     pub fn keyring(&self, id: ReplicaId) -> Keyring {
         let replicas = self.replicas();
         let shared = |from, to| mac_key(self.seed, from, to);
@@ -107,13 +107,13 @@ impl KeySource {
         }
     }
 
-    /// The keys that the client shares with each replica.
+    /// Returns the keys that the client shares with each replica.
     pub(crate) fn client_keys(&self) -> Vec<MacKey> {
         let replicas = ReplicaId::all(self.replicas());
         replicas.map(|to| mac_key(self.seed, Owner::Client, Owner::Replica(to))).collect()
     }
 
-    /// The key that the client signs with.
+    /// Returns the client's signing key.
     pub(crate) fn client_signer(&self) -> Signer {
         signer(self.scheme, self.seed, Owner::Client)
     }
@@ -131,44 +131,44 @@ pub struct Keyring {
 }
 
 impl Keyring {
-    /// Whose keys they are.
+    /// Returns the replica that owns these keys.
     pub fn id(&self) -> ReplicaId {
         self.id
     }
 
-    /// A code that convinces `to`.
+    /// Returns the MAC of `statement` for the receiver `to`.
     pub fn tag(&self, to: ReplicaId, statement: &[u8]) -> Tag {
         self.to[to.index()].tag(statement)
     }
 
-    /// Whether `from` made this code for us.
+    /// Returns whether `tag` is the MAC that `from` computes for this replica.
     pub fn check_tag(&self, from: ReplicaId, statement: &[u8], tag: &Tag) -> bool {
         self.from[from.index()].check(statement, tag)
     }
 
-    /// Whether the client made this code for us.
+    /// Returns whether `tag` is the MAC that the client computes for this replica.
     pub(crate) fn check_client_tag(&self, statement: &[u8], tag: &Tag) -> bool {
         self.client.check(statement, tag)
     }
 
-    /// Our signature.
+    /// Signs `statement` with this replica's key.
     pub fn sign(&self, statement: &[u8]) -> Signature {
         self.signer.sign(statement)
     }
 
-    /// Whether `by` signed this. Every replica comes to the same result.
+    /// Returns whether `by` signed `statement`. Every replica gets the same result.
     pub fn verify(&self, by: ReplicaId, statement: &[u8], signature: &Signature) -> bool {
         let key = self.directory.replicas.get(by.index());
         key.is_some_and(|key| key.verify(statement, signature))
     }
 
-    /// Whether the client signed this.
+    /// Returns whether the client signed `statement`.
     pub(crate) fn verify_client(&self, statement: &[u8], signature: &Signature) -> bool {
         self.directory.client.verify(statement, signature)
     }
 
-    /// Whether all of these were signed by whom they name: cheaper than one by one, and without telling
-    /// which one was not. The same claims in the same order give the same result at every replica.
+    /// Returns whether all `claims` have valid signatures. This is cheaper than verifying them one by one, but does not
+    /// identify an invalid one. The same claims in the same order give the same result at every replica.
     pub(crate) fn verify_all(&self, claims: &[Claim<'_>]) -> bool {
         signature::verify_all(&self.directory.replicas, claims)
     }
@@ -194,7 +194,7 @@ fn signer(scheme: SignatureScheme, seed: u64, owner: Owner) -> Signer {
     Signer::new(scheme, blake3::derive_key("consensus-bench pbft 2026 signing key", &material))
 }
 
-/// A key per direction, so that a code can't be sent back to where it came from.
+/// Derives one key per direction, so that a MAC cannot be replayed to its sender.
 fn mac_key(seed: u64, from: Owner, to: Owner) -> MacKey {
     let material = [&seed.to_le_bytes()[..], &from.bytes(), &to.bytes()].concat();
     MacKey::new(blake3::derive_key("consensus-bench pbft 2026 authentication key", &material))
@@ -207,7 +207,7 @@ mod tests {
     const SCHEMES: [SignatureScheme; 2] = [SignatureScheme::Ed25519, SignatureScheme::Ideal];
 
     #[test]
-    fn codes_convince_whom_they_are_for_and_no_one_else() {
+    fn mac_is_valid_only_for_its_sender_and_receiver() {
         let source = KeySource::new(SignatureScheme::Ed25519, 7, 4);
         let ring = |id| source.keyring(ReplicaId(id));
         let tag = ring(0).tag(ReplicaId(1), b"yes");
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn signatures_convince_everyone_of_what_was_signed_and_by_whom() {
+    fn signature_is_valid_only_for_its_signer_and_statement() {
         for scheme in SCHEMES {
             let source = KeySource::new(scheme, 7, 4);
             let ring = |id| source.keyring(ReplicaId(id));
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn schemes_do_not_believe_each_other() {
+    fn signature_of_another_scheme_is_rejected() {
         for [one, other] in [SCHEMES, [SCHEMES[1], SCHEMES[0]]] {
             let signature = KeySource::new(one, 7, 4).keyring(ReplicaId(0)).sign(b"yes");
             let ring = KeySource::new(other, 7, 4).keyring(ReplicaId(1));

@@ -1,24 +1,24 @@
-//! Signatures: Ed25519, checked one by one or many at once; in virtual time ideal ones.
+//! Signatures: Ed25519, verified singly or in batches, and ideal signatures for virtual time.
 //!
-//! The library's check of many draws its random factors from a hash of all that is checked, so it is
-//! repeatable. It is also the more lenient one: a signer may craft a signature that passes in some company
-//! and not in other. A replica that acts on its own may live with that; what is shown to others is either
-//! checked strictly, or as exactly the same batch by everyone.
+//! The library's batch verification derives its random factors from a hash of the whole batch, so it is deterministic.
+//! It is also more lenient than single verification: a signer can craft a signature that passes in one batch and fails
+//! in another. That is acceptable for a replica's local decisions. A signature that is relayed to other replicas is
+//! either verified strictly, or verified in exactly the same batch by every replica.
 
 use ed25519_dalek::{Signature, Signer as _, SigningKey, VerifyingKey, verify_batch};
 use protocol_core::{IdealKey, ReplicaId};
 
-/// What a cluster signs with.
+/// The signature scheme of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SignatureScheme {
-    /// Ed25519: always in real time.
+    /// Ed25519, which is always used in real time.
     Ed25519,
-    /// [`IdealKey`]: for virtual time, where signatures are charged for and need not be made. They travel in the
-    /// same 64 bytes.
+    /// [`IdealKey`], for virtual time, where the cost of signatures is simulated and they need not be computed. They
+    /// also take 64 bytes on the wire.
     Ideal,
 }
 
-/// A key to sign with.
+/// A signing key.
 #[derive(Clone)]
 pub(crate) enum Signer {
     Ed25519(Box<SigningKey>),
@@ -48,14 +48,14 @@ impl Signer {
     }
 }
 
-/// Keys stay out of logs.
+/// Omits the key, so that it never appears in logs.
 impl std::fmt::Debug for Signer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("Signer")
     }
 }
 
-/// A key to check with.
+/// A key that verifies signatures.
 #[derive(Clone, Debug)]
 pub(crate) enum Verifier {
     Ed25519(VerifyingKey),
@@ -63,7 +63,7 @@ pub(crate) enum Verifier {
 }
 
 impl Verifier {
-    /// Strictly: every replica comes to the same result.
+    /// Verifies strictly, so that every replica gets the same result.
     pub(super) fn verify(&self, statement: &[u8], signature: &Signature) -> bool {
         match self {
             Verifier::Ed25519(key) => key.verify_strict(statement, signature).is_ok(),
@@ -79,7 +79,7 @@ impl Verifier {
     }
 }
 
-/// That someone signed something.
+/// An unverified claim that a replica signed a statement.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Claim<'a> {
     pub(crate) by: ReplicaId,
@@ -93,7 +93,7 @@ pub(super) fn verify_all(keys: &[Verifier], claims: &[Claim<'_>]) -> bool {
     let ed25519: Option<Vec<VerifyingKey>> = known.iter().map(|key| key.ed25519()).collect();
     match ed25519 {
         Some(keys) => claims.is_empty() || is_valid_batch(&keys, claims),
-        // Together is no cheaper than one by one.
+        // Ideal signatures are no cheaper to verify in a batch.
         None => known.iter().zip(claims).all(|(key, claim)| key.verify(claim.statement, claim.signature)),
     }
 }

@@ -9,12 +9,12 @@ use crate::messages::{Body, Vote, primary_of};
 use crate::records::Record;
 use crate::replica::{Out, PbftReplica};
 
-/// Slots per sequence number, and so requests per batch at most.
+/// The number of slots per sequence number, and therefore the maximum number of requests in a batch.
 pub(crate) const SLOTS_PER_BATCH: u64 = 1 << 16;
 
 impl PbftReplica {
-    /// As primary, gives batches of waiting requests the next sequence numbers, for as long as the window
-    /// and the watermarks allow.
+    /// Proposes batches of waiting requests if this replica is the primary, as far as the window and the watermarks
+    /// allow.
     pub(crate) fn propose(&mut self, out: &mut Out) {
         while self.leads()
             && self.next <= self.log.high()
@@ -35,8 +35,8 @@ impl PbftReplica {
         }
     }
 
-    /// PRE-PREPARE: accepted when it is of the current view's primary, between the watermarks, and the
-    /// first for its sequence number in this view.
+    /// Handles a PRE-PREPARE. It is accepted if it comes from the current view's primary, lies between the watermarks,
+    /// and is the first for its sequence number in this view.
     pub(crate) fn on_pre_prepare(
         &mut self,
         from: ReplicaId,
@@ -51,7 +51,7 @@ impl PbftReplica {
         let (current, active, settled) = (self.view, self.active, self.settled);
         let Some(slot) = self.log.entry(seq) else { return };
         if view > current || (view == current && !active) {
-            // The NEW-VIEW may be on its way; without this the batch would wait for a retransmission.
+            // The NEW-VIEW may still be in flight. Keeping the batch avoids waiting for a retransmission.
             if slot.early.as_ref().is_none_or(|(early, _)| *early < view) {
                 slot.early = Some((view, batch));
             }
@@ -67,7 +67,7 @@ impl PbftReplica {
                 Some(accepted) if accepted != digest => {
                     return self.accuse(from, "proposed two batches for one sequence number", out);
                 }
-                // The view began with something else, if only with nothing.
+                // The NEW-VIEW already decided this sequence number, possibly as empty.
                 None if seq <= settled => {
                     return self.accuse(from, "proposed anew what its NEW-VIEW had settled", out);
                 }
@@ -80,7 +80,7 @@ impl PbftReplica {
         }
     }
 
-    /// Takes a batch's list of names, which is genuine.
+    /// Stores the entries of a batch whose digest has been verified.
     pub(crate) fn offer(&mut self, seq: u64, batch: Batch) {
         if let Some(slot) = self.log.entry(seq)
             && slot.content(&batch.digest()).is_none()
@@ -89,7 +89,8 @@ impl PbftReplica {
         }
     }
 
-    /// Looks for what a sequence number's batch still misses, and goes on when nothing is.
+    /// Fills in the missing requests of the batch at `seq`. Continues the protocol if the batch is then complete, and
+    /// otherwise schedules a fetch.
     pub(crate) fn complete(&mut self, seq: u64, out: &mut Out) {
         let Some(slot) = self.log.get_mut(seq) else { return };
         let Some(digest) = slot.wanted() else { return };
@@ -108,16 +109,16 @@ impl PbftReplica {
         }
     }
 
-    /// Clients' requests came in: maybe batches waited for them.
+    /// Tries again to complete the batches that were waiting for client requests.
     pub(crate) fn complete_batches(&mut self, out: &mut Out) {
         for seq in std::mem::take(&mut self.incomplete) {
             self.complete(seq, out);
         }
     }
 
-    /// Sends PREPARE for what the primary proposed, once each of its requests is known to be its client's:
-    /// by the client's own seal, or because f + 1 replicas, one of them honest, stand behind the batch.
-    /// The primary's PRE-PREPARE takes its PREPARE's place.
+    /// Sends PREPARE for the primary's proposal once all its requests are known to be authentic: either their seals are
+    /// valid, or f + 1 replicas, and thus an honest one, back the batch. The primary's PRE-PREPARE counts as its
+    /// PREPARE.
     fn accept(&mut self, seq: u64, out: &mut Out) {
         let (view, primary, honest) = (self.view, self.primary(), self.quorums.honest());
         let Some(slot) = self.log.get_mut(seq).filter(|slot| self.active && !slot.sent_prepare) else {
@@ -154,20 +155,20 @@ impl PbftReplica {
         }
     }
 
-    /// PREPARE of a backup.
+    /// Handles a backup's PREPARE.
     pub(crate) fn on_prepare(&mut self, from: ReplicaId, vote: Vote, out: &mut Out) {
         let Some(slot) = self.log.entry(vote.seq) else { return };
         if slot.prepares.cast(vote.view, vote.digest, from) == Cast::Contradiction {
             return self.accuse(from, "prepared two batches for one sequence number", out);
         }
         if vote.view == self.view && self.active {
-            // It may be the one that makes f + 1.
+            // This vote may bring the batch's backers to f + 1.
             self.accept(vote.seq, out);
             self.check_prepared(vote.seq, out);
         }
     }
 
-    /// *prepared*: the PRE-PREPARE and 2f PREPAREs that match it are in the log. Then COMMIT.
+    /// Sends COMMIT once the batch is *prepared*, that is, the log holds its PRE-PREPARE and 2f matching PREPAREs.
     fn check_prepared(&mut self, seq: u64, out: &mut Out) {
         let (view, needed) = (self.view, self.quorums.prepares());
         let Some(slot) = self.log.get_mut(seq) else { return };
@@ -182,8 +183,8 @@ impl PbftReplica {
         self.vote(Body::Commit(vote), out);
     }
 
-    /// COMMIT. A quorum of them in one view, f + 1 of them honest, proves *committed* by itself: a replica
-    /// that missed the phases before needs no more to execute.
+    /// Handles a COMMIT. A quorum of COMMITs in one view, f + 1 of them honest, proves that the batch is *committed*,
+    /// so a replica that missed the earlier phases can still execute it.
     pub(crate) fn on_commit(&mut self, from: ReplicaId, vote: Vote, out: &mut Out) {
         let needed = self.quorums.commits();
         let Some(slot) = self.log.entry(vote.seq) else { return };
@@ -196,11 +197,11 @@ impl PbftReplica {
         }
     }
 
-    /// Another replica knows this batch committed.
+    /// Handles another replica's claim that a batch is committed.
     pub(crate) fn on_committed(&mut self, from: ReplicaId, seq: u64, digest: Digest, out: &mut Out) {
         let honest = self.quorums.honest();
         let Some(slot) = self.log.entry(seq).filter(|slot| slot.committed.is_none()) else { return };
-        // Views don't matter: what is committed in one is committed in all.
+        // The view is irrelevant, because a batch that is committed in one view is committed in all.
         slot.claims.cast(0, digest, from);
         if slot.claims.elected(honest) == Some(digest) {
             slot.committed = Some(digest);
@@ -208,9 +209,9 @@ impl PbftReplica {
         }
     }
 
-    /// Executes what is committed, in order of sequence numbers, each request once.
+    /// Executes committed batches in order of sequence number, and each request only once.
     pub(crate) fn execute(&mut self, out: &mut Out) {
-        // At a checkpoint nothing more is executed until its state is taken.
+        // Execution pauses at a checkpoint until its snapshot has been taken.
         while self.take_checkpoint(out) {
             let seq = self.executed + 1;
             let Some(slot) = self.log.get(seq) else { break };
@@ -232,7 +233,7 @@ impl PbftReplica {
         let content = log.get(seq).and_then(|slot| slot.content(digest));
         let requests = content.into_iter().flat_map(|content| &content.requests);
         for (slot, request) in slots(seq).zip(requests) {
-            // Those without a request were executed before; so were some others, if a primary repeats one.
+            // Absent requests were executed earlier. So were some present ones, if a primary proposed them again.
             let Some(request) = request else { continue };
             let Some(command) = seal.strip(&request.command) else { continue };
             if executed_ids.insert(command.id()) {
@@ -245,9 +246,9 @@ impl PbftReplica {
         self.incomplete.remove(&seq);
     }
 
-    /// Tentative execution (TOCS 2002 §5.1.2): answers clients when a batch is prepared and all before it are
-    /// executed. Clients then wait for a quorum of equal answers, so that a quorum has prepared it. The
-    /// application itself sees a batch only once it is committed, so there is nothing to undo.
+    /// Implements tentative execution (TOCS 2002 §5.1.2): replies to clients when a batch is prepared and all earlier
+    /// ones are executed. Clients then wait for a quorum of matching replies, which shows that a quorum has prepared
+    /// it. The application only sees committed batches, so nothing ever has to be undone.
     fn answer_early(&mut self, out: &mut Out) {
         let seq = self.executed + 1;
         let executed_ids = &self.executed_ids;
@@ -265,7 +266,7 @@ impl PbftReplica {
     }
 }
 
-/// The slots of a sequence number's requests: the same on every replica, whatever it skips.
+/// Returns the slots for the requests of `seq`. They are the same on every replica, whichever requests it skips.
 fn slots(seq: u64) -> impl Iterator<Item = Slot> {
     (seq * SLOTS_PER_BATCH..(seq + 1) * SLOTS_PER_BATCH).map(Slot)
 }

@@ -1,7 +1,7 @@
 //! Checkpoints, garbage collection (OSDI '99 §4.3) and state transfer.
 //!
-//! A checkpoint's digest is that of the application's snapshot, so a certificate also shows a replica that
-//! fell behind whether the state that it was given is the right one.
+//! A checkpoint's digest is that of the application's snapshot, so a lagging replica can also use a certificate to
+//! verify the state that it receives.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,22 +18,22 @@ use crate::replica::{Out, PbftReplica};
 /// Checkpoints of this replica and of others.
 #[derive(Debug)]
 pub(crate) struct Checkpoints {
-    /// This replica's own since the last stable one.
+    /// This replica's checkpoints since the last stable one.
     own: BTreeMap<u64, (Digest, Bytes)>,
-    /// The latest votes of each replica. Their signatures are looked at once there is a quorum.
+    /// The latest votes of each replica. Their signatures are verified once there is a quorum.
     votes: Vec<BTreeMap<u64, CheckpointVote>>,
-    /// The last stable one, with the state there.
+    /// The last stable checkpoint, with its snapshot.
     pub(crate) stable: Option<(Arc<Certificate>, Bytes)>,
     /// A stable checkpoint that this replica has yet to reach.
     pub(crate) ahead: Option<Arc<Certificate>>,
-    /// The checkpoint whose deliveries are still on their way to the application.
+    /// The checkpoint that is waiting for the application to apply earlier deliveries.
     awaited: Option<u64>,
-    /// Whether a sync was asked for, after which they have arrived.
+    /// Whether a sync was requested whose completion signals that those deliveries are applied.
     called: bool,
 }
 
 impl Checkpoints {
-    /// Votes kept per replica.
+    /// The number of votes kept per replica.
     const KEPT_VOTES: usize = 8;
 
     pub(crate) fn new(replicas: usize) -> Self {
@@ -49,7 +49,7 @@ impl Checkpoints {
         }
     }
 
-    /// A state that this many replicas voted for, with their votes in order of replica.
+    /// Returns a state that `quorum` replicas voted for at `seq`, with their votes in order of replica.
     fn elected(&self, seq: u64, quorum: usize) -> Option<(Digest, Vec<CheckpointVote>)> {
         let votes: Vec<CheckpointVote> =
             self.votes.iter().filter_map(|votes| votes.get(&seq)).copied().collect();
@@ -62,8 +62,8 @@ impl Checkpoints {
 }
 
 impl PbftReplica {
-    /// After every N sequence numbers, votes for the state there. False while the application has
-    /// yet to apply what was delivered before.
+    /// Takes a checkpoint and votes for it, if one is due. Returns `false` while the application has not yet applied
+    /// the earlier deliveries.
     pub(crate) fn take_checkpoint(&mut self, out: &mut Out) -> bool {
         let seq = self.executed;
         if !seq.is_multiple_of(self.options.checkpoint_interval)
@@ -93,12 +93,13 @@ impl PbftReplica {
         true
     }
 
-    /// Whether the application is being waited for, and nothing was asked to report when it is ready.
+    /// Returns whether a checkpoint is waiting for the application and still needs a sync. Returns `true` only once per
+    /// checkpoint.
     pub(crate) fn awaits_application(&mut self) -> bool {
         self.checkpoints.awaited.is_some() && !std::mem::replace(&mut self.checkpoints.called, true)
     }
 
-    /// CHECKPOINT.
+    /// Handles a CHECKPOINT.
     pub(crate) fn on_checkpoint(&mut self, from: ReplicaId, vote: CheckpointVote, out: &mut Out) {
         if vote.replica != from || !vote.seq.is_multiple_of(self.options.checkpoint_interval) {
             return self.accuse(from, "sent a CHECKPOINT that is not its own or of no checkpoint", out);
@@ -107,8 +108,8 @@ impl PbftReplica {
         self.check_stable(vote.seq, out);
     }
 
-    /// Makes a certificate of a quorum's votes. When their signatures don't hold together, finds out whose
-    /// is false, and tries without.
+    /// Builds a certificate from a quorum of votes. If batch verification fails, drops the votes with invalid
+    /// signatures and tries again.
     fn check_stable(&mut self, seq: u64, out: &mut Out) {
         let quorum = self.quorums.certificate();
         if seq <= self.log.low() || self.checkpoints.ahead.as_ref().is_some_and(|ahead| ahead.seq >= seq) {
@@ -140,7 +141,7 @@ impl PbftReplica {
         certificate.is_proof(&self.quorums, &self.keys)
     }
 
-    /// A certificate that someone shows.
+    /// Handles a certificate from a peer.
     pub(crate) fn on_certificate(&mut self, from: ReplicaId, certificate: Arc<Certificate>, out: &mut Out) {
         if certificate.seq <= self.log.low() {
             return;
@@ -152,7 +153,8 @@ impl PbftReplica {
         }
     }
 
-    /// A checkpoint is stable: either this replica was there with the same state, or it is behind.
+    /// Handles a stable checkpoint. Collects garbage if this replica has reached the same state, or notes that it is
+    /// behind.
     pub(crate) fn on_proof(&mut self, certificate: Arc<Certificate>, out: &mut Out) {
         let own = self.checkpoints.own.get(&certificate.seq);
         match own {
@@ -170,7 +172,7 @@ impl PbftReplica {
         }
     }
 
-    /// Raises the low watermark to a stable checkpoint, and forgets everything below.
+    /// Raises the low watermark to a stable checkpoint, and drops everything below it.
     fn collect_garbage(&mut self, certificate: Arc<Certificate>, snapshot: Bytes, out: &mut Out) {
         let seq = certificate.seq;
         if seq <= self.log.low() {
@@ -189,11 +191,11 @@ impl PbftReplica {
         } else {
             self.persist(out, || Record::Stable(certificate, snapshot));
         }
-        // Sequence numbers that the view began with may only now be between the watermarks.
+        // Some sequence numbers of the NEW-VIEW may only now be between the watermarks.
         self.adopt_chosen(out);
     }
 
-    /// Asks the next replica for the state that this one is behind.
+    /// Asks the next peer for the state of the stable checkpoint that this replica has not reached.
     pub(crate) fn fetch_state(&mut self, out: &mut Out) {
         if let Some(seq) = self.checkpoints.ahead.as_ref().map(|ahead| ahead.seq) {
             let to = self.next_peer();
@@ -201,7 +203,7 @@ impl PbftReplica {
         }
     }
 
-    /// Gives the state of the last stable checkpoint.
+    /// Replies with the state of the last stable checkpoint.
     pub(crate) fn on_fetch_state(&mut self, from: ReplicaId, seq: u64, out: &mut Out) {
         let Some((certificate, snapshot)) = &self.checkpoints.stable else { return };
         if certificate.seq >= seq {
@@ -210,7 +212,7 @@ impl PbftReplica {
         }
     }
 
-    /// A state, which is taken over when the certificate is a proof of just that.
+    /// Installs a received state if its certificate is valid and matches it.
     pub(crate) fn on_state(
         &mut self,
         from: ReplicaId,
@@ -234,7 +236,7 @@ impl PbftReplica {
         self.collect_garbage(certificate, snapshot, out);
     }
 
-    /// Reads out of a snapshot which requests took effect, and in which slot the last one did.
+    /// Loads the executed ids and the last slot from a snapshot. Returns `false` if the snapshot is invalid.
     pub(crate) fn load(&mut self, snapshot: &Bytes) -> bool {
         let scratch = Application::default();
         if scratch.restore(snapshot.clone()).is_err() {

@@ -1,5 +1,5 @@
-//! What goes out and comes in: proofs are made and checked here, and what binds this replica waits until it
-//! is durable.
+//! Sending and receiving of messages. Proofs are created and verified here, and messages that bind this replica wait
+//! until its records are durable.
 
 use std::collections::BTreeMap;
 
@@ -11,34 +11,34 @@ use crate::messages::{Body, PbftMessage, Vote, primary_of};
 use crate::records::Record;
 use crate::replica::{Out, PbftReplica};
 
-/// Which records are durable.
+/// The progress of syncs, which determines the records that are durable.
 #[derive(Debug, Default)]
 pub(crate) struct Durability {
-    /// The last sync that was asked for.
+    /// The last sync that was requested.
     asked: u64,
-    /// The last that was asked for because of records.
+    /// The last sync that was requested for new records.
     needed: u64,
-    /// The last that was done.
+    /// The last sync that has completed.
     done: u64,
-    /// Whether there are records after the last sync that was asked for.
+    /// Whether records were written after the last sync was requested.
     dirty: bool,
     /// Bytes written since the log was last rewritten.
     pub(crate) bytes: usize,
 }
 
 impl Durability {
-    /// The sync that makes everything written so far durable; none when it is.
+    /// Returns the sync that makes all written records durable, or `None` if they already are.
     fn pending(&self) -> Option<SyncToken> {
         let last = if self.dirty { self.asked + 1 } else { self.needed };
         (last > self.done).then_some(SyncToken(last))
     }
 
-    /// Whether there are records after the last sync that was asked for.
+    /// Returns whether records were written after the last sync was requested.
     pub(crate) fn is_dirty(&self) -> bool {
         self.dirty
     }
 
-    /// Asks for a sync.
+    /// Returns the token for a new sync.
     pub(crate) fn ask(&mut self) -> SyncToken {
         self.asked += 1;
         if std::mem::take(&mut self.dirty) {
@@ -47,7 +47,7 @@ impl Durability {
         SyncToken(self.asked)
     }
 
-    /// The log was replaced, which has to be synced like anything written.
+    /// Notes that the log was replaced, which needs a sync like any other write.
     pub(crate) fn rewritten(&mut self) {
         self.dirty = true;
     }
@@ -61,7 +61,7 @@ pub(crate) struct HeldVote {
 }
 
 impl PbftReplica {
-    /// Writes what must survive a crash.
+    /// Writes a record that must survive a crash, if the log is durable.
     pub(crate) fn persist(&mut self, out: &mut Out, record: impl FnOnce() -> Record) {
         if self.options.durable {
             let record = record();
@@ -112,7 +112,7 @@ impl PbftReplica {
         }
     }
 
-    /// Sends a vote to all, and counts it here once it can't be forgotten.
+    /// Broadcasts a vote, and counts it locally once its records are durable.
     pub(crate) fn vote(&mut self, body: Body, out: &mut Out) {
         self.broadcast(body.clone(), out);
         match self.durability.pending() {
@@ -130,7 +130,7 @@ impl PbftReplica {
         }
     }
 
-    /// A message came in. Tags are checked here, signatures of a whole round together.
+    /// Handles a received message. MACs are verified here, and signatures later in one batch per round.
     pub(crate) fn receive(&mut self, from: ReplicaId, message: PbftMessage, out: &mut Out) {
         if from.index() >= self.replicas || from == self.id || self.needs_not(from, &message.body) {
             return;
@@ -151,8 +151,8 @@ impl PbftReplica {
         }
     }
 
-    /// Checks the round's signatures as one batch. When it fails, one by one, to find the false one. Of votes
-    /// no more are checked than can be needed; the rest is looked at again after them.
+    /// Verifies the round's signatures as one batch, and one by one if that fails. Votes beyond a quorum are deferred,
+    /// and verified only if they are still needed afterwards.
     pub(crate) fn check_signatures(&mut self, out: &mut Out) {
         while !self.unchecked.is_empty() {
             let round = self.next_unchecked();
@@ -185,7 +185,7 @@ impl PbftReplica {
         }
     }
 
-    /// The signed messages to check next: all but votes beyond a quorum, which stay for another time.
+    /// Takes the signed messages to verify next. Votes beyond a quorum stay in the queue.
     fn next_unchecked(&mut self) -> Vec<(ReplicaId, PbftMessage)> {
         let quorum = self.quorums.certificate() - 1;
         let mut votes: BTreeMap<(bool, u64, u64), usize> = BTreeMap::new();
@@ -205,7 +205,7 @@ impl PbftReplica {
         round
     }
 
-    /// Whether a vote came too late to matter: then its proof is not looked at.
+    /// Returns whether a vote is no longer needed, so that its proof need not be verified.
     fn needs_not(&self, from: ReplicaId, body: &Body) -> bool {
         let slot = |vote: &Vote| self.log.get(vote.seq);
         match body {

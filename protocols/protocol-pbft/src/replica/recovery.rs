@@ -1,9 +1,9 @@
-//! A replica's log on disk: what it must not forget, and how it goes on from there.
+//! A replica's log on disk, and recovery from it.
 //!
-//! Before a replica sends PRE-PREPARE or PREPARE it has written the batch and that it accepted it; before
-//! COMMIT, that it prepared it; before VIEW-CHANGE and NEW-VIEW, those. So it never contradicts what it said
-//! in an earlier life. It restarts from its last stable checkpoint, and executes again what the others
-//! show whether it was committed since.
+//! Before a replica sends PRE-PREPARE or PREPARE, it records the batch and its acceptance. Before COMMIT, it records
+//! that the batch is prepared. It also records VIEW-CHANGE and NEW-VIEW before sending them. It therefore never
+//! contradicts a message that it sent before a crash. It restarts from its last stable checkpoint, and executes again
+//! the later batches that its peers report as committed.
 
 use protocol_core::LaunchError;
 
@@ -14,7 +14,7 @@ use crate::records::Record;
 use crate::replica::{Out, PbftReplica};
 
 impl NewView {
-    /// Sequence numbers up to here were decided by it: by the checkpoint it begins at, or one by one.
+    /// Returns the highest sequence number that this NEW-VIEW decides, by its checkpoint or by its chosen batches.
     pub(crate) fn settled(&self) -> u64 {
         let stable = self.changes.iter().map(|change| change.low()).max().unwrap_or(0);
         self.chosen.last().map_or(stable, |&(seq, _)| seq.max(stable))
@@ -22,7 +22,7 @@ impl NewView {
 }
 
 impl PbftReplica {
-    /// Reads the log.
+    /// Restores the replica's state from the records of its log.
     pub(crate) fn recover(&mut self, records: Vec<Record>) -> Result<(), LaunchError> {
         for record in records {
             match record {
@@ -62,7 +62,7 @@ impl PbftReplica {
                         slot.contents.push(content);
                     }
                 }
-                // Records of the round in which the log was rewritten follow the newer checkpoint that it begins with.
+                // A rewritten log begins with a newer checkpoint, which older records of the same round may follow.
                 Record::Stable(certificate, _) if certificate.seq <= self.log.low() => {}
                 Record::Stable(certificate, snapshot) => {
                     if !self.load(&snapshot) {
@@ -79,7 +79,7 @@ impl PbftReplica {
         Ok(())
     }
 
-    /// Puts back what this replica has said in the view that it is in.
+    /// Restores this replica's own votes in its current view.
     fn resume_view(&mut self) {
         let (me, view, primary) = (self.id, self.view, self.primary());
         self.next = self.settled.max(self.executed) + 1;
@@ -101,7 +101,7 @@ impl PbftReplica {
         }
     }
 
-    /// Gives the application its state back.
+    /// Restores the application's state from the last stable checkpoint.
     pub(crate) fn restore_application(&mut self, out: &mut Out) {
         if let Some((_, snapshot)) = &self.checkpoints.stable {
             out.restore(snapshot.clone());
@@ -109,7 +109,7 @@ impl PbftReplica {
         self.adopt_chosen(out);
     }
 
-    /// Replaces the log by what a restart needs.
+    /// Replaces the log with only the records that a restart needs.
     pub(crate) fn rewrite_log(&mut self, out: &mut Out) {
         if !self.options.durable {
             return;

@@ -1,6 +1,6 @@
-//! What keeps a replica going when messages are lost: each says how far it is, and the others send it what it
-//! lacks. The receiver asks, as in the library of the TOCS 2002 paper (§5.2), so that nothing is sent twice
-//! to those who need nothing.
+//! Recovery from lost messages. Each replica reports its progress, and its peers resend the messages that it lacks.
+//! Retransmission is driven by the receiver, as in the library of the TOCS 2002 paper (§5.2), so that replicas that are
+//! up to date get no duplicates.
 
 use protocol_core::{Command, ReplicaId, Wire};
 
@@ -10,15 +10,15 @@ use crate::log::{Content, Request};
 use crate::messages::{Body, Status, Vote};
 use crate::replica::{FETCH, Out, PbftReplica, TICK};
 
-/// Sequence numbers whose votes are sent again in answer to one status.
+/// The maximum number of sequence numbers whose votes are resent in reply to one status.
 const RESENT: u64 = 16;
-/// Bytes of requests in one answer, about.
+/// The approximate limit on the bytes of requests in one reply.
 const CONTENT_BYTES: usize = 4 << 20;
-/// Requests that are asked for at once.
+/// The maximum number of requests in one fetch.
 const MOST_MISSING: usize = 16_384;
 
 impl PbftReplica {
-    /// Tells the others how far it is: one of them in turn, or all when it got nowhere since the last time.
+    /// Sends this replica's status to the next peer, or to all peers if it has been stuck since the last tick.
     pub(crate) fn on_tick(&mut self, out: &mut Out) {
         out.set_timer(TICK, self.options.tick);
         let moved = self.executed != self.executed_at_tick || self.view != self.view_at_tick;
@@ -42,14 +42,14 @@ impl PbftReplica {
         }
     }
 
-    /// What f + 1 others, one of them honest, say to have executed.
+    /// Returns the highest sequence number that f + 1 peers, and thus an honest one, claim to have executed.
     fn others_executed(&self) -> u64 {
         let mut claims = self.claimed.clone();
         claims.sort_unstable_by(|a, b| b.cmp(a));
         claims.get(self.quorums.honest() - 1).copied().unwrap_or(0)
     }
 
-    /// Sends a peer what it may lack.
+    /// Handles a peer's status by resending the messages that the peer may lack.
     pub(crate) fn on_status(&mut self, from: ReplicaId, status: Status, out: &mut Out) {
         let claimed = &mut self.claimed[from.index()];
         *claimed = status.executed.max(*claimed);
@@ -65,7 +65,7 @@ impl PbftReplica {
         if !status.stuck {
             return;
         }
-        // Without a certificate its watermarks stay where they are, even if it executed as much.
+        // The peer needs the certificate to advance its watermarks, even if it has executed that far.
         if status.stable < self.log.low()
             && let Some((certificate, _)) = &self.checkpoints.stable
         {
@@ -77,7 +77,7 @@ impl PbftReplica {
         }
     }
 
-    /// That a sequence number is committed, or else this replica's own part in it in the current view.
+    /// Tells `to` that `seq` is committed, or else resends this replica's messages for it in the current view.
     fn send_again(&mut self, to: ReplicaId, seq: u64, out: &mut Out) {
         let (view, leads) = (self.view, self.leads());
         let Some(slot) = self.log.get(seq) else { return };
@@ -101,15 +101,15 @@ impl PbftReplica {
         }
     }
 
-    /// A batch misses something. Clients send to all, so it is likely to be on its way; asked for it is
-    /// only after a while.
+    /// Schedules a fetch for an incomplete batch. Clients send to all replicas, so the missing requests are probably in
+    /// flight, and the fetch is delayed.
     pub(crate) fn fetch_later(&mut self, out: &mut Out) {
         if !std::mem::replace(&mut self.fetching, true) {
             out.set_timer(FETCH, self.options.tick / 10);
         }
     }
 
-    /// Asks for what batches miss: the primary, who proposed them, and another in turn.
+    /// Requests the missing parts of batches from the primary, which proposed them, and from the next peer.
     pub(crate) fn on_fetch_timer(&mut self, out: &mut Out) {
         self.fetching = false;
         let (me, primary, other) = (self.id, self.primary(), self.next_peer());
@@ -129,7 +129,7 @@ impl PbftReplica {
         }
     }
 
-    /// Gives what it has of a batch.
+    /// Replies with a batch and those of the requested requests that this replica has.
     pub(crate) fn on_fetch(
         &mut self,
         from: ReplicaId,
@@ -154,7 +154,7 @@ impl PbftReplica {
         self.send(from, Body::Content { seq, batch, requests }, out);
     }
 
-    /// What was asked for. Digests show whether it is right, regardless of the sender.
+    /// Handles the reply to a fetch. The content is verified by its digests, so the sender need not be trusted.
     pub(crate) fn on_content(
         &mut self,
         seq: u64,
@@ -181,7 +181,7 @@ impl PbftReplica {
                 continue;
             }
             if opened.authentic && !self.executed_ids.contains(entry.id) {
-                // From here on this replica makes sure that it is executed, under any leader.
+                // From now on this replica ensures that the request is executed, under any primary.
                 self.pool.insert(command.clone(), opened.digest);
             }
             content.requests[place as usize] = Some(Request { command, authentic: opened.authentic });

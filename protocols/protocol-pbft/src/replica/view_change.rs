@@ -14,27 +14,27 @@ use crate::records::Record;
 use crate::replica::{Out, PbftReplica, SUSPICION};
 
 impl PbftReplica {
-    /// Something took too long: the primary is to go. A replica that is proved to be behind has itself
-    /// to blame, and catches up first.
+    /// Handles the suspicion timeout by starting a view change. A replica that is proved to be behind catches up first
+    /// instead of suspecting the primary.
     ///
-    /// A timer belongs to the view in which it was set: a replica that asks for view v + 1 gives it the time
-    /// T, counted from the 2f + 1st VIEW-CHANGE on (OSDI '99 §4.5.2). The last view's timer may still run out
-    /// in the round in which this replica followed others out of that view, and is void then. Otherwise the
-    /// replica would at once leave the view that it has just followed them into; where all timers run out
-    /// together that happens in every view, and with f replicas away none has a quorum.
+    /// A timer is valid only in the view in which it was set. A replica that asks for view v + 1 waits for the time T,
+    /// starting at the (2f + 1)th VIEW-CHANGE (OSDI '99 §4.5.2). The previous view's timer may still expire in the
+    /// round in which this replica followed its peers out of that view, and is then ignored. Otherwise the replica
+    /// would immediately leave the view that it has just joined. If all timers expire together, that would happen in
+    /// every view, and with f replicas down no view would reach a quorum.
     pub(crate) fn on_suspicion(&mut self, out: &mut Out) {
         if self.suspicion.take().is_some() && (!self.active || self.checkpoints.ahead.is_none()) {
             self.leave_view(self.view + 1, out);
         }
     }
 
-    /// The view changed: what the timer was set for is over, whatever is waited for next.
+    /// Cancels the suspicion timer, which a change of view makes obsolete.
     fn stop_suspecting(&mut self, out: &mut Out) {
         self.suspicion = None;
         out.cancel_timer(SUSPICION);
     }
 
-    /// Leaves the view for a later one, and says what it brings along: VIEW-CHANGE.
+    /// Leaves the current view for `view`, and broadcasts a VIEW-CHANGE.
     fn leave_view(&mut self, view: u64, out: &mut Out) {
         self.view = view;
         self.active = false;
@@ -51,7 +51,7 @@ impl PbftReplica {
         self.begin_view(out);
     }
 
-    /// The sets C, P and Q.
+    /// Builds an unsigned VIEW-CHANGE with the sets C, P and Q.
     fn describe(&self) -> ViewChange {
         let (mut prepared, mut preprepared) = (Vec::new(), Vec::new());
         for (seq, slot) in self.log.iter() {
@@ -70,7 +70,7 @@ impl PbftReplica {
         }
     }
 
-    /// VIEW-CHANGE of a peer.
+    /// Handles a peer's VIEW-CHANGE.
     pub(crate) fn on_view_change(&mut self, from: ReplicaId, change: Arc<ViewChange>, out: &mut Out) {
         let known = self.changes[from.index()].as_ref().map_or(0, |known| known.view);
         if change.view <= known || change.view < self.view || (change.view == self.view && self.active) {
@@ -93,8 +93,8 @@ impl PbftReplica {
             && change.is_well_formed(self.options.log_window, &self.quorums, &self.keys)
     }
 
-    /// Joins a view change that f + 1 others want, one of them honest: without waiting for the own timer, and
-    /// in the earliest of their views (§4.5.2).
+    /// Joins a view change that f + 1 peers, and thus an honest one, have started. The replica moves to the earliest of
+    /// their views without waiting for its own timer (§4.5.2).
     fn follow(&mut self, out: &mut Out) {
         let later = self.changes.iter().flatten().map(|change| change.view).filter(|&view| view > self.view);
         let later: Vec<u64> = later.collect();
@@ -105,8 +105,8 @@ impl PbftReplica {
         }
     }
 
-    /// As primary of the view that is asked for, begins it as soon as a quorum's view changes allow a
-    /// decision: NEW-VIEW.
+    /// Broadcasts NEW-VIEW if this replica is the primary of the requested view and a quorum's view changes allow a
+    /// decision.
     fn begin_view(&mut self, out: &mut Out) {
         if self.active || self.primary() != self.id {
             return;
@@ -127,8 +127,8 @@ impl PbftReplica {
         self.enter(new_view, decision, out);
     }
 
-    /// NEW-VIEW of a primary, passed on by anyone: taken when what it begins with follows from the view
-    /// changes that it shows.
+    /// Handles a primary's NEW-VIEW, which any peer may relay. It is accepted if its chosen batches follow from its
+    /// view changes.
     pub(crate) fn on_new_view(&mut self, new_view: Arc<NewView>, out: &mut Out) {
         if new_view.view < self.view || (new_view.view == self.view && self.active) {
             return;
@@ -174,7 +174,7 @@ impl PbftReplica {
         self.take_early(out);
     }
 
-    /// As primary, proposes again what waits and was not chosen.
+    /// Queues the waiting requests that are in no proposed or committed batch, for this primary to propose.
     pub(crate) fn requeue(&mut self) {
         let open = self.log.iter().filter_map(|(_, slot)| slot.content(&slot.wanted()?));
         let under_way: protocol_core::IdSet =
@@ -182,7 +182,7 @@ impl PbftReplica {
         self.pool.requeue(|id| under_way.contains(id));
     }
 
-    /// Takes what the view began with for PRE-PREPAREs of its primary.
+    /// Treats the batches that the NEW-VIEW chose as PRE-PREPAREs of its primary.
     pub(crate) fn adopt_chosen(&mut self, out: &mut Out) {
         let Some(new_view) = self.new_view.clone().filter(|_| self.active) else { return };
         let (view, leads, null) = (self.view, self.leads(), Batch::null());
@@ -202,7 +202,7 @@ impl PbftReplica {
         }
     }
 
-    /// PRE-PREPAREs that came before the view began.
+    /// Handles the PRE-PREPAREs that arrived before the view began.
     fn take_early(&mut self, out: &mut Out) {
         let (view, primary) = (self.view, self.primary());
         let mut early = Vec::new();

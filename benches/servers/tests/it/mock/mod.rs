@@ -1,5 +1,5 @@
-//! A server that every machine has: this test program, started as one. So all that is done to servers can be tested where
-//! none is installed.
+//! A mock server, whose nodes are this test program started as child processes. It allows testing all handling of
+//! servers on machines where none is installed.
 
 mod node;
 
@@ -21,42 +21,42 @@ use tokio::sync::Mutex;
 
 pub use node::NODE;
 
-/// What is wrong with it.
+/// A deliberate defect of the mock server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Slip {
-    /// Nothing.
+    /// No defect.
     None,
-    /// Each node ends before it listens.
+    /// Each node exits before it listens.
     EndsAtStart,
-    /// The first request to prepare it has no answer.
+    /// The first `prepare` request is never answered.
     IgnoresAtStart,
-    /// The leader ends after 100 commands.
+    /// The leader exits after 100 commands.
     EndsOnTheWay,
-    /// It has no room for more than 100 commands.
+    /// The server has room for only 100 commands.
     GetsFull,
-    /// Its leader brings each command to the disk, and ends when it can't.
+    /// The leader flushes each command, and exits if the flush fails.
     Flushes,
-    /// One command in 10,000 is acknowledged and nowhere.
+    /// One command in 10,000 is acknowledged but not stored.
     LosesOneIn10000,
     /// The first node that is read back has not applied the last command yet, although its status counts it.
     AppliesLate,
-    /// One read in 100 sees the register as it was before all writes.
+    /// One read in 100 returns the register's initial value.
     ReadsStale,
-    /// The same, but its documents say that a command is acknowledged when one node has it.
+    /// Reads are stale as with `ReadsStale`, but the server only guarantees that one node has an acknowledged command.
     PromisesLittle,
 }
 
-/// The server with its slip.
+/// The mock server with its defect.
 pub struct Mock(pub Slip);
 
 impl Mock {
-    /// As a protocol that keeps one order of commands.
+    /// Returns the mock as a protocol with a total order of commands.
     pub fn ordering(slip: Slip) -> Server {
         let itself = std::env::current_exe().unwrap();
         Server::find(Arc::new(Mock(slip)), Some(&itself)).unwrap()
     }
 
-    /// As registers.
+    /// Returns the mock as a register protocol.
     pub fn registers(slip: Slip) -> Server {
         Self::ordering(slip).as_registers("mock-registers")
     }
@@ -143,7 +143,7 @@ impl Connection {
                 _ => Ok(answer.trim_end().to_string()),
             }
         };
-        // In a task of its own: a caller that gives up would leave its answer to be taken for that of the next request.
+        // Use a separate task, because a cancelled caller would leave its answer to be mistaken for the next request's.
         let answer: io::Result<String> = tokio::spawn(answered).await.unwrap();
         match answer {
             Ok(refused) if refused == "refused" => Err(Failure::Refused(refused)),

@@ -1,4 +1,5 @@
-//! The server's side: a process of this test program. All nodes write to one log; the one that holds the lock leads.
+//! A node of the mock server, which runs as a process of this test program. All nodes write to one log, and the node
+//! that holds the lock is the leader.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -7,10 +8,10 @@ use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 
-/// Set for a node: its number, its port, the folder that all nodes share, and how it slips.
+/// The variable that makes this program a node. It holds the node's index, its port, the shared folder and the defect.
 pub const NODE: &str = "CONSENSUS_BENCH_MOCK_NODE";
 
-/// What this program does as a node; in every other run there is nothing to test here.
+/// The entry point of a node. It does nothing in a normal test run.
 #[test]
 fn serves_where_it_was_started_as_a_node() {
     let Ok(told) = std::env::var(NODE) else { return };
@@ -44,7 +45,7 @@ struct Node {
     flushes: bool,
 }
 
-/// What was read of the log.
+/// A summary of the part of the log that has been read.
 #[derive(Default)]
 struct Seen {
     bytes: u64,
@@ -52,7 +53,7 @@ struct Seen {
     registers: BTreeSet<String>,
 }
 
-/// What a leader has.
+/// The state of a leader.
 struct Store {
     log: File,
     /// The last command written to each register.
@@ -61,7 +62,7 @@ struct Store {
 }
 
 impl Node {
-    /// Leads once no other does: the system frees the lock of a process that ends.
+    /// Waits for the lock and becomes the leader. The operating system releases the lock when its holder exits.
     fn lead(&self, id: &str) {
         let open =
             |name: &str| File::options().create(true).append(true).open(self.folder.join(name)).unwrap();
@@ -122,7 +123,7 @@ impl Node {
         }
     }
 
-    /// Commands that were appended, and registers: writes to the same one replace each other.
+    /// Returns the number of appended commands plus the number of written registers.
     fn held(&self) -> u64 {
         let mut seen = self.seen.lock().unwrap();
         let new = String::from_utf8(from(&self.folder.join("log"), seen.bytes)).unwrap();
@@ -139,7 +140,7 @@ impl Node {
 }
 
 impl Store {
-    /// Remembers what a line of the log writes to its register.
+    /// Applies a line of the log to its register.
     fn keep(&mut self, line: &str) {
         if let Some((key, command)) = line.split_once(' ').filter(|(key, _)| *key != "-") {
             self.registers.insert(key.into(), command.into());
