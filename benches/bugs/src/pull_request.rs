@@ -76,7 +76,12 @@ fn judge(tree: &Path, work: &Path, bug: &Bug) -> Result<bool> {
     let is_caught = REFUSED_BY_GATE.contains(&code);
     let report: Value = serde_json::from_slice(&fs::read(&json).unwrap_or_default()).unwrap_or_default();
     let blocking = first_blocking(&report, &bug.protocol);
-    ensure!(is_caught == blocking.is_some(), "{}: no verdict of this bug; see {}", bug.name, text.display());
+    ensure!(
+        is_caught == blocking.is_some(),
+        "{}: exit code and report disagree; see {}",
+        bug.name,
+        text.display()
+    );
     let verdict = blocking.map(|finding| format!("caught by {finding}"));
     let verdict = verdict.or((code == PASSED).then(|| "missed".into()));
     let verdict =

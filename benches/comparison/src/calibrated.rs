@@ -18,7 +18,7 @@ pub fn scenarios_for(protocol: &str, data: &Path) -> Result<PathBuf, String> {
     let mut calibrate = cargo();
     calibrate.args(["consensus-bench", "calibrate", "--protocol", protocol, "--output"]).arg(&costs);
     if !calibrate.stdout(Stdio::null()).status().is_ok_and(|status| status.success()) {
-        return Err(format!("{protocol} was not calibrated: its command says why"));
+        return Err(format!("calibrating {protocol} failed; see its error above"));
     }
     let text = std::fs::read(&costs).map_err(|error| format!("{}: {error}", costs.display()))?;
     let scenarios = with_costs(&serde_json::from_slice(&text).unwrap_or_default(), protocol)?;

@@ -29,16 +29,16 @@ const DATA: &str = "target/comparison";
 #[derive(Parser)]
 struct Arguments {
     /// What to measure again; by default everything, which takes hours.
-    /// Sections whose parts were not all measured stay as the page has them
+    /// A section of the page is updated only if all its parts have been measured
     #[arg(value_parser = PossibleValuesParser::new(PARTS.iter().map(|part| part.name)))]
     parts: Vec<String>,
     /// Only writes the page, from what was measured before
     #[arg(long, conflicts_with_all = ["parts", "program"])]
     page: bool,
-    /// A server's program, where it is not the one that is installed
+    /// A server's executable, to use instead of the installed one
     #[arg(long, value_name = "NAME=FILE")]
     program: Vec<String>,
-    /// The page; the same in Markdown and the receipts are written beside it
+    /// The HTML page to write; its Markdown version and the receipts are written beside it
     #[arg(long, value_name = "FILE", default_value = "docs/evidence/comparison/index.html")]
     output: PathBuf,
 }

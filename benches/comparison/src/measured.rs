@@ -37,7 +37,7 @@ impl Measured {
             let table = part.name.split('-').next().unwrap_or_default();
             if let Some(twice) = rows.iter().find(|row| measured.row(table, &row.protocol).is_some()) {
                 return Err(format!(
-                    "{}: {} has a value in another part; measure it in one",
+                    "{}: {} is also in another part of this table; keep it in one",
                     part.name, twice.protocol
                 ));
             }

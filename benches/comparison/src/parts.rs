@@ -133,7 +133,7 @@ impl Part {
         let is_result =
             [EXIT_OK, EXIT_TOOL, EXIT_UNSAFE].map(|code| Some(code.into())).contains(&output.status.code());
         if !is_result || output.stdout.is_empty() {
-            return Err(format!("{}: {}: its command says why", self.name, output.status));
+            return Err(format!("{}: the run failed ({}); see its error above", self.name, output.status));
         }
         write_atomically(&results, &output.stdout).map_err(|error| error.to_string())?;
         let written =

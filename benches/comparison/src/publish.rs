@@ -115,7 +115,7 @@ mod tests {
         let data = tempfile::tempdir().unwrap();
         ["latency", "latency-extra"].iter().for_each(|part| measure(data.path(), part, "tendermint"));
         let refused = Measured::read(data.path()).err().unwrap();
-        assert!(refused.contains("tendermint has a value in another part"), "{refused}");
+        assert!(refused.contains("tendermint is also in another part"), "{refused}");
     }
 
     #[test]

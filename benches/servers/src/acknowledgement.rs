@@ -31,7 +31,7 @@ pub fn acknowledgement(suite: &Suite) -> ExitCode {
                 println!("{:<12}{}", one.name, line(&seen));
                 let promised = seen.worth.promise().unwrap_or(one.protocol.descriptor().promise());
                 if promised != one.protocol.promise() {
-                    println!("{:<12}not what it is ranked by: {}", "", one.protocol.promise());
+                    println!("{:<12}it is ranked by another guarantee: {}", "", one.protocol.promise());
                     as_said = false;
                 }
             }

@@ -95,7 +95,7 @@ impl Choice {
                 let confirmed = variables.iter().any(|(name, _)| name == YES.1);
                 if !confirmed {
                     return Err(format!(
-                        "this writes to the running cluster {value}; add {} if you may",
+                        "this writes to the running cluster {value}; add {} to confirm",
                         YES.0
                     ));
                 }
@@ -164,7 +164,7 @@ fn named<'a>(prefix: &str, text: &'a str) -> Result<(String, &'a str), String> {
         return Ok((format!("{prefix}{}", name.to_uppercase()), value));
     }
     Err(format!(
-        "no server `{name}`; available: {}, each also with a word after it, such as `{}-next`",
+        "no server `{name}`; available: {}, each with an optional suffix, such as `{}-next`",
         products.join(", "),
         products[0]
     ))

@@ -182,5 +182,5 @@ fn a_deployment_is_part_of_the_work_and_of_its_receipt() {
 fn per_link_bandwidth_gets_a_warning_about_large_clusters() {
     let measure = "{ kind = 'exact', topologies = ['far_follower'], replicas = [3], clients = [1], commits = 8, warm_up_commits = 1 }";
     let place = Place::with("s.toml", format!("[[scenario]]\nname = 's'\nmeasure = {measure}"));
-    assert!(place.says("run --file s.toml --protocol raft-rs").contains("That flatters large clusters"));
+    assert!(place.says("run --file s.toml --protocol raft-rs").contains("This favours large clusters"));
 }

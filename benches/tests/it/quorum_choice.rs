@@ -124,7 +124,7 @@ fn quorums_are_ranked_priced_and_verified_on_the_command_line() {
     assert_eq!(output.status.code(), Some(0), "{text}");
     for expected in [
         "abd on 5 replicas of wan5, 90 % reads",
-        "Price, in replicas: reads continue with",
+        "Fault tolerance, in replicas: reads continue with",
         "coordinator",
         "simulated mean/p99",
     ] {

@@ -63,7 +63,7 @@ fn doubling_marks_what_follows_a_knob_and_nothing_else() {
         value("crash_follower_caught_up_ns_with_double_fault_length") / value("crash_follower_caught_up_ns");
     assert!((1.5..2.5).contains(&ratio), "{ratio}");
     let said = place.says("run --file s.toml --protocol raft-rs -q --double timeout");
-    assert!(said.contains("faults/raft-rs: no number follows the client's time-out"), "{said}");
+    assert!(said.contains("faults/raft-rs: no result depends on the client's time-out"), "{said}");
 }
 
 #[test]

@@ -97,7 +97,7 @@ pub struct Manifest {
     pub machine: Machine,
     /// Where clients are, and so which hops latency includes.
     pub client_placement: String,
-    /// Topologies of files of one's own, as they were, by what scenarios call them.
+    /// The contents of custom topology files at the time of the run, keyed by the references that scenarios use.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub topologies: BTreeMap<String, Topology>,
 }
@@ -131,13 +131,13 @@ pub struct ScenarioResult {
     pub implementation: String,
     /// Family, by how it works.
     pub family: String,
-    /// What clients are promised; only rows that promise the same are ranked against each other. Empty in
-    /// results that are older than the distinction.
+    /// The guarantee that clients get. Only rows with the same guarantee are ranked against each other. Empty in older
+    /// results.
     #[serde(default)]
     pub promise: String,
     /// What a commit means for this protocol.
     pub commit_means: String,
-    /// How many replicas its steps take, in each size of the scenario's clusters; empty in older results.
+    /// The quorum sizes of the protocol's steps, for each cluster size of the scenario. Empty in older results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quorums: Vec<ClusterQuorums>,
     /// The scenario as it ran, complete.
@@ -291,7 +291,7 @@ pub struct Metric {
     pub lower: Option<f64>,
     /// Upper end.
     pub upper: Option<f64>,
-    /// Unit, in words of the field: `ns`, `1/s`, `bytes`.
+    /// The unit's usual symbol: `ns`, `1/s`, `bytes`.
     pub unit: String,
     /// Which way is better.
     pub better: Better,
@@ -312,7 +312,7 @@ pub enum Better {
     Higher,
     /// Less is better.
     Lower,
-    /// Neither: it describes.
+    /// Neither direction is better: the metric is only descriptive.
     Neither,
 }
 

@@ -137,7 +137,7 @@ mod tests {
             assert_eq!((settings["read_percent"], settings["lease_reads_flag"]), (percent, lease), "{name}");
         }
         let refused = suite.set("toy:quorum", &values("lease_reads_flag", 1.0)).err().unwrap().to_string();
-        assert!(refused.contains("toy:quorum reads as its name says"), "{refused}");
+        assert!(refused.contains("toy:quorum already fixes the read mode"), "{refused}");
     }
 
     #[test]
@@ -167,7 +167,7 @@ mod tests {
         assert!(suite.get("toy+lease_reads").is_err());
         let refused =
             suite.set("toy+wait", &[("wait_flag".to_string(), 0.0)].into()).err().unwrap().to_string();
-        assert!(refused.contains("toy+wait has it on, as its name says"), "{refused}");
+        assert!(refused.contains("toy+wait already turns this flag on"), "{refused}");
     }
 
     #[test]

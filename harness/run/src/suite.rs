@@ -329,14 +329,14 @@ impl Suite {
             of_way.find(|(flag, value)| settings.get(*flag).is_some_and(|set| set != *value))
         {
             let why = format!(
-                "{flag}: {name} reads as its name says: leave the setting out, or name `{}`",
+                "{flag}: {name} already fixes the read mode: leave the setting out, or name `{}`",
                 asked.base
             );
             return Err(LaunchError::Settings(why).into());
         }
         if let Some(flag) = asked.flag.filter(|flag| settings.get(*flag) == Some(&0.0)) {
             let why = format!(
-                "{flag}: {name} has it on, as its name says: leave the setting out, or name `{}`",
+                "{flag}: {name} already turns this flag on: leave the setting out, or name `{}`",
                 asked.base
             );
             return Err(LaunchError::Settings(why).into());

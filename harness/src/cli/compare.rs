@@ -260,7 +260,7 @@ fn other_than_committed(
     let mut usual = registration.map(|one| one.settings.clone()).unwrap_or_default();
     if let Some(task) = committed.task(&row_of(row)) {
         if task != row.task_digest(|name| run.manifest.topologies.get(name).cloned()) {
-            return Some("its scenario is not the one that the committed counts are of".into());
+            return Some("its scenario differs from the scenario of the committed counts".into());
         }
         // The share of reads is part of the task.
         let reads = row.settings.get_key_value(Operation::READ_PERCENT.name);

@@ -183,7 +183,7 @@ fn check_server(server: &dyn Protocol) -> Result<u8, Failure> {
         return Ok(EXIT_OK);
     }
     say!(
-        "FAILED: `acknowledged` in the manifest states something else, and decides with which servers it is ranked"
+        "FAILED: this contradicts `acknowledged` in the manifest; correct that key, because it decides which servers are ranked together"
     );
     Ok(EXIT_REGRESSION)
 }

@@ -52,7 +52,7 @@ pub(super) fn added_to(suite: &Suite) -> Result<Suite, Failure> {
 pub(super) fn refuse_folders(protocols: Vec<&mut String>, suite: &Suite) -> Result<(), Failure> {
     match protocols.iter().find(|name| suite.get(name).is_err() && Path::new(name).join(USUAL).is_file()) {
         Some(name) => Err(Failure::usage(format!(
-            "`{name}` is no protocol, but a folder with a manifest: write `./{name}`"
+            "`{name}` is not a protocol but a folder with a manifest: write `./{name}`"
         ))),
         None => Ok(()),
     }

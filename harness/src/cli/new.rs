@@ -183,7 +183,7 @@ fn write_files(
     say!("made {made}.");
     for file in kept.iter().filter(|file| **file != readme) {
         say!(
-            "{} was there already and is as it was: the gate needs a workflow for this folder too.",
+            "{} already exists and was not changed: add a workflow that runs the gate for this folder too.",
             file.display()
         );
     }
@@ -267,7 +267,7 @@ fn check(what: &str, name: &str) -> Result<(), Failure> {
     let is_taken = what == "package" && TAKEN.contains(&name);
     match is_taken || HIDDEN.contains(&name) || KEYWORDS.split_whitespace().any(|word| word == name) {
         true => Err(Failure::usage(format!(
-            "`{name}` has a meaning of its own in Rust, or is the name of a package that this one needs; choose another"
+            "`{name}` is reserved in Rust, or is the name of a dependency of this package; choose another"
         ))),
         false => Ok(()),
     }
@@ -336,7 +336,7 @@ mod tests {
         assert!(
             refused(add_protocol(&package, "two-words", Template::StateMachine)).contains("is there already")
         );
-        let reserved = "has a meaning of its own";
+        let reserved = "is reserved in Rust";
         for (name, reason) in
             [("std", reserved), ("move", reserved), ("node", "already uses the name `Node`")]
         {
@@ -391,7 +391,7 @@ mod tests {
         for name in ["My-Suite", "1st", "a b", "-x", "x-", "a--b", "é", "consensus-bench", "loop"] {
             let error =
                 make_package(&folder.path().join(name), None, Template::StateMachine).unwrap_err().message;
-            let reasons = ["can't be the name of a package", "has a meaning of its own"];
+            let reasons = ["can't be the name of a package", "is reserved in Rust"];
             assert!(reasons.iter().any(|reason| error.contains(reason)), "{name}: {error}");
         }
         let error =

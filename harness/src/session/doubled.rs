@@ -51,7 +51,7 @@ impl Session {
                 Some([]) => lines.push("its scenario has none of these knobs".into()),
                 Some(tried) if lines.is_empty() => {
                     let knobs = Vec::from_iter(tried.iter().map(|knob| knob.in_words()));
-                    lines.push(format!("no number follows {}", knobs.join(", ")));
+                    lines.push(format!("no result depends on {}", knobs.join(", ")));
                 }
                 Some(_) => {}
             }

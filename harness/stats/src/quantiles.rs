@@ -17,11 +17,11 @@ pub fn nearest_rank(ascending: &[u64], quantile: f64) -> Option<u64> {
     ascending.get(rank - 1).copied()
 }
 
-/// How times spread: quantiles with straight lines between them.
+/// A distribution of times, stored as quantiles with linear interpolation between them.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Spread {
-    /// Times behind it.
+    /// The number of samples.
     pub n: u64,
     /// Probabilities from 0 to 1 and the times, in nanoseconds, that are not exceeded with them; both
     /// ascend.

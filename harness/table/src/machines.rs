@@ -8,7 +8,7 @@ use crate::{election_time_out, quantity};
 
 /// The number of commits per client that a closed loop needs for its rate to be accurate within 10 %.
 const FEWEST_ROUNDS: u64 = 10;
-const OWN_LINKS: &str = "Each link has its bandwidth to itself, and clients' bytes are free. That flatters large clusters and \
+const OWN_LINKS: &str = "Links do not share bandwidth, and client traffic uses none. This favours large clusters and \
                          protocols whose clients send to every replica; `[scenario.deployment]` gives each replica one network card";
 
 /// Describes a row's deployment, and warns if links without a shared network card are unrealistically fast.

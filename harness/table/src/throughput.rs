@@ -104,7 +104,10 @@ pub fn lowered_by_age<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<String>
         (aged? != *young.as_ref()?).then_some(format!("{} {}", row.protocol, young?))
     }));
     (!young.is_empty()).then(|| {
-        format!("Without age and the machine's slow spells, the highest rate is: {}", young.join(", "))
+        format!(
+            "On young clusters, excluding the machine's slow periods, the highest rate is: {}",
+            young.join(", ")
+        )
     })
 }
 

@@ -123,5 +123,5 @@ fn clusters_that_hang_or_die_end_with_a_typed_error() {
     assert_eq!(reason(&run(Conduct::Silent)), "no command was acknowledged within 3s of the launch");
     assert_eq!(reason(&run(Conduct::NeverLaunches)), "launch did not end within 3s");
     assert_eq!(reason(&run(Conduct::Panics)), "launch panicked");
-    assert!(reason(&run(Conduct::Blocking)).contains("submitting blocks"));
+    assert!(reason(&run(Conduct::Blocking)).contains("submits a request to the cluster is blocked"));
 }

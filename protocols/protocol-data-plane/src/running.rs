@@ -111,7 +111,7 @@ pub fn endpoints(text: &str) -> Result<Vec<(String, u16)>, String> {
         };
         let endpoint = (host.to_lowercase(), port);
         if found.contains(&endpoint) {
-            return Err(format!("`{one}` is there twice"));
+            return Err(format!("`{one}` is listed twice"));
         }
         found.push(endpoint);
     }
@@ -171,7 +171,7 @@ mod tests {
             ("db1", "`db1` is not HOST:PORT"),
             (":2379", "`:2379` is not HOST:PORT"),
             ("db1:99999", "is not HOST:PORT"),
-            ("db1:1,DB1:1", "there twice"),
+            ("db1:1,DB1:1", "listed twice"),
             (" , ", "no endpoint"),
             ("http://me:secret@db1:1", "CONSENSUS_BENCH_USER"),
         ] {

@@ -201,7 +201,7 @@ pub trait Service: Send + Sync + 'static {
 
     /// Checks that clients with these credentials can use an externally managed cluster.
     fn attach(&self, _access: &Access) -> Result<(), String> {
-        Err("what its nodes hold can only be seen where they were started".into())
+        Err("its data can be read back only if the benchmark starts its nodes".into())
     }
 
     /// Returns reference measurements, from which the speed on other machines is estimated.
@@ -258,7 +258,7 @@ pub trait Client: Send + Sync {
 
     /// Deletes all commands from an externally managed cluster.
     async fn clean_up(&self) -> Result<(), Failure> {
-        Err(Failure::Refused("this client can't remove it".into()))
+        Err(Failure::Refused("this client can't delete data".into()))
     }
 
     /// Queries the node's status.

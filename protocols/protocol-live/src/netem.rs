@@ -57,7 +57,7 @@ impl Netem {
         let device = device_to(&ways.to)?;
         let rules = run("tc", &["qdisc", "show", "dev", &device, "root"])?;
         if !is_untouched(&rules) {
-            return Err(io::Error::other(format!("{device} has rules already: {}", rules.trim())));
+            return Err(io::Error::other(format!("{device} already has `tc` rules: {}", rules.trim())));
         }
         let guard = guard(&device)?;
         let peer = |(index, &(to, _, _)): (usize, &(ReplicaId, IpAddr, u16))| {
@@ -162,7 +162,7 @@ fn device_to(peers: &[(ReplicaId, IpAddr, u16)]) -> io::Result<String> {
             return Err(io::Error::other(format!("{address} is not an IPv4 address")));
         }
         let route = run("ip", &["-o", "route", "get", &address.to_string()])?;
-        devices.push(device_in(&route).ok_or_else(|| io::Error::other(format!("no way to {address}")))?);
+        devices.push(device_in(&route).ok_or_else(|| io::Error::other(format!("no route to {address}")))?);
     }
     devices.dedup();
     match &devices[..] {

@@ -67,7 +67,7 @@ impl Located {
             }
             0 | 1 => self.with_remedy(failure),
             _ => format!(
-                "{failure}; no shell reads it, so write each argument as a text of its own: {words:?}"
+                "{failure}; no shell splits it, so write each argument as a separate string: {words:?}"
             ),
         }
     }
@@ -205,7 +205,7 @@ mod tests {
                 build(&format!("['sh', '-c', '{script}; exit 2']")).unwrap_err().contains("x undeclared")
             );
         }
-        assert!(build("['make all']").unwrap_err().ends_with(r#"a text of its own: ["make", "all"]"#));
+        assert!(build("['make all']").unwrap_err().ends_with(r#"a separate string: ["make", "all"]"#));
         let absent = located(&[TOP, "install = \"get it\"\n", SERVER].concat()).unwrap().build();
         assert_eq!(
             absent.unwrap_err(),

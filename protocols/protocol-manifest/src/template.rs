@@ -15,7 +15,7 @@ pub(crate) fn fill(
             continue;
         }
         let Some((name, after)) = rest.strip_prefix('{').and_then(|inner| inner.split_once('}')) else {
-            return Err("a brace has no partner: write `{{` or `}}` for a brace itself".into());
+            return Err("unmatched brace: write `{{` or `}}` for a literal brace".into());
         };
         let shown = || String::from_iter(name.escape_debug().take(40));
         filled += &value_of(name).ok_or_else(|| format!("unknown placeholder `{{{}}}`", shown()))?;
@@ -34,7 +34,7 @@ mod tests {
         assert_eq!(fill("é{id}={{{id}}}").unwrap(), "é{id}7={{id}7}");
         assert_eq!(fill("{x}").unwrap_err(), "unknown placeholder `{x}`");
         for text in ["{id", "id}"] {
-            assert!(fill(text).unwrap_err().starts_with("a brace has no partner"), "{text}");
+            assert!(fill(text).unwrap_err().starts_with("unmatched brace"), "{text}");
         }
     }
 }

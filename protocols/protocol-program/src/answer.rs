@@ -80,7 +80,7 @@ impl Reader {
                 output::ANSWER_READ => effects.answer_read(CommandId(a)),
                 output::DESCRIBE => description = Some(String::from_utf8_lossy(&data).into()),
                 output::LOG => Witness::log(&String::from_utf8_lossy(&data).trim_end()),
-                _ => return Err(format!("sent an item with tag {tag}, which is no effect")),
+                _ => return Err(format!("sent an item with tag {tag}, which is not an effect")),
             }
         }
         if awaited > self.token {

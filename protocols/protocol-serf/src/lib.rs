@@ -121,7 +121,7 @@ impl Client for Connection {
         if alive == self.node.peers.len() && self.announced.watches_all() {
             return Ok(());
         }
-        Err(Failure::Refused(format!("{alive} nodes know each other")))
+        Err(Failure::Refused(format!("the cluster is still forming: {alive} nodes have joined")))
     }
 
     fn is_open(&self) -> bool {

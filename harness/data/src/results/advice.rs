@@ -15,10 +15,10 @@ use crate::output::printable;
 pub struct Advice {
     /// What to change, ranked; empty when nothing is worth it.
     pub recommendations: Vec<Recommendation>,
-    /// What was seen and no change is known for, in the order of results.
+    /// Observed bottlenecks for which no fix is known, in the order of the results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub symptoms: Vec<Symptom>,
-    /// What no advice is given on, and why: a disturbed run, an unsafe one, an overloaded generator.
+    /// The results that get no advice, with the reason: a disturbed run, an unsafe run, or an overloaded generator.
     pub withheld: Vec<Withheld>,
 }
 
@@ -36,8 +36,8 @@ pub struct Recommendation {
     pub cell: Option<Cell>,
     /// How much it matters.
     pub severity: Severity,
-    /// Which share of the throughput, the response or the cost that it is about it takes, 0 to 1: what fixing
-    /// it could bring at most.
+    /// The share (0 to 1) of the throughput, response time or cost that the problem accounts for. A fix can gain at
+    /// most this much.
     pub impact: f64,
     /// What to do.
     pub change: Change,
@@ -185,7 +185,7 @@ pub enum Status {
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         disturbed: BTreeMap<String, usize>,
     },
-    /// Tried, and it serves where nothing was served before: no ratio says that.
+    /// Tried, and the cluster serves requests where it served none before, so there is no ratio.
     Rescued {
         /// Rounds that were served with it, all of them.
         rounds: usize,
@@ -193,7 +193,7 @@ pub enum Status {
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         disturbed: BTreeMap<String, usize>,
     },
-    /// Tried, and it breaks a promise, does not run, or can't be measured.
+    /// Tried, and it violates the guarantee, does not run, or can't be measured.
     Refused {
         /// Why.
         reason: String,

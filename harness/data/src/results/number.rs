@@ -184,7 +184,7 @@ impl fmt::Display for Number {
     }
 }
 
-/// What a metric is, for programs that read results without this crate.
+/// The classification of a metric, for programs that read results without this crate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Qualified {

@@ -5,9 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Better;
 
-/// The protocols of a run, side by side. Only results of the same scenario on the same kind of
-/// network and storage that promise the same stand against each other, and only where there are at
-/// least two.
+/// A comparison of the protocols of a run. It compares only results with the same scenario, network, storage and
+/// guarantee, and only if there are at least two.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Analysis {
     /// One for every scenario and metric that has a better side, unless it is 0 for all.
@@ -33,9 +32,9 @@ pub struct Ranking {
     pub unit: String,
     /// Which way is better.
     pub better: Better,
-    /// What ties rest on; the weakest basis, when rows were compared by several.
+    /// The basis on which ties were decided; the weakest one, if several were used.
     pub basis: Basis,
-    /// What all rows promise. A better number of a row that promises less would be no better.
+    /// The guarantee that all rows share. Rows with different guarantees are not comparable.
     #[serde(default)]
     pub promise: String,
     /// Rows from best to worst.
@@ -143,7 +142,7 @@ pub struct CurveComparison {
     pub network: String,
     /// Where logs were kept.
     pub storage: String,
-    /// What both rows promise.
+    /// The guarantee that both rows share.
     #[serde(default)]
     pub promise: String,
     /// Which latency: `response_ns_p50` or `response_ns_p99`.

@@ -19,7 +19,7 @@ pub struct ResourceUse {
     pub memory_growth_of: Option<MemoryLevel>,
 }
 
-/// Which level of memory a growth is of.
+/// The measure of memory from which a growth rate was computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MemoryLevel {
@@ -92,7 +92,7 @@ pub struct ResourceSample {
     pub pressure_memory: Option<f64>,
 }
 
-/// Something that a run ran up against.
+/// A resource that limited a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Bottleneck {
     /// Of what there was not enough.
@@ -101,7 +101,7 @@ pub struct Bottleneck {
     pub severity: Severity,
     /// What was measured.
     pub value: f64,
-    /// What it had to exceed (for the generator: fall below) to be called this.
+    /// The threshold that the value had to exceed (for the generator: fall below) to count as a bottleneck.
     pub threshold: f64,
     /// Unit of both.
     pub unit: String,
@@ -110,7 +110,7 @@ pub struct Bottleneck {
     /// The rule that found it, which has a page of explanation; empty in results of before there were any.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub rule: String,
-    /// Which share of the throughput, the response or the cost that it is about it takes, 0 to 1.
+    /// The share (0 to 1) of the throughput, response time or cost that the bottleneck accounts for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub impact: Option<f64>,
 }

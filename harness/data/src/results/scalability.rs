@@ -83,7 +83,7 @@ pub struct UslFit {
 pub struct Estimate {
     /// Best fit.
     pub value: f64,
-    /// Lower end; none without two rounds in every cell, and none when it is beyond belief itself.
+    /// Lower end; none unless every cell has two rounds, and none if the end itself is implausibly large.
     pub lower: Option<f64>,
     /// Upper end; none as well when there is a lower end and the interval is open above.
     pub upper: Option<f64>,

@@ -17,7 +17,7 @@ pub struct Record {
     /// The function in which a long life had its longest pause.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused_in: Option<String>,
-    /// The commands that a long life was to have, if it reached its time limit before them.
+    /// The planned number of commands of a long life, if it reached its time limit first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub life_planned: Option<u64>,
 }
@@ -52,13 +52,13 @@ pub struct Strike {
     pub replicas: Vec<u32>,
     /// Whether one of them led when a fault began.
     pub hit_leader: bool,
-    /// Before it was given.
+    /// The time just before the event was injected.
     pub began_ns: u64,
-    /// It is in full force. In real time that may take a while.
+    /// The time at which the event took full effect. In real time that may take a while.
     pub held_ns: u64,
-    /// Before a fault was taken back, or when a procedure was complete.
+    /// The time just before a fault was lifted, or at which a procedure completed.
     pub lifted_ns: u64,
-    /// It is over.
+    /// The time at which the event was over.
     pub ended_ns: u64,
     /// Whether it is a fault of disks that met no flush, and so had no effect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -76,15 +76,15 @@ pub struct Moment {
     pub members: Vec<u32>,
     /// The members that were down, paused, cut off or Byzantine, or had no working disk.
     pub faulty: Vec<u32>,
-    /// What that means for the protocol.
+    /// The behaviour that the guarantee requires in this state.
     pub demand: Demand,
 }
 
-/// What a protocol's promise demands of its cluster at one moment.
+/// The behaviour that a protocol's guarantee requires of its cluster at one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Demand {
-    /// It tolerates so many faulty replicas.
+    /// The protocol tolerates this number of faulty replicas, so the cluster must continue.
     GoOn,
     /// More are faulty than it tolerates, but a quorum may still take part.
     MayStop,

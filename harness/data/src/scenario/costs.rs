@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
     expecting = "expected \"none\", \"calibrated\", or a table of costs such as { wake_up_ns = 500 }"
 )]
 pub enum CostsConfig {
-    /// One of those that have a name.
+    /// A named set of costs.
     Named(NamedCosts),
     /// The same for every protocol, in nanoseconds.
     Table(WorkCosts),
@@ -21,7 +21,7 @@ pub enum CostsConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum NamedCosts {
-    /// Nothing costs anything: the pure protocol.
+    /// All work is free, so only the protocol itself is measured.
     None,
     /// As `consensus-bench calibrate` measured them on this machine, for each protocol its own.
     Calibrated,
@@ -45,18 +45,17 @@ impl CostsConfig {
     }
 }
 
-/// What work costs a replica, in nanoseconds: [`Costs`] as they are written to files. What is left out
-/// costs nothing.
+/// The costs of a replica's work, in nanoseconds: [`Costs`] as they are written to files. Omitted costs are zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct WorkCosts {
-    /// Each time that it is woken.
+    /// The cost of each wake-up.
     pub wake_up_ns: f64,
     /// Each message sent or received.
     pub message_ns: f64,
-    /// Each byte of those.
+    /// Each byte of a message sent or received.
     pub byte_ns: f64,
-    /// Each client's command taken up.
+    /// Each client command that the replica accepts.
     pub request_ns: f64,
     /// Each command applied.
     pub delivery_ns: f64,
@@ -66,7 +65,7 @@ pub struct WorkCosts {
     pub verify_ns: f64,
     /// Each message authentication code made or checked.
     pub mac_ns: f64,
-    /// Each flush of the log. In a calibration it is the machine's, and left out here.
+    /// Each flush of the log. A calibration stores this cost per machine and omits it here.
     #[serde(skip_serializing_if = "is_nothing")]
     pub fsync_ns: f64,
 }

@@ -86,7 +86,7 @@ pub struct Sweep {
     pub replicas: Vec<usize>,
     /// Clients, each with one request in flight.
     pub clients: Vec<usize>,
-    /// Rounds of each combination, the blocks of its interval.
+    /// The number of rounds of each combination. Each round is one block of the confidence interval.
     pub rounds: usize,
     /// Length of a round, about.
     pub round_s: f64,
@@ -200,7 +200,7 @@ pub struct VirtualFaultPlan {
     /// Requests per second of all clients together.
     #[serde(default = "default_virtual_fault_rate")]
     pub rate_per_s: f64,
-    /// Clients that share the rate, each sending at equal distances, whatever becomes of its requests.
+    /// The number of clients that share the rate. Each sends at equal intervals, without waiting for responses.
     #[serde(default = "default_virtual_clients")]
     pub clients: usize,
     /// Undisturbed time before each fault.
@@ -212,7 +212,7 @@ pub struct VirtualFaultPlan {
     /// Time after each fault's end in which the cluster is watched.
     #[serde(default = "default_after")]
     pub after_s: f64,
-    /// How many seeds, from the scenario's on.
+    /// The number of seeds, starting at the scenario's seed.
     #[serde(default = "default_seeds")]
     pub seeds: usize,
     /// The faults; without any, those of disks.
@@ -293,9 +293,9 @@ pub enum FaultKind {
     Crash,
     /// It is cut off from all others, both ways.
     Cut,
-    /// What it sends is lost; it hears the others.
+    /// Its outgoing messages are lost, but it still receives messages.
     CutOutgoing,
-    /// What is sent to it is lost; the others hear it.
+    /// Its incoming messages are lost, but the others still receive its messages.
     CutIncoming,
     /// Every link is cut but those of one other replica, the hub: only the hub sees a quorum.
     PartialConnectivity,
@@ -303,11 +303,11 @@ pub enum FaultKind {
     Loss,
     /// Gray failure: messages from and to it take longer.
     Slow,
-    /// Its process stands still, and so does its idea of time; at the fault's end it goes on.
+    /// Its process is paused, and so is its clock. It resumes when the fault ends.
     Pause,
     /// Byzantine: see [`Behaviour::Silent`](protocol_core::Behaviour). The behaviour ends with the fault.
     Silent,
-    /// Byzantine: sends everything late, by most of what others wait before they suspect it.
+    /// Byzantine: delays every message by most of the timeout after which the others would suspect it.
     Late,
     /// Byzantine: sends one half of the replicas other messages than the other half.
     Equivocate,

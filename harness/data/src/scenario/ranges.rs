@@ -38,7 +38,7 @@ fn deployment(checker: &Checker, deployment: &Deployment, work: &Work) -> Checke
     checker.require(work.is_virtual(), "deployment", "given", allowed)?;
     checker.within("deployment.cores", deployment.cores as f64, 1.0, 1_000.0, "1 to 1000")?;
     if let Work::Exact(plan) = work {
-        let allowed = "none beside a deployment, in which replicas share no cores";
+        let allowed = "no value, because a deployment gives each replica its own cores";
         checker.require(plan.cores == 0, "measure.cores", plan.cores, allowed)?;
     }
     if let Some(card) = deployment.card() {
@@ -195,7 +195,7 @@ impl Lists<'_> {
             (None, None) => Some("leader, follower, minority or majority"),
             (None, Some(FaultTarget::Leader)) => None,
             _ if event.kind == EventKind::Fault(FaultKind::PartialConnectivity) => {
-                Some("leader: the hub is another replica")
+                Some("leader: the hub is chosen among the other replicas")
             }
             (None, Some(FaultTarget::Majority)) if event.behaviour().is_some() => Some(
                 "at most as many as the protocol tolerates: a Byzantine majority makes every answer meaningless",

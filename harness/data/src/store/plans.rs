@@ -24,10 +24,10 @@ pub struct RunPlans {
     /// The rows that failed because nothing was served.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub served_nothing: BTreeSet<String>,
-    /// What was asked for and did not run.
+    /// The requested runs that were refused.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub refused: Vec<Refused>,
-    /// The metrics of each row that are not simply exact or measured, with what they are.
+    /// The classification of each row's metrics that are not simply exact or measured.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub numbers: BTreeMap<String, BTreeMap<String, Qualified>>,
     /// The settings of the benchmark with which each row was run again, doubled.

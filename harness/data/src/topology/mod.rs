@@ -26,14 +26,13 @@ const BUILT_IN: [(&str, &str); 7] = [
     ("far_follower", include_str!("../../topologies/far_follower.toml")),
 ];
 
-/// Regions, the links between them, and who stands where.
+/// Regions, the links between them, and the locations of replicas and clients.
 ///
-/// Matrices have a row for each region a message comes from and a column for each it goes to, in
-/// the order of `regions`; the diagonal is the link between two replicas of one region. A replica's
-/// link to itself is perfect.
+/// Matrices have a row for each region a message comes from and a column for each it goes to, in the order of
+/// `regions`; the diagonal is the link between two replicas of one region. A replica's link to itself is perfect.
 ///
-/// Whatever was read by [`parse`], [`read`], [`built_in`] or [`resolve`] is checked; one that was
-/// built by hand is to pass [`Topology::check`] before it is asked for anything.
+/// [`parse`], [`read`], [`built_in`] and [`resolve`] return checked topologies. A topology constructed in code must
+/// pass [`Topology::check`] before it is used.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Topology {

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 pub struct Safety {
     /// Whether the check ran. Numbers are never given without it.
     pub checked: bool,
-    /// What was broken, in words.
+    /// A description of each violation.
     pub violations: Vec<String>,
     /// Commands sent.
     pub submitted: u64,
@@ -26,7 +26,7 @@ pub struct Safety {
     /// Commands delivered again without a client having sent them again.
     #[serde(default)]
     pub applied_twice: u64,
-    /// What reads showed, of a protocol of registers.
+    /// The result of the linearizability check, for a protocol with registers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registers: Option<RegisterCheck>,
 }
@@ -53,13 +53,13 @@ impl Safety {
 /// Every answered operation on every register, checked for linearizability.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RegisterCheck {
-    /// Whether the protocol promises it. If it does, a violated key makes the run unsafe.
+    /// Whether the protocol guarantees linearizability. If it does, a violated key makes the run unsafe.
     pub linearizable: bool,
     /// Operations that were answered, and checked.
     pub operations: u64,
-    /// Registers that they went to.
+    /// The number of registers that the operations accessed.
     pub keys: u64,
-    /// Registers whose operations no order explains.
+    /// The number of registers that are not linearizable.
     pub violated_keys: u64,
     /// Reads, at the least, that returned an old value although a newer write had been answered before
     /// they began.

@@ -17,9 +17,9 @@ pub struct MachineTimes {
     /// From the moment that a request is due until an idle cluster has it, less the median of `resume`:
     /// how late the generator's own sleep ends.
     pub hand_over: Spread,
-    /// How much later than its delay a message arrives over a delayed link, less the same.
+    /// The time by which a message exceeds its link's delay, minus the median of `resume`.
     pub link_lateness: Spread,
-    /// An append and its flush, three logs at once, less the same.
+    /// The time of an append and its flush with three concurrent logs, minus the median of `resume`.
     pub flush: Spread,
 }
 

@@ -66,11 +66,11 @@ pub struct ProtocolCosts {
     /// How long the cluster's thread takes, in nanoseconds, from being handed a request in its sleep until
     /// it is at work with warm caches.
     pub resume_ns: f64,
-    /// The closed loops that they were fitted to.
+    /// The closed loops that the costs were fitted to.
     pub cells: Vec<FittedCell>,
     /// Median size of fitted ÷ measured − 1 over the cells.
     pub fit_error_median: f64,
-    /// The largest size of it.
+    /// The largest absolute relative error of the fit over the cells.
     pub fit_error_max: f64,
 }
 
@@ -85,17 +85,17 @@ pub struct FittedCell {
     pub clients: usize,
     /// Bytes of every payload.
     pub payload_bytes: usize,
-    /// Commits behind it.
+    /// The number of measured commits.
     pub commits: u64,
     /// CPU time per commit, in nanoseconds: the median of the rounds.
     pub measured_ns: f64,
-    /// What the costs say that it is.
+    /// The CPU time per commit that the fitted costs predict, in nanoseconds.
     pub fitted_ns: f64,
     /// Wake-ups per commit.
     pub wake_ups: f64,
     /// Messages sent and received per commit.
     pub messages: f64,
-    /// Bytes of those.
+    /// The bytes sent and received per commit.
     pub bytes: f64,
     /// Commands taken up per commit.
     pub requests: f64,

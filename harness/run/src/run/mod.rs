@@ -73,7 +73,7 @@ pub enum RunError {
     #[error("{0}")]
     ReplicaStopped(String),
     /// The load did not end, because the cluster blocks its clients.
-    #[error("the load did not end within {0:?}: submitting blocks")]
+    #[error("the load did not end within {0:?}: a call that submits a request to the cluster is blocked")]
     LoadHung(Duration),
     /// The cluster does not support a fault.
     #[error(transparent)]

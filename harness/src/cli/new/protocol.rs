@@ -45,7 +45,7 @@ pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Re
     let named = std::fs::read_to_string(&policy).ok().and_then(|text| text.parse::<toml::Table>().ok());
     let named = named.as_ref().and_then(|policy| policy.get("targets")?.get("protocols")?.as_array());
     if named.is_some_and(|names| !names.is_empty()) {
-        say!("for targets of its own, add it to `protocols` in {}", policy.display());
+        say!("to check it in the gate's tier `targets`, add it to `protocols` in {}", policy.display());
     }
     say!("\nNext: cargo consensus-bench baseline exact --protocol {name}");
     Ok(())

@@ -18,7 +18,7 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
     let replicas = sweep.replicas.first().copied().unwrap_or(first.scenario.replicas);
     let clients = sweep.clients.iter().copied().max().unwrap_or(1);
     let most = counted(clients, "client");
-    let note = "Where replicas share cores, the work of all counts. With a core each, only the busiest does, and the order may differ";
+    let note = "On shared cores, all replicas' work limits the rate. With a core each, the busiest does, and the ranking may differ";
     Layout {
         notes: Vec::from_iter((sizes.len() > 1 && shown.len() > 1).then(|| note.into())),
         about: format!(

@@ -26,13 +26,13 @@ pub struct ExactComparison {
     pub changed: Vec<ExactChange>,
     /// Metrics of a row of both sides that only the old one has, as `row: metric`.
     pub gone: Vec<String>,
-    /// The same that only the new one has.
+    /// Metrics of a row of both sides that only the new one has.
     pub new: Vec<String>,
     /// Rows that only the old side has.
     pub rows_gone: Vec<String>,
     /// Rows that only the new side has.
     pub rows_new: Vec<String>,
-    /// Rows of a run that were measured otherwise than the committed ones.
+    /// Rows of a run that were measured under other conditions than the committed ones.
     pub refused: Vec<RefusedRow>,
 }
 

@@ -55,9 +55,9 @@ pub struct ComparedRow {
     pub name: String,
     /// What disturbed either side; empty when nothing did.
     pub disturbed: Vec<String>,
-    /// Settings that differ: they are what one compares.
+    /// Settings that differ; they are the subject of the comparison.
     pub settings: Vec<SettingDifference>,
-    /// What else differs, and what was left out for it.
+    /// Other differences, and the metrics that were left out because of them.
     pub notes: Vec<String>,
     /// Metrics of both sides.
     pub metrics: Vec<ComparedMetric>,
@@ -102,7 +102,7 @@ pub struct ComparedMetric {
     pub ratio: Option<f64>,
     /// 95 % interval of the relative change from a to b; none when there is no basis for one.
     pub change: Option<Change>,
-    /// What to make of it.
+    /// The verdict on the change.
     pub verdict: Verdict,
 }
 
@@ -126,8 +126,8 @@ pub struct Change {
     pub upper: f64,
 }
 
-/// What to make of a change. Two runs made at different times differ by more than their intervals know, so numbers that
-/// depend on the clock have a verdict only where both sides were run again, in turn.
+/// The verdict on a change. Runs made at different times differ by more than their intervals show, so timings have a
+/// verdict only if both sides were run again, interleaved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {

@@ -160,7 +160,7 @@ impl Reader {
                 self.once(name)
             }
             ("seed", seed) => {
-                self.case.timeline.seed = seed.parse().map_err(|_| "a seed is a whole number from 0 on")?;
+                self.case.timeline.seed = seed.parse().map_err(|_| "a seed is a whole number, 0 or more")?;
                 self.once("seed")
             }
             ("strike", strike) => {
@@ -237,7 +237,7 @@ impl Reader {
                 timeline.events.push(Timed { at_us: micros(*at)?, event });
                 return Ok(());
             }
-            _ => return Err(format!("this is no sentence of a schedule; {SEE}")),
+            _ => return Err(format!("unknown sentence; {SEE}")),
         }
         self.once(&shape)
     }
@@ -295,7 +295,7 @@ fn event_of(shape: &str, numbers: &[f64], replicas: usize) -> Result<Event, Stri
             let behaviour = behaviour::named(&make["make # ".len()..]).map_err(|error| error.to_string())?;
             Event::Fault(Fault::Corrupt(id(one)?, behaviour))
         }
-        _ => return Err(format!("this is no step of a schedule; {SEE}")),
+        _ => return Err(format!("unknown step; {SEE}")),
     })
 }
 
@@ -315,8 +315,7 @@ fn strike_of(words: &str) -> Result<Strike, String> {
         .chain([Blow::IsolateWith(places), Blow::IsolateWithLast(places)])
         .chain(Task::ALL.map(|task| Blow::Operator(task, places)));
     let mut all = blows.flat_map(|blow| Moment::ALL.map(|moment| Strike { wait_us, moment, blow, lasts_us }));
-    all.find(|strike| without_numbers(&strike.to_string()).0 == shape)
-        .ok_or(format!("this is no strike; {SEE}"))
+    all.find(|strike| without_numbers(&strike.to_string()).0 == shape).ok_or(format!("unknown strike; {SEE}"))
 }
 
 fn within(number: f64, least: f64, most: f64) -> Result<f64, String> {
@@ -406,11 +405,11 @@ mod tests {
         for (right, wrong, said) in [
             ("crash 2", "crash 3", "line 4 (\"5 ms crash 3\"): there is no replica 3, only 0 to 2"),
             ("crash 2", "crash 1.5", "there is no replica 1.5"),
-            ("crash 2", "crush 2", "this is no step"),
+            ("crash 2", "crush 2", "unknown step"),
             ("crash 2", "cut 1 to 1", "two different replicas"),
             ("crash 2", "make 1 evil", "there is no behaviour `evil`"),
             ("5 ms", "-5 ms", "write a number from 0"),
-            ("5 ms", "5 s", "this is no sentence"),
+            ("5 ms", "5 s", "unknown sentence"),
             ("5 ms", "50 ms", "its step at 50 ms comes after `all faults end`"),
             ("format 1", "format 3", "this program reads the formats 1 to 2"),
             ("format 1", "{}", "a schedule begins with `format 2`"),
@@ -419,7 +418,7 @@ mod tests {
                 "replicas 3\nreplicas 5",
                 "line 4 (\"replicas 5\"): an earlier line says this too",
             ),
-            ("replicas 3", "replicas 3\nstrike after 1 ms, when in doubt", "this is no strike"),
+            ("replicas 3", "replicas 3\nstrike after 1 ms, when in doubt", "unknown strike"),
             ("replicas 3", "", "write `replicas N` above"),
             ("protocol p", "", "it lacks the line `protocol`"),
         ] {

@@ -30,12 +30,12 @@ const UNLIMITED_MINUTES: f64 = 10_080.0;
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Policy {
-    /// What is built of a commit.
+    /// The program to build from each commit.
     pub build: BuildPolicy,
-    /// Scenarios of one's own.
+    /// The project's own scenarios.
     #[serde(default)]
     pub(crate) scenarios: ScenariosPolicy,
-    /// How long it may take.
+    /// The time budget.
     pub(crate) budget: BudgetPolicy,
     /// Tier 0.
     pub safety: SafetyPolicy,
@@ -47,13 +47,13 @@ pub struct Policy {
     pub paired: PairedPolicy,
     /// Tier 3.
     pub targets: TargetsPolicy,
-    /// For single metrics; of several that fit, the last one says what it says.
+    /// The rules for single metrics. If several match, the last one that sets a key wins.
     #[serde(rename = "rule")]
     pub rules: Vec<Rule>,
-    /// Whether the rules are the file's own: those that ship may name what another workspace does not run.
+    /// Whether the rules are the file's own. Shipped rules may name scenarios that a workspace does not run.
     #[serde(skip)]
     own_rules: bool,
-    /// The part of the seeds that this run has, as the command line says.
+    /// The shard of the seeds that the command line selects.
     #[serde(skip)]
     pub(crate) shard: Option<Shard>,
 }
@@ -65,17 +65,17 @@ pub(crate) struct Shard {
     pub(crate) of: u64,
 }
 
-/// What is built of a commit.
+/// The program to build from each commit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct BuildPolicy {
     /// Further arguments of `cargo build --release --locked`.
     pub arguments: Vec<String>,
-    /// The program that it makes, with the command line of this harness.
+    /// The name of the program, which must have this harness's command line.
     pub program: String,
 }
 
-/// How long a gate may take.
+/// The time budget of a gate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct BudgetPolicy {
@@ -87,7 +87,7 @@ pub(crate) struct BudgetPolicy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SafetyPolicy {
-    /// What a broken promise does.
+    /// The effect of a violation.
     pub effect: Effect,
     /// Schedules of faults per protocol, and as many with a Byzantine replica.
     pub schedules: u64,
@@ -97,13 +97,13 @@ pub struct SafetyPolicy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExactPolicy {
-    /// What a change does.
+    /// The effect of a changed count.
     pub effect: Effect,
-    /// What is counted.
+    /// The scenarios to count.
     pub scenarios: Vec<String>,
     /// Seeds beside the scenarios' own.
     pub seeds: Vec<u64>,
-    /// What is counted under them too.
+    /// The scenarios that are also counted under `seeds`.
     pub seeded_scenarios: Vec<String>,
     /// Tolerated relative change.
     pub tolerance: f64,
@@ -113,7 +113,7 @@ pub struct ExactPolicy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InstructionsPolicy {
-    /// What a change does.
+    /// The effect of a changed count.
     pub effect: Effect,
     /// Tolerated relative change.
     pub tolerance: f64,
@@ -125,7 +125,7 @@ pub struct InstructionsPolicy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PairedPolicy {
-    /// What a regression does.
+    /// The effect of a regression.
     pub effect: Effect,
     /// Tolerated relative change.
     pub tolerance: f64,
@@ -137,7 +137,7 @@ pub struct PairedPolicy {
     pub confirm_pairs: usize,
     /// CPU time that a process measures, in milliseconds.
     pub block_ms: f64,
-    /// Share of the time that threads may have waited for a core where wall-clock metrics are judged.
+    /// The limit on the fraction of time that threads wait for a core. Above it, only CPU time is judged.
     pub run_delay: f64,
 }
 
@@ -145,43 +145,43 @@ pub struct PairedPolicy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TargetsPolicy {
-    /// What a missed target does.
+    /// The effect of a missed threshold.
     pub effect: Effect,
-    /// What runs.
+    /// The scenarios to run.
     pub scenarios: Vec<String>,
-    /// Which protocols.
+    /// The protocols to run.
     pub protocols: Vec<String>,
 }
 
-/// What holds for some metrics. Names may hold `*` for anything.
+/// A rule for some metrics. In its names, `*` matches anything.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Rule {
-    /// In which tier; all when it is left out.
+    /// The tier, or all tiers if omitted.
     #[serde(default)]
     pub tier: Option<Tier>,
-    /// Of which scenario.
+    /// The pattern for scenarios.
     #[serde(default = "anything")]
     pub scenario: String,
-    /// Of which protocol.
+    /// The pattern for protocols.
     #[serde(default = "anything")]
     pub protocol: String,
-    /// Which metric.
+    /// The pattern for metrics.
     #[serde(default = "anything")]
     pub metric: String,
-    /// What a change does.
+    /// The effect of a finding.
     #[serde(default)]
     pub effect: Option<Effect>,
     /// Tolerated relative change.
     #[serde(default)]
     pub tolerance: Option<f64>,
-    /// Who answers for it.
+    /// The person or team responsible for the metrics.
     #[serde(default)]
     pub owner: Option<String>,
-    /// The target: not above this. Tier `targets` only.
+    /// The upper threshold. Tier `targets` only.
     #[serde(default)]
     pub at_most: Option<f64>,
-    /// The target: not below this. Tier `targets` only.
+    /// The lower threshold. Tier `targets` only.
     #[serde(default)]
     pub at_least: Option<f64>,
 }

@@ -17,33 +17,33 @@ pub const GATE_SCHEMA_VERSION: u32 = 1;
 /// The marker in a finding's reason after which the steps that led to the finding are listed.
 pub(crate) const STORY: &str = "\n\nWhat happened:\n";
 
-/// A judged change.
+/// The gate's report on a change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateReport {
     /// [`GATE_SCHEMA_VERSION`] of the writer.
     pub schema_version: u32,
-    /// What follows from all tiers.
+    /// The overall verdict.
     pub verdict: GateVerdict,
-    /// What the change is compared with; none when that is the committed baselines alone.
+    /// The side that the change is compared with, or none if only committed baselines are used.
     pub base: Option<Side>,
     /// The change.
     pub head: Side,
-    /// Where it was judged.
+    /// The machine that ran the gate.
     pub machine: Machine,
     /// The tiers that were asked for, in their order.
     pub tiers: Vec<TierReport>,
-    /// What else a reader should know, a sentence each.
+    /// Additional notes, one sentence each.
     pub notes: Vec<String>,
-    /// The command that judges the same again.
+    /// The command that reproduces the report.
     pub reproduce: String,
 }
 
-/// One of the two things that are compared.
+/// One side of a comparison.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Side {
-    /// As it was asked for: `origin/main`, a path.
+    /// The name as it was given, such as `origin/main` or a path.
     pub name: String,
-    /// Its commit, with `+` when the tree was changed; none outside git.
+    /// The commit, with `+` if the working tree had changes, or none outside git.
     pub commit: Option<String>,
 }
 
@@ -53,7 +53,7 @@ pub struct Side {
 )]
 #[serde(rename_all = "snake_case")]
 pub enum Tier {
-    /// Tier 0: no promise is broken.
+    /// Tier 0: safety under fault schedules.
     Safety,
     /// Tier 1: counts of virtual time.
     Exact,
@@ -97,23 +97,23 @@ impl fmt::Display for Tier {
     }
 }
 
-/// What one tier found.
+/// The results of one tier.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct TierReport {
-    /// Which.
+    /// The tier.
     pub tier: Tier,
     /// Whether it ran.
     pub status: TierStatus,
-    /// How long it took, in seconds.
+    /// The duration, in seconds.
     pub seconds: f64,
     /// Metrics that were judged, including those that are not listed.
     pub judged: usize,
-    /// What is worth telling: exact metrics that are the same are not.
+    /// The findings. Unchanged exact metrics are omitted.
     pub findings: Vec<Finding>,
     /// The base against a copy of itself; paired tier only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub control: Option<Control>,
-    /// What else a reader should know, a sentence each.
+    /// Additional notes, one sentence each.
     pub notes: Vec<String>,
 }
 
@@ -145,25 +145,25 @@ impl GateReport {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "status", rename_all = "snake_case")]
 pub enum TierStatus {
-    /// To its end.
+    /// The tier finished.
     Ran,
-    /// Something that it needs is not on this machine.
+    /// The tier was skipped.
     NotRun {
-        /// What is missing, and how to get it.
+        /// The reason for skipping it.
         reason: String,
         /// Whether the policy forbids that.
         forbidden: bool,
     },
     /// It did not finish.
     Failed {
-        /// Why.
+        /// The reason for the failure.
         reason: String,
-        /// Whether what is to be compared with is missing or unusable.
+        /// Whether the cause is a missing or unusable baseline.
         of_baseline: bool,
     },
 }
 
-/// What was found about one metric of one row, or about a row as a whole.
+/// The result for one metric of a row, or for a whole row.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Finding {
     /// Scenario and protocol, as `scenario/protocol`.
@@ -172,9 +172,9 @@ pub struct Finding {
     pub metric: String,
     /// Unit; empty when it has none.
     pub unit: String,
-    /// Which way the metric is better.
+    /// The direction in which the metric is better.
     pub better: Better,
-    /// What follows from it.
+    /// The verdict.
     pub verdict: FindingVerdict,
     /// Whether it may block.
     pub effect: Effect,
@@ -186,10 +186,10 @@ pub struct Finding {
     pub shift: Option<Shift>,
     /// Tolerated relative change.
     pub tolerance: f64,
-    /// Who answers for the metric.
+    /// The person or team responsible for the metric.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// What else is to be said about it, on one line.
+    /// Further details.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
@@ -214,17 +214,17 @@ impl Finding {
     }
 }
 
-/// What follows from a finding.
+/// The verdict of a finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingVerdict {
-    /// A promise is broken.
+    /// A guarantee is violated.
     Unsafe,
     /// Worse than is tolerated.
     Regressed,
     /// Better than before by more than the tolerance.
     Improved,
-    /// Other than what is committed, and not worse: the committed value is out of date.
+    /// Different from the committed value and not worse, so the committed value is out of date.
     Changed,
     /// The change updates the committed counts too: the reviewer decides.
     Declared,
@@ -255,16 +255,16 @@ impl FindingVerdict {
     }
 }
 
-/// What a finding may do to the verdict.
+/// The effect of a finding on the overall verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Effect {
-    /// It keeps the change out.
+    /// The finding blocks the change.
     #[default]
     Block,
-    /// It is reported.
+    /// The finding is only reported.
     Warn,
-    /// It is not even looked at.
+    /// The metric is not judged.
     Ignore,
 }
 
@@ -281,36 +281,36 @@ pub struct Shift {
     pub p: f64,
     /// Pairs of blocks.
     pub pairs: usize,
-    /// Relative change that this many pairs of this spread show in 80 of 100 cases.
+    /// The relative change that this many pairs with this spread detect in 80 of 100 cases.
     pub detectable: f64,
 }
 
 /// The base against a byte copy of itself, in the same run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Control {
-    /// Metrics that were looked at.
+    /// The number of metrics compared.
     pub judged: usize,
-    /// Those that differ between identical programs: then no paired verdict is valid.
+    /// The metrics that differ between identical programs. If there are any, no paired verdict is valid.
     pub alarms: Vec<Finding>,
     /// The largest shift among them all, as a share.
     pub largest_shift: f64,
 }
 
-/// What follows from a report.
+/// The overall verdict of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum GateVerdict {
-    /// Nothing speaks against the change.
+    /// The gate has no objection.
     Pass,
     /// Something is inconclusive.
     Inconclusive,
     /// A tier could not run or did not finish.
     ToolFailure,
-    /// Something to compare with is missing, out of date or unusable.
+    /// A baseline is missing, out of date or unusable.
     BaselineMissing,
     /// Something is worse.
     Regression,
-    /// A promise is broken.
+    /// A guarantee is violated.
     Unsafe,
 }
 

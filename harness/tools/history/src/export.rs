@@ -8,7 +8,7 @@ use consensus_bench_data::results::Metric;
 
 use super::{Entry, Filter, History, HistoryError, Summary, metrics_of};
 
-/// How entries are exported.
+/// The file format of an export.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ExportFormat {
     /// An array of entries with their complete results

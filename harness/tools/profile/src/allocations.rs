@@ -51,24 +51,24 @@ pub enum HeapProfileError {
     },
 }
 
-/// Where memory was taken: `allocations.json`.
+/// The allocations of a profiled load, by function: `allocations.json`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AllocationSites {
     /// Version of the writer's schema.
     pub schema_version: u32,
-    /// What ran while the heap was watched.
+    /// The workload that ran during the profile.
     pub profiled: Profiled,
     /// Commands committed meanwhile.
     pub commits: u64,
     /// Allocations per commit, of the whole process.
     pub allocations_per_commit: f64,
-    /// Bytes of those.
+    /// Allocated bytes per commit, of the whole process.
     pub bytes_per_commit: f64,
-    /// Functions that took memory, the most frequent first; the rest is left out.
+    /// The functions that allocated most often, the most frequent first.
     pub sites: Vec<AllocationSite>,
 }
 
-/// A function that took memory, or had the standard library take it.
+/// A function that allocated, directly or through the standard library.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct AllocationSite {
     /// Crate.
@@ -79,7 +79,7 @@ pub struct AllocationSite {
     pub share: f64,
     /// Allocations per commit.
     pub allocations_per_commit: f64,
-    /// Bytes of those.
+    /// Allocated bytes per commit.
     pub bytes_per_commit: f64,
 }
 

@@ -40,9 +40,9 @@ const DOCUMENT: Document = Document { what: "profile", version: PROFILE_SCHEMA_V
 pub struct Attribution {
     /// [`PROFILE_SCHEMA_VERSION`] of the writer.
     pub schema_version: u32,
-    /// What ran while it was sampled.
+    /// The workload that ran during the profile.
     pub profiled: Profiled,
-    /// How it was sampled.
+    /// The statistics of the sampling.
     pub sampling: SamplingFacts,
     /// CPU time of the whole process per commit; none where commits or CPU time are not known.
     pub cpu_ns_per_commit: Option<Bounded>,
@@ -50,19 +50,19 @@ pub struct Attribution {
     pub kinds: Vec<Share<Kind>>,
     /// Crates, the most expensive first; they add up to everything.
     pub crates: Vec<Share<String>>,
-    /// The functions in whose own code, or in what it asked of the standard library, most time was spent.
+    /// The functions with the most time in their own code and in their calls to the standard library.
     pub functions: Vec<Share<String>>,
     /// Threads by name, the most expensive first; they add up to everything.
     pub threads: Vec<Share<String>>,
-    /// Where requests spent their time, on a core or not; none if it was not recorded.
+    /// The breakdown of the requests' time, on and off the CPU, if it was recorded.
     pub waits: Option<Waits>,
     /// The runtime of the cluster's thread; none if it was not measured.
     pub runtime: Option<RuntimeUse>,
-    /// Why the numbers are not to be trusted; empty when nothing disturbed the run.
+    /// The reasons why the numbers are unreliable, if any.
     pub disturbed: Vec<String>,
 }
 
-/// What ran while it was sampled.
+/// The workload that ran during a profile.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Profiled {
     /// Scenario.
@@ -93,17 +93,17 @@ pub enum ProfiledLoad {
         /// Clients.
         clients: usize,
     },
-    /// Requests at a rate, whatever becomes of them.
+    /// Requests at a fixed rate, regardless of the responses.
     Open {
         /// Requests per second.
         rate_per_s: f64,
     },
-    /// Something else, as Criterion runs it.
+    /// Another load, such as one that Criterion runs.
     #[default]
     Other,
 }
 
-/// How often was looked.
+/// The statistics of a sampling.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SamplingFacts {
     /// Samples.
@@ -112,11 +112,11 @@ pub struct SamplingFacts {
     pub cpu_s: Option<f64>,
     /// Time that passed, in seconds.
     pub wall_s: f64,
-    /// Samples per CPU second that were asked for.
+    /// The requested samples per CPU second.
     pub asked_per_s: f64,
-    /// Samples per CPU second that came.
+    /// The actual samples per CPU second.
     pub per_cpu_s: Option<f64>,
-    /// Whether the system gave clearly fewer than were asked for: its clock tick caps them.
+    /// Whether the actual rate is clearly below the requested one, because the kernel's clock tick caps it.
     pub capped: bool,
 }
 
@@ -134,13 +134,13 @@ pub struct Bounded {
 /// A part of the CPU time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Share<N> {
-    /// What took it.
+    /// The kind of work, crate, function or thread.
     pub of: N,
     /// Samples.
     pub samples: u64,
     /// Share of all samples, 0 to 1.
     pub share: f64,
-    /// Lower end of the share's interval, by Wilson: what this many samples leave open.
+    /// The lower end of the share's Wilson interval, which covers the sampling error.
     pub lower: f64,
     /// Upper end.
     pub upper: f64,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Bounded, CodePlace, Places};
 
-/// What a second profile had more of.
+/// The dimension in which a second profile is larger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Size {

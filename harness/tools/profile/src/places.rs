@@ -32,18 +32,17 @@ const HARNESS: [&str; 3] = ["consensus-bench", "consensus-bench-load", "consensu
 
 const DOCUMENT: Document = Document { what: "profile of functions", version: 1 };
 
-/// What the author's functions cost: `places.json`. Functions call each other, so that their costs overlap.
+/// The costs of the author's functions: `places.json`. The costs overlap, because functions call each other.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Places {
-    /// Everything in the author's functions and what they call; none without samples.
+    /// The total cost of the author's functions and their callees, if there are samples.
     pub all: Option<Cost>,
-    /// The functions, the most expensive with all that it calls first.
+    /// The functions, by descending cost including callees.
     pub functions: Vec<CodePlace>,
-    /// Messages and flushes per proposal, as multiples of the least that such a protocol needs; empty where that is not
-    /// known.
+    /// Messages and flushes per proposal, as multiples of their theoretical minimum, if that is known.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub over_floor: BTreeMap<Counted, f64>,
-    /// What a saving is worth to the whole; none in an open loop, and where it was not measured.
+    /// The effect of CPU savings on throughput and latency. It is missing for an open loop, or if it was not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sensitivity: Option<Sensitivity>,
 }
@@ -55,41 +54,41 @@ pub struct CodePlace {
     pub name: String,
     /// Its package.
     pub krate: String,
-    /// Its file, as the compiler wrote it down; empty in packages that were built without lines.
+    /// The source file as the compiler recorded it; empty for packages built without line tables.
     pub file: String,
-    /// The line where it begins, or where the source is missing one that ran; none without lines.
+    /// The line of the declaration, or a sampled line if the source is missing. It is unknown without line tables.
     pub line: Option<u32>,
-    /// With all that it calls. A stack counts once, however often the function is on it.
+    /// The cost including all callees. A stack counts once, even if the function is on it several times.
     pub inclusive: Cost,
-    /// Without other functions of the author: its own code, and that of others that it calls.
+    /// The cost of the function's own code and of its calls to code that is not the author's.
     pub alone: Cost,
-    /// Its own code, with what it asks of the standard library and the allocator.
+    /// The cost of the function's own code and of its calls to the standard library and the allocator.
     pub own: Cost,
-    /// The author's functions through which it is mostly called, the outermost first.
+    /// The most frequent call path through the author's functions, outermost first.
     pub path: Vec<String>,
-    /// The function in which nearly all of its time is spent; none where it does something itself or calls several.
+    /// The callee in which nearly all of this function's time is spent, if there is one.
     pub passes_on_to: Option<String>,
-    /// Where in this list the function is that has several others call this one, and does nearly nothing else: a change there
-    /// saves as much, and once for all of them.
+    /// The index of the function that calls this one through several others and does almost nothing else. One change
+    /// there saves as much, for all of those calls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serves: Option<usize>,
-    /// What the time in `alone` is spent on, as shares of it.
+    /// The kinds of work in `alone`, as shares of it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub work: BTreeMap<Work, f64>,
-    /// What it causes per commit without the author's other functions.
+    /// The events that the function causes per commit, excluding the author's other functions.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub causes: BTreeMap<Counted, Bounded>,
-    /// Its cost per commit in the second half of the profile over that in the first; none where commits or samples are
-    /// too few.
+    /// The ratio of the cost per commit in the profile's second half to that in the first, if there are enough commits
+    /// and samples.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub growth: Option<Bounded>,
-    /// The same with four times the clients, and with more replicas than their number explains; empty where such clusters
-    /// were not profiled.
+    /// The ratio of the cost per commit with four times the clients, and with more replicas beyond the expected growth.
+    /// It is empty if such clusters were not profiled.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub growth_with: BTreeMap<Size, Bounded>,
 }
 
-/// What something costs, with 95 % intervals.
+/// A CPU cost, with 95 % confidence intervals.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Cost {
     /// Samples.

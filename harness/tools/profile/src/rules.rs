@@ -14,11 +14,11 @@ use super::{Frame, Origin};
 pub enum Kind {
     /// The protocol itself: the library under test and its adapter.
     ProtocolLogic,
-    /// Messages and records to bytes and back.
+    /// Serializing and parsing messages and records.
     Encoding,
     /// Hashes, checksums, authentication codes, signatures.
     HashingAndCrypto,
-    /// Taking memory from the heap and giving it back.
+    /// Allocating and freeing heap memory.
     Allocation,
     /// Links between replicas.
     Network,
@@ -28,7 +28,7 @@ pub enum Kind {
     Runtime,
     /// The benchmark: load, clients, the application that is replicated, recording.
     Harness,
-    /// What no rule knows.
+    /// Work that no rule matches.
     Unknown,
 }
 

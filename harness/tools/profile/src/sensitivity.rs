@@ -24,13 +24,13 @@ const ROUND: Duration = Duration::from_millis(100);
 const ADDED: f64 = 0.3;
 const RESAMPLES: usize = 400;
 
-/// How throughput and response follow the CPU time of a commit. 1: a commit that takes 1 % less makes the throughput 1 %
-/// higher; 0: something else is the limit.
+/// The elasticity of throughput and response time with respect to the CPU time per commit. At 1, saving 1 % of the CPU
+/// time raises the throughput by 1 %. At 0, something else is the bottleneck.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Sensitivity {
-    /// Of the throughput.
+    /// The elasticity of the throughput.
     pub throughput: Bounded,
-    /// Of the 99th percentile of the response.
+    /// The elasticity of the p99 response time.
     pub p99: Bounded,
 }
 

@@ -95,7 +95,7 @@ fn places_text(places: &Places) -> String {
         .collect();
     lines.push(format!(" most is spent in these and the libraries that they use: {}", spent.join(", ")));
     if shown.len() > ROWS {
-        lines.push(format!(" {} more with less", shown.len() - ROWS));
+        lines.push(format!(" {} more functions cost less", shown.len() - ROWS));
     }
     if !passing.is_empty() {
         lines.push(format!(" left out because they only call another one: {}", passing.len()));

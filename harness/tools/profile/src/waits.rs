@@ -9,15 +9,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle;
 
-/// Where the time of requests went, as means over those that were acknowledged.
+/// The breakdown of the requests' time, as means over the acknowledged requests.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Waits {
     /// Requests acknowledged.
     pub requests: u64,
-    /// From sent to answered, in nanoseconds.
+    /// The time from sending to the response, in nanoseconds.
     pub service_ns: f64,
-    /// How much of it passed without a core that worked for the request, in nanoseconds: at least the service
-    /// time less all CPU time per commit. None where the CPU time is not known.
+    /// A lower bound on the off-CPU time in nanoseconds: the service time minus the CPU time per commit, if that is
+    /// known.
     pub off_cpu_ns_at_least: Option<f64>,
     /// The parts of the service time, in the order of time; they add up to it.
     pub phases: Vec<PhaseWait>,
@@ -28,7 +28,7 @@ pub struct Waits {
 pub struct PhaseWait {
     /// Name.
     pub phase: String,
-    /// What the request waits for.
+    /// The event that the request waits for.
     pub waits_for: String,
     /// Mean, in nanoseconds.
     pub mean_ns: f64,
@@ -78,14 +78,15 @@ impl Waits {
     }
 }
 
-/// What the runtime of the cluster's thread did. Polls are not among the runtime's stable metrics.
+/// The activity of the runtime on the cluster's thread. Polls are missing, because the runtime has no stable metric for
+/// them.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RuntimeUse {
     /// Share of the time in which the runtime had tasks to run, 0 to 1.
     pub busy: f64,
-    /// How often per second it had nothing to do and slept.
+    /// The number of times per second that the runtime was idle and slept.
     pub parks_per_s: f64,
-    /// The same per commit; none where commits were not counted.
+    /// The number of sleeps per commit, if commits were counted.
     pub parks_per_commit: Option<f64>,
     /// Tasks alive at the end.
     pub tasks: usize,

@@ -10,7 +10,7 @@ use super::names::short_name;
 use super::rules::kind_of;
 use super::{Frame, Kind, Origin};
 
-/// What CPU time in a function is spent on.
+/// A kind of work on which a function spends CPU time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Work {
@@ -20,7 +20,7 @@ pub enum Work {
     Copies,
     /// Other memory from the heap.
     Allocation,
-    /// Messages and records to bytes and back.
+    /// Serializing and parsing messages and records.
     Encoding,
     /// Hashes, checksums and signatures.
     Hashing,

@@ -54,7 +54,7 @@ async fn run(
         ));
     }
     let coordinator = tokio::time::timeout(patient(COORDINATOR), next_client(&control, password));
-    let coordinator = coordinator.await.map_err(|_| io::Error::other("no coordinator came"))??;
+    let coordinator = coordinator.await.map_err(|_| io::Error::other("no coordinator connected"))??;
     let others = async {
         while let Ok(generator) = next_client(&control, password).await {
             let cluster = cluster.clone();

@@ -232,7 +232,9 @@ impl Host for OtherHost {
         match serde_json::from_str(&answer) {
             Ok(Answer::Failed(why)) => Err(io::Error::other(format!("{}: {why}", talk.name()))),
             Ok(answer) => Ok(answer),
-            Err(_) => Err(io::Error::other(format!("{}: another program answers: {answer}", talk.name()))),
+            Err(_) => {
+                Err(io::Error::other(format!("{}: unexpected output from the agent: {answer}", talk.name())))
+            }
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::scenario::PhaseKind;
 
 /// The generator kept up when it sent this share of an interval's load.
 const KEPT_UP: f64 = 0.97;
-const RAMP_ENDED: &str = "the ramp ended there";
+const RAMP_ENDED: &str = "the ramp ended at this rate";
 const BACKLOG_CUT: &str = "requests of the overload failed, which shortened its backlog";
 const GENERATOR: &str = "the generator could not send faster";
 

@@ -32,9 +32,9 @@ pub enum CardRate {
     Both(f64),
     /// With a difference between the directions.
     Each {
-        /// Of what the replica receives.
+        /// The rate at which the replica receives.
         r#in: f64,
-        /// Of what the replica sends.
+        /// The rate at which the replica sends.
         out: f64,
     },
 }

@@ -56,7 +56,7 @@ fn why_not(tolerance: &Tolerance, event: &Event, so_far: &[&Event]) -> Option<St
     };
     let why = if seizes == Seizure::Behaviour && hit > tolerates {
         format!(
-            "{hit} of {members} replicas would {what} at once, but it promises nothing with more than {tolerates}"
+            "{hit} of {members} replicas would {what} at once, but the protocol tolerates only {tolerates}"
         )
     } else if hit > running {
         format!("{hit} replicas would {what} at once, but only {running} members run")

@@ -44,20 +44,20 @@ impl Plan {
     }
 }
 
-/// What became of a change.
+/// The verdict on a change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "verdict", rename_all = "snake_case")]
 pub enum Verdict {
-    /// The interval of the goal's metric lies on the better side; or the target is missed without the change, and
-    /// held with it by a 99th percentile whose interval lies below no change.
+    /// The interval of the goal's metric shows an improvement. Or the latency target is met only with the change, and
+    /// the p99 improved significantly.
     Better,
-    /// It lies on the worse side.
+    /// The interval of the goal's metric shows a regression.
     Worse,
-    /// It includes no change, or fewer than six rounds were undisturbed.
+    /// The interval includes no change, or fewer than six rounds were undisturbed.
     Undecided,
-    /// Whatever the numbers say: it violated safety, does not run, or misses the target.
+    /// The change violated safety, does not run, or misses the latency target.
     Refused {
-        /// Why.
+        /// The reason for the refusal.
         reason: String,
     },
 }
@@ -65,12 +65,12 @@ pub enum Verdict {
 /// Two settings side by side.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SideBySide {
-    /// What became of the change.
+    /// The verdict on the change.
     #[serde(flatten)]
     pub verdict: Verdict,
-    /// What it does to the goal's metric; none with fewer than six rounds in which both settings served.
+    /// The effect on the goal's metric, if both settings committed in at least six rounds.
     pub effect: Option<Effect>,
-    /// The same of every metric that both have, the goal's included.
+    /// The effects on all metrics that both sides have, including the goal's.
     pub effects: Vec<Effect>,
     /// Two-sided p of the signed-rank test of the goal's metric; 1 without pairs.
     pub p: f64,
@@ -78,11 +78,11 @@ pub struct SideBySide {
     pub rounds: usize,
     /// Blocks in which the cluster did not serve, without the change and with it.
     pub failed: [usize; 2],
-    /// What disturbed blocks, and how many. Their rounds are left out of all numbers if six others remain.
+    /// The number of disturbed blocks by cause. Their rounds are left out of all numbers if six others remain.
     pub disturbed: BTreeMap<String, usize>,
     /// The blocks without the change, a failed one left out.
     pub base: Vec<Sample>,
-    /// The blocks with it.
+    /// The blocks with the change.
     pub changed: Vec<Sample>,
 }
 

@@ -37,16 +37,16 @@ pub struct LiveRun {
     pub protocol: String,
     /// Scenario.
     pub scenario: String,
-    /// Where the cluster ran and how large it was: `wan5, 5 replicas`.
+    /// The cluster's network and size, as in `wan5, 5 replicas`.
     pub place: String,
     /// The tunable that was adapted.
     pub tunable: String,
-    /// What had to hold.
+    /// The latency target.
     pub target: String,
     /// The intervals, in order.
     pub intervals: Vec<LiveInterval>,
-    /// Whether the values of the last third of the intervals lie within what a cut and the increases after it
-    /// explain, a factor of 1.8.
+    /// Whether the values of the last third of the intervals lie within a factor of 1.8, which one decrease and the
+    /// following increases explain.
     pub settled: bool,
     /// Share of the last third's intervals in which the target held.
     pub held: f64,

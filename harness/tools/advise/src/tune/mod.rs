@@ -43,7 +43,7 @@ const SEARCH_SHARE: f64 = 0.4;
 /// The number of blocks per trial in real time. The median is used, and a poor first block ends the trial.
 const REAL_BLOCKS: usize = 3;
 
-/// Which clock the search runs by.
+/// The clock of the search.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub enum SearchClock {
@@ -87,15 +87,15 @@ impl Default for TuneOptions {
 /// One trial of the search.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Tried {
-    /// What was set, besides what was set before.
+    /// The settings that were tried, on top of the earlier ones.
     pub settings: SettingValues,
     /// Whether its clock was virtual.
     pub is_virtual: bool,
     /// Blocks that were run for it.
     pub blocks: usize,
-    /// The block whose goal's metric is the median; none when none served.
+    /// The block with the median value of the goal's metric, if the cluster committed.
     pub sample: Option<Sample>,
-    /// Why there is none.
+    /// The reason why there is no sample.
     pub failure: Option<String>,
     /// Whether it was given up after a block that was worse than most.
     pub pruned: bool,
@@ -112,23 +112,23 @@ pub struct Changed {
     pub to: f64,
 }
 
-/// Settings that the search found, and what became of them side by side with those that are set.
+/// Settings that the search found, and the result of running them side by side with the current ones.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Finalist {
-    /// What it changes.
+    /// The changed settings.
     pub changes: Vec<Changed>,
-    /// What the search expected of the goal's metric, as a multiple of what it is now; none where it could not
-    /// say, or tried other settings.
+    /// The search's prediction of the goal's metric, as a multiple of its current value. It is missing if the search
+    /// could not predict it or tried other settings.
     #[serde(default)]
     pub expected: Option<f64>,
-    /// What became of it.
+    /// The verdict of the comparison.
     #[serde(flatten)]
     pub verdict: Verdict,
-    /// What it does to the goal's metric; none when too few blocks served.
+    /// The effect on the goal's metric, if enough blocks committed.
     pub effect: Option<Effect>,
 }
 
-/// What tuning found.
+/// The results of a tuning.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Tuning {
     /// Protocol.
@@ -137,15 +137,15 @@ pub struct Tuning {
     pub scenario: String,
     /// Goal.
     pub goal: Goal,
-    /// What had to hold besides; none when nothing.
+    /// The latency target that also had to be met, if any.
     pub target: Option<String>,
-    /// How it was loaded: `64 clients`, `5000 requests/s`.
+    /// The load, as in `64 clients` or `5000 requests/s`.
     pub load: String,
-    /// Where the cluster ran and how large it was: `wan5, 5 replicas`.
+    /// The cluster's network and size, as in `wan5, 5 replicas`.
     pub place: String,
-    /// What was set before, and stayed as it was in every trial that does not say otherwise.
+    /// The earlier settings, which every trial kept unless it changed them.
     pub settings: SettingValues,
-    /// What the search took its costs from, in words.
+    /// A description of the search's clock and costs.
     pub searched_in: String,
     /// The tunables that were searched.
     pub tunables: Vec<String>,
@@ -155,22 +155,22 @@ pub struct Tuning {
     pub trials: usize,
     /// Blocks that they took.
     pub blocks: usize,
-    /// Of the trials, those given up early.
+    /// The number of trials that were pruned early.
     pub pruned: usize,
-    /// Of the trials, those that did not serve or broke a promise.
+    /// The number of trials that did not commit or violated a guarantee.
     pub failed: usize,
     /// Settings that the search changed and that made no difference.
     pub dropped: Vec<String>,
     /// The best few, as they did in their first blocks, the best first.
     pub finalists: Vec<Finalist>,
-    /// The best one on fresh blocks, when it is to be kept; none when the current settings are kept.
+    /// The best finalist as measured on fresh blocks, unless the current settings are kept.
     pub best: Option<Finalist>,
-    /// Why the current settings are kept; none when it does not.
+    /// The reason why the current settings are kept, if they are.
     pub stands: Option<String>,
     /// 99th percentile of the response time with the current settings, in nanoseconds, where it misses the
     /// target; of the last blocks that it was measured in.
     pub now_p99_ns: Option<f64>,
-    /// What disturbed the blocks side by side.
+    /// The disturbances of the side-by-side blocks.
     pub disturbed: Vec<String>,
 }
 

@@ -34,7 +34,7 @@ pub struct Export {
     memory: Memory,
 }
 
-/// How that memory is spoken to.
+/// The options for an assistant's memory server.
 #[derive(Args)]
 struct Memory {
     /// MCP tool that stores the entries

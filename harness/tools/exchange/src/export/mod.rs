@@ -18,7 +18,7 @@ use consensus_bench_data::results::{self, Metric, NumberKind, ScenarioResult};
 use consensus_bench_data::store::{Recorded, reason_not_to_compare};
 use thiserror::Error;
 
-/// For which tool numbers are written.
+/// The tool to export for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ToolFormat {
     /// Bencher's metric format, for its adapter `json`

@@ -33,7 +33,7 @@ pub(crate) enum CoverageError {
     NoSchedules,
     #[error("no crate `{0}` is part of this workspace's build; name the library's crate with `--library`")]
     NoCrate(String),
-    #[error("the program has no code of `{0}`; name a crate that the adapter calls with `--library`")]
+    #[error("the program contains no code from `{0}`; name a crate that the adapter calls with `--library`")]
     NoCode(String),
     #[error("the counts are incomplete, because {0}")]
     Stopped(String),

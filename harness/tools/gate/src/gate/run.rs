@@ -88,9 +88,8 @@ pub(crate) fn report_of_hang(hang: &Hang, store: &Store, options: &GateOptions) 
     let findings = Vec::from_iter(finding_of_hang(hang, &store.home.join(FINDINGS), Effect::Block));
     let base = options.base.clone().map(|name| Side { name, commit: None });
     let head = Side { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() };
-    let notes = vec![
-        "a step that does not end cannot be stopped, so the gate ended there and reports nothing else".into(),
-    ];
+    let notes =
+        vec!["a hanging replica cannot be stopped, so the gate exited and has no other results".into()];
     report_of(options, vec![TierReport { judged: 1, findings, ..ran(Tier::Safety) }], base, head, notes)
 }
 

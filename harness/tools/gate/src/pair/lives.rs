@@ -52,7 +52,7 @@ fn round(of: &Match, span: Lifespan, core: Option<usize>) -> Result<[Life; 2], (
         match life.safety.violations.first() {
             Some(reason) => Err((side, PartError::Unsafe { reason: reason.clone() })),
             None if life.was_overloaded => {
-                let reason = "it does not commit the load of a simulated long life".into();
+                let reason = "it cannot keep up with the load of a simulated long life".into();
                 Err((side, PartError::Failed { program: player.program.clone(), reason }))
             }
             None => Ok(life),

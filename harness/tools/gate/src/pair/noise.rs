@@ -26,19 +26,19 @@ const FEWEST_ROUNDS: usize = 200;
 pub struct Noise {
     /// [`NOISE_SCHEMA_VERSION`] of the writer.
     pub schema_version: u32,
-    /// Of which machine.
+    /// The fingerprint of the machine.
     pub fingerprint: String,
-    /// When, in seconds since 1970.
+    /// The time of the measurement, in seconds since 1970.
     pub measured_unix_s: u64,
     /// CPU time of a block, in milliseconds.
     pub block_ms: f64,
-    /// Pairs of a window's first stage.
+    /// The number of pairs in a window's screening stage.
     pub screen_pairs: usize,
-    /// Pairs of its second.
+    /// The number of pairs in a window's confirmation stage.
     pub confirm_pairs: usize,
-    /// The chance that was allowed to a false alarm of one window.
+    /// The significance level of one window.
     pub significance: f64,
-    /// By row (`commit/raft-rs`) and metric.
+    /// The noise by row (`commit/raft-rs`) and metric.
     pub benches: BTreeMap<String, BTreeMap<String, BenchNoise>>,
 }
 
@@ -51,22 +51,22 @@ pub struct BenchNoise {
     pub rounds: usize,
     /// Windows that were drawn from them.
     pub windows: usize,
-    /// Windows in which a program came out worse or better than its own copy.
+    /// The number of windows in which a program was judged worse or better than its own copy.
     pub false_alarms: usize,
-    /// Relative change that a window shows in 80 of 100 cases, by its spread: the median over windows.
+    /// The relative change that a window detects in 80 of 100 cases, as the median over all windows.
     pub detectable: f64,
-    /// Slow-downs on purpose.
+    /// The injected slow-downs.
     pub effects: Vec<DetectedEffect>,
 }
 
-/// A slow-down on purpose.
+/// An injected slow-down.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct DetectedEffect {
     /// Relative slow-down of CPU time per commit that was asked for.
     pub asked: f64,
-    /// What it came to over all rounds, for this metric.
+    /// The measured change of this metric over all rounds.
     pub measured: f64,
-    /// Share of windows in which it was called a regression.
+    /// The fraction of windows that reported a regression.
     pub detected: f64,
 }
 

@@ -9,13 +9,13 @@ use serde::{Deserialize, Serialize};
 
 use super::Policy;
 
-/// Scenarios of one's own.
+/// The project's own scenarios.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct ScenariosPolicy {
     /// Files of scenarios, as paths from the folder of the policy.
     files: Vec<PathBuf>,
-    /// That folder; empty where no file is named.
+    /// The folder of the policy, or an empty path if no file is named.
     #[serde(skip)]
     folder: PathBuf,
 }

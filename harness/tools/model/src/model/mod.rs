@@ -133,7 +133,7 @@ pub enum FitError {
 #[allow(missing_docs)]
 pub enum PredictError {
     /// No law was fitted for this kind of load.
-    #[error("{place}: no law of {loads}: {missing}")]
+    #[error("{place}: no model was fitted for {loads}: {missing}")]
     NoLaw {
         place: String,
         /// Closed or open loops.

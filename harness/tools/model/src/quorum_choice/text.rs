@@ -109,7 +109,7 @@ fn price(ranked: &Ranked) -> Vec<String> {
             )
         }
     };
-    lines.push(format!("Price, in replicas: {}.", survives(best)));
+    lines.push(format!("Fault tolerance, in replicas: {}.", survives(best)));
     match ranked.default_choice() {
         Some(usual) if !best.is_default => {
             let change = quantity::change(best.mean_ns / usual.mean_ns - 1.0);

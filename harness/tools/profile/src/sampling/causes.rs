@@ -12,13 +12,13 @@ use serde::{Deserialize, Serialize};
 use super::ticks::Tick;
 use super::{Lines, Named, Stack};
 
-/// What is counted beside CPU time.
+/// A kind of event that is counted in addition to CPU time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Counted {
     /// Allocations on the heap.
     Allocations,
-    /// Bytes of those.
+    /// Allocated bytes.
     AllocatedBytes,
     /// Messages to peers, one for each receiver.
     Messages,

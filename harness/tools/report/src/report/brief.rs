@@ -84,7 +84,9 @@ fn table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
         parts.push(format!("Available: the share of the fault's time with commits. {lengths}"));
         let mut faults = rows.shown().flat_map(|row| &row.faults);
         if faults.any(|fault| episodes.contains(&fault.fault) && has_uncounted_outage(fault)) {
-            parts.push("An outage beside 100 % came after its fault, or was too short to count.".into());
+            parts.push(
+                "At 100 % availability, an outage came after its fault, or was too short to count.".into(),
+            );
         }
     }
     parts.extend(of_columns);
