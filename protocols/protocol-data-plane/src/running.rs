@@ -139,8 +139,10 @@ impl Limit {
 
     fn admits_at(&self, now: Instant) -> bool {
         let mut spent = locked(&self.spent);
-        let since = now.checked_sub(BURST).unwrap_or(now);
-        let next = (*spent).max(since) + Duration::from_secs_f64(1.0 / self.per_s);
+        let interval = Duration::from_secs_f64(1.0 / self.per_s);
+        // The credit must be able to grow to one request.
+        let since = now.checked_sub(BURST.max(interval)).unwrap_or(now);
+        let next = (*spent).max(since) + interval;
         if next > now {
             self.refused.fetch_add(1, Relaxed);
             return false;
@@ -162,6 +164,13 @@ impl Limit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_limit_of_two_per_second_admits_two_per_second() {
+        let (limit, start) = (Limit::new(2.0), Instant::now());
+        let admitted = (1..=100).filter(|&step| limit.admits_at(start + step * Duration::from_millis(100)));
+        assert_eq!(admitted.count(), 20);
+    }
 
     #[test]
     fn endpoints_are_parsed_and_validated() {

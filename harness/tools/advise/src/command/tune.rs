@@ -121,7 +121,8 @@ impl Tune {
             // A pruned trial has fewer blocks than the others, so it is not stored.
             let (Some(history), false) = (&mut history, one.pruned) else { return };
             let found = one.sample.as_ref().ok_or_else(|| one.failure.as_deref().unwrap_or("no sample"));
-            unwritten = history.record_trial(&conditions, trial.goal, &one.settings, found).err();
+            let error = history.record_trial(&conditions, trial.goal, &one.settings, found).err();
+            unwritten = unwritten.take().or(error);
         });
         line.finish_and_clear();
         let tuning = tuning?;
