@@ -33,7 +33,7 @@ struct Backup { id: ReplicaId, replicas: usize, open: Vec<(Command, usize)>, del
 impl Replica for Backup {
     type Message = Packet;
     type Record = Command; // never persisted: this toy forgets everything in a crash
-    const FIFO: bool = true; // nor is it made for messages that overtake each other, come twice or get lost
+    const FIFO: bool = true; // this toy cannot handle reordered, duplicated or lost messages
 
     fn step(&mut self, _now: Time, input: Input<Packet>, effects: &mut Effects<Self>) {
         match input {

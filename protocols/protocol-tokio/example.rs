@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 const PRIMARY: ReplicaId = ReplicaId(0);
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Commands from a slot on. A backup answers with an empty batch.
+/// A batch of commands, starting at slot `first`. A backup answers with an empty batch.
 #[derive(Clone)]
 struct Entries { first: u64, commands: Vec<Command> }
 
@@ -35,7 +35,7 @@ impl Content for Entries {
     }
 }
 
-// These two tasks stand for your library. Its transport, storage and state machine use the port as they do.
+// These two tasks stand in for your library, whose transport, storage and state machine use the port in the same way.
 
 async fn primary(port: Port<Node>, replicas: usize, mut queue: mpsc::UnboundedReceiver<Command>) {
     let (mut first, mut commands) = (0, Vec::new());

@@ -1,4 +1,4 @@
-//! What a replica holds against others, as the drivers of both clocks keep it.
+//! A replica's reports about its peers, as stored by the drivers of real and virtual time.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use crate::replica::{Misbehaviour, ReplicaId};
 
 const KEPT_MISBEHAVIOUR: usize = 64;
 
-/// Who misbehaved, and who seems to have failed.
+/// The misbehaviour that a replica has reported, and the peers that it considers failed.
 #[derive(Default)]
 pub(crate) struct Accusations {
     misbehaviour: Vec<Misbehaviour>,
@@ -16,7 +16,7 @@ pub(crate) struct Accusations {
 }
 
 impl Accusations {
-    /// Takes over what a replica found in a round.
+    /// Moves the reports of one round out of the replica's effects.
     pub(crate) fn take(
         &mut self,
         misbehaviour: &mut Vec<Misbehaviour>,
@@ -33,12 +33,12 @@ impl Accusations {
         }
     }
 
-    /// Suspicions end with the life of who had them.
+    /// Clears the suspicions, which do not survive a crash of the replica that held them.
     pub(crate) fn forget_suspects(&mut self) {
         self.suspects.clear();
     }
 
-    /// The part of a status that these and the application decide.
+    /// Returns a status with the fields that come from these reports and from the application.
     pub(crate) fn status(&self, application: &Application) -> ReplicaStatus {
         let log = application.log();
         ReplicaStatus {

@@ -1,4 +1,4 @@
-//! What can be done to a running cluster, in either clock.
+//! Actions on a running cluster, in real or virtual time.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, Fault, FaultError};
 use crate::disk_fault::{DiskFault, DiskFaultError};
 use crate::replica::ReplicaId;
 
-/// One step of an event. Unlike [`Fault`], it may gain variants.
+/// One step of an event. Unlike [`Fault`], this enum may gain variants.
 #[derive(Clone, Copy, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum Action {
@@ -16,14 +16,14 @@ pub enum Action {
     Fault(Fault),
     /// A fault of a replica's disk begins or ends.
     Disk(ReplicaId, DiskFault),
-    /// A replica's clock jumps ahead, and its timers run out sooner by as much. In virtual time only.
+    /// A replica's clock jumps ahead, so its timers expire earlier by the same amount. Only virtual time supports this.
     JumpClock(ReplicaId, Duration),
-    /// All messages that are on their way to or from a replica are lost. In virtual time only. Connections lose nothing
-    /// while they last, so the replica has to crash or be cut off at the same moment.
+    /// All messages in flight to or from a replica are lost. Only virtual time supports this. An open connection never
+    /// loses messages, so the replica must crash or be cut off at the same moment.
     LoseMessages(ReplicaId),
 }
 
-/// Why an action was not taken.
+/// The reason why an action failed.
 #[derive(Clone, Debug, PartialEq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
@@ -32,14 +32,14 @@ pub enum ActionError {
     Fault(#[from] FaultError),
     #[error(transparent)]
     Disk(#[from] DiskFaultError),
-    /// This kind of cluster can't do it.
+    /// This kind of cluster does not support the action.
     #[error("its adapter does not support this event")]
     Unsupported,
 }
 
 impl Action {
-    /// Does it to a cluster in real time, and returns once it took hold. [`Simulation::act`](crate::Simulation::act) does
-    /// it in virtual time.
+    /// Performs the action on a cluster in real time, and returns once it has taken effect.
+    /// [`Simulation::act`](crate::Simulation::act) is the equivalent for virtual time.
     pub async fn on(self, cluster: &dyn Cluster) -> Result<(), ActionError> {
         match self {
             Action::Fault(fault) => Ok(cluster.inject(fault).await?),

@@ -1,5 +1,5 @@
-//! The application above every protocol: it applies commands, remembers which and in which order,
-//! and so proves agreement.
+//! The application that runs on top of every protocol. It applies commands and records their order, so that agreement
+//! can be checked.
 //!
 //! It ignores duplicate commands, as the Raft paper requires of state machines, because a client may resend a command after a
 //! change of leader. Command ids are dense, so the safety check costs one bit for each command and replica.
@@ -21,40 +21,40 @@ use crate::state_data::{self, StateData};
 use crate::tunable::Tunable;
 use crate::wire::WireError;
 
-/// What applying a command did.
+/// The result of applying a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Applied {
-    /// It took effect.
+    /// The command took effect.
     New,
-    /// The same id was applied in an earlier slot: a client had sent it again. No effect.
+    /// The command had no effect, because a client had resent it and its id was already applied in an earlier slot.
     Duplicate,
 }
 
-/// What replicas agree on.
+/// The kind of agreement that a protocol's replicas provide.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Order {
-    /// The same commands in the same slots.
+    /// All replicas apply the same commands in the same slots.
     #[default]
     Total,
-    /// The same commands, each replica in its own order; slots mean nothing. Gossip.
+    /// All replicas apply the same commands in any order, as in gossip. Slots have no meaning.
     Set,
-    /// Nothing that their logs could show: a replica applies what reached it, and reads decide. They are
-    /// linearizable. Quorum registers.
+    /// Reads are linearizable, as in quorum registers. The logs need not agree, because each replica applies only the
+    /// commands that reach it.
     Reads,
-    /// As [`Reads`](Order::Reads), but a read may miss what was written before it. Eventually consistent
-    /// stores.
+    /// A read may miss earlier writes, as in eventually consistent stores. As with [`Reads`](Order::Reads), the logs
+    /// need not agree.
     Eventual,
 }
 
 impl Order {
-    /// Whether each replica's log shows what it agreed to: then all logs come to hold what was
-    /// acknowledged. Otherwise a replica may go without a write for ever, and only reads can be judged.
+    /// Returns whether agreement can be checked from the replicas' logs, which then all eventually contain every
+    /// acknowledged command. Otherwise a replica may miss a write forever, and only reads can be checked.
     pub fn shows_in_logs(self) -> bool {
         matches!(self, Order::Total | Order::Set)
     }
 }
 
-/// Everything a replica applied, as a digest chain, a bit per id, and the rules it broke.
+/// A summary of the commands that a replica has applied: a digest chain, one bit per id, and any violations.
 ///
 /// The digest chains `xxh3(id ++ payload)` with the slot, so two replicas with the same digest after
 /// the same number of deliveries applied the same commands in the same slots.
@@ -68,15 +68,15 @@ pub struct AppliedLog {
     ids: IdSet,
     duplicates: u64,
     violations: Vec<String>,
-    /// What commands read and write, where they have keys.
+    /// The registers that commands read and write, if commands have keys.
     #[serde(default)]
     registers: Option<Registers>,
     #[serde(default)]
     sample: Sample,
 }
 
-/// One applied command, by its id, the bytes of its payload and its digest. Which one it is depends on the snapshots that a
-/// replica installed, so logs are equal whatever their samples.
+/// The id, payload size and digest of one applied command. The choice of command depends on the snapshots that a
+/// replica has installed, so all samples compare equal.
 #[derive(Clone, Copy, Debug, Default, Eq, Serialize, Deserialize)]
 struct Sample(Option<(u64, usize, u64)>);
 
@@ -87,16 +87,16 @@ impl PartialEq for Sample {
 }
 
 impl AppliedLog {
-    /// The chain's digest is kept after every N deliveries, to find where two logs part.
+    /// The number of deliveries between stored digests of the chain, which are used to find where two logs diverge.
     pub const CHECKPOINT_EVERY: u64 = 1024;
     const KEPT_VIOLATIONS: usize = 8;
 
-    /// An empty log of a protocol with this order.
+    /// Creates an empty log for a protocol with this order.
     pub fn new(order: Order) -> Self {
         AppliedLog { order, ..AppliedLog::default() }
     }
 
-    /// What it has in common with other replicas' logs.
+    /// Returns the kind of agreement between this log and those of the other replicas.
     pub fn order(&self) -> Order {
         self.order
     }
@@ -141,78 +141,80 @@ impl AppliedLog {
         }
     }
 
-    /// Records that a rule was broken; kept up to a few.
+    /// Records a violation. Only the first few are kept.
     pub fn violate(&mut self, what: String) {
         if self.violations.len() < Self::KEPT_VIOLATIONS {
             self.violations.push(what);
         }
     }
 
-    /// Whether a command is a read, and so changes nothing: it may have been answered without ever being applied.
+    /// Returns whether a command is a read. A read changes nothing, and may have been answered without being applied.
     pub fn is_read(&self, id: CommandId) -> bool {
         self.registers.as_ref().is_some_and(|registers| registers.is_read(id))
     }
 
-    /// What a command gives back that is answered now: of a read what its register holds, else 0.
+    /// Returns the output of a command that is answered now: the register's value for a read, and 0 otherwise.
     pub fn output(&self, id: CommandId) -> u64 {
         self.registers.as_ref().map_or(0, |registers| registers.read(id))
     }
 
-    /// What a read that needs no place in the log finds now, and behind which slot.
+    /// Returns the last applied slot and the current output of a read that bypasses the log.
     pub fn read_now(&self, id: CommandId) -> (Slot, u64) {
         (self.last_slot.unwrap_or(Slot(0)), self.output(id))
     }
 
-    /// What a command that was applied earlier gave back then; none when that is forgotten.
+    /// Returns the output that a command had when it was applied, or `None` if it is no longer stored.
     pub(crate) fn output_then(&self, id: CommandId) -> Option<u64> {
         self.registers.as_ref().map_or(Some(0), |registers| registers.output_then(id))
     }
 
-    /// Slot of the latest delivery.
+    /// Returns the slot of the latest delivery.
     pub fn last_slot(&self) -> Option<Slot> {
         self.last_slot
     }
 
-    /// Deliveries so far, duplicates included.
+    /// Returns the number of deliveries so far, including duplicates.
     pub fn delivered(&self) -> u64 {
         self.delivered
     }
 
-    /// Digest after [`delivered`](AppliedLog::delivered) deliveries: of the chain, or where there is no
-    /// order, of the commands.
+    /// Returns the digest after [`delivered`](AppliedLog::delivered) deliveries. It covers the chain if there is a
+    /// total order, and only the commands otherwise.
     pub fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// The ids that took effect.
+    /// Returns the ids of the commands that took effect.
     pub fn ids(&self) -> &IdSet {
         &self.ids
     }
 
-    /// Deliveries without effect, because a client had sent the command again.
+    /// Returns the number of deliveries that had no effect because a client had resent the command.
     pub fn duplicates(&self) -> u64 {
         self.duplicates
     }
 
-    /// One of the commands that were applied, to compare with what its client sent: its id, the bytes of its payload, and its
-    /// [digest](Command::digest). The digests of the logs only show that replicas agree with each other.
+    /// Returns the id, payload size and [digest](Command::digest) of one applied command, for comparison with the
+    /// command that the client sent. The digests of the logs show only that replicas agree with each other.
     #[doc(hidden)]
     pub fn sample(&self) -> Option<(CommandId, usize, u64)> {
         self.sample.0.map(|(id, bytes, digest)| (CommandId(id), bytes, digest))
     }
 
-    /// Rules broken on this replica alone.
+    /// Returns the violations that were detected on this replica alone.
     pub fn violations(&self) -> &[String] {
         &self.violations
     }
 
-    /// Compares the common prefix with another log's. `Ok(true)` when both end at the same point,
-    /// `Ok(false)` when one is ahead but no difference shows, and the range of deliveries within
-    /// which they part otherwise. Logs that reads decide about have nothing to disagree on.
+    /// Compares the common prefix of two logs.
+    ///
+    /// Returns `Ok(true)` if both end at the same point, and `Ok(false)` if one is ahead but no difference is visible.
+    /// Otherwise the error is the range of deliveries in which they diverge. The logs of register protocols always
+    /// agree, because only their reads are checked.
     pub fn agrees_with(&self, other: &AppliedLog) -> Result<bool, std::ops::Range<u64>> {
         match self.order {
             Order::Total => self.chains_with(other),
-            // Either may still get what the other has, so long as they differ.
+            // While the sets differ, each replica may still receive the commands that it lacks.
             Order::Set if self.ids != other.ids => Ok(false),
             Order::Set if self.digest == other.digest || self.duplicates + other.duplicates > 0 => Ok(true),
             Order::Set => Err(0..self.delivered),
@@ -254,7 +256,7 @@ impl AppliedLog {
         buffer.into()
     }
 
-    /// The state in a snapshot, above a replica of the same cluster.
+    /// Decodes the state in a snapshot, which must come from a replica of the same cluster.
     fn restored(&self, mut bytes: Bytes) -> Result<Self, WireError> {
         let last_slot = word(&mut bytes)?;
         let [delivered, digest, duplicates, full] = {
@@ -293,8 +295,8 @@ fn word(snapshot: &mut Bytes) -> Result<u64, WireError> {
     })
 }
 
-/// One link of the digest chain: a multiply-and-fold of the digest so far, the slot and the
-/// command's own digest. Not cryptographic; it finds bugs, not attacks.
+/// Computes the next digest of the chain by multiplying and folding the previous digest, the slot and the command's
+/// digest. The hash is not cryptographic, as it only needs to detect bugs.
 fn chain(digest: u64, slot: Slot, command: u64) -> u64 {
     const ODD: u64 = 0x9E37_79B9_7F4A_7C15;
     let mixed = u128::from(digest ^ command).wrapping_mul(u128::from(ODD))
@@ -302,29 +304,29 @@ fn chain(digest: u64, slot: Slot, command: u64) -> u64 {
     ((mixed >> 64) as u64 ^ mixed as u64).rotate_left(23).wrapping_add(digest)
 }
 
-/// The application of one replica, shared between the replica (which takes snapshots of it) and
-/// all that apply and audit.
+/// The application of one replica. It is shared between the replica, which takes snapshots, and the code that applies
+/// and audits commands.
 #[derive(Clone, Debug, Default)]
 pub struct Application {
     log: Arc<Mutex<AppliedLog>>,
     standing: Arc<Mutex<Standing>>,
     data: Arc<StateData>,
-    /// When the replica below it started, for [`Boot::now`](crate::Boot::now).
+    /// The time at which the replica started, for [`Boot::now`](crate::Boot::now).
     started: Time,
 }
 
 impl Application {
-    /// For adapters whose library goes on while committed entries wait to be applied.
+    /// The tunable that delays applying committed entries, for adapters whose library keeps working in the meantime.
     pub const DELAY: Tunable = Tunable::linear("apply_delay_ms", (0.0, 60_000.0), 0.0)
         .about("a slow state machine: committed entries wait this long before they are applied")
         .trades("the load itself");
 
-    /// An empty application of a protocol with this order.
+    /// Creates an empty application for a protocol with this order.
     pub fn new(order: Order) -> Self {
         Self::started(order, Time::default())
     }
 
-    /// The same above a replica that starts now.
+    /// Creates an empty application for a replica that starts at `now`.
     pub(crate) fn started(order: Order, now: Time) -> Self {
         Application {
             log: Arc::new(Mutex::new(AppliedLog::new(order))),
@@ -334,37 +336,37 @@ impl Application {
         }
     }
 
-    /// The same, and commands also read and write registers where there is a mix of them. Where clients gather the answers of
-    /// all replicas, what reads returned is remembered for those that ask late.
+    /// Adds registers that commands read and write, if there is a `mix`. If clients collect answers from all replicas,
+    /// the outputs of reads are stored for requests that arrive late.
     pub fn with_registers(self, mix: Option<Mix>, clients: ClientRule) -> Self {
         let answers_late = matches!(clients, ClientRule::Everyone { .. });
         self.log().registers = mix.map(|mix| Registers::new(mix, answers_late));
         self
     }
 
-    /// When the replica below it started.
+    /// Returns the time at which the replica started.
     pub(crate) fn start(&self) -> Time {
         self.started
     }
 
-    /// The log, for as long as the guard lives. A panic of another holder does not hide it.
+    /// Locks and returns the log, even if another thread panicked while holding the lock.
     pub fn log(&self) -> MutexGuard<'_, AppliedLog> {
         locked(&self.log)
     }
 
-    /// For an audit. `clone` itself would be compiled with every adapter.
+    /// Returns a copy of the log for an audit. A direct call to `clone` would be compiled again with every adapter.
     pub(crate) fn copy_of_log(&self) -> AppliedLog {
         self.log().clone()
     }
 
-    /// The slot up to which commands were applied, and the state there as bytes for another
-    /// replica's [`restore`](Application::restore).
+    /// Returns the last applied slot, and the encoded state at that slot for another replica to
+    /// [`restore`](Application::restore).
     pub fn snapshot(&self) -> (Option<Slot>, Bytes) {
         let log = self.log();
         (log.last_slot(), self.data.attach(log.encode(), self.noted().state_bytes))
     }
 
-    /// Replaces the state by a snapshot. Violations already seen here are kept.
+    /// Replaces the state with a snapshot. Violations that this replica has already recorded are kept.
     pub fn restore(&self, snapshot: Bytes) -> Result<(), WireError> {
         let (applied, state_bytes) = state_data::detach(snapshot.clone())?;
         let mut log = self.log();
@@ -374,26 +376,27 @@ impl Application {
         Ok(())
     }
 
-    /// Does the application's part of a change, before the replica is given it.
+    /// Performs the application's part of a change. Call this before passing the change to the replica.
     pub fn prepare(&self, change: &Change) {
         if let Change::Compact { state_bytes } = *change {
             self.noted().state_bytes = state_bytes;
-            // The data is made now, and not when a follower first needs a snapshot.
+            // Create the data now rather than when a follower first needs a snapshot.
             self.snapshot();
         }
     }
 
-    /// The replica has applied these members, from its log or with a snapshot. A joint configuration is not noted.
+    /// Records that the replica has applied these members, from its log or from a snapshot. Joint configurations are
+    /// not recorded.
     pub fn note_members(&self, members: Members) {
         self.noted().members = Some(members);
     }
 
-    /// The replica has finished a [`Change::Compact`].
+    /// Records that the replica has finished a [`Change::Compact`].
     pub fn note_compaction(&self) {
         self.noted().compactions += 1;
     }
 
-    /// What changes have made of the replica.
+    /// Returns the replica's membership and compaction state.
     pub fn standing(&self) -> Standing {
         self.noted().clone()
     }
@@ -402,7 +405,7 @@ impl Application {
         locked(&self.standing)
     }
 
-    /// Whether the command took effect here.
+    /// Returns whether the command has taken effect on this replica.
     pub fn has_applied(&self, id: CommandId) -> bool {
         self.log().ids().contains(id)
     }
@@ -421,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn equal_prefixes_agree_and_say_who_is_ahead() {
+    fn logs_with_equal_prefixes_agree() {
         assert_eq!(applied(0..3000).agrees_with(&applied(0..3000)), Ok(true));
         assert_eq!(applied(0..3000).agrees_with(&applied(0..2500)), Ok(false));
     }
@@ -452,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn without_an_order_the_same_commands_are_enough() {
+    fn unordered_logs_agree_if_they_have_the_same_commands() {
         let of = |ids: [u64; 3]| {
             let mut log = AppliedLog::new(Order::Set);
             for id in ids {

@@ -1,11 +1,11 @@
-//! Commands as one value, for libraries that order opaque blocks.
+//! A batch of commands encoded as one value, for libraries that order opaque blocks.
 
 use bytes::{Buf, BufMut, Bytes};
 
 use crate::command::Command;
 use crate::wire::{Wire, WireError};
 
-/// The commands of a block. In its encoding each follows its length.
+/// The commands of a block. In the encoding, each command is prefixed with its length.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Batch(pub Vec<Command>);
 
@@ -41,7 +41,7 @@ mod tests {
     use crate::command::CommandId;
 
     #[test]
-    fn it_is_read_back_and_refused_when_cut_within_a_command() {
+    fn batch_round_trips_and_rejects_truncated_commands() {
         let batch = Batch(vec![Command::new(CommandId(1), b""), Command::new(CommandId(2), b"two")]);
         let mut bytes = Vec::new();
         batch.encode(&mut bytes);

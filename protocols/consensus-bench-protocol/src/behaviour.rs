@@ -1,31 +1,31 @@
-//! How a Byzantine replica breaks its protocol.
+//! The behaviours of Byzantine replicas.
 
 use serde::{Deserialize, Serialize};
 
-/// How a replica breaks its protocol.
+/// The way in which a replica violates its protocol, if at all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Behaviour {
-    /// It does not.
+    /// The replica follows the protocol.
     #[default]
     Honest,
-    /// It says nothing, to replicas or clients.
+    /// The replica sends nothing to peers or clients.
     Silent,
-    /// It says everything late, by most of what others wait before they suspect it.
+    /// The replica delays every message by slightly less than the time after which its peers would suspect it.
     Slow,
-    /// It sends one half of the replicas other messages than the other half, and wrong answers to clients.
+    /// The replica sends conflicting messages to the two halves of the cluster, and wrong answers to clients.
     Equivocate,
-    /// Its signatures and authentication codes don't hold.
+    /// The replica sends invalid signatures and authentication codes.
     CorruptSignatures,
-    /// It hides or invents what happened before, when views change.
+    /// The replica hides or invents earlier events during view changes.
     LyingViewChange,
-    /// It repeats what it said long ago.
+    /// The replica resends old messages.
     Replay,
-    /// It talks to some replicas only, just enough for itself to follow.
+    /// The replica sends to only some peers, just enough to keep following the protocol itself.
     SelectiveSending,
 }
 
 impl Behaviour {
-    /// All that are not honest.
+    /// All behaviours except the honest one.
     pub const LIES: [Behaviour; 7] = [
         Behaviour::Silent,
         Behaviour::Slow,
@@ -36,7 +36,7 @@ impl Behaviour {
         Behaviour::SelectiveSending,
     ];
 
-    /// The name in files and tables.
+    /// Returns the name used in files and tables.
     pub fn name(self) -> &'static str {
         match self {
             Behaviour::Honest => "honest",

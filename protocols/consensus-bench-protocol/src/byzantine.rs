@@ -1,8 +1,7 @@
 //! Byzantine replicas: a wrapper around a correct state machine that alters its messages.
 //!
-//! A Byzantine replica has only its own keys, so what a wrapper makes of its messages is all
-//! that a replica could do alone. Byzantine replicas do not conspire, except by misbehaving in the
-//! same way at once.
+//! A Byzantine replica has only its own keys, so the wrapper produces only messages that a single replica could
+//! produce. Byzantine replicas do not collude, except by misbehaving in the same way at the same time.
 
 use std::collections::VecDeque;
 use std::task::Waker;
@@ -13,28 +12,28 @@ use crate::command::Command;
 use crate::inner_state::InnerState;
 use crate::replica::{AfterFailedFlush, Change, Effects, Input, Replica, ReplicaId, Slot, Time, TimerId};
 
-/// A state machine whose messages can be twisted by its own replica.
+/// A replica that can produce Byzantine versions of its own messages.
 pub trait Corruptible: Replica {
-    /// A message of the same kind that contradicts this one, with proofs as good as this replica can
-    /// make; none when there is nothing to contradict.
+    /// Returns a message of the same kind that contradicts `message`, with the best proofs that this replica can
+    /// create. Returns `None` if there is nothing to contradict.
     fn contradict(&self, message: &Self::Message) -> Option<Self::Message>;
 
-    /// The message with proofs that don't hold; none when it carries none.
+    /// Returns the message with invalid proofs, or `None` if it carries no proofs.
     fn spoil(&self, message: &Self::Message) -> Option<Self::Message>;
 
-    /// A message about earlier views that hides or invents what happened there, with proofs as good as
-    /// this replica can make; none when the message is not about that.
+    /// Returns a message that hides or invents events of earlier views, with the best proofs that this replica can
+    /// create. Returns `None` if `message` is not about earlier views.
     fn rewrite_history(&self, message: &Self::Message) -> Option<Self::Message>;
 }
 
-/// Messages that a Byzantine replica keeps to repeat.
+/// The number of messages that a Byzantine replica keeps for replaying.
 const REMEMBERED: usize = 64;
 const RELEASE: TimerId = TimerId(u32::MAX);
-/// No slot of any run: what a Byzantine replica answers to clients.
+/// The slot that a Byzantine replica reports to clients. No run reaches it.
 const WRONG_SLOT: Slot = Slot(u64::MAX);
 
-/// A replica that is honest until [`Input::Corrupt`] says otherwise. It costs an honest one a comparison
-/// per input. The core below must not use the timer [`TimerId`]`(u32::MAX)`.
+/// A wrapper that keeps a replica honest until it receives [`Input::Corrupt`]. An honest replica pays one comparison
+/// per input. The wrapped replica must not use the timer [`TimerId`]`(u32::MAX)`.
 pub struct Byzantine<R: Corruptible> {
     core: R,
     me: ReplicaId,
@@ -46,8 +45,8 @@ pub struct Byzantine<R: Corruptible> {
 }
 
 impl<R: Corruptible> Byzantine<R> {
-    /// Wraps replica `me` of this many. `slow_by` is the delay of [`Behaviour::Slow`]: just under what
-    /// others wait before they suspect a replica.
+    /// Wraps replica `me` of a cluster of size `replicas`. `slow_by` is the delay of [`Behaviour::Slow`], and should be
+    /// slightly less than the time after which peers suspect a replica.
     pub fn new(core: R, me: ReplicaId, replicas: usize, slow_by: Duration) -> Self {
         Byzantine {
             core,
@@ -60,7 +59,7 @@ impl<R: Corruptible> Byzantine<R> {
         }
     }
 
-    /// Alters every message of the core. A Byzantine replica does not wait for its disk.
+    /// Alters every message of the wrapped replica. A Byzantine replica does not wait for its disk.
     fn alter(&mut self, now: Time, effects: &mut Effects<Self>) {
         let held = effects.held.drain(..).map(|(_, to, message)| (to, message));
         let said: Vec<_> = effects.sends.drain(..).chain(held).collect();
@@ -87,7 +86,8 @@ impl<R: Corruptible> Byzantine<R> {
             }
             Behaviour::Replay => self.say_and_repeat(to, message, effects),
             Behaviour::SelectiveSending => {
-                // The next ones in a ring, fewer than half of all: it reaches no quorum.
+                // Send only to the next replicas in the ring. They are fewer than half of the cluster, so no quorum is
+                // reached.
                 let distance = (to.index() + self.replicas - self.me.index()) % self.replicas;
                 if distance <= (self.replicas - 1) / 2 {
                     effects.send(to, message);
@@ -96,7 +96,7 @@ impl<R: Corruptible> Byzantine<R> {
         }
     }
 
-    /// One old message with each new one, the oldest first, round and round.
+    /// Sends an old message along with each new one, cycling through the old messages from the oldest.
     fn say_and_repeat(&mut self, to: ReplicaId, message: R::Message, effects: &mut Effects<Self>) {
         let repeated = self.old.pop_front();
         if let Some(old) = &repeated {
@@ -117,7 +117,7 @@ impl<R: Corruptible> Byzantine<R> {
         }
     }
 
-    /// Says what is due, and has itself woken for the rest.
+    /// Sends the delayed messages that are due, and sets a timer for the rest.
     fn release(&mut self, now: Time, effects: &mut Effects<Self>) {
         while self.late.front().is_some_and(|late| late.0 <= now) {
             if let Some((_, to, message)) = self.late.pop_front() {
@@ -139,7 +139,7 @@ impl<R: Corruptible> Replica for Byzantine<R> {
     fn step(&mut self, now: Time, input: Input<R::Message>, effects: &mut Effects<Self>) {
         match input {
             Input::Corrupt(behaviour) => self.behaviour = behaviour,
-            // What is due goes out with the flush of this round.
+            // The flush of this round sends the messages that are due.
             Input::Timer(RELEASE) => {}
             input => self.core.step(now, input, effects),
         }
@@ -200,7 +200,7 @@ mod tests {
 
     impl Message for Word {}
 
-    /// Numbers its words, says each to all others, and delivers a command with it.
+    /// A replica that broadcasts numbered messages, and delivers a command with each.
     struct Speaker(u64);
 
     impl Replica for Speaker {
@@ -230,7 +230,7 @@ mod tests {
 
     const LATE: Duration = Duration::from_nanos(100);
 
-    /// What replica 0 of 4 says when it speaks once more at a time.
+    /// Runs one round of the replica with this input at time `at`, and returns the effects.
     fn speak(corrupted: &mut Byzantine<Speaker>, at: u64, input: Input<Word>) -> Effects<Speaker> {
         let mut effects = Effects::<Speaker>::default();
         corrupted.step(Time(at), input, &mut effects);
@@ -249,7 +249,7 @@ mod tests {
     }
 
     #[test]
-    fn each_behaviour_twists_what_is_said_in_its_own_way() {
+    fn each_behaviour_alters_messages_as_specified() {
         let to_all = |word| vec![(1, word, 1), (2, word, 1), (3, word, 1)];
         for (behaviour, expected) in [
             (Behaviour::Honest, to_all("true")),
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_replica_says_everything_in_the_end() {
+    fn slow_replica_eventually_sends_every_message() {
         let mut corrupted = corrupted(Behaviour::Slow);
         assert!(words(&speak(&mut corrupted, 1, Input::Timer(TimerId(0)))).is_empty());
         assert!(words(&speak(&mut corrupted, 100, Input::Timer(RELEASE))).is_empty());
@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn replays_are_old_words_beside_new_ones() {
+    fn replay_sends_old_messages_along_with_new_ones() {
         let mut corrupted = corrupted(Behaviour::Replay);
         let first = speak(&mut corrupted, 1, Input::Timer(TimerId(0)));
         let second = speak(&mut corrupted, 2, Input::Timer(TimerId(0)));

@@ -1,10 +1,10 @@
-//! Lets a profiler see which code causes what is counted: who sends a message, asks for a flush, or takes memory. While
-//! nobody watches, this costs one load of a value that never changes.
+//! A hook that lets a profiler see which code sends a message, requests a flush or allocates memory. Without a watcher,
+//! the hook costs one load of a value that never changes.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
-/// Something that is counted, at the moment when code causes it.
+/// A counted event, reported at the moment when code causes it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Caused {
@@ -12,11 +12,11 @@ pub enum Caused {
     Message,
     /// A flush of the log.
     Flush,
-    /// Signatures or authentication codes, made or checked.
+    /// The creation or verification of signatures or authentication codes.
     Signatures,
-    /// Memory from the heap.
+    /// A heap allocation.
     Allocation {
-        /// Bytes.
+        /// The size of the allocation.
         bytes: usize,
     },
 }
@@ -24,19 +24,20 @@ pub enum Caused {
 static IS_WATCHED: AtomicBool = AtomicBool::new(false);
 static WATCHER: OnceLock<fn(Caused)> = OnceLock::new();
 
-/// From now on `watcher` is called on the stack of the code that causes something, also within the allocator. A process has one watcher for good; false when it is another one.
+/// Starts calling `watcher` on the stack of the code that causes each event, including inside the allocator. A process
+/// can only ever have one watcher, so this returns `false` if a different one was installed before.
 pub fn watch_causes(watcher: fn(Caused)) -> bool {
     let is_it = std::ptr::fn_addr_eq(*WATCHER.get_or_init(|| watcher), watcher);
     IS_WATCHED.store(is_it, Relaxed);
     is_it
 }
 
-/// Ends [`watch_causes`]. Calls that are under way end later.
+/// Stops the calls that [`watch_causes`] started. Calls in progress may finish after this function returns.
 pub fn ignore_causes() {
     IS_WATCHED.store(false, Relaxed);
 }
 
-/// Says that the caller causes something. Drivers and the benchmark's allocator do so.
+/// Reports an event to the watcher, if there is one. The drivers and the benchmark's allocator call this.
 #[inline]
 pub fn caused(what: Caused) {
     if IS_WATCHED.load(Relaxed) {
@@ -59,7 +60,7 @@ mod tests {
     use crate::replica::{EffectQueues, ReplicaId, SyncToken};
 
     thread_local! {
-        // Other tests cause things too, in threads of their own.
+        // Other tests cause events too, on their own threads.
         static SEEN: RefCell<Vec<Caused>> = const { RefCell::new(Vec::new()) };
     }
 
@@ -68,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn effects_are_seen_while_someone_watches_and_by_one_watcher() {
+    fn only_the_first_watcher_sees_effects_while_watching() {
         let mut effects = EffectQueues::<u64, u64>::default();
         effects.send(ReplicaId(1), 0);
         assert!(watch_causes(note));

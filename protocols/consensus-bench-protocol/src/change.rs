@@ -1,7 +1,7 @@
-//! Which [changes](Change) are refused, and how an operator sees what became of the others.
+//! The validation of [changes](Change), and the state from which an operator sees their progress.
 //!
-//! A change returns no answer. The operator repeats its request until the leader's standing shows the change, so adapters need
-//! no code for a change that a crash interrupts.
+//! A change has no response. The operator repeats its request until the leader's standing shows the change, so adapters
+//! need no code for a change that a crash interrupts.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -10,26 +10,26 @@ use crate::replica::{Change, Members, ReplicaId};
 use crate::state_data::MOST_STATE_BYTES;
 use crate::tunable::Tunable;
 
-/// What changes have made of one replica, in its present life.
+/// The membership and compaction state of one replica since its last start.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Standing {
-    /// The members that it applied last; none as long as they are those of the launch.
+    /// The members that the replica applied last, or `None` if they are still the initial members.
     pub members: Option<Members>,
-    /// Compactions that it was asked for and has finished.
+    /// The number of requested compactions that the replica has finished.
     pub compactions: u64,
-    /// Data that its application holds.
+    /// The size of the data that the replica's application holds.
     pub state_bytes: u64,
 }
 
 impl Standing {
-    /// Whether these are the members, of so many replicas.
+    /// Returns whether the members are `wanted`, in a cluster of size `replicas`.
     pub fn has_members(&self, wanted: &Members, replicas: usize) -> bool {
         self.members.as_ref().map_or(wanted.len() == replicas, |members| members == wanted)
     }
 }
 
-/// Why a replica was not asked for a change.
+/// The reason why a change was not passed to a replica.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[non_exhaustive]
 #[allow(missing_docs)]
@@ -49,12 +49,12 @@ pub enum ChangeError {
 }
 
 impl Change {
-    /// For libraries that replicate to members without a vote.
+    /// The tunable that keeps removed members as learners, for libraries that can replicate to non-voting members.
     pub const LASTING_LEARNERS: Tunable = Tunable::flag("lasting_learners_flag", false)
         .about("1: a replica that is no member any more stays as a learner, which gets all entries and has no vote")
         .trades("messages to replicas that are no members");
 
-    /// Refuses what replica `at` must not be asked for. `live` says of each replica whether it runs.
+    /// Checks that replica `at` may be asked for this change. `live` tells for each replica whether it is running.
     pub fn check(&self, at: ReplicaId, live: &[bool]) -> Result<(), ChangeError> {
         let runs = |id: ReplicaId| live.get(id.index()).copied().ok_or(ChangeError::Unknown(id));
         let must_run = |id| runs(id)?.then_some(()).ok_or(ChangeError::Down(id));

@@ -1,6 +1,7 @@
-//! What the benchmark drives: a running cluster, regardless of who owns its runtime.
+//! The interface through which the benchmark drives a running cluster, whichever runtime the cluster uses.
 //!
-//! Answers are callbacks: a future and a channel for each request would cost more than a whole commit does in some libraries.
+//! Answers are passed to callbacks, because a future and a channel for each request would cost more than a whole commit
+//! does in some libraries.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -21,73 +22,73 @@ use crate::phases::Phases;
 use crate::replica::{Change, Misbehaviour, ReplicaId, Slot, View};
 use crate::tunable::LiveError;
 
-/// A command took effect.
+/// The result of a command that took effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Committed {
-    /// Where in the agreed order.
+    /// The command's position in the agreed order.
     pub slot: Slot,
-    /// What the command gave back, as far as the protocol's commands give something back; else 0.
+    /// The command's output, or 0 if the protocol's commands have none.
     pub output: u64,
-    /// Where the time went.
+    /// The breakdown of the command's latency.
     pub phases: Phases,
 }
 
-/// A command that was not acknowledged. It may still take effect later.
+/// The reason why a command was not acknowledged. The command may still take effect later.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum SubmitError {
-    /// The replica asked does not lead; the shared client follows the hint and reports this only
-    /// when its deadline passed on the way.
+    /// The replica is not the leader. The shared client follows the hint, and reports this error only if the deadline
+    /// passes in the meantime.
     #[error("redirected to {leader:?} until the deadline passed")]
     Redirected {
-        /// The latest hint.
+        /// The most recent hint about the leader.
         leader: Option<ReplicaId>,
     },
-    /// No replica took the command before its deadline.
+    /// No replica accepted the command before its deadline.
     #[error("no replica accepted the command")]
     Unavailable,
-    /// The replica that took it went down, and took the answer with it.
+    /// The replica that accepted the command went down before it answered.
     #[error("the replica that accepted the command crashed before it responded")]
     Lost,
-    /// A replica took it, but no answer came before the deadline.
+    /// A replica accepted the command, but did not answer before the deadline.
     #[error("timed out")]
     TimedOut,
-    /// The protocol has no such operation.
+    /// The protocol does not support this operation.
     #[error("unsupported: {0}")]
     Unsupported(&'static str),
 }
 
-/// Takes answers. Called on whichever thread the answer arises, so it must not block.
+/// A receiver of answers. It is called on whichever thread produces the answer, so it must not block.
 pub trait Answers: Send + Sync {
-    /// The outcome of one submission.
+    /// Receives the outcome of one submission.
     fn answer(&self, id: CommandId, outcome: Result<Committed, SubmitError>);
 
-    /// Whether an answer still matters. A request whose answer does not need not be sent again.
+    /// Returns whether the answer is still needed. If not, the request need not be retried.
     fn is_wanted(&self) -> bool {
         true
     }
 }
 
-/// The way back to the client of one submission. Exactly one answer is given: a reply that is
-/// dropped unanswered answers [`SubmitError::Unavailable`].
+/// A handle for answering one submission. The client gets exactly one answer: dropping an unanswered reply sends
+/// [`SubmitError::Unavailable`].
 pub struct Reply {
     id: CommandId,
     answers: Option<Arc<dyn Answers>>,
 }
 
 impl Reply {
-    /// A reply for command `id`, given to `answers`.
+    /// Creates a reply that passes the outcome of command `id` to `answers`.
     pub fn new(id: CommandId, answers: Arc<dyn Answers>) -> Self {
         Reply { id, answers: Some(answers) }
     }
 
-    /// Answers.
+    /// Sends the outcome to the client.
     pub fn answer(mut self, outcome: Result<Committed, SubmitError>) {
         if let Some(answers) = self.answers.take() {
             answers.answer(self.id, outcome);
         }
     }
 
-    /// Whether anyone still waits for it.
+    /// Returns whether the client is still waiting for the answer.
     pub fn is_wanted(&self) -> bool {
         self.answers.as_ref().is_some_and(|answers| answers.is_wanted())
     }
@@ -110,68 +111,66 @@ impl std::fmt::Debug for Reply {
 /// One submission of one command.
 #[derive(Debug)]
 pub struct Request {
-    /// What to agree on.
+    /// The command to commit.
     pub command: Command,
-    /// When the client sent it.
+    /// The time at which the client sent the request.
     pub sent: Instant,
-    /// When the client stops waiting; further attempts are useless then.
+    /// The time at which the client stops waiting. Retries after it are useless.
     pub deadline: Instant,
-    /// Whether this replica is only to say when it has delivered the command, which another one was
-    /// given ([`ClientRule::Broadcast`](crate::ClientRule::Broadcast)).
+    /// Whether the receiving replica should only report when it has delivered the command, which was submitted to
+    /// another replica ([`ClientRule::Broadcast`](crate::ClientRule::Broadcast)).
     pub watches: bool,
-    /// The way back.
+    /// The handle for answering the client.
     pub reply: Reply,
 }
 
 impl Request {
-    /// A command for the replica that is to order it.
+    /// Creates a request that asks a replica to order a command.
     pub fn new(command: Command, sent: Instant, deadline: Instant, reply: Reply) -> Self {
         Request { command, sent, deadline, watches: false, reply }
     }
 }
 
-/// Something to do to a running cluster.
+/// A fault to inject into a running cluster, or the end of one.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Fault {
-    /// The replica's process dies: memory is lost, its log stays.
+    /// Kills the replica. Its memory is lost, but its log is kept.
     Crash(ReplicaId),
-    /// The replica comes back with what its log holds.
+    /// Restarts the replica from its log.
     Restart(ReplicaId),
-    /// Messages one way are lost silently.
+    /// Silently drops all messages in one direction of a link.
     Cut {
-        /// Sender whose messages are lost.
+        /// The sender of the dropped messages.
         from: ReplicaId,
-        /// Receiver that misses them.
+        /// The receiver of the dropped messages.
         to: ReplicaId,
     },
-    /// Messages one way are delayed further, or lost by chance, replacing an earlier degradation of
-    /// this link.
+    /// Adds delay and random loss to one direction of a link, replacing an earlier degradation of that link.
     Degrade {
-        /// Sender whose messages are slow or lost.
+        /// The sender of the affected messages.
         from: ReplicaId,
-        /// Receiver that waits for them.
+        /// The receiver of the affected messages.
         to: ReplicaId,
-        /// Added to the link's one-way delay.
+        /// The time added to the link's one-way delay.
         extra_delay: Duration,
-        /// Share of messages lost, 0 to 1.
+        /// The fraction of messages lost, from 0 to 1.
         loss: f64,
     },
-    /// All cuts and all degradations end.
+    /// Ends all cuts and degradations.
     Heal,
-    /// The replica's process stands still (as after SIGSTOP, or in a long garbage collection): it
-    /// handles nothing, its timers don't run, what is sent to it waits; its clock goes on without it.
-    /// A crash ends this too.
+    /// Pauses the replica, as SIGSTOP or a long garbage collection would. The replica handles no input, its timers do
+    /// not fire, and messages to it queue up, but its clock keeps running. A crash also ends the pause.
     Pause(ReplicaId),
-    /// A replica that stands still goes on.
+    /// Resumes a paused replica.
     Resume(ReplicaId),
-    /// The replica begins or ends this Byzantine behaviour. What it applies meanwhile is ignored.
-    /// A crash makes it honest.
+    /// Starts or ends a Byzantine behaviour of the replica. The commands that it applies in the meantime are ignored. A
+    /// crash makes the replica honest again.
     Corrupt(ReplicaId, Behaviour),
 }
 
 impl Fault {
-    /// Refuses a fault of replicas that a cluster of `replicas` does not have, and one whose numbers
-    /// mean nothing.
+    /// Checks that the fault names only replicas that exist in a cluster of size `replicas`, and that its loss is
+    /// between 0 and 1.
     pub fn check(self, replicas: usize) -> Result<(), FaultError> {
         let concerned = match self {
             Fault::Crash(id) | Fault::Restart(id) | Fault::Pause(id) | Fault::Resume(id) => [id, id],
@@ -192,45 +191,45 @@ impl Fault {
     }
 }
 
-/// Why a fault was not given. Never silently nothing.
+/// The reason why a fault was not injected. A cluster must return this error rather than ignore a fault.
 #[derive(Clone, Debug, PartialEq, Error)]
 #[allow(missing_docs)]
 pub enum FaultError {
-    /// This cluster can't be given this fault.
+    /// The cluster does not support this fault.
     #[error("{fault:?} is unsupported: {why}")]
     Unsupported {
         fault: Fault,
-        /// The reason, and what would make it possible.
+        /// The reason, and how to make the fault possible.
         why: String,
     },
-    /// There is no such replica, or it is in no state for the fault.
+    /// The replica does not exist, or is in the wrong state for the fault.
     #[error("{fault:?} does not apply: {why}")]
     NotApplicable { fault: Fault, why: String },
 }
 
 impl FaultError {
-    /// A crash, a pause or a resumption of a replica that is down.
+    /// Returns the error for crashing, pausing or resuming a replica that is down.
     pub fn is_down(fault: Fault, id: ReplicaId) -> Self {
         FaultError::NotApplicable { fault, why: format!("replica {id} is down") }
     }
 
-    /// A pause of a replica that stands still.
+    /// Returns the error for pausing a replica that is already paused.
     pub fn is_paused(fault: Fault, id: ReplicaId) -> Self {
         FaultError::NotApplicable { fault, why: format!("replica {id} is already paused") }
     }
 
-    /// A degradation for which the system gave no thread.
+    /// Returns the error for a degradation whose delay thread could not be started.
     pub fn no_delay_line(fault: Fault, error: &std::io::Error) -> Self {
         let why = format!("the thread that holds delayed messages can't be started: {error}");
         FaultError::NotApplicable { fault, why }
     }
 
-    /// A restart or a resumption of a replica that runs.
+    /// Returns the error for restarting or resuming a replica that is running.
     pub fn is_running(fault: Fault, id: ReplicaId) -> Self {
         FaultError::NotApplicable { fault, why: format!("replica {id} is running") }
     }
 
-    /// Refuses a behaviour that the protocol's replicas can't be made to show.
+    /// Checks that the `wanted` behaviour is honest, or is one of the `known` behaviours that the protocol supports.
     pub fn check_behaviour(fault: Fault, wanted: Behaviour, known: &[Behaviour]) -> Result<(), Self> {
         if wanted == Behaviour::Honest || known.contains(&wanted) {
             return Ok(());
@@ -244,28 +243,28 @@ impl FaultError {
         Err(FaultError::Unsupported { fault, why })
     }
 
-    /// A restart without a log.
+    /// Returns the error for restarting a replica that has no log.
     pub fn forgotten(fault: Fault) -> Self {
         let why = "memory storage loses a replica's durable state; use wal storage".to_string();
         FaultError::Unsupported { fault, why }
     }
 }
 
-/// A cheap look at a running cluster.
+/// The status of a running cluster, which is cheap to obtain.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Observation {
-    /// The replica that leads in the highest view known, if any.
+    /// The leader of the highest known view, if any.
     pub leader: Option<ReplicaId>,
-    /// The highest view known.
+    /// The highest known view.
     pub view: Option<View>,
-    /// Per replica, in order of id.
+    /// The status of each replica, ordered by id.
     pub replicas: Vec<ReplicaStatus>,
-    /// Submissions that were sent on to another replica, or again to the same one.
+    /// The number of times that a submission was redirected to another replica or retried at the same one.
     pub resubmissions: u64,
 }
 
 impl Observation {
-    /// Sum of all replicas' counts.
+    /// Returns the sum of all replicas' counters.
     pub fn total(&self) -> Counters {
         let mut total = Counters::default();
         self.replicas.iter().for_each(|replica| total += replica.counters);
@@ -276,76 +275,76 @@ impl Observation {
 /// One replica's part of an [`Observation`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplicaStatus {
-    /// Whether it runs.
+    /// Whether the replica is running.
     pub live: bool,
-    /// Whether it is Byzantine.
+    /// Whether the replica is Byzantine.
     pub corrupted: bool,
-    /// Deliveries so far.
+    /// The number of deliveries so far.
     pub delivered: u64,
-    /// Digest after those.
+    /// The digest of the applied commands after those deliveries.
     pub digest: u64,
-    /// What it did.
+    /// The replica's counters.
     pub counters: Counters,
-    /// Times it came back after a crash.
+    /// The number of restarts after a crash.
     pub restarts: u64,
-    /// Peers that its failure detector holds to have failed, in order of id; none without a detector.
+    /// The peers that the replica's failure detector considers failed, ordered by id. Empty if there is no detector.
     pub suspects: Vec<ReplicaId>,
-    /// Peers it caught breaking the protocol.
+    /// The protocol violations that the replica has detected in its peers.
     pub misbehaviour: Vec<Misbehaviour>,
-    /// Why it stopped by itself, such as a full disk.
+    /// The reason why the replica stopped by itself, such as a full disk.
     pub failure: Option<String>,
 }
 
-/// What the process of a replica took so far. A replica may have several.
+/// The resources that one process of a replica has used so far. A replica may have several processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProcessUse {
-    /// Whose it is.
+    /// The replica that the process belongs to.
     pub replica: ReplicaId,
-    /// The kernel's number of it; 0 if it runs where nobody can look, and nothing else is known.
+    /// The process id. It is 0 if the process cannot be inspected, and then the usage is unknown too.
     pub process: u32,
-    /// CPU time of all its threads, to within a hundredth of a second.
+    /// The CPU time of all its threads, accurate to 10 ms.
     pub cpu_ns: u64,
-    /// Memory that it has in use.
+    /// The resident memory.
     pub resident_bytes: u64,
-    /// What it wrote to storage; 0 where that is not known.
+    /// The bytes written to storage, or 0 if unknown.
     pub stored_bytes: u64,
 }
 
-/// How busy a host of a cluster was so far, with whatever else runs there.
+/// The CPU time that one of a cluster's hosts has used so far, including that of other programs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HostUse {
-    /// What people call it.
+    /// The name of the host.
     pub name: String,
-    /// Time of all its cores, to within a hundredth of a second for each.
+    /// The busy time of all its cores, accurate to 10 ms per core.
     pub busy_ns: u64,
 }
 
-/// What the hosts of a cluster were like before it started.
+/// Measurements of a cluster's hosts, taken before the cluster started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct HostsMeasured {
-    /// From a host to the next one and back.
+    /// The round-trip time from each host to the next.
     pub round_trip_ns: Span,
-    /// What gets from a host to the next one in a second.
+    /// The throughput from each host to the next.
     pub bytes_per_s: Span,
-    /// To bring a little to where replicas keep their logs.
+    /// The time to flush a small write to the storage that holds the replicas' logs.
     pub flush_ns: Span,
-    /// Whether the kernels delay and cut what nodes send each other; else their senders do, or a proxy.
+    /// Whether the kernels delay and drop the traffic between nodes. Otherwise the senders or a proxy do so.
     pub links_by_kernel: bool,
 }
 
-/// The smallest, the middle and the largest of some numbers.
+/// The minimum, median and maximum of a set of numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// Smallest.
+    /// The minimum.
     pub least: u64,
-    /// Median.
+    /// The median.
     pub median: u64,
-    /// Largest.
+    /// The maximum.
     pub most: u64,
 }
 
 impl Span {
-    /// Of these numbers; nothing if there are none.
+    /// Sorts `numbers` and returns their span, or `None` if the slice is empty.
     pub fn of(numbers: &mut [u64]) -> Option<Span> {
         numbers.sort_unstable();
         let (&least, &most) = (numbers.first()?, numbers.last()?);
@@ -355,28 +354,30 @@ impl Span {
 
 /// A running cluster.
 ///
-/// Object safe: the harness sees a `dyn Cluster`. Types are erased once per run, never per message.
+/// The trait is object safe, and the harness uses it as `dyn Cluster`. Types are erased once per run, never per
+/// message.
 #[async_trait]
 pub trait Cluster: Send + Sync {
-    /// Hands a command to the cluster's client, which finds the replica to ask, follows redirects
-    /// and tries again until the deadline. Does not block; the answer goes to the request's reply.
+    /// Passes a request to the cluster's client, which chooses a replica, follows redirects and retries until the
+    /// deadline. The call does not block; the answer goes to the request's reply.
     fn submit(&self, request: Request);
 
-    /// Gives a fault, and returns once it took hold.
+    /// Injects a fault, and returns once it has taken effect.
     async fn inject(&self, fault: Fault) -> Result<(), FaultError>;
 
-    /// Gives the disk of a replica a fault, and returns once it took hold. What came of it is
-    /// [`disk_seen`](Cluster::disk_seen).
+    /// Injects a fault into a replica's disk, and returns once it has taken effect. [`disk_seen`](Cluster::disk_seen)
+    /// reports its consequences.
     async fn break_disk(&self, id: ReplicaId, fault: DiskFault) -> Result<(), DiskFaultError> {
         Err(DiskFaultError::new(fault, id, "its adapter does not support disk faults"))
     }
 
-    /// What the latest fault of a replica's disk did since it was given.
+    /// Returns the number of operations that the latest fault of a replica's disk has affected.
     fn disk_seen(&self, _id: ReplicaId) -> DiskSeen {
         DiskSeen::default()
     }
 
-    /// Whether a replica answers who reads what it holds, whatever the others say; none where clients can't ask it.
+    /// Returns whether a replica responds to a read of its own data, regardless of the other replicas, or `None` if
+    /// clients cannot send it such a read.
     async fn answers_reads(&self, _id: ReplicaId) -> Option<bool> {
         None
     }
@@ -386,84 +387,84 @@ pub trait Cluster: Send + Sync {
         Err(ChangeError::Unsupported)
     }
 
-    /// What changes have made of a replica.
+    /// Returns a replica's membership and compaction state, which shows whether a change has completed.
     fn standing(&self, _id: ReplicaId) -> Standing {
         Standing::default()
     }
 
-    /// Changes a tunable while the cluster runs, on every live replica and on those that restart. It
-    /// holds for what is handled from then on.
+    /// Changes a tunable while the cluster runs, on every live replica and on those that restart later. The value
+    /// applies to all inputs that are handled afterwards.
     fn set_live(&self, name: &str, _value: f64) -> Result<(), LiveError> {
         Err(LiveError::Unsupported { name: name.into(), live: "nothing".into() })
     }
 
-    /// Who leads, how far each replica is, what each did.
+    /// Returns the current leader, and each replica's progress and counters.
     fn observe(&self) -> Observation;
 
-    /// Everything each live replica applied. Copies sets of ids: for the end of a run.
+    /// Returns the applied log of each live replica. This copies the sets of ids, so it is meant for the end of a run.
     fn audit(&self) -> Vec<(ReplicaId, AppliedLog)>;
 
-    /// What its replicas agree on, for those whose audit takes long.
+    /// Returns the kind of agreement that the replicas provide. Override the default if an audit is slow.
     fn order(&self) -> Order {
         self.audit().first().map_or(Order::Total, |(_, log)| log.order())
     }
 
-    /// Which commands read, where some do: those may be answered without being in any log.
+    /// Returns the mix of reads and writes, if there is one. Reads may be answered without appearing in any log.
     fn mix(&self) -> Option<Mix> {
         None
     }
 
-    /// Whom its clients ask.
+    /// Returns the rule by which clients choose replicas.
     fn client_rule(&self) -> ClientRule {
         ClientRule::default()
     }
 
-    /// What the processes took that its replicas have to themselves; none when they are part of this one.
+    /// Returns the resource usage of the replicas' own processes. The result is empty if the replicas run in this
+    /// process.
     fn processes(&self) -> Vec<ProcessUse> {
         Vec::new()
     }
 
-    /// The CPU time that its replicas took up to a moment, where it is measured by replaying their inputs. The call blocks
-    /// during the replay, and moments must not decrease from call to call.
+    /// Returns the CPU time that the replicas used up to the given instant, if the cluster measures it by replaying
+    /// their inputs. The call blocks during the replay, and the instant must not decrease from call to call.
     fn cpu_ns_by_replay(&self, _until: Instant) -> Option<u64> {
         None
     }
 
-    /// How busy the other machines are that it runs on.
+    /// Returns the CPU usage of the remote hosts that the cluster runs on.
     fn host_use(&self) -> Vec<HostUse> {
         Vec::new()
     }
 
-    /// How many cores it may use on each of the other machines that it runs on, by their names: a container, a quota or
-    /// an allocation leaves fewer than there are.
+    /// Returns the name of each remote host with the number of cores that the cluster may use there. A container, a
+    /// quota or an allocation may limit this to fewer cores than the host has.
     fn host_cores(&self) -> Vec<(String, usize)> {
         Vec::new()
     }
 
-    /// What its hosts were like before it started; nothing when there is only one.
+    /// Returns the measurements of the hosts taken before the start, or `None` if there is only one host.
     fn hosts(&self) -> Option<HostsMeasured> {
         None
     }
 
-    /// What another process needs to send commands to this cluster too ([`Protocol::join`](crate::Protocol::join));
-    /// nothing where only this one can.
+    /// Returns the string that another process passes to [`Protocol::join`](crate::Protocol::join) to send commands to
+    /// this cluster, or `None` if only this process can send them.
     fn invitation(&self) -> Option<String> {
         None
     }
 
-    /// Why it takes no more commands although its replicas run, such as a store that is full; nothing as long as it may
-    /// take some. Who sends commands stops then.
+    /// Returns the reason why the cluster accepts no more commands although its replicas are running, such as a full
+    /// store. The caller then stops sending. Returns `None` as long as commands may be accepted.
     fn refuses(&self) -> Option<String> {
         None
     }
 
-    /// How long [`stop`](Cluster::stop) may take before the cluster is left behind.
+    /// Returns how long [`stop`](Cluster::stop) may take before the caller abandons the cluster.
     fn slowest_stop(&self) -> Duration {
         Duration::from_secs(5)
     }
 
-    /// Ends all tasks and frees ports and files. Submissions after this are answered
-    /// [`SubmitError::Unavailable`].
+    /// Ends all tasks, and releases ports and files. Later submissions are answered with [`SubmitError::Unavailable`].
     async fn stop(&self);
 }
 
@@ -472,7 +473,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_of_strangers_and_meaningless_numbers_are_refused() {
+    fn faults_with_unknown_replicas_or_invalid_loss_are_rejected() {
         let (known, stranger) = (ReplicaId(2), ReplicaId(3));
         let degrade =
             |from, to, loss| Fault::Degrade { from, to, extra_delay: Duration::from_millis(1), loss };

@@ -1,4 +1,4 @@
-//! Commands: what clients ask a cluster to agree on.
+//! The commands that clients ask a cluster to agree on.
 //!
 //! A command is one shared buffer, `id (8 bytes, little endian) ++ payload`, so that an adapter can
 //! put it into the library's log entry and get it back without copying.
@@ -7,8 +7,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use crate::wire::{Wire, WireError};
 
-/// Names one command of one run. Ids are dense: a run hands out 0, 1, 2, … in order of issue, so
-/// that sets of ids are bit sets. A command that is sent again keeps its id.
+/// The id of a command within one run. A run assigns the ids 0, 1, 2, … in order, so sets of ids can be bit sets. A
+/// retried command keeps its id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CommandId(pub u64);
 
@@ -18,7 +18,7 @@ pub struct Command {
     encoded: Bytes,
 }
 
-/// Without the payload, which would fill the description of every message.
+/// Omits the payload, which would otherwise dominate the description of every message.
 impl std::fmt::Debug for Command {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "command {} of {} bytes", self.id().0, self.payload().len())
@@ -26,10 +26,10 @@ impl std::fmt::Debug for Command {
 }
 
 impl Command {
-    /// Bytes that the id takes in front of the payload.
+    /// The size of the id that precedes the payload.
     pub const HEADER_BYTES: usize = 8;
 
-    /// A command with its own copy of `payload`.
+    /// Creates a command with a copy of `payload`.
     pub fn new(id: CommandId, payload: &[u8]) -> Self {
         let mut buffer = BytesMut::with_capacity(Self::HEADER_BYTES + payload.len());
         buffer.put_u64_le(id.0);
@@ -37,7 +37,7 @@ impl Command {
         Command { encoded: buffer.freeze() }
     }
 
-    /// The command inside a log entry, or an error when the entry is too short to be one.
+    /// Returns the command in a log entry, or an error if the entry is too short to hold an id.
     pub fn from_encoded(encoded: Bytes) -> Result<Self, WireError> {
         if encoded.len() < Self::HEADER_BYTES {
             return Err(WireError::Truncated {
@@ -49,29 +49,29 @@ impl Command {
         Ok(Command { encoded })
     }
 
-    /// The id.
+    /// Returns the id.
     pub fn id(&self) -> CommandId {
         let mut id = [0; Self::HEADER_BYTES];
         id.copy_from_slice(&self.encoded[..Self::HEADER_BYTES]);
         CommandId(u64::from_le_bytes(id))
     }
 
-    /// The payload, without the id.
+    /// Returns the payload, without the id.
     pub fn payload(&self) -> &[u8] {
         &self.encoded[Self::HEADER_BYTES..]
     }
 
-    /// Id and payload as they stand in a log entry.
+    /// Returns the id and the payload, encoded as in a log entry.
     pub fn encoded(&self) -> &Bytes {
         &self.encoded
     }
 
-    /// Id and payload as they stand in a log entry, without a copy.
+    /// Converts the command into its encoded id and payload, without copying.
     pub fn into_encoded(self) -> Bytes {
         self.encoded
     }
 
-    /// The command with a seal behind its payload, in a copy.
+    /// Returns a copy of the command with `seal` appended to its payload.
     pub fn sealed(&self, seal: &[u8]) -> Command {
         let mut buffer = BytesMut::with_capacity(self.encoded.len() + seal.len());
         buffer.put_slice(&self.encoded);
@@ -79,8 +79,8 @@ impl Command {
         Command { encoded: buffer.freeze() }
     }
 
-    /// The command without the last `seal_bytes` of its payload, and those; no copies. An error when it
-    /// is too short to have them.
+    /// Splits the last `seal_bytes` off the payload without copying, and returns the remaining command and the seal.
+    /// Returns an error if the payload is too short.
     pub fn unsealed(&self, seal_bytes: usize) -> Result<(Command, Bytes), WireError> {
         let need = Self::HEADER_BYTES + seal_bytes;
         let Some(end) = self.encoded.len().checked_sub(seal_bytes).filter(|&end| end >= Self::HEADER_BYTES)
@@ -90,14 +90,14 @@ impl Command {
         Ok((Command { encoded: self.encoded.slice(..end) }, self.encoded.slice(end..)))
     }
 
-    /// A 64-bit digest of id and payload (XXH3), equal on every machine.
+    /// Returns a 64-bit XXH3 digest of the id and the payload, which is the same on every machine.
     pub fn digest(&self) -> u64 {
         xxhash_rust::xxh3::xxh3_64(&self.encoded)
     }
 }
 
-/// Makes commands out of large shared buffers, so that a load generator asks for memory once per some
-/// hundred commands and not twice per command. A buffer is freed with the last command in it.
+/// An allocator that places commands in large shared buffers. A load generator then allocates once per several hundred
+/// commands rather than twice per command. A buffer is freed when its last command is dropped.
 #[derive(Debug, Default)]
 pub struct CommandSource {
     buffer: BytesMut,
@@ -106,7 +106,7 @@ pub struct CommandSource {
 impl CommandSource {
     const BUFFER_BYTES: usize = 64 << 10;
 
-    /// A command with its own copy of `payload`.
+    /// Creates a command with a copy of `payload`.
     pub fn command(&mut self, id: CommandId, payload: &[u8]) -> Command {
         let bytes = Command::HEADER_BYTES + payload.len();
         if self.buffer.capacity() < bytes {
@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn commands_of_a_source_are_those_made_one_by_one() {
+    fn source_creates_the_same_commands_as_new() {
         let mut source = CommandSource::default();
         let payload = |id: u64| vec![id as u8; (id * 37 % 200_000) as usize];
         let made: Vec<Command> = (0..2_000).map(|id| source.command(CommandId(id), &payload(id))).collect();
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seal_comes_off_as_it_was_put_on() {
+    fn sealing_and_unsealing_round_trip() {
         let command = Command::new(CommandId(7), b"payload");
         let sealed = command.sealed(b"seal");
         assert_eq!(sealed.id(), command.id());

@@ -1,32 +1,33 @@
-//! Rules that several values have to keep together.
+//! Rules that combinations of settings must satisfy.
 
 use std::time::Duration;
 
 use crate::settings::Settings;
 use crate::timing::{Timing, in_ms};
 
-/// What a cluster is about to be launched with, as far as constraints look at it.
+/// The parts of a cluster's launch configuration that constraints can inspect.
 #[derive(Clone, Copy, Debug)]
 pub struct Situation<'a> {
-    /// Size of the cluster.
+    /// The size of the cluster.
     pub replicas: usize,
-    /// Failure detection, what the settings say of it included.
+    /// The failure-detection times, with the settings applied.
     pub timing: Timing,
     /// The settings.
     pub settings: &'a Settings,
 }
 
-/// A rule that several values have to keep together, such as `election_min_ms > heartbeat_ms`.
+/// A rule that several values must satisfy together, such as `election_min_ms > heartbeat_ms`.
 #[derive(Clone, Copy, Debug)]
 pub struct Constraint {
-    /// The rule in one line, by the names of tunables; n is the size of the cluster.
+    /// The rule as one line of text. It uses the names of tunables, and n for the size of the cluster.
     pub says: &'static str,
-    /// How values break it, with those that would not; none when they keep to it.
+    /// Returns a message that describes the violation and the valid values, or `None` if the rule holds.
     pub broken: fn(&Situation) -> Option<String>,
 }
 
 impl Timing {
-    /// Shorter intervals would be lost in the time that a round of a replica takes.
+    /// Requires a heartbeat interval of at least 1 ms. A shorter interval would be negligible beside the duration of a
+    /// replica's round.
     pub const WHOLE_HEARTBEAT: Constraint = Constraint {
         says: "heartbeat_ms ≥ 1",
         broken: |Situation { timing, .. }| {
@@ -34,7 +35,8 @@ impl Timing {
                 .then(|| format!("heartbeat_ms = {} has to be at least 1", in_ms(timing.heartbeat)))
         },
     };
-    /// Otherwise a live leader is suspected between two of its heartbeats.
+    /// Requires the election timeout to exceed the heartbeat interval. Otherwise a live leader is suspected between two
+    /// heartbeats.
     pub const ELECTION_AFTER_HEARTBEAT: Constraint = Constraint {
         says: "election_min_ms > heartbeat_ms",
         broken: |Situation { timing, .. }| {
@@ -47,7 +49,7 @@ impl Timing {
             })
         },
     };
-    /// Otherwise replicas stand for election at the same time, and none wins.
+    /// Requires a range of election timeouts. Otherwise replicas become candidates at the same time, and none wins.
     pub const SPREAD_ELECTIONS: Constraint = Constraint {
         says: "election_max_ms > election_min_ms",
         broken: |Situation { timing, .. }| {
@@ -88,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_take_the_place_of_the_scenarios_times_and_nothing_keeps_them() {
+    fn nonzero_settings_override_the_scenario_timing() {
         let scenario = Timing::for_delay(Duration::from_millis(25));
         assert_eq!(scenario.set_by(&Settings::default()), scenario);
         let timing = scenario.set_by(&settings(&[("heartbeat_ms", 20.0), ("election_max_ms", 0.0)]));
@@ -98,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn times_that_contradict_the_scenarios_are_refused_in_one_line() {
+    fn conflicting_times_are_rejected_with_a_one_line_message() {
         let broken = |values: &[(&str, f64)]| {
             let settings = settings(values);
             let timing = Timing::default().set_by(&settings);

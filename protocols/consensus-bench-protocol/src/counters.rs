@@ -1,4 +1,4 @@
-//! What a replica did, counted. Counts are monotonic; a measurement is the difference of two.
+//! Counters of a replica's work. They only increase, so a measurement is the difference of two readings.
 
 use std::ops::{AddAssign, Sub};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -8,47 +8,47 @@ use serde::{Deserialize, Serialize};
 use crate::causes::{Caused, caused};
 use crate::wire::MessageKind;
 
-/// Messages of one kind and their bytes on the wire, frame headers included.
+/// The number of messages of one kind, and their size on the wire including frame headers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Traffic {
-    /// Messages sent.
+    /// The number of messages sent.
     pub messages: u64,
-    /// Bytes sent.
+    /// The number of bytes sent.
     pub bytes: u64,
 }
 
-/// Everything counted for one replica, as the sender.
+/// All counters of one replica. Traffic is counted at the sender.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Counters {
-    /// Messages sent, by [`MessageKind::index`].
+    /// The traffic sent, indexed by [`MessageKind::index`].
     pub traffic: [Traffic; MessageKind::ALL.len()],
-    /// Flushes to stable storage asked for and done.
+    /// The number of flushes to stable storage that the replica requested.
     pub syncs: u64,
-    /// Bytes written to the log.
+    /// The number of bytes written to the log.
     pub log_bytes: u64,
-    /// Proposals made (one consensus instance, append or block).
+    /// The number of proposals (consensus instances, appends or blocks).
     pub proposals: u64,
-    /// Commands inside those proposals.
+    /// The number of commands in those proposals.
     pub proposed_commands: u64,
-    /// Times the driver woke the replica; 0 where a library owns its runtime.
+    /// The number of times that the driver woke the replica, or 0 if the library has its own runtime.
     pub wake_ups: u64,
-    /// Messages handed over at those wake-ups.
+    /// The number of messages passed to the replica at those wake-ups.
     pub drained_messages: u64,
-    /// Signatures made.
+    /// The number of signatures created.
     pub signatures: u64,
-    /// Signatures checked.
+    /// The number of signatures verified.
     pub verifications: u64,
-    /// Message authentication codes made or checked.
+    /// The number of message authentication codes created or verified.
     pub macs: u64,
 }
 
 impl Counters {
-    /// Traffic of one kind.
+    /// Returns the traffic of one kind of message.
     pub fn of(&self, kind: MessageKind) -> Traffic {
         self.traffic[kind.index()]
     }
 
-    /// Applies `combine` to every count of the two.
+    /// Applies `combine` to each pair of corresponding counters.
     fn zip(self, other: Counters, combine: impl Fn(u64, u64) -> u64) -> Counters {
         let mut traffic = self.traffic;
         for (mine, theirs) in traffic.iter_mut().zip(other.traffic) {
@@ -84,7 +84,7 @@ impl Sub for Counters {
     }
 }
 
-/// One replica's counts while it runs; written by its own tasks, read by anyone.
+/// The atomic counters of a running replica. The replica's tasks write them, and any thread may read them.
 #[derive(Debug, Default)]
 pub struct CounterCell {
     messages: [AtomicU64; MessageKind::ALL.len()],
@@ -129,14 +129,14 @@ impl CounterCell {
         self.drained_messages.fetch_add(messages, Relaxed);
     }
 
-    /// Counts signatures made, signatures checked, and authentication codes made or checked.
+    /// Counts created signatures, verified signatures, and created or verified MACs, in that order.
     pub fn computed(&self, cryptography: [u64; 3]) {
         for (count, more) in self.cryptography.iter().zip(cryptography) {
             count.fetch_add(more, Relaxed);
         }
     }
 
-    /// The counts now.
+    /// Returns the current counts.
     pub fn read(&self) -> Counters {
         let traffic = std::array::from_fn(|kind| Traffic {
             messages: self.messages[kind].load(Relaxed),

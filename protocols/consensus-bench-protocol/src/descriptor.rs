@@ -1,4 +1,4 @@
-//! What a protocol is and promises, and what can be asked of it.
+//! The description of a protocol: its design, its guarantee and the configurations that it supports.
 
 use std::collections::BTreeMap;
 
@@ -12,8 +12,7 @@ use crate::quorums::{Quorums, no_quorums};
 use crate::settings::Settings;
 use crate::tunable::Tunable;
 
-/// Which family a protocol belongs to, by how it works. What it promises is another matter:
-/// [`Descriptor::promise`].
+/// A group of protocols with a similar design. The guarantee is separate; see [`Descriptor::promise`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Family {
     /// Raft.
@@ -29,7 +28,7 @@ pub enum Family {
 }
 
 impl Family {
-    /// The name in lists and results.
+    /// Returns the name used in lists and results.
     pub fn name(self) -> &'static str {
         match self {
             Family::Raft => "raft",
@@ -41,38 +40,40 @@ impl Family {
     }
 }
 
-/// What replicas may do wrong.
+/// The kind of replica failure that a protocol tolerates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FaultModel {
-    /// Stop, and come back with their log.
+    /// Replicas may stop, and restart from their log.
     Crash,
-    /// Arbitrary failures.
+    /// Replicas may fail in arbitrary ways.
     Byzantine,
 }
 
-/// The least that any protocol of its kind can do per batch of commands, clients left out. Counts are
-/// those of all replicas together; what a protocol can do without has the floor 0.
+/// The theoretical minimum cost of one batch of commands for any protocol of this kind, excluding clients. Counts are
+/// totals over all replicas. A cost that a protocol can avoid has the floor 0.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Floors {
-    /// Messages between replicas per batch; zero where no number can be given, and then nothing is set
-    /// against it.
+    /// The number of messages between replicas per batch. Zero means that no floor can be given, and no comparison is
+    /// made.
     pub messages_per_batch: f64,
-    /// One-way delays of the fastest commit: from the moment when replicas have the command until as many know that it is
-    /// committed as the client needs answers of, its own ways left out. Of an idle cluster, at the best moment: where
-    /// leaders take turns, a command that comes within a turn takes longer.
+    /// The number of one-way delays in the fastest commit.
+    ///
+    /// It is counted from when replicas have the command until enough of them know of the commit to answer the client,
+    /// and excludes the delays to and from the client. It assumes an idle cluster and the best moment: if leaders take
+    /// turns, a command that arrives during a turn takes longer.
     pub delays: f64,
-    /// Signatures made per batch.
+    /// The number of signatures created per batch.
     pub signatures_per_batch: f64,
-    /// Signatures checked per batch.
+    /// The number of signatures verified per batch.
     pub verifications_per_batch: f64,
-    /// Message authentication codes made or checked per batch.
+    /// The number of message authentication codes (MACs) created or verified per batch.
     pub macs_per_batch: f64,
-    /// Authentication codes made or checked by all replicas together for each command of a batch.
+    /// The number of MACs created or verified for each command of a batch.
     pub macs_per_command: f64,
 }
 
 impl Floors {
-    /// Floors of a protocol whose replicas tolerate crashes only.
+    /// Returns the floors of a protocol that tolerates only crashes, and so needs no cryptography.
     pub const fn without_cryptography(messages_per_batch: f64, delays: f64) -> Floors {
         Floors {
             messages_per_batch,
@@ -85,70 +86,69 @@ impl Floors {
     }
 }
 
-/// What a protocol is and promises.
+/// The static description of a protocol.
 #[derive(Clone, Debug)]
 pub struct Descriptor {
-    /// Short name, as given to `--protocol`.
+    /// The short name, as passed to `--protocol`.
     pub name: &'static str,
-    /// Family.
+    /// The family of protocols with a similar design.
     pub family: Family,
-    /// The library behind it, with its version.
+    /// The name and version of the library that implements the protocol.
     pub implementation: &'static str,
-    /// What may go wrong.
+    /// The kind of failure that the protocol tolerates.
     pub fault_model: FaultModel,
-    /// Replicas that may fail at once in a cluster of n under these settings.
+    /// Returns the number of replicas that may fail at once in a cluster of size `n` with these settings.
     pub tolerates: fn(n: usize, &Settings) -> usize,
-    /// Smallest and largest cluster the adapter launches.
+    /// The smallest and largest cluster size that the adapter supports.
     pub cluster_sizes: (usize, usize),
-    /// What replicas agree on.
+    /// The kind of agreement that the replicas provide.
     pub order: Order,
-    /// What a command does under these settings.
+    /// Returns the operation that a command performs with these settings.
     pub operation: fn(CommandId, &Settings) -> Operation,
-    /// What "committed" means here, in words.
+    /// A short description of what "committed" means for this protocol.
     pub commit_means: &'static str,
-    /// How many replicas its steps take in a cluster of n under these settings, by what the replicas
-    /// themselves count with; an error where such a cluster would not be launched.
+    /// Returns the quorum sizes that the replicas themselves use in a cluster of size `n` with these settings, or an
+    /// error if such a cluster cannot be launched.
     pub quorums: fn(n: usize, &Settings) -> Result<Quorums, LaunchError>,
-    /// Floors in a cluster of n.
+    /// Returns the floors for a cluster of size `n`.
     pub floors: fn(n: usize) -> Floors,
-    /// Settings.
+    /// The protocol's tunables.
     pub tunables: &'static [Tunable],
-    /// What settings have to keep to together.
+    /// The rules that combinations of settings must satisfy.
     pub constraints: &'static [Constraint],
-    /// What sets it apart from most.
+    /// The protocol's uncommon properties.
     pub particulars: Particulars,
 }
 
-/// What most protocols do without; the default is none of it.
+/// Properties that few protocols have. The default has none of them.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Particulars {
-    /// Byzantine behaviours that its replicas support; none if it tolerates crashes only.
+    /// The Byzantine behaviours that the replicas support. Empty if the protocol tolerates only crashes.
     pub behaviours: &'static [Behaviour],
-    /// Bytes of a command's payload, at most, where the library sets a limit.
+    /// The maximum size of a command's payload, if the library sets a limit.
     pub largest_payload_bytes: Option<usize>,
-    /// Whether a replica may come back without what it knew, because nothing was promised to last longer
-    /// than its process. Gossip without a log.
+    /// Whether a replica may restart without its earlier state, because the protocol guarantees no durability. An
+    /// example is gossip without a log.
     pub forgets_safely: bool,
-    /// Whether what it takes from the heap is not an exact count: its library's hash tables have a random seed, or
-    /// it does more in builds for debugging.
+    /// Whether heap counts are not reproducible, because the library's hash tables have a random seed or it does extra
+    /// work in debug builds.
     pub heap_varies: bool,
-    /// Which sizes of cluster it can use, of those between the smallest and the largest; none when it can
-    /// use all.
+    /// A restriction on the cluster sizes between the smallest and the largest, or `None` if all are valid.
     pub sizes: Option<SizeRule>,
 }
 
-/// Sizes of clusters that a protocol can use.
+/// A rule for the cluster sizes that a protocol supports.
 #[derive(Clone, Copy, Debug)]
 pub struct SizeRule {
-    /// The rule in words: `n = 3f + 1`.
+    /// The rule as text, such as `n = 3f + 1`.
     pub rule: &'static str,
-    /// Whether a size keeps to it.
+    /// Returns whether a size satisfies the rule.
     pub fits: fn(n: usize) -> bool,
 }
 
 impl Descriptor {
-    /// A protocol of which only this is known, to be completed by [struct update][update]: a cluster of any size up to
-    /// 101 puts commands into one order, and no replica may fail.
+    /// Creates a descriptor with default values, to be completed with [struct update syntax][update]. By default, a
+    /// cluster has up to 101 replicas, puts commands into a total order, and tolerates no failures.
     ///
     /// ```
     /// use protocol_core::{Descriptor, Family};
@@ -181,27 +181,28 @@ impl Descriptor {
         }
     }
 
-    /// Whether the protocol can have a cluster of this size.
+    /// Returns whether the protocol supports this cluster size.
     pub fn fits(&self, replicas: usize) -> bool {
         let (low, high) = self.cluster_sizes;
         (low..=high).contains(&replicas) && self.particulars.sizes.is_none_or(|sizes| (sizes.fits)(replicas))
     }
 
-    /// The smallest cluster of at least this size that the protocol can have; the size itself when there is
-    /// none.
+    /// Returns the smallest supported cluster size that is at least `replicas`, or `replicas` itself if there is none.
     pub fn size_for(&self, replicas: usize) -> usize {
         (replicas..=self.cluster_sizes.1).find(|&size| self.fits(size)).unwrap_or(replicas)
     }
 
-    /// Whether one replica leads the others, and another takes over when it fails: wherever there is one order, and where
-    /// the quorums have a step that makes a leader. Registers may have one, though their logs don't show it.
+    /// Returns whether the protocol has a leader that is replaced when it fails. This is true of every protocol with a
+    /// total order, and of every protocol with an election or view-change quorum. A register protocol may have a leader
+    /// although its logs show no order.
     pub fn has_leader(&self, replicas: usize, settings: &Settings) -> bool {
         let makes_one =
             |quorums: Quorums| ["election", "view_change"].iter().any(|step| quorums.contains_key(step));
         self.order == Order::Total || (self.quorums)(replicas, settings).is_ok_and(makes_one)
     }
 
-    /// All that can be set: its tunables, and then the settings of the workload that it does not list itself.
+    /// Returns everything that can be set: the protocol's tunables, followed by the workload's settings that it does
+    /// not list itself.
     #[doc(hidden)]
     pub fn settings(&self) -> impl Iterator<Item = &'static Tunable> + '_ {
         let of_keys: &[Tunable] = if self.has_keys() { &[Operation::KEYS, Operation::SKEW] } else { &[] };
@@ -209,14 +210,14 @@ impl Descriptor {
         self.tunables.iter().chain(of_workload.filter(|tunable| !self.lists(tunable)))
     }
 
-    /// Whether one of its own tunables has this one's name.
+    /// Returns whether the protocol lists a tunable with the same name as `tunable`.
     #[doc(hidden)]
     pub fn lists(&self, tunable: &Tunable) -> bool {
         self.tunables.iter().any(|listed| listed.name == tunable.name)
     }
 
-    /// Whether the workload chooses the keys of its commands. The application keeps the registers of a log; any other
-    /// protocol may choose keys in a way of its own, which would ignore the settings.
+    /// Returns whether the workload chooses the keys of the protocol's commands. For a log, the application keeps the
+    /// registers. Any other protocol may choose keys in its own way, which would ignore the settings.
     fn has_keys(&self) -> bool {
         const PROBES: u64 = 16;
         if self.order == Order::Total {
@@ -228,8 +229,8 @@ impl Descriptor {
             .all(|id| (self.operation)(id, &skewed) == Operation::on_register(id, &skewed))
     }
 
-    /// What clients are promised, and against whom: only protocols that promise the same are ranked
-    /// against each other.
+    /// Returns the guarantee that clients get, including the faults that it tolerates. Only protocols with the same
+    /// guarantee are ranked against each other.
     pub fn promise(&self) -> &'static str {
         match (self.order, self.fault_model) {
             (Order::Total, FaultModel::Crash) => "one order of all commands, though replicas crash",
@@ -242,8 +243,8 @@ impl Descriptor {
 }
 
 impl Settings {
-    /// Checks names and ranges against the descriptor's tunables, and those of the workload. What values have to keep to together
-    /// depends on more than them: see [`Situation::check`].
+    /// Creates settings after checking their names and ranges against the tunables of the protocol and the workload.
+    /// Constraints between values need more context, and are checked by [`Situation::check`].
     pub fn checked(values: BTreeMap<String, f64>, protocol: &Descriptor) -> Result<Settings, LaunchError> {
         for (name, &value) in &values {
             let Some(tunable) = protocol.settings().find(|tunable| tunable.name == name) else {
@@ -260,14 +261,14 @@ impl Settings {
 }
 
 impl Situation<'_> {
-    /// Refuses what breaks one of the protocol's constraints.
+    /// Returns an error if one of the protocol's constraints is violated.
     pub fn check(&self, protocol: &Descriptor) -> Result<(), LaunchError> {
         let broken = protocol.constraints.iter().find_map(|constraint| (constraint.broken)(self));
         broken.map_or(Ok(()), |how| Err(LaunchError::Settings(how)))
     }
 }
 
-/// Refuses payloads that are larger than the protocol's library takes.
+/// Returns an error if the protocol's library does not accept payloads of this size.
 pub fn check_payload(protocol: &Descriptor, bytes: usize) -> Result<(), LaunchError> {
     match protocol.particulars.largest_payload_bytes {
         Some(largest) if bytes > largest => {
@@ -277,7 +278,7 @@ pub fn check_payload(protocol: &Descriptor, bytes: usize) -> Result<(), LaunchEr
     }
 }
 
-/// Refuses a cluster size that the protocol can't have.
+/// Returns an error if the protocol does not support this cluster size.
 pub fn check_size(protocol: &Descriptor, replicas: usize) -> Result<(), LaunchError> {
     if protocol.fits(replicas) {
         return Ok(());

@@ -1,4 +1,4 @@
-//! Faults of the disk that a replica keeps its log on.
+//! Faults of the disk that holds a replica's log.
 
 use std::time::Duration;
 
@@ -7,51 +7,51 @@ use thiserror::Error;
 
 use crate::replica::ReplicaId;
 
-/// What befalls the disk of one replica.
+/// A fault of one replica's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum DiskFault {
-    /// Flushes stand still until the disk [heals](DiskFault::Heal).
+    /// Flushes block until the disk [heals](DiskFault::Heal).
     Stall,
     /// Each flush takes this much longer.
     Slow(Duration),
-    /// The next flush fails, and what it was to save is lost.
+    /// The next flush fails, and the data that it should have saved is lost.
     FailOnce,
     /// Every flush fails.
     Fail,
-    /// There is no room left: nothing more can be written.
+    /// The disk is full, so every write fails.
     Full,
-    /// The replica loses its power: it is down, what no flush has saved is gone, and the last record may be there in part.
-    /// [`Fault::Restart`](crate::Fault::Restart) brings it back.
+    /// The replica loses power and goes down. Unflushed data is lost, and the last record may be torn.
+    /// [`Fault::Restart`](crate::Fault::Restart) restarts the replica.
     PowerFailure,
-    /// The disk works again, and what stood still goes on.
+    /// The disk works again, and blocked flushes continue.
     Heal,
 }
 
-/// What a fault did to a disk since it was given: the witness that it happened.
+/// The number of operations that a disk fault has affected, which shows that the fault took effect.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskSeen {
-    /// Flushes that stood still, or were made slower.
+    /// The number of flushes that were blocked or slowed down.
     pub held: u64,
-    /// Flushes and writes that failed.
+    /// The number of flushes and writes that failed.
     pub failed: u64,
 }
 
-/// Why a disk was not given a fault.
+/// The reason why a disk fault was not injected.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{fault:?} of the disk of replica {replica}: {why}")]
 pub struct DiskFaultError {
     /// The fault.
     pub fault: DiskFault,
-    /// Whose disk.
+    /// The replica that the disk belongs to.
     pub replica: ReplicaId,
-    /// The reason, and what would make it possible.
+    /// The reason, and how to make the fault possible.
     pub why: String,
 }
 
 impl DiskFaultError {
-    /// This fault can't be given, for this reason.
+    /// Creates an error for a fault that cannot be injected.
     pub fn new(fault: DiskFault, replica: ReplicaId, why: impl ToString) -> Self {
         DiskFaultError { fault, replica, why: why.to_string() }
     }

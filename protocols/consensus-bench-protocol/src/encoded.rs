@@ -1,4 +1,4 @@
-//! Messages that are kept with their encoding.
+//! Messages that cache their encoding.
 
 use std::fmt;
 use std::ops::Deref;
@@ -8,33 +8,33 @@ use bytes::Bytes;
 
 use crate::wire::{Message, MessageKind, Wire, WireError};
 
-/// What an [`Encoded`] message says. Unlike [`Wire`] it need not know its size before it is encoded, so the encoding
-/// of any library will do.
+/// The content of an [`Encoded`] message. Unlike [`Wire`], this trait does not need the size before encoding, so it
+/// works with any library's serialization.
 pub trait Content: Sized + Send + Sync + 'static {
     /// Appends the encoding to `buffer`.
     fn encode(&self, buffer: &mut Vec<u8>);
 
-    /// Reads one value that takes all of `bytes`; slices of `bytes` may be kept without copying.
+    /// Decodes one value from all of `bytes`. The value may keep slices of `bytes` to avoid copying.
     fn decode(bytes: Bytes) -> Result<Self, WireError>;
 
-    /// What the message is for; decides under which count it appears.
+    /// Returns the kind under which the message is counted.
     fn kind(&self) -> MessageKind {
         MessageKind::Protocol
     }
 
-    /// What the library calls this message; see [`Message::variant`].
+    /// Returns the library's name for this type of message; see [`Message::variant`].
     fn variant(&self) -> Option<&'static str> {
         None
     }
 
-    /// The message in one line; see [`Message::describe`].
+    /// Returns a one-line description of the message; see [`Message::describe`].
     fn describe(&self) -> Option<String> {
         None
     }
 }
 
-/// A [`Message`] kept with its encoding, which is made once: for its size, for all who receive it, and for all to whom
-/// they pass it on. Clones share both.
+/// A [`Message`] that caches its encoding. The content is encoded once, and the bytes are reused for its size, for all
+/// receivers, and when receivers forward it. Clones share the content and the bytes.
 ///
 /// ```
 /// use protocol_core::{Content, Encoded, Wire, WireError};
@@ -60,19 +60,19 @@ pub struct Encoded<T> {
 }
 
 impl<T: Content> Encoded<T> {
-    /// Encodes what is to be sent.
+    /// Encodes `content` for sending.
     pub fn new(content: T) -> Self {
         let mut buffer = Vec::new();
         content.encode(&mut buffer);
         Encoded { content: Arc::new(content), bytes: buffer.into() }
     }
 
-    /// The encoding.
+    /// Returns the encoding.
     pub fn bytes(&self) -> &Bytes {
         &self.bytes
     }
 
-    /// What it says, in a copy where others still hold the message.
+    /// Returns the content, cloning it if the message is still shared.
     pub fn into_content(self) -> T
     where
         T: Clone,
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn one_encoding_serves_everyone() {
+    fn content_is_encoded_only_once() {
         let message = Encoded::new(Word(vec![1, 2, 3]));
         let mut buffer = vec![9];
         message.encode(&mut buffer);

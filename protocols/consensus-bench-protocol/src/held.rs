@@ -1,44 +1,45 @@
-//! Messages that wait for the log, by the same rule in both clocks.
+//! Messages that wait for the log to become durable. Real and virtual time share this code.
 
 use std::collections::VecDeque;
 
 use crate::replica::{ReplicaId, SyncToken};
 
-/// What one life of a replica holds back until its log is durable.
+/// The messages that a replica holds back until its log is durable. They do not survive a crash.
 #[derive(Debug)]
 pub(crate) struct Held<Message> {
     waiting: VecDeque<(SyncToken, ReplicaId, Message)>,
-    /// Everything up to the tokens below this one is durable.
+    /// The lowest token that is not durable yet.
     durable_below: u64,
 }
 
 impl<Message> Default for Held<Message> {
-    /// Token 0 is that of an empty log until a sync is asked for under it.
+    /// Token 0 stands for the empty log, and is durable until a sync is requested with it.
     fn default() -> Self {
         Held { waiting: VecDeque::new(), durable_below: 1 }
     }
 }
 
 impl<Message> Held<Message> {
-    /// Takes over what a round of the replica held back, and the sync that it asked for.
+    /// Adds the messages that a round held back, and notes the sync that the round requested.
     pub(crate) fn extend(
         &mut self,
         messages: impl Iterator<Item = (SyncToken, ReplicaId, Message)>,
         asked: Option<SyncToken>,
     ) {
         if let Some(token) = asked {
-            // A token that is used again stands for what is written now.
+            // A reused token now stands for the latest records.
             self.durable_below = self.durable_below.min(token.0);
         }
         self.waiting.extend(messages);
     }
 
-    /// Everything up to this token is durable.
+    /// Marks all records up to this token as durable.
     pub(crate) fn synced(&mut self, token: SyncToken) {
         self.durable_below = self.durable_below.max(token.0.saturating_add(1));
     }
 
-    /// Takes out the next message that waits no more. Messages keep their order, whatever they waited for.
+    /// Removes and returns the next message if its token is durable. Messages stay in order, regardless of their
+    /// tokens.
     pub(crate) fn next_durable(&mut self) -> Option<(ReplicaId, Message)> {
         let is_durable = self.waiting.front()?.0.0 < self.durable_below;
         is_durable.then(|| self.waiting.pop_front()).flatten().map(|(_, to, message)| (to, message))
@@ -49,7 +50,7 @@ impl<Message> Held<Message> {
 mod tests {
     use super::*;
 
-    /// Holds messages back, each named after its token, and returns what may go.
+    /// Holds one message for each token, with the token as its content, and returns the messages that may be sent.
     fn hold(held: &mut Held<u64>, tokens: &[u64], asked: Option<u64>) -> Vec<u64> {
         let messages = tokens.iter().map(|&token| (SyncToken(token), ReplicaId(0), token));
         held.extend(messages, asked.map(SyncToken));
@@ -61,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_waits_for_its_sync_and_for_none_that_is_over() {
+    fn messages_wait_in_order_for_unfinished_syncs_only() {
         let mut held = Held::default();
         assert_eq!(hold(&mut held, &[0], None), [0], "nothing was written yet");
         assert_eq!(hold(&mut held, &[1, 2], Some(2)), []);

@@ -6,23 +6,23 @@ use serde::{Deserialize, Serialize};
 
 use crate::command::CommandId;
 
-/// A set of command ids. Words of which all ids are there are counted and not kept, so a set of ids that
-/// mostly come in order takes next to nothing.
+/// A set of command ids. Leading words with every bit set are counted rather than stored, so the set needs little
+/// memory if ids arrive roughly in order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IdSet {
-    /// Leading words with every bit set.
+    /// The number of leading words with every bit set.
     full: u64,
-    /// The words behind them; the last is not zero.
+    /// The words after the full ones. The last word is not zero.
     words: VecDeque<u64>,
     len: u64,
 }
 
 impl IdSet {
-    /// Ids from here on can't have been handed out by a run, and are never stored: they would take
-    /// 128 MiB of bits.
+    /// The upper bound on the ids that a run assigns. Ids at or above it are never stored, as they would need 128 MiB
+    /// of bits.
     pub const LIMIT: u64 = 1 << 30;
 
-    /// Adds an id; false when it was there already or is at or above [`IdSet::LIMIT`].
+    /// Adds an id. Returns `false` if the id was already present, or is at or above [`IdSet::LIMIT`].
     pub fn insert(&mut self, id: CommandId) -> bool {
         if id.0 >= Self::LIMIT {
             return false;
@@ -46,22 +46,22 @@ impl IdSet {
         }
     }
 
-    /// Whether the id is in the set.
+    /// Returns whether the id is in the set.
     pub fn contains(&self, id: CommandId) -> bool {
         self.word(id.0 / 64) & (1 << (id.0 % 64)) != 0
     }
 
-    /// Number of ids.
+    /// Returns the number of ids.
     pub fn len(&self) -> u64 {
         self.len
     }
 
-    /// Whether there is none.
+    /// Returns whether the set is empty.
     pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    /// Ids of this set that the other lacks, ascending.
+    /// Returns the ids that are in this set but not in `other`, in ascending order.
     pub fn difference<'a>(&'a self, other: &'a IdSet) -> impl Iterator<Item = CommandId> + 'a {
         let end = self.full + self.words.len() as u64;
         (other.full..end).flat_map(move |index| {
@@ -83,7 +83,7 @@ impl IdSet {
         }
     }
 
-    /// How many words are full, and those behind them.
+    /// Returns the number of full words, and the words after them.
     pub(crate) fn parts(&self) -> (u64, Vec<u64>) {
         (self.full, self.words.iter().copied().collect())
     }
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_that_no_run_hands_out_takes_no_memory() {
+    fn id_above_the_limit_is_not_stored() {
         let mut set = IdSet::default();
         assert!(!set.insert(CommandId(u64::MAX)));
         assert!(set.is_empty() && set.words.is_empty());

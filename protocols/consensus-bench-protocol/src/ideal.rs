@@ -1,19 +1,19 @@
-//! Ideal signatures: what a simulated cluster signs with instead of real ones.
+//! Ideal signatures, which simulated clusters use instead of real ones.
 //!
-//! The model is perfect cryptography, as proofs about protocols assume it (Dolev and Yao, "On the security of
-//! public key protocols", 1983): only the holder of a key makes signatures that hold under it, and anyone can
-//! check them. Here that rests on conduct and not on hardness. The code that checks knows the secret too, and
-//! simulated Byzantine replicas sign with their own key only, replay and spoil what they have, and don't
-//! search for collisions.
+//! The model is the perfect cryptography that proofs about protocols assume (Dolev and Yao, "On the security of public
+//! key protocols", 1983): only the holder of a key can create valid signatures, and anyone can verify them. Here this
+//! holds by convention rather than by computational hardness. The verifying code knows the secret too, but simulated
+//! Byzantine replicas sign only with their own key, replay or corrupt existing signatures, and do not search for
+//! collisions.
 //!
-//! In virtual time only counts, bytes and rules matter: what a signature costs is charged by
-//! [`Costs::sign_ns`](crate::Costs::sign_ns) and [`Costs::verify_ns`](crate::Costs::verify_ns), whatever the
-//! machine that simulates spends on it. With real signatures it would spend nearly all of its time on them. In
-//! real time nothing is ideal: there, protocols that sign use Ed25519.
+//! In virtual time only counts, bytes and rules matter. The cost of a signature comes from
+//! [`Costs::sign_ns`](crate::Costs::sign_ns) and [`Costs::verify_ns`](crate::Costs::verify_ns), regardless of the time
+//! that the simulating machine spends on it. Real signatures would take nearly all of that machine's time. In real
+//! time, protocols that sign use Ed25519.
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
-/// A key that signs and checks without cryptography. For simulations only: it keeps nothing secret.
+/// A key that signs and verifies without cryptography. It provides no security, and is only for simulations.
 ///
 /// ```
 /// use protocol_core::IdealKey;
@@ -29,15 +29,15 @@ pub struct IdealKey {
 }
 
 impl IdealKey {
-    /// Bytes of a signature: as many as Ed25519's, so that messages are as long as in real time.
+    /// The size of a signature. It equals that of Ed25519, so that messages are as long as in real time.
     pub const SIGNATURE_BYTES: usize = 64;
 
-    /// The key that goes with this secret, of any length. Keys are distinguished by 64 bits of it.
+    /// Derives a key from a secret of any length. The key is a 64-bit hash of the secret.
     pub fn new(secret: &[u8]) -> Self {
         IdealKey { seed: xxh3_64(secret) }
     }
 
-    /// The signature of a message: the XXH3-128 digest that this key gives it, four times.
+    /// Returns the signature of a message: its XXH3-128 digest seeded with this key, repeated four times.
     pub fn sign(&self, message: &[u8]) -> [u8; Self::SIGNATURE_BYTES] {
         let digest = xxh3_128_with_seed(message, self.seed).to_le_bytes();
         let mut signature = [0; Self::SIGNATURE_BYTES];
@@ -45,13 +45,13 @@ impl IdealKey {
         signature
     }
 
-    /// Whether this key made the signature of this message. One of another length does not hold.
+    /// Returns whether `signature` is this key's signature of `message`. A signature of the wrong length is invalid.
     pub fn holds(&self, message: &[u8], signature: &[u8]) -> bool {
         signature == self.sign(message)
     }
 }
 
-/// Keys stay out of logs.
+/// Omits the key, so that it does not appear in logs.
 impl std::fmt::Debug for IdealKey {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("IdealKey")
@@ -63,8 +63,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_signature_holds_for_its_key_and_message_and_not_when_a_bit_is_changed() {
-        // XXH3 treats short, middling and long messages differently.
+    fn signature_is_valid_only_for_its_key_and_message() {
+        // XXH3 treats short, medium and long messages differently.
         for length in [0, 1, 9, 33, 200, 241, 5_000] {
             let (key, message) = (IdealKey::new(&[7; 32]), vec![1; length]);
             let signature = key.sign(&message);

@@ -6,7 +6,8 @@ use std::fmt;
 
 /// The log, the commit index and the members of one replica, as [`Replica::show_state`](crate::Replica::show_state) sets them.
 ///
-/// Entries count from 1, and the index 0 stands for none. Replicas count from 0. A check is left out if a part that it needs is not set.
+/// Entries are numbered from 1, and index 0 means no entry. Replicas are numbered from 0. A check is skipped if a field
+/// that it needs is not set.
 ///
 /// ```
 /// # use protocol_core::InnerState;
@@ -25,15 +26,15 @@ pub struct InnerState {
     pub is_leader: bool,
     /// The index of the last entry that the log or its snapshot holds, whether it is durable or not.
     pub last_index: u64,
-    /// The index up to which the replica considers entries committed. If the library advances it before its own flush and
-    /// holds back every effect until then, show the index that no crash can take back.
+    /// The index up to which the replica considers entries committed. If the library advances it before its own flush
+    /// and holds back every effect until then, report the index that is certain to survive a crash.
     pub commit_index: u64,
-    /// For a leader, the number of each follower with the index up to which the leader considers their logs equal. It is
-    /// empty at the start of each call.
+    /// For a leader, each follower's number with the index up to which the leader considers their logs equal. The list
+    /// is empty at the start of each call.
     pub matched: Vec<(u32, u64)>,
-    /// The index of the entry as of which the [voters](InnerState::set_voters) hold.
+    /// The index of the entry at which the [voters](InnerState::set_voters) are valid.
     pub voters_index: u64,
-    /// The numbers of the voters, and during a joint consensus those of the outgoing ones.
+    /// The numbers of the voters, and those of the outgoing voters during a joint consensus.
     pub voters: [Vec<u32>; 2],
     /// The first known index of each term, and that term.
     terms: Vec<(u64, u64)>,
@@ -64,9 +65,9 @@ impl InnerState {
         self.terms_end = self.last_index;
     }
 
-    /// Sets the voters by their replicas' numbers. A majority of them commits, and during a joint consensus also a majority of
-    /// the `outgoing` ones. `index` is the last entry that the library has taken into account for them: the last one that it
-    /// has applied, or the last one of its log.
+    /// Sets the voters by their replica numbers. A commit needs a majority of them, and during a joint consensus also a
+    /// majority of the `outgoing` voters. `index` is the last entry from which the library derived the voters: either
+    /// its last applied entry or the last entry of its log.
     pub fn set_voters(
         &mut self,
         index: u64,
@@ -116,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_terms_follow_a_log_that_grows_is_truncated_and_is_replaced_by_a_snapshot() {
+    fn terms_track_appends_truncation_and_snapshots() {
         let mut state = InnerState::default();
         let mut show = |first: u64, terms: &[u64]| {
             state.last_index = first + terms.len() as u64 - 1;

@@ -1,11 +1,11 @@
-//! Why a cluster did not start, in words for those who asked for it.
+//! The errors that prevent a cluster from starting, with messages for users.
 
 use std::io;
 use std::path::PathBuf;
 
 use thiserror::Error;
 
-/// Why a cluster did not start.
+/// The reason why a cluster did not start.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum LaunchError {
@@ -16,10 +16,10 @@ pub enum LaunchError {
         replicas: usize,
         low: usize,
         high: usize,
-        /// What else a size has to keep to, and the nearest that do; nothing when there is no more.
+        /// Any further rule for the size, with the nearest valid sizes. Empty if there is no such rule.
         rule: String,
     },
-    /// The library takes no payload as large as this.
+    /// The payload is larger than the library allows.
     #[error("{protocol} can't carry payloads of {bytes} bytes: it supports at most {largest}")]
     PayloadTooLarge { protocol: &'static str, bytes: usize, largest: usize },
     /// No tunable has this name.
@@ -28,7 +28,7 @@ pub enum LaunchError {
     /// The value is outside the tunable's range.
     #[error("setting `{name}` = {value} is outside {low} to {high}")]
     SettingOutOfRange { name: String, value: f64, low: f64, high: f64 },
-    /// Settings that contradict each other, or that the library refuses.
+    /// The settings contradict each other, or the library rejects them.
     #[error("these settings can't be used: {0}")]
     Settings(String),
     /// The log can't be opened.
@@ -37,10 +37,10 @@ pub enum LaunchError {
     /// The network can't be opened.
     #[error("network {address}: {source}")]
     Network { address: String, source: io::Error },
-    /// There is no virtual time for this protocol.
+    /// The protocol does not support virtual time.
     #[error("{protocol} can't be simulated: {why}")]
     NotSimulated { protocol: &'static str, why: &'static str },
-    /// The library itself refused.
+    /// The library reported an error.
     #[error("{0}")]
     Library(String),
 }

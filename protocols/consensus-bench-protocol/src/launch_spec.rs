@@ -1,4 +1,4 @@
-//! What a cluster is launched with.
+//! The configuration of a cluster in real time.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,22 +10,22 @@ use crate::timing::Timing;
 /// Everything needed to launch a cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LaunchSpec {
-    /// Number of replicas.
+    /// The number of replicas.
     pub replicas: usize,
-    /// Links between them.
+    /// The network between the replicas.
     pub network: NetworkSpec,
-    /// Where their logs are.
+    /// The storage for the replicas' logs.
     pub storage: StorageSpec,
-    /// Failure detection, as [`Timing::set_by`] has it: what the settings say is in it already.
+    /// The failure-detection times, with the settings already applied by [`Timing::set_by`].
     pub timing: Timing,
-    /// Tunables.
+    /// The values of the tunables.
     pub settings: Settings,
-    /// Seed of all randomness that is ours.
+    /// The seed of all randomness that the benchmark controls.
     pub seed: u64,
 }
 
 impl LaunchSpec {
-    /// A cluster in one process without delays and without a disk.
+    /// Returns the spec of a cluster in one process, without delays and without a disk.
     pub fn in_memory(replicas: usize) -> Self {
         LaunchSpec {
             replicas,

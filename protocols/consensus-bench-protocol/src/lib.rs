@@ -1,36 +1,35 @@
-//! The contract between consensus protocols and consensus-bench: everything an adapter author
-//! reads, and nothing else.
+//! The contract between consensus protocols and consensus-bench. This crate contains everything that the author of an
+//! adapter needs.
 //!
-//! # Three ways in
+//! # Three ways to write an adapter
 //!
-//! - A library that is a pure state machine becomes a [`Replica`]: time, messages and commands go
-//!   in, [`Effects`] come out. [`ReplicaCluster`] then drives it, and owns sockets, logs, clients
-//!   and faults.
-//! - A library that spawns tasks on tokio becomes a [`Replica`] through the crate `protocol-tokio`.
-//! - A library with another runtime, or a live server, implements [`Cluster`] itself, with the
-//!   pieces that [`ReplicaCluster`] is made of: [`Network`], [`Wal`], [`SharedClient`],
-//!   [`Application`]. In virtual time it implements [`Simulation`], with the pieces of
-//!   [`simulation`].
+//! - If the library is a pure state machine, implement [`Replica`]. A replica takes the time, messages and commands as
+//!   inputs, and returns [`Effects`]. [`ReplicaCluster`] drives the replicas, and handles sockets, logs, clients and
+//!   faults.
+//! - If the library spawns tasks on tokio, use the crate `protocol-tokio`, which turns it into a [`Replica`].
+//! - For a library with another runtime, or for a live server, implement [`Cluster`]. You can reuse the parts of
+//!   [`ReplicaCluster`]: [`Network`], [`Wal`], [`SharedClient`] and [`Application`]. For virtual time, implement
+//!   [`Simulation`] with the parts in [`simulation`].
 //!
-//! In each case a [`Protocol`] describes it, and says how replicas are [made](Protocol::replicas) or the cluster is
-//! [launched](Protocol::launch). Replicas may also have a process each: [`ReplicaCluster`] does so by
-//! itself, and a [`Cluster`] made of its pieces starts only the replicas for which [`Seat::is_here`] says yes.
+//! In each case, also implement [`Protocol`], which describes the protocol and either [creates the
+//! replicas](Protocol::replicas) or [launches the cluster](Protocol::launch).
 //!
-//! # What an adapter promises
+//! Each replica may also run in its own process. [`ReplicaCluster`] supports this already. A [`Cluster`] that is built
+//! from its parts must start only the replicas for which [`Seat::is_here`] returns `true`.
 //!
-//! - A command is answered `Ok` only once the protocol calls it committed, and the replica that
-//!   answers has applied it.
-//! - Every replica [applies](AppliedLog::apply) the same commands in the same [`Slot`]s. Commands
-//!   are found again by their [`CommandId`], not by their place in a log: ids survive a change of
-//!   leader.
-//! - What must survive a crash is a [`Replica::Record`], and messages that promise it go out by
-//!   [`Effects::send_after_sync`].
-//! - A fault that can't be given is answered *unsupported*.
+//! # Requirements for an adapter
+//!
+//! - A command is answered with `Ok` only after the protocol has committed it and the answering replica has applied it.
+//! - Every replica [applies](AppliedLog::apply) the same commands in the same [`Slot`]s. Commands are identified by
+//!   their [`CommandId`] rather than by their position in a log, because ids survive a change of leader.
+//! - State that must survive a crash is stored as a [`Replica::Record`]. Messages that rely on that state being durable
+//!   are sent with [`Effects::send_after_sync`].
+//! - A fault that the adapter cannot inject is reported as *unsupported*.
 //!
 //! # A complete protocol
 //!
-//! A primary numbers commands, sends them to its backups, and delivers once all have them. It
-//! tolerates no fault, and is all the shorter for it.
+//! In this example, a primary numbers the commands, sends them to its backups, and delivers each command once all
+//! backups have it. To stay short, the protocol tolerates no faults.
 //!
 //! ```
 #![doc = include_str!("../example.rs")]
@@ -59,7 +58,7 @@
 //! # Ok::<(), LaunchError>(()) }).unwrap();
 //! ```
 
-/// The source of the complete protocol above, for those who start from it.
+/// The source code of the example protocol in the crate's documentation, as a starting point for a new adapter.
 pub const EXAMPLE: &str = include_str!("../example.rs");
 
 mod accusations;

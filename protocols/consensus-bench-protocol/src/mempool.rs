@@ -1,4 +1,4 @@
-//! The way of a sealed command through a replica whose library orders blocks.
+//! The handling of sealed commands for replicas whose library orders blocks.
 
 use crate::batch::Batch;
 use crate::command::{Command, CommandId};
@@ -8,13 +8,14 @@ use crate::replica::{EffectQueues, Slot};
 use crate::role::Role;
 use crate::tunable::Tunable;
 
-/// A batch ends with the command that takes it beyond this size.
+/// The size limit of a batch. The command that crosses the limit is still included.
 const BATCH_BYTES: usize = 4 << 20;
 
 type Check = dyn Fn(&[u8], &[u8]) -> bool + Send;
 
-/// Checks clients' [seals](crate::Seal), makes and checks batches, delivers each command once, and answers clients that
-/// ask late. For [`ClientRule::Everyone`](crate::ClientRule::Everyone).
+/// The pending commands of a replica that uses [`ClientRule::Everyone`](crate::ClientRule::Everyone). The mempool
+/// verifies clients' [seals](crate::Seal), builds and validates batches, delivers each command once, and answers
+/// requests that arrive late.
 pub struct Mempool {
     waiting: Pool,
     executed: IdSet,
@@ -24,19 +25,20 @@ pub struct Mempool {
 }
 
 impl Mempool {
-    /// The setting for [`batch`](Mempool::batch).
+    /// The tunable for the size limit of [`batch`](Mempool::batch).
     pub const LARGEST_BATCH: Tunable =
         Tunable::logarithmic("largest_batch_commands", (1.0, 65_536.0), 1_024.0)
             .about("commands in one block")
             .role(Role::BatchSize);
 
-    /// `holds` is given an encoded command and its seal, and says whether a client made it.
+    /// Creates an empty mempool. `holds` receives an encoded command and its seal, and returns whether the seal is
+    /// valid.
     pub fn new(seal_bytes: usize, holds: impl Fn(&[u8], &[u8]) -> bool + Send + 'static) -> Self {
         let (waiting, executed, places) = Default::default();
         Mempool { waiting, executed, places, seal_bytes, holds: Box::new(holds) }
     }
 
-    /// Takes what clients sent.
+    /// Adds clients' commands that have a valid seal, and answers those that were executed recently.
     pub fn take_in<M: Clone, R>(&mut self, commands: Vec<Command>, effects: &mut EffectQueues<M, R>) {
         for command in commands {
             let id = command.id();
@@ -48,7 +50,8 @@ impl Mempool {
         }
     }
 
-    /// The oldest commands that wait, without those that are `under_way` in the blocks before this one.
+    /// Returns a batch of at most `most` of the oldest pending commands, skipping those that are `under_way` in earlier
+    /// blocks.
     pub fn batch(&self, most: usize, under_way: impl Fn(CommandId) -> bool) -> Batch {
         let mut bytes = 0;
         let fits = |command: &&Command| {
@@ -60,12 +63,13 @@ impl Mempool {
         Batch(fresh.take(most).take_while(fits).cloned().collect())
     }
 
-    /// Whether clients sealed all of a batch. Commands that wait here are not checked again.
+    /// Returns whether every command of a batch has a valid seal. Commands that are already pending are not verified
+    /// again.
     pub fn accepts(&self, batch: &Batch) -> bool {
         batch.0.iter().all(|command| self.is_sealed(command))
     }
 
-    /// Delivers the next committed batch, without seals and without commands that an earlier one had.
+    /// Delivers the next committed batch. Seals are removed, and commands that were in an earlier batch are skipped.
     pub fn execute<M: Clone, R>(&mut self, batch: &Batch, effects: &mut EffectQueues<M, R>) {
         for (command, _) in batch.0.iter().flat_map(|command| command.unsealed(self.seal_bytes)) {
             self.waiting.remove(command.id());
@@ -77,7 +81,7 @@ impl Mempool {
         }
     }
 
-    /// Whether no command waits for its commit.
+    /// Returns whether no command is waiting to be committed.
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }

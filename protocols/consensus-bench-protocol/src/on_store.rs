@@ -1,4 +1,4 @@
-//! A protocol whose replicas keep their logs in a store of somebody else.
+//! A wrapper that keeps a protocol's logs in a third-party store.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use crate::simulation::{Simulation, SimulationSpec};
 use crate::storage::Store;
 use crate::timing::Timing;
 
-/// A protocol that says how its [replicas](Protocol::replicas) are made, with their logs in a [`Store`]. In virtual time
-/// nothing is different.
+/// A protocol whose replicas keep their logs in a [`Store`]. The wrapped protocol must implement
+/// [`replicas`](Protocol::replicas). Virtual time is not affected.
 #[derive(Clone)]
 pub struct OnStore {
     protocol: Arc<dyn Protocol>,
@@ -22,7 +22,7 @@ pub struct OnStore {
 }
 
 impl OnStore {
-    /// This protocol on this store.
+    /// Wraps `protocol` so that it keeps its logs in `store`.
     pub fn new(protocol: impl Protocol + 'static, store: impl Store) -> Self {
         OnStore { protocol: Arc::new(protocol), store: Arc::new(store) }
     }

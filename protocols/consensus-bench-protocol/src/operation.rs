@@ -1,8 +1,8 @@
-//! What a command does, for protocols whose commands are more than entries of a log.
+//! The operations that commands perform, for protocols whose commands are more than log entries.
 //!
-//! A command is opaque, and its id decides: kind and key are a hash of it. So the load, the replicas and
-//! the check of a run agree on what a command does without communication, and the same ids are the same
-//! operations in every run.
+//! A command's payload is opaque, and its operation and key are derived from a hash of its id. The load generator, the
+//! replicas and the safety check therefore agree on the operation without communicating, and an id means the same
+//! operation in every run.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,13 +10,13 @@ use crate::command::CommandId;
 use crate::settings::Settings;
 use crate::tunable::Tunable;
 
-/// What a command does.
+/// The operation that a command performs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
-    /// Takes its place in the agreed order, and gives nothing back.
+    /// Appends the command to the agreed order. There is no output.
     Append,
-    /// Reads a register. Its [output](crate::Committed::output) is 0 when nothing was written there, and
-    /// else one more than the id of the write that it saw.
+    /// Reads a register. The [output](crate::Committed::output) is 0 if the register was never written, and otherwise
+    /// the id of the observed write plus one.
     Read {
         /// The register.
         key: u64,
@@ -29,70 +29,74 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// Registers that commands are spread over; 1,000 are the records of a YCSB table by default (Cooper
-    /// et al., 2010).
+    /// The tunable for the number of registers. The default of 1,000 is the default number of records in a YCSB table
+    /// (Cooper et al., 2010).
     pub const KEYS: Tunable = Tunable::logarithmic("keys", (1.0, 1e6), 1_000.0)
         .about("registers that reads and writes are spread over")
         .trades("the load itself");
-    /// Share of reads; half is YCSB's workload A. Without any write there would be nothing to read.
+    /// The tunable for the percentage of reads. The default of 50 matches YCSB's workload A. The range ends below 100,
+    /// because without writes there would be nothing to read.
     pub const READ_PERCENT: Tunable = Tunable::linear("read_percent", (0.0, 99.0), 50.0)
         .about("share of requests that are reads; the others are writes")
         .trades("the load itself");
-    /// The same for a protocol whose commands are entries of a log. Its replicas then also keep registers, which commands
-    /// read and write. Without reads, commands are just entries, unless [`KEYS`](Operation::KEYS) or
-    /// [`SKEW`](Operation::SKEW) is set.
+    /// The tunable for the percentage of reads, for a protocol whose commands are log entries. Its replicas then also
+    /// keep registers, which the commands read and write. Without reads, commands are plain entries, unless
+    /// [`KEYS`](Operation::KEYS) or [`SKEW`](Operation::SKEW) is set.
     pub const READ_PERCENT_OF_LOG: Tunable = Tunable::linear("read_percent", (0.0, 100.0), 0.0)
         .about("share of requests that read a register; the others write one. 0: commands are entries of the log, unless keys are set")
         .trades("the load itself");
-    /// For protocols that can answer reads without a place in the log, but need not ([`Replica::read`]).
+    /// The tunable that sends reads through the log, for protocols that can also answer them without it
+    /// ([`Replica::read`]).
     ///
     /// [`Replica::read`]: crate::Replica::read
     pub const LOG_READS: Tunable = Tunable::flag("log_reads_flag", false)
         .about("1: reads go through the log, as writes do; 0: the leader confirms its leadership with a majority (read index)")
         .trades("the load itself");
-    /// For protocols whose leader may answer reads alone.
+    /// The tunable that enables lease reads, for protocols whose leader can answer reads alone.
     pub const LEASE_READS: Tunable = Tunable::flag("lease_reads_flag", false)
         .about("1: the leader answers reads alone while its lease lasts, by its own clock")
         .trades("safety: reads may be stale after a pause, a drift of clocks or, with some libraries, a partition");
 
-    /// How uneven the registers are used; YCSB's usual value is 0.99. It can be set for every protocol with reads, as
-    /// [`KEYS`](Operation::KEYS) can, whether or not the protocol lists it.
+    /// The tunable for how unevenly the registers are used; YCSB's usual value is 0.99. Like [`KEYS`](Operation::KEYS),
+    /// it can be set for every protocol with reads, even if the protocol does not list it.
     pub const SKEW: Tunable = Tunable::linear("keys_skew", (0.0, 3.0), 0.0)
         .about("0: keys are uniform; 0.99: keys follow a Zipf distribution with this exponent")
         .trades("the load itself");
 
-    /// Whether commands differ in size. It can be set for every protocol, and the load then makes such commands. A protocol
-    /// that lists it gets whole payloads, and [cuts them](Operation::payload_of) itself.
+    /// The tunable that makes commands vary in size. It can be set for every protocol, and the load generator then
+    /// varies the payloads. A protocol that lists it receives full payloads, and [truncates
+    /// them](Operation::payload_of) itself.
     #[doc(hidden)]
     pub const SIZES: Tunable = Tunable::flag("payload_sizes_flag", false)
         .about("1: payloads of all sizes up to the scenario's, evenly; 0: all of that size")
         .trades("the load itself");
 
-    /// The payload of a command where sizes differ: as many of the first bytes as its id says, so that all sizes come alike.
+    /// Returns a command's payload when sizes vary: a prefix of `largest` whose length is derived from the id, with all
+    /// lengths equally likely.
     #[doc(hidden)]
     pub fn payload_of(id: CommandId, largest: &[u8]) -> &[u8] {
         let spread = id.0.wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 32;
         &largest[..((spread * (largest.len() as u64 + 1)) >> 32) as usize]
     }
 
-    /// What every command of an ordered log does.
+    /// Returns the append operation, which every command of a plain log performs.
     pub fn append(_: CommandId, _: &Settings) -> Operation {
         Operation::Append
     }
 
-    /// The same where a share of the commands may [read](Operation::READ_PERCENT_OF_LOG).
+    /// Returns the operation of a command in a log where some commands may be [reads](Operation::READ_PERCENT_OF_LOG).
     pub fn in_log(id: CommandId, settings: &Settings) -> Operation {
         Mix::of_log(settings).map_or(Operation::Append, |mix| mix.operation(id))
     }
 
-    /// What a command of a register protocol does, with [`KEYS`](Operation::KEYS) and
-    /// [`READ_PERCENT`](Operation::READ_PERCENT) among its tunables.
+    /// Returns the operation of a command in a register protocol, whose tunables include [`KEYS`](Operation::KEYS) and
+    /// [`READ_PERCENT`](Operation::READ_PERCENT).
     pub fn on_register(id: CommandId, settings: &Settings) -> Operation {
         Mix::of_registers(settings).operation(id)
     }
 }
 
-/// Which commands read, which write, and where, for a load that does both.
+/// A workload's mix of reads and writes, and the distribution of their keys.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Mix {
     keys: u64,
@@ -100,11 +104,11 @@ pub struct Mix {
     read_percent: f64,
 }
 
-// No setting is without a value.
+// No setting is NaN.
 impl Eq for Mix {}
 
 impl Mix {
-    /// That of a protocol of registers.
+    /// Returns the mix for a register protocol.
     pub fn of_registers(settings: &Settings) -> Mix {
         Mix {
             keys: (settings.get(&Operation::KEYS) as u64).max(1),
@@ -113,7 +117,8 @@ impl Mix {
         }
     }
 
-    /// That of a protocol whose commands are entries of a log; none when no command reads and no keys are set.
+    /// Returns the mix for a protocol whose commands are log entries, or `None` if there are no reads and no keys are
+    /// set.
     pub fn of_log(settings: &Settings) -> Option<Mix> {
         let read_percent = settings.get(&Operation::READ_PERCENT_OF_LOG);
         let is_set = |tunable: &Tunable| settings.values().contains_key(tunable.name);
@@ -121,7 +126,7 @@ impl Mix {
         has_keys.then(|| Mix { read_percent, ..Mix::of_registers(settings) })
     }
 
-    /// What a command does.
+    /// Returns the operation of a command.
     pub fn operation(&self, id: CommandId) -> Operation {
         let hash = mixed(id.0);
         let key = match self.skew > 0.0 {
@@ -132,13 +137,14 @@ impl Mix {
         if percent < self.read_percent { Operation::Read { key } } else { Operation::Write { key } }
     }
 
-    /// Whether a command changes nothing.
+    /// Returns whether a command is a read.
     pub fn is_read(&self, id: CommandId) -> bool {
         matches!(self.operation(id), Operation::Read { .. })
     }
 }
 
-/// One of so many keys, the first ones most often: the continuous form of Zipf's law, which needs no table.
+/// Chooses one of `keys` keys, favouring the first ones. It uses the continuous form of Zipf's law, which needs no
+/// table.
 fn skewed(hash: u64, keys: u64, skew: f64) -> u64 {
     let share = (hash >> 11) as f64 / (1_u64 << 53) as f64;
     let (first, last, power) = (0.5_f64, keys as f64 + 0.5, 1.0 - skew);
@@ -151,7 +157,8 @@ fn skewed(hash: u64, keys: u64, skew: f64) -> u64 {
     (place.round() as u64).clamp(1, keys) - 1
 }
 
-/// The output function of SplitMix64 (Steele et al., 2014): neighbouring ids have nothing in common.
+/// Hashes an id with the output function of SplitMix64 (Steele et al., 2014), so that consecutive ids give unrelated
+/// values.
 fn mixed(id: u64) -> u64 {
     let mut z = id.wrapping_add(0x9E37_79B9_7F4A_7C15);
     z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -164,7 +171,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_and_writes_of_all_keys_come_in_the_share_that_is_set() {
+    fn read_share_matches_the_setting_and_keys_are_uniform() {
         let settings = |keys: f64, percent: f64| {
             let none = Settings::default();
             none.or(&Operation::KEYS, keys).or(&Operation::READ_PERCENT, percent)
@@ -184,7 +191,7 @@ mod tests {
             }
             assert!((reads as f64 / 1_000.0 - percent).abs() < 1.0, "{reads} of 100,000 for {percent} %");
             let even = 100_000.0 / keys;
-            // Ten standard deviations of a fair die.
+            // Allow ten standard deviations of the count under a uniform choice of keys.
             let off = 10.0 * even.sqrt();
             assert!(hits.iter().all(|&hit| (hit as f64 - even).abs() < off), "{hits:?}");
         }

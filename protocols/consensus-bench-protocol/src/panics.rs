@@ -1,4 +1,4 @@
-//! The panics of each thread. An async runtime catches the panics of its tasks, and only a panic hook sees them.
+//! A per-thread record of panics. An async runtime catches the panics of its tasks, so only a panic hook sees them.
 
 use std::cell::Cell;
 use std::panic::PanicHookInfo;
@@ -10,7 +10,8 @@ thread_local! {
     static IS_QUIET: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Installs a panic hook that notes every panic, and then calls the former hook unless the thread is [quiet](set_quiet).
+/// Installs a panic hook that records every panic, and then calls the previous hook unless the thread is
+/// [quiet](set_quiet).
 pub fn watch() {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
@@ -24,7 +25,7 @@ pub fn watch() {
     });
 }
 
-/// Notes a panic. A later hook that does not always call its predecessor must call this.
+/// Records a panic. A hook that is installed later and does not always call its predecessor must call this function.
 pub fn note(panic: &PanicHookInfo<'_>) {
     let latest = without_registry(&panic.to_string().replace('\n', " "));
     let keep = |noted: &Cell<Option<[String; 2]>>| {
@@ -34,24 +35,25 @@ pub fn note(panic: &PanicHookInfo<'_>) {
     NOTED.try_with(keep).ok();
 }
 
-/// Returns the place and the message of this thread's latest panic, and forgets all of its panics.
+/// Returns the location and message of this thread's latest panic, and clears all of its recorded panics.
 #[inline]
 pub fn take_latest() -> Option<String> {
     NOTED.take().map(|[_, latest]| latest)
 }
 
-/// Returns the first panic instead of [the latest](take_latest). When a task panics, those that depend on it often do too.
+/// Returns the first panic instead of [the latest](take_latest). When a task panics, the tasks that depend on it often
+/// panic too.
 #[inline]
 pub fn take_first() -> Option<String> {
     NOTED.take().map(|[first, _]| first)
 }
 
-/// Sets whether this thread's panics are kept off standard error, and returns the former setting.
+/// Sets whether this thread's panics are hidden from standard error, and returns the previous setting.
 pub fn set_quiet(is_quiet: bool) -> bool {
     IS_QUIET.replace(is_quiet)
 }
 
-/// Names a library's file by its package, which is the same on every machine.
+/// Removes the registry directory from the path in a panic message, so that the message is the same on every machine.
 fn without_registry(message: &str) -> String {
     let in_package =
         |(_, in_registry): (&str, &str)| Some(format!("panicked at {}", in_registry.split_once('/')?.1));

@@ -1,12 +1,12 @@
-//! Time limits on a machine that does other things too: what gets a third of a core takes three times as long, and that
-//! is not a sign of a cluster that hangs.
+//! Timeouts that scale with the machine's load. Work that gets a third of a core takes three times as long, which does
+//! not mean that the cluster hangs.
 
 use std::num::NonZero;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-/// A time limit, longer by as much as other programs may slow this one down. Looked up once, so that limits of one
-/// process keep their order.
+/// Returns `limit` multiplied by the slowdown that other programs may cause. The load is read only once, so that the
+/// timeouts of a process keep their relative order.
 pub fn patient(limit: Duration) -> Duration {
     static TIMES: OnceLock<u32> = OnceLock::new();
     let times = TIMES.get_or_init(|| {
@@ -16,7 +16,8 @@ pub fn patient(limit: Duration) -> Duration {
     limit.saturating_mul(*times)
 }
 
-/// How many threads want each core, by the average of the last minute or by now, whichever is more.
+/// Returns the number of runnable threads per core, using the larger of the one-minute load average and the current
+/// count.
 fn waiting_per_core(load: &str, cores: usize) -> u32 {
     let mut words = load.split_whitespace();
     let average = words.next().and_then(|word| word.parse::<f64>().ok()).unwrap_or_default();
@@ -30,10 +31,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limits_grow_with_what_wants_the_cores() {
+    fn limits_grow_with_the_system_load() {
         assert_eq!(waiting_per_core("0.28 0.08 0.02 1/210 4711", 2), 0);
         assert_eq!(waiting_per_core("8.02 5.51 2.00 3/210 4711", 2), 4);
-        // Compilers that have just begun are not in the average yet.
+        // Compilers that have just started are not in the average yet.
         assert_eq!(waiting_per_core("0.40 0.10 0.00 6/210 4711", 2), 3);
         assert_eq!(waiting_per_core("", 2), 0);
         assert!(patient(Duration::from_secs(10)) >= Duration::from_secs(10));

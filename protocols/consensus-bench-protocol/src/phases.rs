@@ -1,32 +1,32 @@
-//! Where the time of one command went.
+//! The breakdown of one command's latency.
 
-/// Parts of the time from [`Request::sent`] to the answer, in nanoseconds. The first four are its
-/// addends; what is left over is the way of the answer back to the client.
+/// The parts of the time from [`Request::sent`] to the answer, in nanoseconds. The first four fields are consecutive;
+/// the remainder is the answer's way back to the client.
 ///
 /// [`Request::sent`]: crate::Request::sent
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Phases {
-    /// From the client until a replica took it up.
+    /// The time from sending until a replica accepted the command.
     pub submission_ns: u64,
-    /// From there until that replica had sent it to its peers: handed it to the network and to the
-    /// log.
+    /// The time from acceptance until that replica had passed the command to the network and to its log.
     pub replication_ns: u64,
-    /// From there until that replica knew it was committed.
+    /// The time from replication until that replica knew that the command was committed.
     pub quorum_wait_ns: u64,
-    /// From there until it was applied.
+    /// The time from the commit until the command was applied.
     pub application_ns: u64,
-    /// The part of `quorum_wait_ns` during which that replica's own log was still flushing it; 0
-    /// without a log on disk. Not an addend.
+    /// The part of `quorum_wait_ns` during which that replica's own log was still flushing the command, or 0 without a
+    /// log on disk. It does not add to the total.
     pub fsync_ns: u64,
 }
 
 impl Phases {
-    /// From a replica taking the command up until it knew the command was committed, in nanoseconds.
+    /// Returns the nanoseconds from when a replica accepted the command until it knew of the commit.
     pub fn consensus_ns(&self) -> u64 {
         self.replication_ns.saturating_add(self.quorum_wait_ns)
     }
 
-    /// The four addends, in nanoseconds. Never more than from [`Request::sent`] to the answer.
+    /// Returns the sum of the four consecutive phases, in nanoseconds. It never exceeds the time from [`Request::sent`]
+    /// to the answer.
     ///
     /// [`Request::sent`]: crate::Request::sent
     pub fn total_ns(&self) -> u64 {
@@ -34,40 +34,41 @@ impl Phases {
     }
 }
 
-/// How far the log of the replica that took a command up was with making it durable.
+/// The state of a command's flush at the replica that accepted the command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Flush {
     /// Nothing had to be flushed, as with memory storage.
     #[default]
     None,
-    /// It was still flushing when the command was applied.
+    /// The flush was still running when the command was applied.
     Pending,
-    /// It was done at this time, in nanoseconds on the clock of the [`Milestones`].
+    /// The flush finished at this time, in nanoseconds on the clock of the [`Milestones`].
     Done(u64),
 }
 
-/// When one command passed from one phase to the next, in nanoseconds on any one clock.
+/// The times at which one command passed from one phase to the next, in nanoseconds on a common clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Milestones {
-    /// When the client sent it.
+    /// The time at which the client sent the command.
     pub sent: u64,
-    /// When a replica took it up.
+    /// The time at which a replica accepted the command.
     pub taken_up: u64,
-    /// When that replica had sent it to its peers. None when it never did, as a replica alone; then
-    /// replication lasts until the commit.
+    /// The time at which that replica had sent the command to its peers. It is `None` if that never happened, as in a
+    /// cluster of one; replication then lasts until the commit.
     pub replicated: Option<u64>,
-    /// How far that replica's log was.
+    /// The state of that replica's flush.
     pub flush: Flush,
-    /// When that replica knew it was committed.
+    /// The time at which that replica knew that the command was committed.
     pub committed: u64,
-    /// When it was applied.
+    /// The time at which the command was applied.
     pub applied: u64,
 }
 
 impl Milestones {
-    /// The times in between. A milestone that seems to lie before an earlier one (stamps are taken on
-    /// several threads) counts as being at the same time, so that phases never add up to more than
-    /// passed between the client's sending and the last milestone.
+    /// Returns the durations between the milestones.
+    ///
+    /// Timestamps are taken on several threads, so a milestone may appear to precede an earlier one. It then counts as
+    /// simultaneous, so the phases never add up to more than the time from sending to the last milestone.
     pub fn phases(&self) -> Phases {
         let taken_up = self.taken_up.max(self.sent);
         let committed = self.committed.max(taken_up);
@@ -117,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_flush_counts_as_far_as_it_kept_the_quorum_waiting() {
+    fn fsync_time_is_the_overlap_with_the_quorum_wait() {
         let flushed = |flush| Milestones { flush, ..IN_ORDER }.phases().fsync_ns;
         assert_eq!(flushed(Flush::Done(150)), 20);
         assert_eq!(flushed(Flush::Done(250)), 70, "the quorum was faster than the own disk");
@@ -126,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn without_peers_replication_takes_all() {
+    fn without_peers_replication_lasts_until_the_commit() {
         let alone = Milestones { replicated: None, flush: Flush::Pending, ..IN_ORDER }.phases();
         assert_eq!((alone.replication_ns, alone.quorum_wait_ns, alone.fsync_ns), (90, 0, 0));
     }
@@ -137,7 +138,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn phases_never_add_up_to_more_than_passed(
+        fn phases_never_exceed_the_elapsed_time(
             (sent, taken_up, committed, applied) in (0u64..1000, 0u64..1000, 0u64..1000, 0u64..1000),
             replicated in proptest::option::of(0u64..1000),
             flush in flush(),

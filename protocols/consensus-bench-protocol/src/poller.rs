@@ -1,4 +1,4 @@
-//! Futures within a sans-IO replica.
+//! Polling of futures inside a sans-IO replica.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -6,13 +6,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::task::{Context, Poll, Wake, Waker};
 
-/// Runs an asynchronous library as far as it gets with the inputs that it has, typically in
+/// A minimal executor that runs an asynchronous library until it needs more input, typically in
 /// [`Replica::flush`](crate::Replica::flush).
 #[derive(Default)]
 pub struct Poller(Arc<Woken>);
 
 impl Poller {
-    /// Calls `poll` once, and again for as long as something was woken meanwhile.
+    /// Calls `poll` once, and repeats as long as the waker was woken in the meantime.
     pub fn until_idle(&self, mut poll: impl FnMut(&mut Context<'_>)) {
         let waker = Waker::from(self.0.clone());
         let all = poll_fn(|context| {
@@ -22,7 +22,8 @@ impl Poller {
             }
             Poll::Ready(())
         });
-        // Within the driver's task tokio's channels would pretend to be empty once its budget is spent.
+        // Without `unconstrained`, tokio's channels would appear empty once the driver's task has spent its cooperative
+        // budget.
         let _ = pin!(tokio::task::unconstrained(all)).poll(&mut Context::from_waker(&waker));
     }
 }
@@ -41,7 +42,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn it_goes_on_beyond_the_budget_of_a_task() {
+    async fn polling_continues_beyond_the_task_budget() {
         let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
         let (mut unsent, mut received) = (0..1_000, 0);
         Poller::default().until_idle(|context| {

@@ -1,14 +1,14 @@
-//! Clients' commands where every replica is given all of them, because some may be Byzantine.
+//! The bookkeeping of client commands for Byzantine protocols, in which every replica receives every command.
 
 use std::collections::BTreeMap;
 
 use crate::command::{Command, CommandId};
 use crate::replica::Slot;
 
-/// Commands that wait to be ordered, oldest id first. Under [`ClientRule::Everyone`] each replica holds those that
-/// another one may propose, and finds out by itself what is ordered already.
+/// The commands that are waiting to be ordered, sorted by id. Under [`ClientRule::Everyone`], each replica also holds
+/// commands that another replica may propose, and has to find out itself which are already ordered.
 ///
-/// `W` is what a replica keeps of each: the command, or also what it found out about it, such as a digest.
+/// `W` is the value stored for each command: the command itself, possibly with derived data such as a digest.
 ///
 /// [`ClientRule::Everyone`]: crate::ClientRule::Everyone
 #[derive(Clone, Debug)]
@@ -23,7 +23,7 @@ impl<W> Default for Pool<W> {
 }
 
 impl<W> Pool<W> {
-    /// Takes a command in; false, and no change, when one of this id waits already.
+    /// Adds a command. Returns `false` and changes nothing if a command with this id is already waiting.
     pub fn insert(&mut self, id: CommandId, command: W) -> bool {
         if self.waiting.contains_key(&id) {
             return false;
@@ -32,60 +32,62 @@ impl<W> Pool<W> {
         true
     }
 
-    /// What is kept of a command that waits.
+    /// Returns the value stored for a waiting command.
     pub fn get(&self, id: CommandId) -> Option<&W> {
         self.waiting.get(&id)
     }
 
-    /// Whether a command of this id waits.
+    /// Returns whether a command with this id is waiting.
     pub fn contains(&self, id: CommandId) -> bool {
         self.waiting.contains_key(&id)
     }
 
-    /// All that wait, oldest id first. A leader proposes the first of them that are not under way.
+    /// Returns all waiting commands, oldest id first. A leader proposes the first ones that are not in flight.
     pub fn iter(&self) -> impl Iterator<Item = (CommandId, &W)> {
         self.waiting.iter().map(|(&id, command)| (id, command))
     }
 
-    /// Takes out a command that was ordered.
+    /// Removes a command that has been ordered.
     pub fn remove(&mut self, id: CommandId) -> Option<W> {
         self.waiting.remove(&id)
     }
 
-    /// Keeps those for which `waits` holds, as after a snapshot that has the others.
+    /// Keeps only the commands for which `waits` returns `true`, for example after installing a snapshot that contains
+    /// the others.
     pub fn retain(&mut self, mut waits: impl FnMut(CommandId) -> bool) {
         self.waiting.retain(|&id, _| waits(id));
     }
 
-    /// How many wait.
+    /// Returns the number of waiting commands.
     pub fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    /// Whether none waits.
+    /// Returns whether no command is waiting.
     pub fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 }
 
-/// Where the latest commands were ordered. A client asks all replicas, and some of them only when the others have
-/// ordered its command; they have to answer by the same slot.
+/// A cache of the slots of recently ordered commands. A client's request may reach some replicas only after the others
+/// have ordered the command, and those replicas must answer with the same slot.
 #[derive(Clone, Debug, Default)]
 pub struct Places {
-    /// By id: ids are dense.
+    /// A ring buffer indexed by id, which works because ids are dense.
     ring: Vec<Option<(CommandId, Slot)>>,
 }
 
 impl Places {
-    /// Places that are remembered. Late copies of older commands get no answer here; their client has enough others.
+    /// The capacity of the cache. A late request for an older command gets no answer from this replica, but its client
+    /// has enough answers from the others.
     pub const REMEMBERED: u64 = 1 << 14;
 
-    /// None yet, with room for all, so that nothing more is taken from the heap.
+    /// Creates an empty cache at full capacity, so that it never allocates again.
     pub fn with_room() -> Self {
         Places { ring: vec![None; Self::REMEMBERED as usize] }
     }
 
-    /// Remembers where a command was ordered, in place of a much older one.
+    /// Stores a command's slot, possibly evicting a much older command.
     pub fn remember(&mut self, id: CommandId, slot: Slot) {
         let index = (id.0 % Self::REMEMBERED) as usize;
         if index >= self.ring.len() {
@@ -94,7 +96,7 @@ impl Places {
         self.ring[index] = Some((id, slot));
     }
 
-    /// Where a command was ordered, if that was not long ago.
+    /// Returns a command's slot, if it is still in the cache.
     pub fn of(&self, id: CommandId) -> Option<Slot> {
         let place = self.ring.get((id.0 % Self::REMEMBERED) as usize)?.as_ref();
         place.filter(|(known, _)| *known == id).map(|&(_, slot)| slot)
@@ -106,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_oldest_come_first_and_stay_until_they_are_removed() {
+    fn pool_keeps_commands_in_id_order_until_removed() {
         let mut pool = Pool::default();
         for id in [3, 1, 2].map(CommandId) {
             assert!(pool.insert(id, "first"));
@@ -122,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn a_place_is_known_until_a_much_later_command_takes_its_room() {
+    fn slot_cache_evicts_old_commands() {
         for mut places in [Places::default(), Places::with_room()] {
             places.remember(CommandId(5), Slot(9));
             assert_eq!((places.of(CommandId(5)), places.of(CommandId(6))), (Some(Slot(9)), None));

@@ -1,4 +1,4 @@
-//! A protocol as the benchmark launches it.
+//! The trait through which the benchmark launches a protocol.
 
 use std::any::Any;
 use std::sync::Arc;
@@ -17,55 +17,64 @@ use crate::simulation::{Simulation, SimulationSpec};
 use crate::timing::Timing;
 use crate::tunable::Tunable;
 
-/// A protocol that can be benchmarked: a descriptor with [`replicas`](Protocol::replicas), which run in both clocks, or
-/// with [`launch`](Protocol::launch).
+/// A protocol that can be benchmarked.
+///
+/// An implementation provides a descriptor, and either [`replicas`](Protocol::replicas), which works in both real and
+/// virtual time, or [`launch`](Protocol::launch).
 #[async_trait]
 pub trait Protocol: Send + Sync {
-    /// What it is.
+    /// Returns the description of the protocol.
     fn descriptor(&self) -> Descriptor;
 
-    /// What clients are promised; that of its descriptor unless an acknowledgement is worth less.
+    /// Returns the guarantee that clients get. The default is the descriptor's guarantee; override it if an
+    /// acknowledgement guarantees less.
     fn promise(&self) -> &'static str {
         self.descriptor().promise()
     }
 
-    /// Failure detection in force, under a scenario's times and these settings. Systems with times of their own take
-    /// nothing from the scenario.
+    /// Returns the failure-detection times that apply, given the scenario's times and these settings. A system that has
+    /// its own times ignores the scenario's.
     fn timing(&self, scenario: Timing, settings: &Settings) -> Timing {
         scenario.set_by(settings)
     }
 
-    /// For how long a leader is silent, at least and at most, before others go about replacing it, under these times
-    /// and settings. They are the election time-outs unless the library has rules of its own. To within a tick of
-    /// the library, and an interval of heartbeats.
+    /// Returns the minimum and maximum time for which a leader is silent before other replicas start to replace it.
+    ///
+    /// These are the election timeouts, unless the library has its own rules. The result is accurate to within one tick
+    /// of the library and one heartbeat interval.
     fn election_window(&self, timing: Timing, _settings: &Settings) -> (Duration, Duration) {
         (timing.election_min, timing.election_max)
     }
 
-    /// Whether its replicas make changes of this kind. Scenarios with others say *unsupported*, and schedules have none.
+    /// Returns whether the replicas support this kind of change. A scenario that needs another kind is reported as
+    /// *unsupported*, and fault schedules leave such changes out.
     fn supports(&self, _change: &Change) -> bool {
         false
     }
 
-    /// Tunables that turn on parts of the library which its defaults leave out, such as lasting learners, each with values to
-    /// draw from. `explore --wide` and the gate draw them, so no value may weaken what the protocol promises.
+    /// Returns the tunables that enable library features which are off by default, such as permanent learners, each
+    /// with values to choose from. `explore --wide` and the gate choose these values at random, so no value may weaken
+    /// the protocol's guarantee.
     fn rare_settings(&self) -> &'static [(Tunable, &'static [f64])] {
         &[]
     }
 
-    /// How long a cluster may take to start, or a replica to come back, on a busy machine.
+    /// Returns the longest time that a cluster may take to start, or a replica to restart, on a busy machine.
     fn slowest_start(&self) -> Duration {
         Duration::from_secs(10)
     }
 
-    /// Returns the path of the implementing type, by which the gate finds the adapter's package.
+    /// Returns the path of the implementing type, which the gate uses to find the adapter's package.
     #[doc(hidden)]
     fn adapter_type(&self) -> &'static str {
         std::any::type_name::<Self>()
     }
 
-    /// How its sans-IO replicas are made and driven, in a cluster of a size that the descriptor allows. Only
-    /// [`launch`](Protocol::launch) and [`simulate`](Protocol::simulate) ask, and only where they are not written out.
+    /// Returns the factory and the driver options for the protocol's sans-IO replicas. The cluster has a size that the
+    /// descriptor allows.
+    ///
+    /// Only the default implementations of [`launch`](Protocol::launch) and [`simulate`](Protocol::simulate) call this
+    /// method.
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         let (protocol, why) = (self.descriptor().name, "its adapter does not implement this");
         Err(match spec.virtual_time {
@@ -81,13 +90,14 @@ pub trait Protocol: Send + Sync {
         self.replicas(ClusterSpec::from(&spec))?.launch(&spec).await
     }
 
-    /// Sends commands to a cluster that another process launched and [invited](Cluster::invitation) to. Stopping it
-    /// leaves the replicas alone.
+    /// Connects as a client to a cluster that another process launched, using that cluster's
+    /// [invitation](Cluster::invitation). Stopping the returned cluster does not stop the replicas.
     async fn join(&self, _invitation: &str) -> Result<Arc<dyn Cluster>, LaunchError> {
         Err(LaunchError::Library("its clients are all in the process that launched it".into()))
     }
 
-    /// The type behind it, for crates that know more about one kind of protocols.
+    /// Returns `self` as `Any`, for crates that need to downcast to a particular kind of protocol. The default is
+    /// `None`.
     fn as_any(&self) -> Option<&dyn Any> {
         None
     }
@@ -113,7 +123,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_adapter_that_says_nothing_is_refused_in_either_clock() {
+    async fn default_adapter_fails_to_launch_and_to_simulate() {
         let launched = Silent.launch(LaunchSpec::in_memory(3)).await.err().unwrap();
         assert_eq!(launched.to_string(), "silent can't be launched: its adapter does not implement this");
         let simulated = Silent.simulate(&SimulationSpec::uniform(3, Duration::ZERO, 1)).err().unwrap();

@@ -1,22 +1,21 @@
-//! How many replicas it takes, in numbers.
+//! Quorum sizes.
 
 use std::collections::BTreeMap;
 
 use crate::launch_error::LaunchError;
 use crate::settings::Settings;
 
-/// How many replicas each kind of step takes, by its name:
+/// The quorum size of each step of a protocol, keyed by the step's name:
 ///
-/// - `commit`: whose logs or votes make a command committed
-/// - `election`, `view_change`: that make a leader
-/// - `write`, `read`: whose answers a register's phases wait for
-/// - `reply`: whose equal answers a client waits for, where replicas may be Byzantine
+/// - `commit`: the replicas whose logs or votes commit a command
+/// - `election`, `view_change`: the replicas that choose a leader
+/// - `write`, `read`: the replicas whose answers each phase of a register waits for
+/// - `reply`: the equal answers that a client waits for, if replicas may be Byzantine
 ///
-/// and what a protocol has besides. One that has no quorums, because every live replica counts, has none
-/// here.
+/// A protocol may add other steps. The map is empty for a protocol that involves every live replica instead of quorums.
 pub type Quorums = BTreeMap<&'static str, usize>;
 
-/// The quorums of a protocol that has none, under any settings. Gossip.
+/// Returns an empty map, for protocols without quorums, such as gossip.
 pub fn no_quorums(_replicas: usize, _: &Settings) -> Result<Quorums, LaunchError> {
     Ok(Quorums::new())
 }

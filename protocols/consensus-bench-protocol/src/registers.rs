@@ -1,4 +1,4 @@
-//! The registers that a replica keeps beside its log, where commands have keys.
+//! The registers that a replica keeps beside its log if commands have keys.
 
 use std::collections::BTreeMap;
 
@@ -7,26 +7,29 @@ use serde::{Deserialize, Serialize};
 use crate::command::CommandId;
 use crate::operation::{Mix, Operation};
 
-/// Outputs of reads that are remembered, at most. A client that asks a replica later than that has its answer from others.
+/// The maximum number of stored read outputs. A client whose request arrives after the output was evicted gets its
+/// answer from other replicas.
 const REMEMBERED: usize = 65_536;
 
-/// What each register holds.
+/// The values of all registers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Registers {
     mix: Mix,
-    /// One more than the id of the last write, by register.
+    /// The id of each register's last write, plus one.
     held: BTreeMap<u64, u64>,
-    /// What reads gave back that have a place in the log, where replicas answer a client later than others.
+    /// The outputs of reads that went through the log, by command id. They are stored only if requests can reach some
+    /// replicas late.
     outputs: Option<BTreeMap<u64, u64>>,
 }
 
 impl Registers {
-    /// Empty ones. Clients that gather answers may ask a replica for a read that it applied long ago.
+    /// Creates empty registers. `answers_late` is for clients that collect several answers, and so may ask a replica
+    /// for a read that it applied long ago.
     pub(crate) fn new(mix: Mix, answers_late: bool) -> Self {
         Registers { mix, held: BTreeMap::new(), outputs: answers_late.then(BTreeMap::new) }
     }
 
-    /// Carries out a command.
+    /// Executes a command.
     pub(crate) fn apply(&mut self, id: CommandId) {
         let key = match self.mix.operation(id) {
             Operation::Append => return,
@@ -49,7 +52,7 @@ impl Registers {
         self.mix.is_read(id)
     }
 
-    /// What a command gives back now.
+    /// Returns the output that a command would have now.
     pub(crate) fn read(&self, id: CommandId) -> u64 {
         match self.mix.operation(id) {
             Operation::Read { key } => self.held.get(&key).copied().unwrap_or_default(),
@@ -57,7 +60,7 @@ impl Registers {
         }
     }
 
-    /// What a command gave back when it was applied; none when that is forgotten.
+    /// Returns the output that a command had when it was applied, or `None` if it is no longer stored.
     pub(crate) fn output_then(&self, id: CommandId) -> Option<u64> {
         match &self.outputs {
             Some(outputs) if self.is_read(id) => outputs.get(&id.0).copied(),
@@ -65,12 +68,12 @@ impl Registers {
         }
     }
 
-    /// Register and value in turns, for a snapshot.
+    /// Returns alternating keys and values, for a snapshot.
     pub(crate) fn words(&self) -> Vec<u64> {
         self.held.iter().flat_map(|(&key, &value)| [key, value]).collect()
     }
 
-    /// The same registers with what a snapshot holds.
+    /// Returns registers with the same configuration and the values from a snapshot.
     pub(crate) fn restored(&self, words: &[u64]) -> Self {
         let held = words.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect();
         Registers { mix: self.mix, held, outputs: self.outputs.as_ref().map(|_| BTreeMap::new()) }

@@ -1,8 +1,8 @@
-//! The sans-IO contract: time, messages and randomness go in as data, effects come out as data.
+//! The sans-IO interface of a replica: time, messages and randomness are arguments, and effects are returned as data.
 //!
-//! A driver passes every available input to `step`, and ends the round with one call to `flush`, because Raft's *ready* loop
-//! needs this structure. Effects are separate queues: a delivery takes 40 bytes and a Raft message over 200, and in one enum
-//! every delivery would take the space of the largest message.
+//! A driver passes every available input to `step`, and ends the round with one call to `flush`, because Raft's *ready*
+//! loop needs this structure. Each kind of effect has its own queue: a delivery takes 40 bytes and a Raft message over
+//! 200, so in a single enum every delivery would be as large as the largest message.
 
 use std::collections::BTreeSet;
 use std::ops::Add;
@@ -18,17 +18,17 @@ use crate::command::{Command, CommandId};
 use crate::inner_state::InnerState;
 use crate::wire::{Message, Wire};
 
-/// Index of a replica, from 0 to n − 1. Adapters map it to whatever their library wants.
+/// The index of a replica, from 0 to n − 1. Adapters map it to their library's id type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ReplicaId(pub u32);
 
 impl ReplicaId {
-    /// The id as an index into per-replica tables.
+    /// Returns the id as an index into per-replica tables.
     pub fn index(self) -> usize {
         self.0 as usize
     }
 
-    /// The ids of a cluster of `replicas`.
+    /// Returns all ids of a cluster of size `replicas`.
     pub fn all(replicas: usize) -> impl Iterator<Item = ReplicaId> {
         (0..replicas as u32).map(ReplicaId)
     }
@@ -40,7 +40,7 @@ impl std::fmt::Display for ReplicaId {
     }
 }
 
-/// Nanoseconds since the cluster was launched, in whichever clock drives the replica.
+/// The number of nanoseconds since the cluster was launched, in real or virtual time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct Time(pub u64);
 
@@ -52,39 +52,42 @@ impl Add<Duration> for Time {
     }
 }
 
-/// Position in the agreed order. Strictly increasing on each replica, one per command, and equal on
-/// all replicas for the same command. Gaps are allowed (Raft's own no-op entries leave some).
+/// A position in the agreed order. Each command has one slot, which is the same on all replicas. The slots that a
+/// replica delivers increase strictly, but may have gaps, for example where Raft has no-op entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Slot(pub u64);
 
-/// Names a timer of one replica. Setting a timer that is already set moves it.
+/// The id of one of a replica's timers. Setting a timer that is already set reschedules it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TimerId(pub u32);
 
-/// Names a durable prefix of a replica's records. Tokens of one replica increase.
+/// The id of a sync, which stands for a durable prefix of a replica's records. A replica's tokens increase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SyncToken(pub u64);
 
-/// A term, view, ballot or epoch: whatever the protocol numbers its leaders by.
+/// The number by which the protocol distinguishes successive leaders: a term, view, ballot or epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct View(pub u64);
 
-/// The replicas that vote. At the launch these are all; the others run too, and may be added again.
+/// The set of voting replicas. At launch, all replicas are members. Removed replicas keep running, and may be added
+/// again.
 pub type Members = BTreeSet<ReplicaId>;
 
-/// What an operator asks of a replica. It has no answer: the operator looks at the replica's
-/// [`Standing`](crate::Standing), and asks again until that shows the change.
+/// An operator's request to a replica. There is no response: the operator polls the replica's
+/// [`Standing`](crate::Standing), and repeats the request until the change appears there.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Change {
-    /// Of the leader: these are to be the members, whatever was asked for before. New ones catch up before they vote.
-    /// Replicas [note](crate::Application::note_members) the members that they apply.
+    /// Asks the leader to make these replicas the members, replacing any earlier request. New members catch up before
+    /// they vote. Each replica [records](crate::Application::note_members) the members when it applies them.
     Members(Members),
-    /// Of the leader: this member is to lead.
+    /// Asks the leader to transfer the leadership to this member.
     Leader(ReplicaId),
-    /// Of any replica: take a snapshot, drop the log before it, and [note](crate::Application::note_compaction) that.
+    /// Asks any replica to take a snapshot, discard the log before it, and
+    /// [record](crate::Application::note_compaction) the compaction.
     Compact {
-        /// Data that the application holds from now on, and so every snapshot. The driver sees to it.
+        /// The size of the data that the application, and so every snapshot, holds from now on. The driver creates the
+        /// data.
         state_bytes: u64,
     },
 }
@@ -101,22 +104,21 @@ impl std::fmt::Display for Change {
     }
 }
 
-/// What happens to a replica.
+/// An event that the driver passes to a replica.
 #[derive(Debug)]
 pub enum Input<M> {
-    /// The replica starts, for the first time or after a crash. Always the first input.
+    /// The replica starts, for the first time or after a crash. This is always the first input.
     Start,
     /// A peer's message arrived.
     Message {
-        /// Who sent it.
+        /// The sender.
         from: ReplicaId,
-        /// What it says.
+        /// The message.
         message: M,
     },
-    /// A timer set by [`Effects::set_timer`] ran out.
+    /// A timer set by [`Effects::set_timer`] expired.
     Timer(TimerId),
-    /// Clients' commands, batched by the driver. Each must lead to a delivery or an
-    /// [`Effects::reject`].
+    /// A batch of client commands. Each command must lead to a delivery or an [`Effects::reject`].
     Requests(Vec<Command>),
     /// The link to a peer went down or came up.
     Link {
@@ -127,105 +129,113 @@ pub enum Input<M> {
     },
     /// Every record persisted up to this token is durable.
     Synced(SyncToken),
-    /// A tunable has another value from now on. Given only for those whose descriptor says that they change
-    /// live, but for those that the driver answers itself.
+    /// A tunable has a new value. The replica receives this only for tunables that the descriptor marks as live, and
+    /// that the driver does not handle itself.
     Tune {
         /// The tunable's name.
         name: &'static str,
-        /// Its value, within its range.
+        /// The new value, which is within the tunable's range.
         value: f64,
     },
-    /// From now on the replica behaves so. Given only to protocols whose descriptor lists it.
+    /// The replica must show this behaviour from now on. It receives only behaviours that the descriptor lists.
     Corrupt(Behaviour),
 }
 
-/// What a replica does after a flush that failed. Nothing that it saved since the last good one is sure to be on the disk,
-/// and no later flush makes it so: the system has forgotten that there was something to write.
+/// A replica's reaction to a failed flush.
+///
+/// Nothing that the replica wrote since the last successful flush is sure to be on disk. A later flush does not help,
+/// because the operating system no longer tracks the data as unwritten.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum AfterFailedFlush {
-    /// It stops. Its next life begins with what the disk holds.
+    /// The replica stops. After a restart it recovers from the contents of the disk.
     #[default]
     Stop,
-    /// It goes on as if all were saved.
+    /// The replica continues as if the flush had succeeded.
     GoOn,
 }
 
 /// A deterministic state machine that takes part in a protocol.
 ///
-/// The driver calls [`step`](Replica::step) for every input at hand and then
-/// [`flush`](Replica::flush) once; it then carries out the effects. Protocols that work in batches
-/// (Raft's *ready* loop) do so in `flush`.
+/// The driver works in rounds. In each round it calls [`step`](Replica::step) for every available input, calls
+/// [`flush`](Replica::flush) once, and then carries out the effects. A protocol that works in batches, such as Raft's
+/// *ready* loop, does that work in `flush`.
 ///
-/// An implementation reads no clock, draws from no global random source, starts no thread, opens no
-/// socket and iterates over nothing unordered: all it knows comes in through `step`, and the same
-/// inputs give the same effects. Then the same replica runs in real time and in a simulator.
+/// An implementation must not read a clock, use a global random source, start a thread, open a socket or iterate over
+/// an unordered collection. All information arrives through `step`, and the same inputs must produce the same effects.
+/// This allows the same replica to run in real time and in the simulator.
 ///
-/// A panic in virtual time is a finding about the protocol. A replica whose program has ended unwinds with a
-/// [`LaunchError`](crate::LaunchError) as the payload: that is a finding of a schedule, and an error of any other run.
+/// A panic in virtual time is reported as a finding about the protocol. A replica whose external program has exited
+/// unwinds with a [`LaunchError`](crate::LaunchError) as the payload. A fault schedule reports that as a finding, and
+/// any other run as an error.
 pub trait Replica: Send + Sized + 'static {
-    /// Messages between replicas.
+    /// The type of the messages between replicas.
     type Message: Message;
-    /// What a replica writes to its log, and gets back after a crash.
+    /// The type of the records that a replica writes to its log and recovers after a crash.
     type Record: Wire;
 
-    /// Whether the protocol is made for links that keep order, such as TCP's. The drivers then give it
-    /// [connections](crate::LinkSpec::connection), whatever the run asks for: messages keep their order,
-    /// none arrives twice, a loss costs a retransmission, and both ends of a link are notified when it comes
-    /// up again. A replica that starts again and a link that is healed have new connections: nothing of the
-    /// old ones arrives any more. At the launch all links are up, without a notification.
+    /// Whether the protocol requires ordered links, such as TCP connections.
+    ///
+    /// If so, the drivers turn all links into [connections](crate::LinkSpec::connection), regardless of the run's
+    /// network: messages stay in order, none arrives twice, a loss costs a retransmission, and both ends of a link are
+    /// notified when it comes up again. Restarting a replica or healing a link opens new connections, and messages on
+    /// the old ones are lost. At launch all links are up, and there is no notification.
     const FIFO: bool = false;
 
-    /// Whether the replica only queues commands in the round that brings them, and proposes them in a later one. The real-time
-    /// driver then waits for that round before it ends a command's phase of replication.
+    /// Whether the replica only queues commands in the round in which they arrive, and proposes them in a later round.
+    /// If so, the real-time driver extends a command's replication phase to that later round.
     #[doc(hidden)]
     const PROPOSES_LATER: bool = false;
 
-    /// Takes one input.
+    /// Handles one input.
     fn step(&mut self, now: Time, input: Input<Self::Message>, effects: &mut Effects<Self>);
 
-    /// Takes reads that it can answer without a place in the log, and gives back the others, which come again among the
-    /// [`Requests`](Input::Requests); by default those are all. A read is [answered](Effects::answer_read) once the
-    /// application here holds all that was acknowledged before the read came, or [rejected](Effects::reject).
+    /// Accepts the reads that the replica can answer without the log, and returns the others, which the driver then
+    /// passes as [`Requests`](Input::Requests). The default returns all reads.
+    ///
+    /// The replica must either [reject](Effects::reject) an accepted read, or [answer](Effects::answer_read) it once
+    /// the local application holds every write that was acknowledged before the read arrived.
     fn read(&mut self, _now: Time, reads: Vec<Command>, _effects: &mut Effects<Self>) -> Vec<Command> {
         reads
     }
 
-    /// Begins a change that the protocol [supports](crate::Protocol::supports). One that is under way, or that this
-    /// replica can't make now, is ignored.
+    /// Starts a change that the protocol [supports](crate::Protocol::supports). The replica ignores a change that is
+    /// already in progress, or that it cannot make now.
     fn change(&mut self, _now: Time, _change: Change, _effects: &mut Effects<Self>) {}
 
-    /// For libraries with their own threads or timers: waking this, from any thread, leads to a [`flush`](Replica::flush),
-    /// in which the replica collects what they did. Given before the start, and in real time only.
+    /// Provides a waker for libraries that have their own threads or timers. Waking it from any thread causes a call to
+    /// [`flush`](Replica::flush), in which the replica can collect their results. The driver calls this method before
+    /// the replica starts, and only in real time.
     fn wake_with(&mut self, _waker: Waker) {}
 
     /// Ends a round of inputs.
     fn flush(&mut self, _now: Time, _effects: &mut Effects<Self>) {}
 
-    /// The disk refused a flush. A replica that [goes on](AfterFailedFlush::GoOn) is given the
-    /// [`Synced`](Input::Synced) that it waits for.
+    /// Handles a failed flush of the log. A replica that [continues](AfterFailedFlush::GoOn) receives the
+    /// [`Synced`](Input::Synced) input that it is waiting for.
     fn flush_failed(&mut self, _now: Time) -> AfterFailedFlush {
         AfterFailedFlush::Stop
     }
 
-    /// Shows the log, the commit index and the members of a replica of Raft or Paxos, so that fault schedules can check them.
-    /// It is called after each round of a schedule, with the state that the last call has left, and never in a measurement.
+    /// Reports the log, the commit index and the members of a Raft or Paxos replica, so that fault schedules can check
+    /// them. It is called after each round of a schedule, and never during a measurement. The argument holds the state
+    /// that the previous call left.
     fn show_state(&self, _state: &mut InnerState) {}
 }
 
-/// What the driver applies, in order.
+/// A command or snapshot for the driver to apply. Deliveries are applied in order.
 #[derive(Clone, Debug)]
 pub enum Delivery {
     /// A committed command.
     Command(Slot, Command),
-    /// The application's state as another replica had it, from [`Application::snapshot`].
+    /// The application state of another replica, from [`Application::snapshot`].
     ///
     /// [`Application::snapshot`]: crate::Application::snapshot
     Snapshot(Bytes),
 }
 
 impl Delivery {
-    /// The command, if it is one.
+    /// Returns the command, or `None` for a snapshot.
     pub fn command(&self) -> Option<&Command> {
         match self {
             Delivery::Command(_, command) => Some(command),
@@ -234,41 +244,41 @@ impl Delivery {
     }
 }
 
-/// A command that the replica will not order; the client tries elsewhere.
+/// A replica's refusal to order a command. The client then tries another replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rejection {
-    /// Which command.
+    /// The id of the command.
     pub command: CommandId,
-    /// Who could order it, as far as this replica knows.
+    /// The replica that could order the command, if known.
     pub leader: Option<ReplicaId>,
 }
 
-/// Changes to a timer.
+/// A change to a timer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimerChange {
-    /// Runs out after this long; replaces an earlier setting.
+    /// Sets the timer to expire after this duration, replacing an earlier setting.
     Set(TimerId, Duration),
-    /// Does not run out.
+    /// Cancels the timer.
     Cancel(TimerId),
 }
 
-/// Proof or suspicion that a peer broke the protocol.
+/// A report that a peer has violated the protocol, or is suspected of it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Misbehaviour {
-    /// The accused.
+    /// The accused replica.
     pub replica: ReplicaId,
-    /// What it did.
+    /// A description of the violation.
     pub what: String,
 }
 
-/// What a replica wants done, collected during [`Replica::step`] and [`Replica::flush`].
+/// The actions that a replica requests from its driver during [`Replica::step`] and [`Replica::flush`].
 ///
-/// Within one kind of effect, order is kept. Between kinds the driver guarantees only this: records
-/// are written before the messages held for them are sent, and before `Synced` is given.
+/// Effects of the same kind are carried out in order. Between kinds, the driver guarantees only that records are
+/// written before the messages that wait for them are sent, and before the replica receives `Synced`.
 pub type Effects<R> = EffectQueues<<R as Replica>::Message, <R as Replica>::Record>;
 
-/// [`Effects`] by the types of messages and records, so that a replica can hand its own to another one
-/// that it wraps.
+/// The type behind [`Effects`]. It is generic over the message and record types rather than the replica, so that a
+/// replica can pass its effects to another replica that it wraps.
 #[derive(Debug)]
 pub struct EffectQueues<Message, Record> {
     pub(crate) sends: Vec<(ReplicaId, Message)>,
@@ -280,19 +290,20 @@ pub struct EffectQueues<Message, Record> {
     pub(crate) deliveries: Vec<Delivery>,
     pub(crate) replies: Vec<(CommandId, Slot, u64)>,
     pub(crate) reads: Vec<CommandId>,
-    /// Whether clients get no answers.
+    /// Whether answers to clients are suppressed.
     pub(crate) mute: bool,
     pub(crate) rejections: Vec<Rejection>,
     pub(crate) view: Option<(View, Option<ReplicaId>)>,
     pub(crate) misbehaviour: Vec<Misbehaviour>,
-    /// Peers, and whether they are now held to have failed.
+    /// Peers, each with whether it is now considered failed.
     pub(crate) suspicions: Vec<(ReplicaId, bool)>,
     pub(crate) proposals: u64,
-    /// Commands since the last proposal that the replica has not rejected in the step that brought them.
+    /// The number of commands received since the last proposal, except those rejected in the step in which they
+    /// arrived.
     unproposed: u64,
-    /// Proposals that the replica put together by itself, and the commands in them.
+    /// The number of proposals whose size is known, and the number of commands in them.
     batches: [u64; 2],
-    /// Signatures made, signatures checked, authentication codes made or checked.
+    /// The numbers of signatures created, signatures verified, and MACs created or verified.
     pub(crate) cryptography: [u64; 3],
 }
 
@@ -322,18 +333,19 @@ impl<Message, Record> Default for EffectQueues<Message, Record> {
 }
 
 impl<Message: Clone, Record> EffectQueues<Message, Record> {
-    /// Sends now.
+    /// Sends a message without waiting for the log.
     pub fn send(&mut self, to: ReplicaId, message: Message) {
         caused(Caused::Message);
         self.sends.push((to, message));
     }
 
-    /// Takes out the messages that are to be sent now. For tests that use a replica without a driver.
+    /// Removes and returns the messages that do not wait for the log. This is for tests that use a replica without a
+    /// driver.
     pub fn take_sends(&mut self) -> Vec<(ReplicaId, Message)> {
         std::mem::take(&mut self.sends)
     }
 
-    /// The commands that are to be delivered.
+    /// Returns the commands that are queued for delivery.
     pub fn delivered(&self) -> impl Iterator<Item = (Slot, &Command)> {
         self.deliveries.iter().filter_map(|delivery| match delivery {
             Delivery::Command(slot, command) => Some((*slot, command)),
@@ -341,44 +353,47 @@ impl<Message: Clone, Record> EffectQueues<Message, Record> {
         })
     }
 
-    /// Proposals that were counted by [`proposed_batch`](Effects::proposed_batch).
+    /// Returns the number of proposals that [`proposed_batch`](Effects::proposed_batch) has counted.
     pub fn batches(&self) -> u64 {
         self.batches[0]
     }
 
-    /// Sends to every replica of a cluster of `replicas` but `me`.
+    /// Sends a message to every replica except `me`, in a cluster of size `replicas`.
     pub fn broadcast(&mut self, me: ReplicaId, replicas: usize, message: &Message) {
         for to in ReplicaId::all(replicas).filter(|&to| to != me) {
             self.send(to, message.clone());
         }
     }
 
-    /// Sends once everything up to `token` is durable: at once when it is, unless a message that was held before
-    /// still waits. The token is of a [`sync`](Effects::sync) in this round or an earlier one, or 0 before the first.
+    /// Sends a message once all records up to `token` are durable. If they already are, the message is sent at once,
+    /// unless an earlier held message is still waiting.
+    ///
+    /// The token must come from a [`sync`](Effects::sync) in this round or an earlier one, or be 0 before the first
+    /// sync.
     pub fn send_after_sync(&mut self, token: SyncToken, to: ReplicaId, message: Message) {
         caused(Caused::Message);
         self.held.push((token, to, message));
     }
 
-    /// Appends a record to the log. Not durable until a [`sync`](Effects::sync) says so.
+    /// Appends a record to the log. The record is not durable until a later [`sync`](Effects::sync) has completed.
     pub fn persist(&mut self, record: Record) {
         self.records.push(record);
     }
 
-    /// Replaces the whole log by these records, atomically: what a restart needs and no more.
-    /// Records persisted in the same round are appended after them.
+    /// Atomically replaces the whole log with these records, which should be only those that a restart needs. Records
+    /// persisted in the same round are appended after them.
     pub fn checkpoint(&mut self, records: Vec<Record>) {
         self.checkpoint = Some(records);
     }
 
-    /// Makes everything persisted so far durable, and says so by [`Input::Synced`]. Syncs are
-    /// grouped: one flush to disk may answer many tokens.
+    /// Requests that all records persisted so far become durable. The replica receives [`Input::Synced`] when they are.
+    /// Syncs are grouped, so one flush to disk may complete many tokens.
     pub fn sync(&mut self, token: SyncToken) {
         caused(Caused::Flush);
         self.sync = Some(token);
     }
 
-    /// Sets a timer, or moves it when it is set.
+    /// Sets a timer, or reschedules it if it is already set.
     pub fn set_timer(&mut self, timer: TimerId, after: Duration) {
         self.timers.push(TimerChange::Set(timer, after));
     }
@@ -388,40 +403,41 @@ impl<Message: Clone, Record> EffectQueues<Message, Record> {
         self.timers.push(TimerChange::Cancel(timer));
     }
 
-    /// Delivers a committed command. The driver applies it and answers the client that waits for it
-    /// at this replica.
+    /// Delivers a committed command. The driver applies the command, and answers the client if it is waiting at this
+    /// replica.
     pub fn deliver(&mut self, slot: Slot, command: Command) {
         self.deliveries.push(Delivery::Command(slot, command));
     }
 
-    /// Answers the client that waits here for a command, if one does: before its delivery, long after
-    /// it, or without one. A command that is delivered
-    /// is answered by that, with no output, unless it has its own reply in the same round.
+    /// Answers the client that is waiting at this replica for a command, if there is one. A reply may come before the
+    /// command's delivery, long after it, or without a delivery.
+    ///
+    /// A delivery also answers the client, with no output, unless the command has a reply in the same round.
     pub fn reply(&mut self, command: CommandId, slot: Slot, output: u64) {
         self.replies.push((command, slot, output));
     }
 
-    /// Answers a read with what the application holds once everything delivered up to now is applied.
+    /// Answers a read from the application's state, after all deliveries so far have been applied.
     pub fn answer_read(&mut self, read: CommandId) {
         self.reads.push(read);
     }
 
-    /// Replaces the application's state by another replica's.
+    /// Replaces the application's state with a snapshot from another replica.
     pub fn restore(&mut self, snapshot: Bytes) {
         self.deliveries.push(Delivery::Snapshot(snapshot));
     }
 
-    /// Refuses a command, with a hint where to go.
+    /// Rejects a command, with a hint about which replica to try instead.
     pub fn reject(&mut self, rejection: Rejection) {
         self.rejections.push(rejection);
     }
 
-    /// Tells that the replica is in a new view, or learned who leads it.
+    /// Reports that the replica has entered a new view, or has learned the view's leader.
     pub fn new_view(&mut self, view: View, leader: Option<ReplicaId>) {
         self.view = Some((view, leader));
     }
 
-    /// Reports a peer that broke the protocol.
+    /// Reports a peer that has violated the protocol.
     pub fn misbehaviour(&mut self, misbehaviour: Misbehaviour) {
         self.misbehaviour.push(misbehaviour);
     }
@@ -431,18 +447,19 @@ impl<Message: Clone, Record> EffectQueues<Message, Record> {
         self.suspicions.push((peer, true));
     }
 
-    /// Tells that the replica no longer holds a peer to have failed.
+    /// Reports that the replica no longer considers a peer failed.
     pub fn clear(&mut self, peer: ReplicaId) {
         self.suspicions.push((peer, false));
     }
 
-    /// Counts one proposal (one consensus instance, append or block), however many commands it holds. Its commands are those
-    /// that the replica has been given since its last proposal, and has not rejected at once.
+    /// Counts one proposal (one consensus instance, append or block), regardless of its size. The proposal is taken to
+    /// contain all commands that the replica has received since its last proposal and has not rejected immediately.
     pub fn proposed(&mut self) {
         self.proposals += 1;
     }
 
-    /// Ends a step that has brought this many commands. `proposals_before` is the number of proposals before that step.
+    /// Updates the proposal counts after a step that passed this many commands. `proposals_before` is the number of
+    /// proposals before that step.
     pub(crate) fn end_requests(&mut self, commands: usize, proposals_before: u64) {
         let accepted = commands.saturating_sub(self.rejections.len()) as u64;
         match std::mem::replace(&mut self.proposals, proposals_before) - proposals_before {
@@ -453,7 +470,7 @@ impl<Message: Clone, Record> EffectQueues<Message, Record> {
         }
     }
 
-    /// Ends a round, and returns its proposals and the commands in them.
+    /// Ends a round, and returns the number of its proposals and the number of commands in them.
     pub(crate) fn take_proposals(&mut self) -> [u64; 2] {
         let [proposals, commands] = std::mem::take(&mut self.batches);
         match std::mem::take(&mut self.proposals) {
@@ -462,26 +479,26 @@ impl<Message: Clone, Record> EffectQueues<Message, Record> {
         }
     }
 
-    /// Counts one proposal of this many commands, by a replica that keeps commands and makes its own batches
-    /// of them. [`proposed`](Effects::proposed) is for those that propose what they are given at once.
+    /// Counts one proposal of this many commands, for a replica that queues commands and forms its own batches. A
+    /// replica that proposes commands as they arrive uses [`proposed`](Effects::proposed) instead.
     pub fn proposed_batch(&mut self, commands: u64) {
         self.batches[0] += 1;
         self.batches[1] += commands;
     }
 
-    /// Counts signatures made.
+    /// Counts created signatures.
     pub fn signed(&mut self, signatures: u64) {
         caused(Caused::Signatures);
         self.cryptography[0] += signatures;
     }
 
-    /// Counts signatures checked.
+    /// Counts verified signatures.
     pub fn verified(&mut self, signatures: u64) {
         caused(Caused::Signatures);
         self.cryptography[1] += signatures;
     }
 
-    /// Counts message authentication codes made or checked.
+    /// Counts message authentication codes (MACs) that were created or verified.
     pub fn maced(&mut self, codes: u64) {
         caused(Caused::Signatures);
         self.cryptography[2] += codes;

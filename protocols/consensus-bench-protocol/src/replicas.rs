@@ -1,4 +1,4 @@
-//! What an adapter of sans-IO replicas says once, for both clocks.
+//! The factory for sans-IO replicas, which an adapter defines once for both real and virtual time.
 
 use std::sync::Arc;
 
@@ -15,21 +15,21 @@ use crate::simulation::{Disk, SimulatedCluster, Simulation, SimulationSpec};
 use crate::storage::{StorageSpec, Store};
 use crate::timing::Timing;
 
-/// What replicas are made for, in real or in virtual time.
+/// The configuration from which replicas are created, in real or virtual time.
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct ClusterSpec {
-    /// Number of replicas.
+    /// The number of replicas.
     pub replicas: usize,
-    /// Failure detection, what the settings say of it included.
+    /// The failure-detection times, with the settings applied.
     pub timing: Timing,
-    /// Tunables.
+    /// The values of the tunables.
     pub settings: Settings,
     /// Whether records survive a crash.
     pub durable: bool,
-    /// Seed of all randomness.
+    /// The seed of all randomness.
     pub seed: u64,
-    /// Whether time is virtual, where the same seed has to give the same run.
+    /// Whether the cluster runs in virtual time, where the same seed must produce the same run.
     pub virtual_time: bool,
 }
 
@@ -50,11 +50,11 @@ impl From<&SimulationSpec> for ClusterSpec {
 
 type Factory<R> = dyn Fn(Boot<<R as Replica>::Record>) -> Result<R, LaunchError> + Send + Sync;
 
-/// The replicas of a cluster, not started yet.
+/// A factory for the replicas of a cluster, with the options for their driver.
 pub struct Replicas(Box<dyn Start>);
 
 impl Replicas {
-    /// `make` makes a replica at its first start and again after each crash.
+    /// Creates the factory. `make` is called to create a replica at its first start and again after each crash.
     pub fn new<R: Replica>(
         options: DriverOptions,
         make: impl Fn(Boot<R::Record>) -> Result<R, LaunchError> + Send + Sync + 'static,
@@ -68,8 +68,8 @@ impl Replicas {
         }))
     }
 
-    /// The same whose simulated logs have no checksums: half a record that a power failure left is taken for a whole one, to
-    /// see whether that is noticed.
+    /// Disables the checksums of simulated logs. A record torn by a power failure is then recovered as if it were
+    /// whole, which tests whether the damage is detected.
     pub fn with_unchecked_logs(mut self) -> Self {
         self.0.leave_logs_unchecked();
         self
@@ -82,24 +82,24 @@ impl Replicas {
         self
     }
 
-    /// The same whose logs on disk are in this store. Simulated logs stay as they are.
+    /// Keeps the logs on disk in this store. Simulated logs are not affected.
     pub fn on_store(mut self, store: Arc<dyn Store>) -> Self {
         self.0.keep_logs_in(store);
         self
     }
 
-    /// The same with clients whose seal does not hold on the commands for which `forged` says so, to see whether replicas
-    /// look at it. None where clients seal nothing.
+    /// Makes clients send an invalid seal with each command for which `forged` returns `true`, to test whether replicas
+    /// verify seals. Returns `None` if clients do not seal commands.
     pub fn with_forged_commands(mut self, forged: fn(CommandId) -> bool) -> Option<Self> {
         self.0.forge(forged).then_some(self)
     }
 
-    /// Starts them as a [`ReplicaCluster`].
+    /// Starts the replicas as a [`ReplicaCluster`].
     pub async fn launch(self, spec: &LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
         self.0.launch(spec).await
     }
 
-    /// Starts them as a [`SimulatedCluster`].
+    /// Starts the replicas as a [`SimulatedCluster`].
     pub fn simulate(self, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
         self.0.simulate(spec)
     }
@@ -111,7 +111,7 @@ trait Start: Send {
     fn set_fifo(&mut self, is_fifo: bool);
     fn leave_logs_unchecked(&mut self);
     fn keep_logs_in(&mut self, store: Arc<dyn Store>);
-    /// Whether there was a seal to be made false.
+    /// Makes the seals of the chosen commands invalid, and returns whether clients use a seal.
     fn forge(&mut self, forged: fn(CommandId) -> bool) -> bool;
     async fn launch(self: Box<Self>, spec: &LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError>;
     fn simulate(self: Box<Self>, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError>;

@@ -1,35 +1,35 @@
-//! What a tunable does to a protocol, so that advice can be given on protocols that it does not know by name.
+//! The roles of tunables, which let the advisor reason about protocols that it does not know by name.
 
-/// What a tunable is for. Its unit is at the end of its name, and says what its values count.
+/// The purpose of a tunable. The unit of its values is given separately, by the end of its name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Role {
-    /// The most that one proposal, message or write may carry: commands, entries or bytes.
+    /// The maximum number of commands, entries or bytes in one proposal, message or write.
     BatchSize,
-    /// How much is collected before a batch that may be smaller goes on by itself.
+    /// The size at which a batch is sent without waiting any longer, even if it is not full.
     MinimumBatch,
-    /// How long a command may wait for others to share a batch with.
+    /// The time that a command may wait for others to join its batch.
     Linger,
-    /// Proposals or messages under way at once without an answer.
+    /// The number of unacknowledged proposals or messages in flight.
     Window,
-    /// Time between heartbeats.
+    /// The time between heartbeats.
     Heartbeat,
     /// The shortest silence before an election.
     ElectionMin,
     /// The longest silence before an election.
     ElectionMax,
-    /// How much happens between two snapshots or checkpoints.
+    /// The amount of work between two snapshots or checkpoints.
     SnapshotInterval,
-    /// Replicas that a read or an election takes.
+    /// The number of replicas that a read or an election needs.
     ReadQuorum,
-    /// Replicas that a write or a commit takes.
+    /// The number of replicas that a write or a commit needs.
     WriteQuorum,
-    /// Peers that each replica sends the same to.
+    /// The number of peers to which a replica sends each message.
     Fanout,
-    /// How long a view may last without a decision.
+    /// The time that a view may last without a decision.
     ViewTimeout,
-    /// 1: appends that come while the log flushes share the next flush.
+    /// A flag that makes appends which arrive during a flush share the next flush.
     GroupCommit,
-    /// None of these.
+    /// Any other purpose.
     #[default]
     Other,
 }

@@ -1,4 +1,4 @@
-//! Clusters whose replicas have a process each: what the process of one replica knows of the others.
+//! Support for clusters in which each replica runs in its own process.
 
 use std::future::Future;
 use std::net::{SocketAddr, TcpListener};
@@ -12,41 +12,43 @@ tokio::task_local! {
     static SEAT: Seat;
 }
 
-/// The one replica of a cluster that this process runs, and where all of them listen.
+/// The place of this process in a cluster: the one replica that it runs, and the addresses of all replicas.
 ///
-/// A cluster that is launched [for](Seat::launch) it starts no other replica, connects it to the others over TCP, and
-/// hands back what it refuses: the clients are elsewhere, and choose whom to ask.
+/// A cluster that is [launched with a seat](Seat::launch) starts only that replica, and connects it to the others over
+/// TCP. It returns rejected requests instead of retrying them, because the clients are in another process and choose
+/// the replica themselves.
 #[derive(Clone, Debug)]
 pub struct Seat {
     replica: ReplicaId,
     addresses: Arc<[SocketAddr]>,
-    /// Taken by the network.
+    /// The listener, until the network takes it.
     listener: Arc<Mutex<Option<TcpListener>>>,
 }
 
 impl Seat {
-    /// The seat of a replica whose peers connect to `listener`. Addresses are by replica, its own among them.
+    /// Creates the seat of a replica whose peers connect to `listener`. `addresses` is indexed by replica, and includes
+    /// this replica's address.
     pub fn new(replica: ReplicaId, listener: TcpListener, addresses: Vec<SocketAddr>) -> Seat {
         Seat { replica, addresses: addresses.into(), listener: Arc::new(Mutex::new(Some(listener))) }
     }
 
-    /// Launches a cluster of which this process runs one replica.
+    /// Runs the future `launch` with this seat, so that the cluster that it launches runs only this replica.
     pub async fn launch<F: Future>(self, launch: F) -> F::Output {
         SEAT.scope(self, launch).await
     }
 
-    /// The seat that a cluster is being launched for; none when this process runs all replicas.
+    /// Returns the seat of the current launch, or `None` if this process runs all replicas.
     pub(crate) fn current() -> Option<Seat> {
         SEAT.try_with(Clone::clone).ok()
     }
 
-    /// Whether the cluster that is being launched runs this replica in this process.
+    /// Returns whether the cluster that is being launched runs `replica` in this process.
     pub fn is_here(replica: ReplicaId) -> bool {
         SEAT.try_with(|seat| seat.replica == replica).unwrap_or(true)
     }
 
-    /// Where to start with numbers that no earlier life of a replica may have used: a process does not know how far the
-    /// last one got.
+    /// Returns a starting value for sequence numbers that must not repeat across restarts of a replica. A new process
+    /// does not know which numbers its predecessor used.
     #[allow(clippy::disallowed_methods, reason = "no process of virtual time has a seat")]
     pub fn first_number() -> u64 {
         let since_1970 = || SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();

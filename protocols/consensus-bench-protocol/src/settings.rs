@@ -6,32 +6,32 @@ use serde::{Deserialize, Serialize};
 
 use crate::tunable::Tunable;
 
-/// Values for tunables, by name; what is missing has its default.
+/// The values of tunables, by name. A tunable without a value has its default.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Settings {
     pub(crate) values: BTreeMap<String, f64>,
 }
 
 impl Settings {
-    /// The value that is set, or the tunable's default.
+    /// Returns the value that is set, or the tunable's default.
     pub fn get(&self, tunable: &Tunable) -> f64 {
         self.values.get(tunable.name).copied().unwrap_or(tunable.default)
     }
 
-    /// These settings, with another default for a tunable.
+    /// Returns a copy of these settings in which `tunable` has `value` unless it is already set.
     pub fn or(&self, tunable: &Tunable, value: f64) -> Settings {
         let mut values = self.values.clone();
         values.entry(tunable.name.into()).or_insert(value);
         Settings { values }
     }
 
-    /// The values that differ from their defaults.
+    /// Returns the values that were set explicitly.
     pub fn values(&self) -> &BTreeMap<String, f64> {
         &self.values
     }
 }
 
-/// Tunables that were changed since the launch, which a replica is told again after a restart.
+/// The tunables that were changed since the launch. They are passed to a replica again after a restart.
 #[derive(Default)]
 pub(crate) struct Tuned(Vec<(&'static str, f64)>);
 
@@ -43,7 +43,7 @@ impl Tuned {
         }
     }
 
-    /// In the order of their names.
+    /// Returns the changed tunables, sorted by name.
     pub(crate) fn all(&self) -> &[(&'static str, f64)] {
         &self.0
     }

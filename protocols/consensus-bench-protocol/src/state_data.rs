@@ -1,5 +1,5 @@
-//! The data that gives an application's state its size. It is the same everywhere and never changes, so one snapshot after
-//! another is written behind the same bytes, and they are checked on arrival.
+//! The filler data that gives an application's state its size. The data is the same on every replica and never changes,
+//! so successive snapshots are written after the same bytes, and the receiver can verify them.
 
 use std::sync::{LazyLock, Mutex};
 
@@ -10,29 +10,30 @@ use rand_chacha::ChaCha8Rng;
 use crate::lock::locked;
 use crate::wire::WireError;
 
-/// Data of one application, at most: a snapshot is one message and one record, whose lengths have 31 bits.
+/// The maximum size of an application's data. A snapshot is a single message and a single record, whose lengths have 31
+/// bits.
 pub const MOST_STATE_BYTES: u64 = 2_000_000_000;
-/// Begins a snapshot with data. One without begins with a slot, or with the largest number.
+/// The prefix of a snapshot with data. A snapshot without data begins with a slot or with `u64::MAX`.
 const MARK: [u8; 8] = (u64::MAX - 1).to_le_bytes();
-/// The mark and the length of the data.
+/// The size of the mark and of the data's length.
 const HEADER_BYTES: usize = 16;
-/// Left behind the data, so that a snapshot can grow without moving it.
+/// The spare capacity after the data, so that a snapshot can grow without a reallocation.
 const ROOM_BYTES: usize = 1 << 20;
 
-/// What the data repeats: random, and longer than the records that file systems compress.
+/// The block that the data repeats. It is random, and longer than the units that file systems compress.
 static BLOCK: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let mut block = vec![0; 1 << 20];
     ChaCha8Rng::seed_from_u64(0).fill_bytes(&mut block);
     block
 });
 
-/// The latest snapshot with data of one application.
+/// An application's latest snapshot with data.
 #[derive(Default)]
 pub(crate) struct StateData(Mutex<Bytes>);
 
 impl StateData {
-    /// A snapshot with this much data before it. The data is not copied, unless the last snapshot is still in use and
-    /// this one differs from it.
+    /// Returns `snapshot` prefixed with `data_bytes` of data. The previous snapshot's data is reused, unless that
+    /// snapshot is still in use and differs from this one.
     pub(crate) fn attach(&self, snapshot: Bytes, data_bytes: u64) -> Bytes {
         let mut kept = locked(&self.0);
         let last = std::mem::take(&mut *kept);
@@ -53,7 +54,7 @@ impl StateData {
         kept.clone()
     }
 
-    /// Takes the data from a snapshot that [`detach`] has found to be whole.
+    /// Keeps the data of a snapshot that [`detach`] has verified, for reuse.
     pub(crate) fn keep(&self, whole: Bytes) {
         *locked(&self.0) = if whole.starts_with(&MARK) { whole } else { Bytes::new() };
     }
@@ -75,7 +76,7 @@ fn data(length: usize) -> BytesMut {
     whole
 }
 
-/// The snapshot without its data, and how much that was.
+/// Verifies and removes a snapshot's data, and returns the rest of the snapshot and the size of the data.
 pub(crate) fn detach(mut whole: Bytes) -> Result<(Bytes, u64), WireError> {
     if !whole.starts_with(&MARK) {
         return Ok((whole, 0));
@@ -96,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_snapshot_shares_the_data_of_the_last_one_and_never_alters_it() {
+    fn snapshots_reuse_data_without_modifying_live_snapshots() {
         let state = StateData::default();
         let attach = |text: &'static str| state.attach(text.into(), 2_500_000);
         let first = attach("first");
@@ -111,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn data_arrives_whole_or_is_refused() {
+    fn truncated_or_corrupted_data_is_rejected() {
         let snapshot = Bytes::from_static(b"what was applied");
         let state = StateData::default();
         let attach = |snapshot, length| state.attach(snapshot, length);

@@ -1,4 +1,4 @@
-//! One command at a time, for tests and first steps; the harness has its own, faster ways.
+//! A helper that submits one command at a time, for tests and first experiments. The harness uses faster methods.
 #![allow(clippy::disallowed_methods, reason = "a client of the real clock, not a replica")]
 
 use std::sync::{Arc, Mutex};
@@ -10,7 +10,7 @@ use crate::cluster::{Answers, Cluster, Committed, Reply, Request, SubmitError};
 use crate::command::{Command, CommandId};
 use crate::lock::locked;
 
-/// How long [`submit_and_wait`] tries.
+/// The timeout of [`submit_and_wait`].
 pub const SUBMIT_DEADLINE: Duration = Duration::from_secs(10);
 
 struct Once(Mutex<Option<oneshot::Sender<Result<Committed, SubmitError>>>>);
@@ -23,7 +23,7 @@ impl Answers for Once {
     }
 }
 
-/// Submits a command and waits for its outcome, at most [`SUBMIT_DEADLINE`].
+/// Submits a command and waits for its outcome, for at most [`SUBMIT_DEADLINE`].
 pub async fn submit_and_wait(cluster: &dyn Cluster, command: Command) -> Result<Committed, SubmitError> {
     let (sender, outcome) = oneshot::channel();
     let sent = Instant::now();

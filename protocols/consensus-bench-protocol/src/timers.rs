@@ -1,16 +1,16 @@
-//! The many timers of a library on the one timer that its adapter asks of the driver.
+//! Multiplexing of a library's many timers onto a single timer of the driver.
 
 use std::collections::BTreeMap;
 
 use crate::replica::Time;
 
-/// A library's timers, for an adapter that sets one [timer](crate::Effects::set_timer) for all of them: by
-/// the time when they run out, and by age among those of the same time.
+/// A queue of a library's timers, for an adapter that sets one [driver timer](crate::Effects::set_timer) for all of
+/// them. Timers are ordered by expiry time, and then by the order in which they were set.
 #[derive(Debug)]
 pub struct Timers<T> {
     by_due: BTreeMap<(Time, u64), T>,
     set: u64,
-    /// What the driver was last asked for.
+    /// The expiry time last requested from the driver.
     asked: Option<Time>,
 }
 
@@ -27,18 +27,19 @@ impl<T> Timers<T> {
         self.by_due.insert((due, self.set), timer);
     }
 
-    /// Takes the oldest of those that ran out.
+    /// Removes and returns the earliest timer that has expired, if any.
     pub fn take_due(&mut self, now: Time) -> Option<T> {
         let first = self.by_due.first_entry()?;
         (first.key().0 <= now).then(|| first.remove())
     }
 
-    /// The driver's timer ran out, and is not set any more.
+    /// Records that the driver's timer has expired, and so is no longer set.
     pub fn rang(&mut self) {
         self.asked = None;
     }
 
-    /// When the driver's timer has to run out, if that is not what it was last asked for.
+    /// Returns the time to which the driver's timer must be set, or `None` if it is already set to that time or there
+    /// are no timers.
     pub fn to_ask(&mut self) -> Option<Time> {
         let next = self.by_due.first_key_value().map(|(&(due, _), _)| due)?;
         if self.asked == Some(next) {
@@ -54,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timers_run_out_in_order_and_the_driver_is_asked_once() {
+    fn timers_expire_in_order_and_set_the_driver_timer_once() {
         let mut timers = Timers::default();
         assert_eq!((timers.to_ask(), timers.take_due(Time(9))), (None, None));
         for (due, name) in [(5, 'b'), (3, 'a'), (5, 'c')] {

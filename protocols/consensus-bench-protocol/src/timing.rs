@@ -1,4 +1,4 @@
-//! Failure-detection times: those of a scenario, and the tunables that change them.
+//! A scenario's failure-detection times, and the tunables that override them.
 
 use std::time::Duration;
 
@@ -8,14 +8,15 @@ use crate::role::Role;
 use crate::settings::Settings;
 use crate::tunable::Tunable;
 
-/// Failure-detection times, the same for every protocol of a comparison.
+/// The failure-detection times, which are the same for every protocol in a comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Timing {
-    /// Between heartbeats of an idle leader.
+    /// The interval between the heartbeats of an idle leader.
     pub heartbeat: Duration,
-    /// A follower that hears nothing for a random time between this …
+    /// The minimum election timeout. A follower starts an election after a random period of silence between the minimum
+    /// and the maximum.
     pub election_min: Duration,
-    /// … and this starts an election.
+    /// The maximum election timeout.
     pub election_max: Duration,
 }
 
@@ -30,7 +31,7 @@ impl Default for Timing {
 }
 
 impl Timing {
-    /// In place of the scenario's heartbeat.
+    /// The tunable that overrides the scenario's heartbeat interval.
     pub const HEARTBEAT: Tunable = Tunable::logarithmic("heartbeat_ms", (0.0, 60_000.0), 0.0)
         .about(
             "time between heartbeats of an idle leader, and of other periodic messages; 0 is the \
@@ -38,23 +39,23 @@ impl Timing {
         )
         .role(Role::Heartbeat)
         .trades("time to detect a failed replica, and rate of false suspicions");
-    /// In place of the scenario's shortest election time-out.
+    /// The tunable that overrides the scenario's minimum election timeout.
     pub const ELECTION_MIN: Tunable = Tunable::logarithmic("election_min_ms", (0.0, 600_000.0), 0.0)
         .about("shortest silence after which a replica suspects the leader; 0 is the scenario's")
         .role(Role::ElectionMin)
         .trades("time to detect a failed replica, and rate of false suspicions");
-    /// In place of the scenario's longest election time-out.
+    /// The tunable that overrides the scenario's maximum election timeout.
     pub const ELECTION_MAX: Tunable = Tunable::logarithmic("election_max_ms", (0.0, 600_000.0), 0.0)
         .about("longest silence after which a replica suspects the leader; 0 is the scenario's")
         .role(Role::ElectionMax)
         .trades("time to detect a failed replica, and rate of false suspicions");
-    /// For libraries that can ask for votes on trial (Ongaro, 2014, section 9.6).
+    /// The tunable that enables pre-vote, for libraries that support it (Ongaro, 2014, section 9.6).
     pub const PRE_VOTE: Tunable = Tunable::flag("pre_vote_flag", true)
         .about("1: a replica raises its term only after a majority has said that it would vote for it")
         .trades("whether a replica that was cut off deposes the leader when it returns");
 
-    /// Default times stretched so that an election can't start before a heartbeat's answer over
-    /// links of this one-way delay.
+    /// Returns the default times, increased for links with this one-way delay so that no election starts before a
+    /// heartbeat can be answered.
     pub fn for_delay(one_way: Duration) -> Self {
         let (default, round_trip) = (Timing::default(), one_way * 2);
         let heartbeat = default.heartbeat.max(round_trip * 2);
@@ -65,7 +66,7 @@ impl Timing {
         }
     }
 
-    /// These times, but for those that the settings say.
+    /// Returns these times with the overrides from `settings` applied.
     pub fn set_by(self, settings: &Settings) -> Self {
         let set = |tunable: &Tunable, scenario: Duration| match settings.get(tunable) {
             ms if ms > 0.0 => Duration::from_secs_f64(ms / 1e3),
@@ -78,7 +79,8 @@ impl Timing {
         }
     }
 
-    /// The time that a tunable stands for, in milliseconds; none when it stands for none.
+    /// Returns the time that corresponds to `tunable`, in milliseconds, or `None` if it is not one of the three timing
+    /// tunables.
     pub fn in_force_ms(&self, tunable: &Tunable) -> Option<f64> {
         let times = [
             (Timing::HEARTBEAT, self.heartbeat),

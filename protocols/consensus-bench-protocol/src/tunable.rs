@@ -1,21 +1,21 @@
-//! Tunables of a protocol as data.
+//! The descriptions of a protocol's tunables.
 
 use thiserror::Error;
 
 use crate::launch_error::LaunchError;
 use crate::role::Role;
 
-/// How a tunable's range is best searched.
+/// The scale on which a tunable's range is searched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scale {
-    /// In equal steps.
+    /// The range is searched in equal steps.
     Linear,
-    /// In equal ratios.
+    /// The range is searched in equal ratios.
     Logarithmic,
 }
 
 impl Scale {
-    /// The name in lists.
+    /// Returns the name used in lists.
     pub fn name(self) -> &'static str {
         match self {
             Scale::Linear => "linear",
@@ -24,7 +24,7 @@ impl Scale {
     }
 }
 
-/// Units of things that come one by one.
+/// The units whose values must be whole numbers.
 const COUNTED: [&str; 16] = [
     "batches",
     "bytes",
@@ -56,75 +56,75 @@ const COUNTED: [&str; 16] = [
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Tunable {
-    /// Name, ending in its unit: `heartbeat_ms`.
+    /// The name, which ends in the unit, as in `heartbeat_ms`.
     pub name: &'static str,
-    /// What it is for, as advice understands it.
+    /// The tunable's purpose, which the advisor uses.
     pub role: Role,
-    /// What it does.
+    /// A description for users.
     pub about: &'static str,
-    /// Smallest and largest allowed value.
+    /// The smallest and largest allowed values.
     pub range: (f64, f64),
-    /// How to search the range.
+    /// The scale on which the range is searched.
     pub scale: Scale,
-    /// Value when it is not set.
+    /// The value that applies if the tunable is not set.
     pub default: f64,
-    /// Whether it can change while the cluster runs, by [`Cluster::set_live`](crate::Cluster::set_live).
+    /// Whether [`Cluster::set_live`](crate::Cluster::set_live) can change the value while the cluster runs.
     pub live: bool,
-    /// What it gives or takes that a load without faults does not show, in words: a search for the best
-    /// settings leaves it alone unless it is named. None when the load shows its whole price.
+    /// A description of the trade-off that a run without faults does not show, or `None` if such a run shows the whole
+    /// cost. The tuner changes a tunable with a trade-off only if the user names it.
     pub trades: Option<&'static str>,
 }
 
 impl Tunable {
-    /// A number whose range is searched in equal ratios, as counts, sizes and times are. Its role is
-    /// [`Role::Other`], and it has its value from the launch on, unless the methods below say otherwise.
+    /// Creates a tunable whose range is searched in equal ratios, which suits counts, sizes and times. By default its
+    /// role is [`Role::Other`] and its value is fixed at launch; the builder methods change that.
     pub const fn logarithmic(name: &'static str, range: (f64, f64), default: f64) -> Tunable {
         let (role, scale) = (Role::Other, Scale::Logarithmic);
         Tunable { name, role, about: "", range, scale, default, live: false, trades: None }
     }
 
-    /// A number whose range is searched in equal steps, such as a quorum or a share.
+    /// Creates a tunable whose range is searched in equal steps, such as a quorum size or a percentage.
     pub const fn linear(name: &'static str, range: (f64, f64), default: f64) -> Tunable {
         Tunable { scale: Scale::Linear, ..Tunable::logarithmic(name, range, default) }
     }
 
-    /// A switch, whose name ends in `_flag`.
+    /// Creates an on/off tunable. Its name must end in `_flag`.
     pub const fn flag(name: &'static str, default: bool) -> Tunable {
         Tunable::linear(name, (0.0, 1.0), if default { 1.0 } else { 0.0 })
     }
 
-    /// Says what it [does](Tunable::about).
+    /// Sets the [description](Tunable::about).
     pub const fn about(self, about: &'static str) -> Tunable {
         Tunable { about, ..self }
     }
 
-    /// Says what it is [for](Tunable::role).
+    /// Sets the [role](Tunable::role).
     pub const fn role(self, role: Role) -> Tunable {
         Tunable { role, ..self }
     }
 
-    /// Lets it change [while the cluster runs](Tunable::live).
+    /// Allows the value to change [while the cluster runs](Tunable::live).
     pub const fn live(self) -> Tunable {
         Tunable { live: true, ..self }
     }
 
-    /// Says what a load without faults [does not show](Tunable::trades).
+    /// Sets the [trade-off](Tunable::trades) that a run without faults does not show.
     pub const fn trades(self, trades: &'static str) -> Tunable {
         Tunable { trades: Some(trades), ..self }
     }
 
-    /// The unit, which ends the name: `ms`, `commands`, `flag`.
+    /// Returns the unit, which is the last part of the name, such as `ms`, `commands` or `flag`.
     pub fn unit(&self) -> &'static str {
         self.name.rsplit('_').next().unwrap_or_default()
     }
 
-    /// Whether it is a switch: 0 or 1.
+    /// Returns whether the tunable is a flag, whose value is 0 or 1.
     pub fn is_flag(&self) -> bool {
         self.unit() == "flag"
     }
 
-    /// Refuses a value outside the range, and a fraction of what is counted: the library would get another value than
-    /// the results name.
+    /// Returns an error if the value is out of range, or is fractional although its unit requires a whole number. The
+    /// library would otherwise use a different value than the results report.
     pub fn check(&self, value: f64) -> Result<(), LaunchError> {
         let (low, high) = self.range;
         if !(low..=high).contains(&value) {
@@ -137,29 +137,30 @@ impl Tunable {
     }
 }
 
-/// What is wrong with a fraction where only whole numbers are possible, and what to give instead.
+/// Returns the error message for a fractional value that must be a whole number, with a suggested value.
 pub fn not_whole(name: &str, value: f64) -> String {
     format!("{name} = {value} has to be a whole number, such as {}", value.ceil())
 }
 
-/// Why a tunable of a running cluster was not changed. Never silently nothing.
+/// The reason why a tunable of a running cluster was not changed. A cluster must return this error rather than ignore
+/// the change.
 #[derive(Clone, Debug, PartialEq, Error)]
 #[allow(missing_docs)]
 pub enum LiveError {
-    /// It can't change while the cluster runs.
+    /// The tunable cannot change while the cluster runs.
     #[error("`{name}` can't change while the cluster runs; tunables that can: {live}")]
     Unsupported {
         name: String,
-        /// Names of those that can.
+        /// The names of the tunables that can change.
         live: String,
     },
-    /// The value is outside its range, or the system refused what it takes.
+    /// The value is out of range, or the system could not provide the resources that it needs.
     #[error("`{name}` = {value}: {why}")]
     Refused { name: String, value: f64, why: String },
 }
 
 impl LiveError {
-    /// Finds the tunable of a name that can change live, and refuses a value that it can't have.
+    /// Returns the live tunable called `name`, or an error if there is none or `value` is invalid for it.
     pub fn check(tunables: &[Tunable], name: &str, value: f64) -> Result<Tunable, LiveError> {
         let live = || tunables.iter().filter(|tunable| tunable.live);
         let Some(tunable) = live().find(|tunable| tunable.name == name) else {
@@ -180,7 +181,7 @@ mod tests {
     use crate::Timing;
 
     #[test]
-    fn constructors_and_literals_make_the_same() {
+    fn builder_methods_match_a_struct_literal() {
         let literal = Tunable {
             name: "push_flag",
             role: Role::Linger,
@@ -196,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_counted_has_no_fractions() {
+    fn counts_must_be_whole_numbers() {
         let window = Tunable { name: "window_messages", range: (1.0, 256.0), ..Timing::HEARTBEAT };
         let refused = |tunable: &Tunable, value| tunable.check(value).err().map(|error| error.to_string());
         let expected =

@@ -1,54 +1,56 @@
-//! What travels between replicas and into the log has a byte encoding, and so a size.
+//! The byte encoding of messages and log records, which also determines their size.
 
 use bytes::Bytes;
 use thiserror::Error;
 
-/// A value with a byte encoding. `decode(encode(x)) == x`, and `encoded_len` is exact: the channel
-/// network never encodes, it only counts. Messages whose size shows only when they are encoded are sent as
-/// [`Encoded`](crate::Encoded).
+/// A value with a byte encoding.
+///
+/// `decode(encode(x)) == x` must hold, and `encoded_len` must be exact, because the channel network only counts bytes
+/// and never encodes. If a message's size is known only after encoding, wrap it in [`Encoded`](crate::Encoded).
 pub trait Wire: Sized + Send + 'static {
     /// Appends the encoding to `buffer`.
     fn encode(&self, buffer: &mut Vec<u8>);
 
-    /// Reads one value that takes all of `bytes`; slices of `bytes` may be kept without copying.
+    /// Decodes one value from all of `bytes`. The value may keep slices of `bytes` to avoid copying.
     fn decode(bytes: Bytes) -> Result<Self, WireError>;
 
-    /// Bytes that [`encode`](Wire::encode) appends.
+    /// Returns the number of bytes that [`encode`](Wire::encode) appends.
     fn encoded_len(&self) -> usize;
 }
 
-/// A message between replicas. Clones are made for broadcasts and by links that duplicate.
+/// A message between replicas. It is cloned for broadcasts, and by links that duplicate messages.
 pub trait Message: Wire + Clone {
-    /// What the message is for; decides under which count it appears.
+    /// Returns the kind under which the message is counted.
     fn kind(&self) -> MessageKind {
         MessageKind::Protocol
     }
 
-    /// What the library calls this message, such as `AppendEntriesReply`. Virtual time counts each variant, so that the gate
-    /// can name the message that a change sends more often.
+    /// Returns the library's name for this type of message, such as `AppendEntriesReply`. Virtual time counts each
+    /// variant, so that the gate can name the message that a change sends more often.
     fn variant(&self) -> Option<&'static str> {
         None
     }
 
-    /// The message in one line, with what matters most at the start. It is asked for only to explain a violation;
-    /// `Some(format!("{self:?}"))` will do. Without it, a message is told by its variant and its size.
+    /// Returns a one-line description, with the most important information first. It is used only to explain a
+    /// violation, and `Some(format!("{self:?}"))` is good enough. By default, a message is described by its variant and
+    /// its size.
     fn describe(&self) -> Option<String> {
         None
     }
 }
 
-/// What a message is for. Heartbeats are counted apart, because they cost per second and not per
-/// commit; so is what only prepares or saves the sending of commands.
+/// The purpose of a message. Heartbeats are counted separately, because their cost depends on time rather than on
+/// commits. So are control messages, which only prepare or avoid the sending of commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MessageKind {
-    /// Agreement on commands, elections included.
+    /// A message for agreement on commands, including elections.
     Protocol,
-    /// Liveness only, sent whether or not there are commands.
+    /// A message that only shows liveness, and is sent whether or not there are commands.
     Heartbeat,
-    /// Snapshots and catch-up of a replica that fell behind.
+    /// A snapshot or catch-up message for a replica that has fallen behind.
     StateTransfer,
-    /// What gossip sends beside the updates themselves: announcements of updates, requests for those
-    /// missed, and the upkeep of its overlay.
+    /// A gossip message other than an update: an announcement of updates, a request for missed updates, or maintenance
+    /// of the overlay.
     Control,
 }
 
@@ -57,30 +59,30 @@ impl MessageKind {
     pub const ALL: [MessageKind; 4] =
         [MessageKind::Protocol, MessageKind::Heartbeat, MessageKind::StateTransfer, MessageKind::Control];
 
-    /// Position in [`MessageKind::ALL`].
+    /// Returns the kind's position in [`MessageKind::ALL`].
     pub fn index(self) -> usize {
         self as usize
     }
 }
 
-/// Bytes that are not an encoding of the expected type.
+/// The error for bytes that are not a valid encoding of the expected type.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[allow(missing_docs)]
 pub enum WireError {
-    /// Fewer bytes than the type takes.
+    /// The input is too short.
     #[error("{what}: {have} bytes where at least {need} are needed")]
     Truncated {
-        /// What was being read.
+        /// The name of the value that was being decoded.
         what: &'static str,
         need: usize,
         have: usize,
     },
-    /// The bytes are there, but mean nothing.
+    /// The input is long enough, but invalid.
     #[error("{what}: {reason}")]
     Malformed {
-        /// What was being read.
+        /// The name of the value that was being decoded.
         what: &'static str,
-        /// What is wrong with it.
+        /// The reason why the input is invalid.
         reason: String,
     },
 }

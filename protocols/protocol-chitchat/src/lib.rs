@@ -1,5 +1,5 @@
-//! consensus-bench adapter over [`chitchat`]: Scuttlebutt gossip with a phi-accrual failure detector, on the
-//! [tokio host](protocol_tokio).
+//! The consensus-bench adapter for [`chitchat`], which implements Scuttlebutt gossip with a phi-accrual failure
+//! detector. It runs on the [tokio host](protocol_tokio).
 //!
 //! Paper: van Renesse, Dumitriu, Gough, Thomas, "Efficient Reconciliation and Flow Control for Anti-Entropy Protocols"
 //! (LADIS 2008).
@@ -14,7 +14,7 @@ use protocol_core::{
 
 use node::{Node, Setup};
 
-/// A value must fit into one datagram, as text and beside the digest of the largest cluster.
+/// The payload limit. A value must fit into one datagram as text, together with the digest of the largest cluster.
 const LARGEST_PAYLOAD_BYTES: usize = 32_000;
 
 const RETENTION: Tunable = Tunable::logarithmic("retention_heartbeats", (10.0, 100_000.0), 20.0)
@@ -34,7 +34,7 @@ impl Protocol for Chitchat {
             order: Order::Set,
             commit_means: "delivered by every replica that lives and lived when it was sent; in memory, and in \
                            no order",
-            // Updates of all clients share datagrams, so there is no least number of them for one.
+            // Updates of all clients share datagrams, so there is no minimum number of messages per update.
             floors: |_| Floors::without_cryptography(0.0, 1.0),
             tunables: &[RETENTION, Timing::HEARTBEAT],
             constraints: &[Timing::WHOLE_HEARTBEAT],

@@ -1,4 +1,5 @@
-//! One member of the library's cluster. A command is a key of its origin's state, which expires after some time.
+//! One member of the library's cluster. A command is stored as a key in its origin's state, and expires after some
+//! time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -26,7 +27,7 @@ pub(crate) struct Setup {
 
 impl Setup {
     fn config(self, id: ReplicaId, replicas: usize) -> ChitchatConfig {
-        // A later life of a replica needs a higher number, and the library advises its start time.
+        // A restarted replica needs a higher generation, for which the library recommends the start time.
         let generation = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default().as_nanos() as u64;
         // The library's defaults are meant for one round a second.
         let defaults = FailureDetectorConfig::default();
@@ -49,7 +50,7 @@ impl Setup {
     }
 }
 
-/// A crash drops this value. That closes both queues, which ends the library's task and the adapter's.
+/// One replica. A crash drops it, which closes both queues and so ends the library's task and the adapter's.
 pub(crate) struct Node {
     commands: mpsc::UnboundedSender<Vec<Command>>,
     inbox: mpsc::UnboundedSender<(ReplicaId, Datagram)>,
@@ -81,7 +82,7 @@ impl Node {
 
 impl Library for Node {
     type Message = Datagram;
-    /// Nothing is written, because nothing of an earlier life is promised.
+    /// Nothing is written, because the protocol guarantees no durability.
     type Record = Command;
 
     const MAKES_CALLS: bool = false;
@@ -95,7 +96,7 @@ impl Library for Node {
     }
 }
 
-/// Sets a key for each command. The library tells the listener of this replica's keys too.
+/// Sets a key for each command. The library notifies the listener of this replica's own keys too.
 async fn publish(
     port: Port<Node>,
     library: ChitchatHandle,
@@ -106,7 +107,7 @@ async fn publish(
     while let Some(commands) = of_clients.recv().await {
         let mut state = state.lock().await;
         for command in commands {
-            // Another replica had the command from its client first, and crashed after it had passed it on.
+            // The client first sent the command to another replica, which passed it on and then crashed.
             if locked(&delivered).contains(command.id()) {
                 port.answer(command.id(), Slot(0));
                 continue;
@@ -117,7 +118,8 @@ async fn publish(
     }
 }
 
-/// Delivers the command in a value, unless that was done before: a replica that falls behind gets all keys of a peer again.
+/// Delivers the command in a value, unless it was already delivered. A replica that falls behind receives all keys of a
+/// peer again.
 fn deliver(port: &Port<Node>, delivered: &Mutex<IdSet>, value: &str) {
     let command = BASE64.decode(value).ok().and_then(|bytes| Command::from_encoded(bytes.into()).ok());
     let Some(command) = command else {
@@ -129,7 +131,7 @@ fn deliver(port: &Port<Node>, delivered: &Mutex<IdSet>, value: &str) {
     }
 }
 
-/// Suspects a replica when the last of its lives leaves the library's set of live members.
+/// Reports a replica as failed when its last incarnation leaves the library's set of live members.
 async fn report_failures(port: Port<Node>, mut members: watch::Receiver<BTreeMap<ChitchatId, NodeState>>) {
     let mut before = BTreeSet::new();
     while members.changed().await.is_ok() {

@@ -26,7 +26,8 @@ pub(crate) fn replica_at(address: SocketAddr) -> ReplicaId {
     ReplicaId(address.port().into())
 }
 
-/// A message in the library's own encoding. Only its sender knows its kind and its variant, and only there are they counted.
+/// A message in the library's own encoding. Its kind and variant are known only to the sender, which is where they are
+/// counted.
 #[derive(Clone)]
 pub(crate) struct Datagram {
     bytes: Bytes,
@@ -95,7 +96,7 @@ impl Socket for PortSocket {
     }
 }
 
-/// A transport that has one socket to give.
+/// A transport that can open only one socket.
 pub(crate) struct OneSocket(pub(crate) Mutex<Option<PortSocket>>);
 
 #[async_trait]

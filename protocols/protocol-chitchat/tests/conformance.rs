@@ -1,4 +1,4 @@
-//! The library keeps the contract, and its failure detector is heard.
+//! Runs the conformance suite on the adapter, and tests that the failure detector's results are reported.
 #![allow(clippy::unwrap_used)]
 
 use protocol_chitchat::Chitchat;

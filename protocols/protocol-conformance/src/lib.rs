@@ -1,5 +1,6 @@
-//! What every adapter has to survive, as one dev-dependency of the adapter, in whichever repository that is. Its
-//! `tests/conformance.rs` calls the macro of its protocol's kind, which makes one test of each check:
+//! The conformance suite that every adapter must pass. Add this crate as a dev-dependency of the adapter, which may be
+//! in any repository. In `tests/conformance.rs`, call the macro for the kind of protocol, which generates one test for
+//! each check:
 //!
 //! ```text
 //! protocol_conformance::crash_tolerant_log!(MyProtocol);

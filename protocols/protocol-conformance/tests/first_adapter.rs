@@ -1,5 +1,5 @@
-//! The suite as an author's first adapter meets it: it ends, it passes where no more was promised, and it names what
-//! is wrong.
+//! Tests of the suite from the view of a first-time adapter author: it terminates, it requires no more than the
+//! descriptor guarantees, and it explains failures.
 #![allow(clippy::unwrap_used, reason = "tests fail by panicking")]
 
 mod toy;
@@ -15,7 +15,7 @@ mod in_real_time_only {
     protocol_conformance::crash_tolerant_log!(InRealTimeOnly(WithSlip(Slip::None)));
 }
 
-/// What registers are checked for holds for a log too.
+/// A log also passes the checks for registers.
 mod registers_in_real_time_only {
     use super::*;
 
@@ -23,7 +23,7 @@ mod registers_in_real_time_only {
 }
 
 #[test]
-fn only_checks_in_virtual_time_are_left_out_without_it() {
+fn without_virtual_time_only_simulated_checks_are_skipped() {
     let toy = || WithSlip(Slip::None);
     let check = ("counts", "what_replicas_count_adds_up");
     assert!(is_tried_virtually(&toy(), check.0, check.1));
@@ -43,7 +43,7 @@ fn a_check_that_fails() {
 }
 
 #[test]
-fn a_failed_check_says_why_where_and_how_to_repeat_it_in_one_paragraph() {
+fn failure_report_has_cause_cluster_and_command_to_repeat() {
     let program = std::env::current_exe().unwrap();
     let mut test = std::process::Command::new(program);
     test.args(["--exact", "a_check_that_fails", "--ignored", "--nocapture"]).env("RUST_BACKTRACE", "1");
@@ -61,21 +61,21 @@ fn a_failed_check_says_why_where_and_how_to_repeat_it_in_one_paragraph() {
     assert_eq!(lines[2], "To repeat it: cargo test the_tolerated_crashes_stop_no_one");
 }
 
-/// Three are the fewest of most protocols. One that bears a fault only with more is given more.
+/// Most protocols need three replicas. A protocol that needs more to tolerate a fault gets more.
 #[test]
-fn checks_with_faults_have_enough_replicas_to_bear_one() {
+fn checks_use_enough_replicas_to_tolerate_a_fault() {
     assert_eq!(size(&WithSlip(Slip::None)), 3);
     assert_eq!(size(&InRealTimeOnly(WithSlip(Slip::BearsFaultsFrom5))), 5);
 }
 
-/// What a check panics with.
+/// Returns the message with which a check panics.
 fn cause(check: impl FnOnce() + std::panic::UnwindSafe) -> String {
     let panic = std::panic::catch_unwind(check).unwrap_err();
     *panic.downcast::<String>().unwrap()
 }
 
 #[test]
-fn a_random_order_is_named_with_the_first_event_that_differs() {
+fn nondeterminism_is_reported_with_the_first_differing_event() {
     let check =
         || replay::the_same_seed_gives_the_same_run_and_another_seed_another(&WithSlip(Slip::RandomOrder));
     let failure = cause(check);

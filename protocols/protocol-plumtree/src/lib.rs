@@ -1,5 +1,5 @@
-//! consensus-bench adapter over the sans-IO protocol of [`iroh_gossip`]: broadcast trees (PlumTree) over an
-//! overlay of partial views (HyParView), one node as a [`Replica`].
+//! The consensus-bench adapter for the sans-IO protocol of [`iroh_gossip`], which builds broadcast trees (PlumTree)
+//! over an overlay of partial views (HyParView). Each node runs as a [`Replica`].
 //!
 //! Papers: Leitão, Pereira, Rodrigues, "Epidemic Broadcast Trees" (SRDS 2007) and "HyParView: a membership
 //! protocol for reliable gossip-based broadcast" (DSN 2007).
@@ -17,8 +17,8 @@ use protocol_core::{
 pub use messages::GossipMessage;
 pub use replica::{GossipReplica, GossipSetup};
 
-/// The library's limit of 4,096 bytes per message, without what a broadcast has around its content (72
-/// bytes at most) and without the command's id.
+/// The payload limit: the library's 4,096 bytes per message, minus the overhead of a broadcast (at most 72 bytes) and
+/// the command's id.
 const LARGEST_PAYLOAD_BYTES: usize = 4_096 - 72 - 8;
 
 const ACTIVE_VIEW: Tunable = Tunable::linear("active_view_replicas", (2.0, 100.0), 5.0)
@@ -71,8 +71,8 @@ impl Protocol for Plumtree {
     }
 }
 
-/// Hops that an update needs at least to reach all replicas, when each has this many neighbours: it reaches
-/// all of them at first, and from there on one less, which it came from.
+/// Returns the minimum number of hops in which an update reaches all replicas, if each has this many neighbours. The
+/// origin sends to all of its neighbours, and every other replica to all but the sender.
 fn tree_depth(replicas: usize, neighbours: usize) -> f64 {
     let (mut reached, mut newest, mut depth) = (1, 1, 0);
     while reached < replicas {

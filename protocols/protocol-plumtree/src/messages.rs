@@ -54,7 +54,7 @@ mod tests {
 
     use super::*;
 
-    /// What two nodes say to each other when one joins the other and broadcasts.
+    /// Returns the messages that two nodes exchange when one joins the other and broadcasts.
     #[expect(clippy::disallowed_methods, reason = "the library compares instants, and this one stands still")]
     fn conversation() -> Vec<GossipMessage> {
         let (topic, now) = (TopicId::from([7; 32]), std::time::Instant::now().into());
@@ -79,7 +79,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_travel_whole_and_have_the_length_they_promise() {
+    fn messages_round_trip_and_report_their_length() {
         let said = conversation();
         for message in &said {
             let mut buffer = Vec::new();

@@ -19,23 +19,23 @@ use crate::messages::GossipMessage;
 use crate::{ACTIVE_VIEW, DISPATCH_DELAY, OPTIMIZATION_THRESHOLD, PASSIVE_VIEW};
 
 const CLOCK: TimerId = TimerId(0);
-/// The one topic that all replicas are in.
+/// The single topic that all replicas join.
 const TOPIC: [u8; 32] = [7; 32];
 
-/// What every replica of a cluster is made with.
+/// The configuration that all replicas of a cluster share.
 #[derive(Clone, Debug)]
 pub struct GossipSetup {
-    /// Failure detection; what it says of round trips scales the library's time-outs.
+    /// The failure-detection times. The heartbeat reflects the round-trip time, and scales the library's timeouts.
     pub timing: Timing,
-    /// Tunables.
+    /// The values of the tunables.
     pub settings: Settings,
-    /// Seed of all randomness.
+    /// The seed of all randomness.
     pub seed: u64,
 }
 
 impl GossipSetup {
-    /// The library's configuration. Its defaults are for links of a few milliseconds; with slower ones its
-    /// time-outs grow as the heartbeat does, which is never shorter than two round trips.
+    /// Returns the library's configuration. Its defaults suit links of a few milliseconds. For slower links, the
+    /// timeouts grow with the heartbeat, which is never shorter than two round trips.
     fn config(&self) -> Config {
         let heartbeat = self.timing.heartbeat;
         let membership = HyparviewConfig {
@@ -55,14 +55,14 @@ impl GossipSetup {
     }
 }
 
-/// What runs out.
+/// The kinds of timers.
 #[derive(Debug)]
 enum Alarm {
     /// A timer of the library.
     Library(Timer<u32>),
-    /// Whoever has no neighbour by now asks someone for one.
+    /// The time to ask another replica to become a neighbour, if this one has none.
     Join,
-    /// The overlay had its time to form.
+    /// The end of the time that the overlay has to form.
     Formed,
 }
 
@@ -72,22 +72,22 @@ pub struct GossipReplica {
     replicas: usize,
     state: State<u32, StdRng>,
     rng: StdRng,
-    /// What the library takes the cluster's launch to be.
+    /// The instant that represents the cluster's launch to the library.
     epoch: Instant,
     timing: Timing,
     view: usize,
     timers: Timers<Alarm>,
     application: Application,
-    /// When it started again.
+    /// The time at which the replica restarted, if it did.
     came_back: Option<Time>,
     formed: bool,
-    /// Commands that came before there was an overlay to send them over.
+    /// The commands that arrived before there was an overlay to send them over.
     queue: Vec<Command>,
     deliveries: u64,
 }
 
 impl GossipReplica {
-    /// A node that knows no other yet.
+    /// Creates a node that knows no other nodes yet.
     pub fn new(boot: Boot<Command>, setup: &GossipSetup) -> Self {
         let seed = setup.seed.wrapping_mul(1_000_003).wrapping_add(u64::from(boot.id.0));
         let mut rng = StdRng::seed_from_u64(seed);
@@ -109,10 +109,10 @@ impl GossipReplica {
         }
     }
 
-    /// Replicas join one round trip apart, so that each finds an overlay to join, and commands wait until
-    /// the last one had the time to get its neighbours.
+    /// Schedules the join. Replicas join one round trip apart, so that each finds an existing overlay. Commands wait
+    /// until the last replica has had time to get its neighbours.
     fn start(&mut self, now: Time, effects: &mut Effects<Self>) {
-        // Prepares the state for those that join here.
+        // Join the topic without peers, so that other replicas can join through this one.
         self.command(now, Order::Join(Vec::new()), effects);
         let apart = self.timing.heartbeat / 2;
         let joins = Time::default() + apart * self.id.0;
@@ -121,7 +121,7 @@ impl GossipReplica {
         self.came_back = came_back.then_some(now);
         match self.id {
             _ if came_back => self.join_anyone(now, effects),
-            // There is no replica to join; if none appears, this is tried again.
+            // The first replica has no replica to join, and tries later in case none has joined it.
             ReplicaId(0) => self.timers.set(formed, Alarm::Join),
             _ => self.timers.set(joins.max(now), Alarm::Join),
         }
@@ -129,13 +129,13 @@ impl GossipReplica {
         self.timers.set(settled, Alarm::Formed);
     }
 
-    /// Asks a replica for a place in its view, and looks later whether anyone gave one.
+    /// Asks a random replica for a place in its view if this one has no neighbours, and schedules the next attempt.
     fn join_anyone(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.timers.set(now + self.timing.heartbeat * 10, Alarm::Join);
         if self.has_neighbours() || self.replicas == 1 {
             return;
         }
-        // Until all have joined only those before this one are there.
+        // While the overlay is forming, only the replicas with lower ids have joined.
         let others = self.replicas as u32 - 1;
         let first = !self.formed && self.id.0 > 0;
         let chosen = self.rng.random_range(0..if first { self.id.0 } else { others });
@@ -147,13 +147,15 @@ impl GossipReplica {
         self.state.has_active_peers(&TopicId::from(TOPIC))
     }
 
-    /// A link that comes up is a new connection: what the library held over an old one is gone, also at the
-    /// end that did not notice a cut in one direction. Then both ends join what may be split, or no view
-    /// would ever hear of the other side again. Where views are smaller than the cluster, each link does so
-    /// with the chance that has a replica joined by as many as its view holds.
+    /// Handles a link that has come up.
     ///
-    /// A replica that has just come back is joined by those that were there, and need not join them too. Which ones
-    /// came back together with it, it does not know, so it joins those that are numbered after it.
+    /// The link is a new connection, so the library's state for the old one is dropped, even at an end that did not
+    /// notice a one-way cut. Both ends then join each other, because the overlay may be split and would otherwise never
+    /// merge. If views are smaller than the cluster, each link does so with a probability at which a replica gets about
+    /// as many joins as its view holds.
+    ///
+    /// A replica that has just restarted is joined by the replicas that stayed up, and need not join them too. It does
+    /// not know which others restarted with it, so it joins those with higher ids.
     fn link_is_up(&mut self, now: Time, peer: ReplicaId, effects: &mut Effects<Self>) {
         self.handle(now, InEvent::PeerDisconnected(peer.0), effects);
         let is_back = self.came_back.is_some_and(|came_back| now < came_back + self.timing.heartbeat);
@@ -166,13 +168,13 @@ impl GossipReplica {
         }
     }
 
-    /// Sends out what clients gave, once there is someone to send it to.
+    /// Broadcasts the queued commands, once there is a neighbour to send them to.
     fn broadcast_queue(&mut self, now: Time, effects: &mut Effects<Self>) {
         if self.queue.is_empty() || !self.formed || !(self.has_neighbours() || self.replicas == 1) {
             return;
         }
         for command in std::mem::take(&mut self.queue) {
-            // Another replica had it from the client first, and died after it had sent it here.
+            // The client first sent the command to another replica, which passed it on and then crashed.
             if self.application.has_applied(command.id()) {
                 effects.reply(command.id(), Slot(0), 0);
                 continue;
@@ -192,7 +194,7 @@ impl GossipReplica {
         self.handle(now, InEvent::Command(TopicId::from(TOPIC), order), effects);
     }
 
-    /// Passes an event to the library, and carries out what it asks for.
+    /// Passes an event to the library, and turns its outputs into effects.
     fn handle(&mut self, now: Time, event: InEvent<u32>, effects: &mut Effects<Self>) {
         let instant = self.epoch + Duration::from_nanos(now.0);
         let mut received = Vec::new();
@@ -203,7 +205,7 @@ impl GossipReplica {
                     self.timers.set(now + after, Alarm::Library(timer));
                 }
                 OutEvent::EmitEvent(_, Event::Received(update)) => received.push(update.content),
-                // Neighbours are asked for when they matter; links stay open; there is no data of peers.
+                // Neighbours are queried when needed, links stay open, and peers have no data.
                 OutEvent::EmitEvent(..) | OutEvent::DisconnectPeer(_) | OutEvent::PeerData(..) => {}
             }
         }
@@ -211,15 +213,15 @@ impl GossipReplica {
     }
 
     fn receive(&mut self, content: Bytes, effects: &mut Effects<Self>) {
-        // The library has checked the content against its hash, so it is what a replica broadcast.
+        // The library has verified the content against its hash, so it is a command that a replica broadcast.
         if let Ok(command) = Command::from_encoded(content) {
             self.deliver(command, effects);
         }
     }
 }
 
-/// The library wants to know the time as tokio's instants, and only ever compares them. Any one will do
-/// for the launch: all others are this one and the driver's time.
+/// Returns an arbitrary instant to represent the launch. The library needs the time as tokio's instants, but only
+/// compares them, and all others are this instant plus the driver's time.
 #[expect(clippy::disallowed_methods, reason = "an instant can't be made in any other way")]
 fn any_instant() -> Instant {
     std::time::Instant::now().into()
@@ -227,10 +229,10 @@ fn any_instant() -> Instant {
 
 impl Replica for GossipReplica {
     type Message = GossipMessage;
-    /// Nothing is written: nothing of an earlier life is guaranteed.
+    /// Nothing is written, because the protocol guarantees no durability.
     type Record = Command;
-    /// The library's own network is QUIC. Its overlay asks once for a place in a view, and is notified of a
-    /// connection's end by both ends: a message lost on the way leaves a neighbour on one side only.
+    /// The library's own transport is QUIC. Its overlay requests a place in a view only once, and expects both ends to
+    /// notice when a connection closes. A lost message would leave a neighbour on one side only.
     const FIFO: bool = true;
 
     fn step(&mut self, now: Time, input: Input<GossipMessage>, effects: &mut Effects<Self>) {

@@ -1,3 +1,3 @@
-//! The library keeps the contract.
+//! Runs the conformance suite on the adapter.
 
 protocol_conformance::broadcast!(protocol_plumtree::Plumtree);

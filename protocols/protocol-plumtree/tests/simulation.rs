@@ -1,4 +1,4 @@
-//! What trees cost, in virtual time.
+//! Tests of the cost of broadcast trees, in virtual time.
 #![allow(clippy::unwrap_used)]
 
 use protocol_conformance::dissemination::{MILLISECOND, SECOND, launch, times, updates};
@@ -7,7 +7,7 @@ use protocol_core::{
 };
 use protocol_plumtree::Plumtree;
 
-/// Payload and control messages per delivery from another replica.
+/// Returns the numbers of payload and control messages per delivery from another replica.
 fn redundancy(before: &Observation, after: &Observation, updates: u64) -> (f64, f64) {
     let delivered = |observation: &Observation| -> u64 {
         observation.replicas.iter().map(|replica| replica.delivered).sum()
@@ -18,7 +18,7 @@ fn redundancy(before: &Observation, after: &Observation, updates: u64) -> (f64, 
     (messages(MessageKind::Protocol) / deliveries, messages(MessageKind::Control) / deliveries)
 }
 
-/// Fifty updates to shape the tree, then a hundred that count, from one replica or from all in turn.
+/// Sends fifty updates to shape the tree, and then measures a hundred. They come from one replica, or from all in turn.
 fn measure(replicas: usize, one_source: bool, seed: u64) -> (Vec<u64>, f64, f64) {
     let mut simulation = launch(&Plumtree, replicas, seed);
     let ids = |range: std::ops::Range<u64>| {
@@ -33,8 +33,8 @@ fn measure(replicas: usize, one_source: bool, seed: u64) -> (Vec<u64>, f64, f64)
     (found, payload, control)
 }
 
-/// From one source PlumTree's tree is the one its first update found, and as deep as the overlay; with as
-/// many sources as replicas an update has to cross it from leaf to leaf.
+/// With one source, PlumTree keeps the tree that the first update found, which is as deep as the overlay. With every
+/// replica as a source, an update has to cross the tree from leaf to leaf.
 #[test]
 fn every_update_reaches_all_over_a_tree() {
     for (replicas, one_source, median_ms) in [
@@ -59,9 +59,9 @@ fn every_update_reaches_all_over_a_tree() {
     }
 }
 
-/// Views of five replicas have room for all, but only the first shuffle, after a minute, fills them.
+/// With five replicas, each view has room for all peers, but only the first shuffle, after a minute, fills it.
 #[test]
-fn a_minute_later_few_replicas_are_all_neighbours() {
+fn small_cluster_is_fully_connected_after_a_shuffle() {
     let mut simulation = launch(&Plumtree, 5, 1);
     simulation.run_until(Time(130 * SECOND));
     let from_one = |number: u64| number * 5;
@@ -71,9 +71,9 @@ fn a_minute_later_few_replicas_are_all_neighbours() {
     assert!(times[25] < 12 * MILLISECOND, "{times:?}");
 }
 
-/// Whatever the seed, no replica is left outside the overlay.
+/// Checks that no replica is left outside the overlay, for any of these seeds.
 #[test]
-fn overlays_form_whole() {
+fn overlay_includes_every_replica() {
     for seed in 0..20 {
         for replicas in [2, 3, 5, 13, 25] {
             let mut simulation = launch(&Plumtree, replicas, seed);
@@ -94,13 +94,13 @@ fn commands_that_come_at_once_wait_for_the_overlay() {
 }
 
 #[test]
-fn a_replica_alone_has_its_own_updates() {
+fn single_replica_delivers_its_own_updates() {
     let mut simulation = launch(&Plumtree, 1, 1);
     assert_eq!(times(&updates(&mut *simulation, 0..5, 0)).len(), 5);
 }
 
 #[test]
-fn a_third_of_a_hundred_replicas_come_and_go() {
+fn updates_reach_all_when_a_third_crash_and_restart() {
     let mut simulation = launch(&Plumtree, 100, 5);
     updates(&mut *simulation, 0..20, 50);
     let victims: Vec<ReplicaId> = (0..33).map(|number| ReplicaId(number * 3)).collect();

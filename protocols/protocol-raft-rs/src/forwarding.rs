@@ -1,7 +1,8 @@
-//! Commands and reads that a follower passes on to the leader.
+//! Commands and reads that a follower forwards to the leader.
 //!
-//! The library neither repeats nor refuses them, so their clients are sent to the leader when no answer comes. It also appends a
-//! proposal as often as it arrives, so each gets a number by which a copy is recognised.
+//! The library neither retries nor rejects forwarded requests, so their clients are redirected to the leader if no
+//! answer arrives. It also appends a proposal each time that it arrives, so forwarded messages are numbered to detect
+//! duplicates.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -12,16 +13,16 @@ use raft::eraftpb::{Message, MessageType};
 use crate::setup::RaftSetup;
 use crate::{FOLLOWER_READS, FORWARD_WRITES};
 
-/// What a replica has passed on, and what it was passed.
+/// The state of the requests that a replica has forwarded, and of those forwarded to it.
 #[derive(Debug, Default)]
 pub(crate) struct Forwarding {
     pub(crate) of_writes: bool,
     pub(crate) of_reads: bool,
     patience: Duration,
-    /// With the time at which they are overdue, the oldest first.
+    /// The forwarded commands with their deadlines, oldest first.
     waiting: VecDeque<(Time, Vec<CommandId>)>,
     last_number: u64,
-    /// By the replica that began to pass them on, the highest number that has arrived.
+    /// The highest number received from each originating replica.
     heard: BTreeMap<u64, u64>,
 }
 
@@ -39,14 +40,15 @@ impl Forwarding {
         self.waiting.push_back((now + self.patience, commands));
     }
 
-    /// The oldest commands whose time is over. Those that were answered are among them, and refusing those does nothing.
+    /// Returns the oldest batch of commands whose deadline has passed. It may include commands that were answered, but
+    /// rejecting those has no effect.
     pub(crate) fn overdue(&mut self, now: Time) -> Option<Vec<CommandId>> {
         self.waiting.front().filter(|(due, _)| *due <= now)?;
         self.waiting.pop_front().map(|(_, commands)| commands)
     }
 
-    /// Numbers a message that leaves, in a field that the library does not use there. Numbers follow the clock, so that
-    /// they go on rising after a restart.
+    /// Numbers an outgoing forwarded message, in a field that the library does not use for it. The numbers follow the
+    /// clock, so that they keep increasing after a restart.
     pub(crate) fn number(&mut self, now: Time, message: &mut Message) {
         if is_forwarded(message) && message.index == 0 {
             self.last_number = now.0.max(self.last_number + 1);
@@ -54,7 +56,7 @@ impl Forwarding {
         }
     }
 
-    /// Whether a message that arrives is a copy, or was overtaken by a later one.
+    /// Returns whether an incoming message is a duplicate, or was overtaken by a later one.
     pub(crate) fn is_repeated(&mut self, message: &Message) -> bool {
         is_forwarded(message) && {
             let highest = self.heard.entry(message.from).or_default();

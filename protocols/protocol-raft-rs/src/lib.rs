@@ -1,4 +1,4 @@
-//! consensus-bench adapter over TiKV's [`raft`]: one [`RawNode`](raft::RawNode) as a
+//! The consensus-bench adapter for TiKV's [`raft`], which runs each [`RawNode`](raft::RawNode) as a
 //! [`Replica`](protocol_core::Replica).
 
 mod forwarding;
@@ -65,7 +65,7 @@ const HEARTBEAT_TICKS: Tunable = Tunable::logarithmic("heartbeat_ticks", (1.0, 1
     .about("ticks in a heartbeat interval; the library counts all time-outs in ticks. In real time a tick takes at least 1 ms")
     .trades("the precision of election time-outs, and wake-ups of an idle replica");
 
-/// The library counts time-outs in ticks, and wants one of more than a heartbeat's.
+/// The library counts timeouts in ticks, and the election timeout must have more ticks than the heartbeat interval.
 const ELECTION_TICKS: Constraint = Constraint {
     says: "election_min_ms ≥ heartbeat_ms + heartbeat_ms / heartbeat_ticks",
     broken: |Situation { timing, settings, .. }| {
@@ -79,7 +79,7 @@ const ELECTION_TICKS: Constraint = Constraint {
         })
     },
 };
-/// Likewise of the shortest and the longest time-out.
+/// The maximum election timeout must have more ticks than the minimum.
 const SPREAD_TICKS: Constraint = Constraint {
     says: "election_max_ms ≥ election_min_ms + heartbeat_ms / heartbeat_ticks",
     broken: |Situation { timing, settings, .. }| {
@@ -107,7 +107,7 @@ impl Tick {
         Tick { length: timing.heartbeat / per_heartbeat, per_heartbeat: per_heartbeat as usize }
     }
 
-    /// Whole ticks in a time.
+    /// Returns the number of whole ticks in `time`.
     fn count(self, time: Duration) -> usize {
         (time.as_nanos() / self.length.as_nanos().max(1)) as usize
     }
@@ -148,7 +148,7 @@ impl Protocol for RaftRs {
                 Operation::LOG_READS,
                 Operation::LEASE_READS,
                 Operation::KEYS,
-                // Varied schedules draw in this order, so new tunables come last.
+                // Varied schedules draw values in this order, so add new tunables at the end.
                 Timing::PRE_VOTE,
                 CHECK_QUORUM,
                 JOINT_CONSENSUS,

@@ -1,11 +1,11 @@
-//! The library's own log, which is heard only while a violation is explained.
+//! The library's own logging, which is recorded only while a violation is being explained.
 
 use std::fmt;
 
 use protocol_core::simulation::Witness;
 use slog::{Drain, KV, Key, Logger, Never, OwnedKVList, Record, Serializer};
 
-/// The logger of a replica.
+/// Returns the logger of a replica.
 pub(crate) fn logger() -> Logger {
     Logger::root(ToWitness, slog::o!())
 }
@@ -22,7 +22,7 @@ impl Drain for ToWitness {
     }
 }
 
-/// A record with its values.
+/// A log record, formatted with its key-value pairs.
 struct Line<'a>(&'a Record<'a>);
 
 impl fmt::Display for Line<'_> {

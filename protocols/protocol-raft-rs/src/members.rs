@@ -1,8 +1,9 @@
-//! Changes of members, one replica at a time or by joint consensus (Ongaro, *Consensus: Bridging Theory and Practice*, 2014, chapter 4).
+//! Membership changes, one replica at a time or by joint consensus (Ongaro, *Consensus: Bridging Theory and Practice*,
+//! 2014, chapter 4).
 //!
-//! A new member is a learner until it has caught up, and is added before another one leaves. The library panics when a
-//! leader commits after its own removal. So a leader that is to leave hands over first, or steps down when a joint
-//! configuration ends.
+//! A new member is a learner until it has caught up, and is added before another member leaves. The library panics if a
+//! leader commits after its own removal. A leader that is being removed therefore transfers the leadership first, or
+//! steps down when the joint configuration ends.
 
 use protobuf::Message as _;
 use protocol_core::{Members, ReplicaId};
@@ -12,17 +13,17 @@ use raft::eraftpb::{
 };
 use raft::{INVALID_ID, Progress, ProgressState, RawNode, StateRole, Storage};
 
-/// A learner that lacks no more entries than these has caught up.
+/// The maximum number of entries that a learner may lack and still count as caught up.
 const CAUGHT_UP_ENTRIES: u64 = 1_000;
 
-/// How members change.
+/// The options for membership changes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rules {
     pub(crate) is_joint: bool,
     pub(crate) keeps_learners: bool,
 }
 
-/// Replicas count from 0, the library from 1.
+/// Converts a replica's id to the library's node id. Replicas are numbered from 0, and nodes from 1.
 pub(crate) fn node_id(replica: ReplicaId) -> u64 {
     u64::from(replica.0) + 1
 }
@@ -31,18 +32,19 @@ pub(crate) fn replica_of(node: u64) -> Option<ReplicaId> {
     (node != INVALID_ID).then(|| ReplicaId((node - 1) as u32))
 }
 
-/// The voters of a configuration.
+/// Returns the voters of a configuration.
 pub(crate) fn voters(configuration: &ConfState) -> Members {
     configuration.voters.iter().copied().filter_map(replica_of).collect()
 }
 
-/// Takes the next step towards these members if it is time for one. False when this replica has no more to do.
+/// Takes the next step towards the `wanted` members, if one is possible now. Returns `false` if this replica has
+/// nothing more to do.
 pub(crate) fn step_towards(node: &mut RawNode<impl Storage>, wanted: &Members, rules: Rules) -> bool {
     let raft = &node.raft;
     if raft.state != StateRole::Leader {
         return false;
     }
-    // A change before the first commit of a term could meet one of an earlier leader.
+    // A change before the first commit of a term could conflict with a change by an earlier leader.
     if raft.has_pending_conf() || !raft.commit_to_current_term() || raft.lead_transferee.is_some() {
         return true;
     }
@@ -56,7 +58,8 @@ pub(crate) fn step_towards(node: &mut RawNode<impl Storage>, wanted: &Members, r
         return propose(node, (ConfChangeType::AddLearnerNode, new));
     }
     let votes = |id: &ReplicaId| raft.prs().conf().voters().contains(node_id(*id));
-    // After a lost link only a new entry ends the probing, so a learner that has all entries need not be replicated to.
+    // After a lost link, only a new entry ends the probing state, so a learner that has all entries counts in any
+    // state.
     let has_caught_up = |progress: &Progress| {
         let is_near = progress.matched + CAUGHT_UP_ENTRIES >= raft.raft_log.committed;
         progress.matched == raft.raft_log.last_index()
@@ -102,7 +105,8 @@ fn propose_jointly(node: &mut RawNode<impl Storage>, changes: &[(ConfChangeType,
     is_proposed(node, |node| node.propose_conf_change(Vec::new(), change))
 }
 
-/// The library counts a change as pending even if its limit of uncommitted bytes refuses it, and would take no other.
+/// Proposes a change, and returns whether it was accepted. On failure it resets the pending change: the library counts
+/// a change as pending even if the limit on uncommitted bytes rejects it, and would accept no other.
 fn is_proposed<S: Storage>(
     node: &mut RawNode<S>,
     propose: impl FnOnce(&mut RawNode<S>) -> raft::Result<()>,
@@ -120,7 +124,8 @@ pub(crate) fn apply(node: &mut RawNode<impl Storage>, entry: &Entry) -> raft::Re
         _ => node.apply_conf_change(&ConfChange::parse_from_bytes(&entry.data)?)?,
     };
     let raft = &mut node.raft;
-    // It stood for election with its own removal in its log, or led the joint configuration that it has now left.
+    // Step down if this node campaigned with its own removal in its log, or led the joint configuration that it has now
+    // left.
     if raft.state != StateRole::Follower && !raft.promotable() {
         raft.become_follower(raft.term, INVALID_ID);
     }

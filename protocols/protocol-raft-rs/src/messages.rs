@@ -26,7 +26,7 @@ impl Wire for RaftMessage {
 impl protocol_core::Message for RaftMessage {
     fn kind(&self) -> MessageKind {
         match self.0.get_msg_type() {
-            // One that confirms the leader for a read is sent for that.
+            // A heartbeat with a context confirms the leader for a read, so it counts as a protocol message.
             MessageType::MsgHeartbeat | MessageType::MsgHeartbeatResponse if self.0.context.is_empty() => {
                 MessageKind::Heartbeat
             }
@@ -78,10 +78,10 @@ impl protocol_core::Message for RaftMessage {
     }
 }
 
-/// What a node writes to its log.
+/// A record in a node's log.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Record {
-    /// Entries that follow, or replace from their first index on, those before.
+    /// Entries to append. They replace any earlier entries from their first index on.
     Entries(Vec<Entry>),
     /// Term, vote and commit index.
     HardState(HardState),
@@ -93,7 +93,7 @@ impl Record {
     const TAG_BYTES: usize = 1;
     const LENGTH_BYTES: usize = 4;
 
-    /// Bytes that entries take in a record.
+    /// Returns the size of these entries in a record.
     pub(crate) fn entries_len(entries: &[Entry]) -> usize {
         entries.iter().map(|entry| Self::LENGTH_BYTES + entry.compute_size() as usize).sum()
     }
@@ -155,7 +155,7 @@ impl Wire for Record {
 }
 
 fn write(message: &impl protobuf::Message, buffer: &mut Vec<u8>) {
-    // Fails only for messages without a required field, and these have none.
+    // Encoding fails only if a required field is missing, and these messages have no required fields.
     let written = message.write_to_vec(buffer);
     debug_assert!(written.is_ok(), "{written:?}");
 }

@@ -36,30 +36,31 @@ pub struct RaftReplica {
     wanted: Option<Members>,
     rules: Rules,
     forwarding: Forwarding,
-    /// When the latest round ended.
+    /// The time at which the latest round ended.
     now: Time,
     apply_delay: Duration,
-    /// Committed entries that wait for a slow state machine, and until when.
+    /// The committed entries that wait for a slow state machine, each batch with its due time.
     unapplied: VecDeque<(Time, Vec<Entry>)>,
     requests_snapshots: bool,
     /// Whether reads are entries of the log.
     reads_in_log: bool,
     tick: Duration,
-    /// Election time-outs, in ticks.
+    /// The range of election timeouts, in ticks.
     timeouts: Range<usize>,
-    /// What time-outs are drawn from, if not from the library's own random numbers.
+    /// The seed for election timeouts, or `None` to use the library's own random numbers.
     seed: Option<u64>,
     durable: bool,
     /// Whether a leader's messages wait for its log, as a follower's do.
     messages_wait: bool,
     last_sync: SyncToken,
     durable_up_to: SyncToken,
-    /// Set while a snapshot is being made durable: until then the library may not count it applied.
+    /// The sync that makes a received snapshot durable. Until it completes, the library must not count the snapshot as
+    /// applied.
     snapshot_sync: Option<SyncToken>,
     known_view: (u64, u64),
     applied: u64,
     compacted_at: u64,
-    /// Entries applied between two compactions of the log in memory, and entries kept behind.
+    /// The number of entries applied between two compactions of the log in memory. `keep_behind` entries are kept.
     compact_every: u64,
     keep_behind: u64,
     bytes_since_checkpoint: usize,
@@ -69,8 +70,8 @@ pub struct RaftReplica {
 }
 
 impl RaftReplica {
-    /// A node that continues where its records end. Replica 0 of a fresh cluster stands for
-    /// election at once; after that only the timing decides.
+    /// Creates a node from its recovered records. Replica 0 of a fresh cluster campaigns at once; later elections
+    /// depend only on timeouts.
     pub fn new(boot: Boot<Record>, setup: &RaftSetup) -> Result<Self, LaunchError> {
         let RaftSetup { timing, ref settings, durable, .. } = *setup;
         let fresh = boot.records.is_empty();
@@ -118,20 +119,20 @@ impl RaftReplica {
         })
     }
 
-    /// The same replica, whose election time-out of each term is drawn from this seed, so that runs repeat.
+    /// Derives the election timeout of each term from `seed`, so that runs are reproducible.
     pub fn drawing_from(self, seed: u64) -> Self {
         RaftReplica { seed: Some(seed), ..self }
     }
 
     fn tick(&mut self) {
-        // The library reads its time-out only in a tick, so what it has drawn itself never counts.
+        // The library reads its timeout only during a tick, so this always overrides its own random choice.
         if let Some(seed) = self.seed {
             let drawn = [self.id.0.into(), self.node.raft.term].into_iter().fold(mixed(0, seed), mixed);
             let ticks =
                 self.timeouts.start + ((u128::from(drawn) * self.timeouts.len() as u128) >> 64) as usize;
             self.node.raft.set_randomized_election_timeout(ticks);
         }
-        // The library panics when it stands for election before it counts a snapshot as applied.
+        // The library panics if it campaigns before it counts a snapshot as applied.
         if self.snapshot_sync.is_none() {
             self.node.tick();
         }
@@ -150,16 +151,16 @@ impl RaftReplica {
         if message.term == self.node.raft.term && self.transfers.received(&message) {
             self.node.report_snapshot(message.from, SnapshotStatus::Finish);
         }
-        // The library refuses what does not concern it, such as an answer to a removed peer.
+        // The library rejects irrelevant messages, such as a response from a removed peer.
         drop(self.node.step(message));
     }
 
-    /// What was on its way to the peer may be lost, a snapshot included.
+    /// Reports a broken link to the library. Messages in flight to the peer may be lost, including a snapshot.
     fn lose_link(&mut self, peer: ReplicaId) {
         let peer = node_id(peer);
         self.transfers.forget(peer);
         self.node.report_unreachable(peer);
-        // Without effect when none was.
+        // This has no effect if no snapshot was in flight.
         self.node.report_snapshot(peer, SnapshotStatus::Failure);
     }
 
@@ -189,13 +190,13 @@ impl RaftReplica {
         self.node.raft.state == StateRole::Follower && self.node.raft.leader_id != INVALID_ID
     }
 
-    /// Sends clients to the leader, as far as this replica knows one.
+    /// Redirects these commands to the leader, if this replica knows one.
     fn redirect(&self, commands: impl IntoIterator<Item = CommandId>, effects: &mut Effects<Self>) {
         let leader = replica_of(self.node.raft.leader_id);
         commands.into_iter().for_each(|command| effects.reject(Rejection { command, leader }));
     }
 
-    /// Whether the library has work for this round, the next step of a change of members included.
+    /// Takes the next step of any membership change, and returns whether the library has work for this round.
     fn has_ready(&mut self) -> bool {
         self.wanted.take_if(|wanted| !members::step_towards(&mut self.node, wanted, self.rules));
         self.node.has_ready()
@@ -245,7 +246,7 @@ impl RaftReplica {
         }
     }
 
-    /// Applies the oldest entries that have waited long enough; false if there are none.
+    /// Applies the oldest entries whose delay is over. Returns `false` if there are none.
     fn apply_late(&mut self, effects: &mut Effects<Self>) -> bool {
         let is_due = self.unapplied.front().is_some_and(|(due, _)| *due <= self.now);
         let Some((_, entries)) = is_due.then(|| self.unapplied.pop_front()).flatten() else { return false };
@@ -256,13 +257,13 @@ impl RaftReplica {
         true
     }
 
-    /// The flush that a leader's messages wait for. The library lets them go at once.
+    /// Returns the sync that a leader's messages must wait for, if any. The library itself would send them at once.
     fn leader_waits_for(&self, ready: &Ready) -> Option<SyncToken> {
         let token = if ready.must_sync() { SyncToken(ready.number()) } else { self.last_sync };
         (self.messages_wait && self.durable_up_to < token).then_some(token)
     }
 
-    /// A tunable that changes live has another value, for this replica as it leads now and as it will.
+    /// Applies a new value of a live tunable, for the current term and for later ones.
     fn tune(&mut self, name: &str, value: f64) {
         let raft = &mut self.node.raft;
         if name == MAX_SIZE_PER_MSG.name {
@@ -303,7 +304,7 @@ impl RaftReplica {
                 }
                 continue;
             }
-            // A leader's first entry of its term is empty and for itself.
+            // Skip the empty entry with which a leader begins its term.
             if entry.data.is_empty() {
                 continue;
             }
@@ -319,7 +320,8 @@ impl RaftReplica {
         if view != self.known_view {
             self.known_view = view;
             self.transfers.clear();
-            // A follower takes no entries while it waits for a snapshot, and the next leader may need it to commit any.
+            // Cancel any snapshot request. A follower accepts no entries while it waits for a snapshot, and the next
+            // leader may need this follower in order to commit.
             self.node.raft.pending_request_snapshot = INVALID_INDEX;
             effects.new_view(View(view.0), replica_of(view.1));
             let lost: Vec<CommandId> = self.reads.lost().collect();
@@ -327,7 +329,7 @@ impl RaftReplica {
         }
     }
 
-    /// Drops unneeded entries, and rewrites a log on disk that grew long.
+    /// Drops unneeded entries, and rewrites the log on disk once it has grown long.
     fn compact(&mut self, effects: &mut Effects<Self>) {
         if self.applied - self.compacted_at >= self.compact_every {
             self.compacted_at = self.applied;
@@ -343,7 +345,7 @@ impl RaftReplica {
     }
 }
 
-/// One step of SplitMix64 from the sum of both.
+/// Returns one step of SplitMix64, starting from the sum of both arguments.
 fn mixed(state: u64, word: u64) -> u64 {
     let sum = state.wrapping_add(word).wrapping_add(0x9E37_79B9_7F4A_7C15);
     let once = (sum ^ (sum >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -379,7 +381,8 @@ impl Replica for RaftReplica {
 
     fn read(&mut self, now: Time, reads: Vec<Command>, effects: &mut Effects<Self>) -> Vec<Command> {
         let raft = &self.node.raft;
-        // Before its first commit a leader does not know what was acknowledged, and the library would drop the question.
+        // Before its first commit, a leader does not know which writes were acknowledged, and the library would drop
+        // the read request.
         if self.reads_in_log || raft.state == StateRole::Leader && !raft.commit_to_current_term() {
             return reads;
         }
@@ -387,7 +390,8 @@ impl Replica for RaftReplica {
             let question = self.reads.ask(&reads, 0);
             self.node.read_index(question);
         } else if self.forwarding.of_reads && self.follows() {
-            // The leader tells questions apart by their bytes, and its answer may reach a later life of this replica.
+            // The leader identifies read requests by their bytes, and its answer may arrive after this replica has
+            // restarted.
             let question = self.reads.ask(&reads, mixed(mixed(0, self.id.0.into()), now.0));
             self.node.read_index(question);
             self.forwarding.wait_for(now, reads.iter().map(Command::id).collect());
@@ -414,7 +418,7 @@ impl Replica for RaftReplica {
                     effects.checkpoint(records);
                 }
                 self.application.note_compaction();
-                // The leader has no snapshot of entries that are not committed.
+                // The leader's snapshot cannot cover uncommitted entries.
                 let log = &self.node.raft.raft_log;
                 if self.requests_snapshots && log.last_index() == log.committed {
                     self.node.request_snapshot().ok();
@@ -427,7 +431,7 @@ impl Replica for RaftReplica {
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.now = now;
         self.node.mut_store().reached(self.applied);
-        // A snapshot that has arrived replaces the entries that wait, so it is handled first.
+        // A received snapshot replaces the entries that wait to be applied, so it is handled first.
         loop {
             if self.has_ready() {
                 let ready = self.node.ready();
@@ -452,7 +456,7 @@ impl Replica for RaftReplica {
         // The term of the last compacted entry is known too.
         state.set_terms(log.first_index() - 1, |index| log.term(index).unwrap_or(0));
         let numbers = |nodes: Vec<u64>| nodes.into_iter().filter_map(replica_of).map(|id| id.0);
-        // The library's members change only with what is applied.
+        // The library's members change only when entries are applied.
         if state.voters_index != self.applied || state.voters[0].is_empty() {
             let members = raft.prs().conf().to_conf_state();
             state.set_voters(self.applied, numbers(members.voters), numbers(members.voters_outgoing));

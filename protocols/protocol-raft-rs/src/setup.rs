@@ -1,4 +1,4 @@
-//! What replicas are made with, and the library's configuration that follows from it.
+//! The configuration of the replicas, and the library's configuration that follows from it.
 
 use std::time::Duration;
 
@@ -11,26 +11,26 @@ use crate::{
     SKIP_BCAST_COMMIT, Tick,
 };
 
-/// What every replica of a cluster is made with.
+/// The configuration that all replicas of a cluster share.
 #[derive(Clone, Debug)]
 pub struct RaftSetup {
-    /// Failure detection.
+    /// The failure-detection times.
     pub timing: Timing,
-    /// Tunables.
+    /// The values of the tunables.
     pub settings: Settings,
     /// Whether records survive a crash.
     pub durable: bool,
-    /// How election time-outs come about.
+    /// The way in which election timeouts are chosen.
     pub elections: Elections,
 }
 
-/// How election time-outs come about.
+/// The way in which election timeouts are chosen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Elections {
-    /// The library draws them anew each time, from the thread's own random numbers.
+    /// The library draws a new timeout each time, from the thread's random number generator.
     Random,
-    /// Each replica has its own, between the shortest and the longest; the seed decides who has
-    /// which. For time-outs that are both random and repeatable see [`drawing_from`](crate::RaftReplica::drawing_from).
+    /// Each replica has its own fixed timeout between the minimum and the maximum, assigned by the seed. For timeouts
+    /// that are both random and reproducible, see [`drawing_from`](crate::RaftReplica::drawing_from).
     Fixed {
         /// The seed.
         seed: u64,
@@ -38,7 +38,7 @@ pub enum Elections {
 }
 
 impl RaftSetup {
-    /// The library's configuration of a replica that has applied nothing.
+    /// Returns the library's configuration for a replica that has applied nothing.
     pub(crate) fn config(&self, id: ReplicaId, replicas: usize) -> Config {
         let RaftSetup { timing, settings, .. } = self;
         let tick = Tick::of(*timing, settings);
@@ -81,7 +81,7 @@ impl RaftSetup {
         self.settings.get(flag) != 0.0
     }
 
-    /// The shortest and the longest election time-out of a replica, in ticks; the longest excluded.
+    /// Returns a replica's minimum and maximum election timeout, in ticks. The maximum is exclusive.
     fn election_ticks(
         &self,
         id: ReplicaId,

@@ -1,7 +1,7 @@
-//! The library's view of a replica's log: entries in memory behind a snapshot point.
+//! The library's view of a replica's log: the entries after a snapshot point, kept in memory.
 //!
-//! The snapshot itself is taken from the application when a peer asks for one, so compaction costs
-//! nothing but the dropped entries.
+//! The snapshot itself is taken from the application only when a peer needs one, so compaction only has to drop
+//! entries.
 
 use std::collections::VecDeque;
 
@@ -15,23 +15,24 @@ use raft::{Error, NO_LIMIT, Result, StorageError};
 use crate::members::voters;
 use crate::messages::Record;
 
-/// Entries of one replica.
+/// The log entries of one replica.
 #[derive(Debug)]
 pub struct LogStore {
-    /// Index and term of the last entry that is no longer here.
+    /// The index and term of the last compacted entry.
     truncated: (u64, u64),
     entries: VecDeque<Entry>,
     hard_state: HardState,
-    /// Index up to which the application has been given everything, and the members there: what a snapshot covers.
+    /// The index up to which the application has received everything. A snapshot covers this index, and `members` holds
+    /// the members at it.
     reached: u64,
     members: ConfState,
-    /// Members after the entries of this round, which the application gets when the round is over.
+    /// The members after this round's entries, which the application receives at the end of the round.
     next_members: Option<ConfState>,
     application: Application,
 }
 
 impl LogStore {
-    /// An empty log of a cluster of `replicas`.
+    /// Creates an empty log for a cluster of size `replicas`.
     pub fn new(replicas: usize, application: Application) -> Self {
         LogStore {
             truncated: (0, 0),
@@ -44,7 +45,7 @@ impl LogStore {
         }
     }
 
-    /// Replays records into an empty log; returns the application's state of the last snapshot.
+    /// Replays records into an empty log, and returns the application's state from the last snapshot.
     pub(crate) fn recover(&mut self, records: Vec<Record>) -> Option<Bytes> {
         let mut state = None;
         for record in records {
@@ -57,10 +58,11 @@ impl LogStore {
                 }
             }
         }
-        // Commit indices are written without a sync of their own, so one may outlive its entries.
+        // The commit index is written without its own sync, so it may survive a crash that loses its entries.
         self.hard_state.commit = self.hard_state.commit.min(self.last());
-        // Or be lost without them. A change of members is proposed after the last one was committed, and a replica that is two
-        // changes behind could find a majority that shares no member with the present one.
+        // The commit index may also be lost while its entries survive. A membership change is proposed only after the
+        // previous one was committed, so all but the last are committed. A replica that is two changes behind could
+        // otherwise find a majority that shares no member with the current one.
         let mut changes =
             self.entries.iter().rev().filter(|entry| entry.entry_type != EntryType::EntryNormal);
         self.hard_state.commit = self.hard_state.commit.max(changes.nth(1).map_or(0, |entry| entry.index));
@@ -68,7 +70,7 @@ impl LogStore {
         state
     }
 
-    /// The members have changed in this round.
+    /// Records that the members have changed in this round.
     pub(crate) fn configure(&mut self, members: ConfState) {
         if members.voters_outgoing.is_empty() {
             self.application.note_members(voters(&members));
@@ -76,7 +78,7 @@ impl LogStore {
         self.next_members = Some(members);
     }
 
-    /// Between two rounds: the application has everything up to this index.
+    /// Records that the application has everything up to this index. It is called between rounds.
     pub(crate) fn reached(&mut self, index: u64) {
         self.reached = index;
         if let Some(members) = self.next_members.take() {
@@ -84,12 +86,12 @@ impl LogStore {
         }
     }
 
-    /// Index of the snapshot point, 0 when there is none.
+    /// Returns the index of the snapshot point, or 0 if there is none.
     pub(crate) fn snapshot_index(&self) -> u64 {
         self.truncated.0
     }
 
-    /// Appends, replacing any entries from the first new index on.
+    /// Appends entries, replacing any existing ones from the first new index on.
     pub(crate) fn append(&mut self, mut entries: Vec<Entry>) {
         let Some(first) = entries.first().map(|first| first.index) else { return };
         assert!(first <= self.last() + 1, "a gap between {} and {first}", self.last());
@@ -105,7 +107,7 @@ impl LogStore {
         self.hard_state = hard_state;
     }
 
-    /// Starts over after a snapshot of another replica.
+    /// Resets the log to a snapshot.
     pub(crate) fn install(&mut self, snapshot: &Snapshot) {
         let metadata = snapshot.get_metadata();
         self.truncated = (metadata.index, metadata.term);
@@ -125,8 +127,8 @@ impl LogStore {
         }
     }
 
-    /// What a restart needs: the application's state, the hard state and the entries after.
-    /// None while nothing was applied.
+    /// Returns the records that a restart needs: the application's state, the hard state and the later entries. Returns
+    /// `None` if nothing has been applied yet.
     pub(crate) fn checkpoint(&self) -> Option<Vec<Record>> {
         let snapshot = self.snapshot_now()?;
         let index = snapshot.get_metadata().index;
@@ -181,7 +183,7 @@ impl Storage for LogStore {
         let Some(most) = max_size.into().filter(|&most| most != NO_LIMIT) else {
             return Ok(entries.cloned().collect());
         };
-        // A follower may lack thousands, of which few go into one message. The first always does.
+        // A follower may lack thousands of entries, but only a few fit into one message. The first is always included.
         let mut size = 0;
         let fits = |entry: &&Entry| {
             let first = size == 0;
@@ -224,7 +226,7 @@ mod tests {
 
     use super::*;
 
-    /// The library's own rule, of a range that is copied whole.
+    /// Compares with the library's own limit, applied to a full copy of the range.
     #[test]
     fn entries_are_limited_as_the_library_limits_them() {
         let mut store = LogStore::new(3, Application::default());

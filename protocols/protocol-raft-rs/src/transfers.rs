@@ -1,25 +1,25 @@
-//! Snapshots that a leader sent, and what became of them.
+//! Tracking of the snapshots that a leader has sent.
 //!
-//! After a snapshot the library sends a follower nothing more until it is reported whether the snapshot
-//! arrived (`ProgressState::Snapshot`), and the network loses messages silently. A snapshot is received
-//! when the follower answers that its log reaches as far. It is lost when the link goes down before that, or
-//! when there is no answer for too long.
+//! After a snapshot, the library sends a follower nothing more until it is told whether the snapshot arrived
+//! (`ProgressState::Snapshot`), but the network loses messages silently. A snapshot counts as received when the
+//! follower reports that its log reaches the snapshot's index. It counts as lost if the link goes down first, or if the
+//! answer times out.
 
 use std::collections::BTreeMap;
 
 use raft::eraftpb::{Message, MessageType};
 
-/// The latest snapshot to each follower that has not answered it.
+/// The latest unacknowledged snapshot for each follower.
 #[derive(Debug)]
 pub(crate) struct Transfers {
-    /// Ticks that an answer may take.
+    /// The initial timeout for an answer, in ticks.
     patience: usize,
     under_way: BTreeMap<u64, Transfer>,
 }
 
 #[derive(Debug)]
 struct Transfer {
-    /// Where the follower's log ends with it.
+    /// The index of the snapshot's last entry.
     index: u64,
     patience: usize,
     waited: usize,
@@ -30,18 +30,18 @@ impl Transfers {
         Transfers { patience, under_way: BTreeMap::new() }
     }
 
-    /// Takes note of a message that leaves.
+    /// Records an outgoing message if it is a snapshot.
     pub(crate) fn sent(&mut self, message: &Message) {
         if message.get_msg_type() != MessageType::MsgSnapshot {
             return;
         }
-        // The last one was late, and this one may be as large.
+        // Double the timeout if the previous snapshot was late, because this one may be just as large.
         let patience = self.under_way.get(&message.to).map_or(self.patience, |late| 2 * late.patience);
         let index = message.get_snapshot().get_metadata().index;
         self.under_way.insert(message.to, Transfer { index, patience, waited: 0 });
     }
 
-    /// Whether a message of the present term says that its sender has the snapshot it was sent.
+    /// Returns whether a message of the current term acknowledges the snapshot that its sender was sent.
     pub(crate) fn received(&mut self, message: &Message) -> bool {
         let answers = message.get_msg_type() == MessageType::MsgAppendResponse && !message.reject;
         let reaches = |transfer: &Transfer| answers && message.index >= transfer.index;
@@ -49,19 +49,19 @@ impl Transfers {
         received && self.under_way.remove(&message.from).is_some()
     }
 
-    /// A follower's link went down, and what was on its way with it.
+    /// Forgets the snapshot in flight to a follower whose link went down.
     pub(crate) fn forget(&mut self, follower: u64) {
         self.under_way.remove(&follower);
     }
 
-    /// Counts a tick, and returns the followers whose answer is late by now.
+    /// Counts a tick, and returns the followers whose answer has just timed out.
     pub(crate) fn tick(&mut self) -> Vec<u64> {
         self.under_way.values_mut().for_each(|transfer| transfer.waited += 1);
         let late = self.under_way.iter().filter(|(_, transfer)| transfer.waited == transfer.patience);
         late.map(|(&follower, _)| follower).collect()
     }
 
-    /// Another leader, or another term, starts over.
+    /// Forgets all transfers, after a change of leader or term.
     pub(crate) fn clear(&mut self) {
         self.under_way.clear();
     }
@@ -84,13 +84,13 @@ mod tests {
         message
     }
 
-    /// Ticks until a snapshot counts as lost.
+    /// Returns the number of ticks until a snapshot counts as lost.
     fn until_lost(transfers: &mut Transfers) -> usize {
         1 + (0..100).take_while(|_| transfers.tick().is_empty()).count()
     }
 
     #[test]
-    fn a_follower_has_a_snapshot_once_its_log_reaches_as_far() {
+    fn snapshot_is_received_once_the_follower_reaches_its_index() {
         let mut transfers = Transfers::new(3);
         transfers.sent(&snapshot(2, 50));
         transfers.sent(&answer(1, 50));
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_without_an_answer_is_lost_once_and_the_next_may_take_twice_as_long() {
+    fn unanswered_snapshot_times_out_once_and_doubles_the_timeout() {
         let mut transfers = Transfers::new(3);
         transfers.sent(&snapshot(2, 50));
         assert_eq!(until_lost(&mut transfers), 3);

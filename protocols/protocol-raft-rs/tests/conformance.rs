@@ -1,4 +1,4 @@
-//! The library keeps the contract.
+//! Runs the conformance suite on the adapter.
 
 use protocol_conformance::conformance::recovery;
 use protocol_raft_rs::RaftRs;

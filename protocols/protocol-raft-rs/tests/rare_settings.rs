@@ -1,4 +1,4 @@
-//! Each rare setting does what it says. Wide schedules try them under faults.
+//! Tests that each rare setting has its documented effect. Wide schedules test the settings under faults.
 #![allow(clippy::unwrap_used)]
 
 use std::time::Duration;
@@ -13,7 +13,7 @@ use protocol_raft_rs::RaftRs;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Replica 0 leads, and has committed ten commands. Each link takes 1 ms.
+/// Returns a cluster in which replica 0 leads and has committed ten commands. Each link has a delay of 1 ms.
 fn cluster(replicas: usize, values: &[(&str, f64)]) -> Box<dyn Simulation> {
     let usual = SimulationSpec::uniform(replicas, Duration::from_millis(1), 1);
     let spec = SimulationSpec { settings: settings(&RaftRs, values), durable: true, ..usual };
@@ -23,7 +23,7 @@ fn cluster(replicas: usize, values: &[(&str, f64)]) -> Box<dyn Simulation> {
     simulation
 }
 
-/// What a function gives with a flag off, and with it on.
+/// Returns the results of a function with a flag off and with it on.
 fn off_and_on<T>(flag: &str, of: impl Fn((&str, f64)) -> T) -> [T; 2] {
     [0.0, 1.0].map(|value| of((flag, value)))
 }
@@ -47,7 +47,7 @@ fn snapshots(simulation: &dyn Simulation) -> u64 {
 }
 
 #[test]
-fn a_follower_answers_its_clients_without_sending_them_on() {
+fn forwarding_follower_answers_without_a_redirect() {
     for (flag, read_percent) in [("forward_writes_flag", 0.0), ("follower_reads_flag", 100.0)] {
         let sent_on = off_and_on(flag, |flag| {
             let mut simulation = cluster(3, &[flag, ("read_percent", read_percent)]);
@@ -92,7 +92,7 @@ fn a_slow_state_machine_answers_later_by_its_delay_and_at_most_a_tick() {
 }
 
 #[test]
-fn a_short_log_and_a_request_both_lead_to_a_snapshot() {
+fn short_log_or_request_triggers_a_snapshot() {
     let after_absence = |values: &[(&str, f64)]| {
         let mut simulation = cluster(3, values);
         crash(&mut *simulation, [ReplicaId(2)]);

@@ -1,4 +1,4 @@
-//! The library in virtual time: the same seed gives the same bytes, and costs what it must.
+//! Tests of the library in virtual time: runs are deterministic, and have the expected costs.
 #![allow(clippy::unwrap_used)]
 
 use std::time::Duration;
@@ -17,7 +17,7 @@ use protocol_raft_rs::RaftRs;
 #[test]
 fn a_commit_costs_one_round_trip_and_two_messages_per_follower_and_round() {
     let mut spec = SimulationSpec::uniform(5, Duration::from_millis(10), 1);
-    // The answer to a heartbeat has the leader send again what is under way.
+    // Avoid heartbeats, because a heartbeat response makes the leader resend the entries in flight.
     spec.timing.heartbeat = Duration::from_secs(100);
     spec.timing.election_min = Duration::from_secs(1_000);
     spec.timing.election_max = Duration::from_secs(2_000);
@@ -26,12 +26,12 @@ fn a_commit_costs_one_round_trip_and_two_messages_per_follower_and_round() {
     let before = simulation.observe().total();
     let latencies = closed_loop(&mut *simulation, 10..110);
     assert!(latencies.iter().all(|&latency| latency == 20_000_000), "{latencies:?}");
-    // The append and its answer; the commit index and the answer to that.
+    // Each follower exchanges four messages: the append, the commit index, and a response to each.
     let sent = (simulation.observe().total() - before).of(MessageKind::Protocol).messages;
     assert_eq!(sent, 100 * 4 * 4);
 }
 
-/// Nanoseconds of virtual time per commit, of this many clients with one command in flight each.
+/// Returns the nanoseconds of virtual time per commit, for this many clients with one command in flight each.
 fn per_commit(spec: &SimulationSpec, clients: u64, commits: u64) -> f64 {
     let mut simulation = RaftRs.simulate(spec).unwrap();
     closed_loop(&mut *simulation, 0..1);
@@ -70,11 +70,11 @@ fn replicas_that_share_a_core_work_one_after_the_other() {
 }
 
 #[test]
-fn a_core_that_sleeps_takes_its_time_and_one_that_works_does_not() {
+fn only_a_sleeping_core_adds_wake_up_latency() {
     let mut spec = SimulationSpec::uniform(3, Duration::from_millis(1), 1);
     spec.cores = Some(SharedCores { count: 1, resume_ns: 50_000 });
     let latencies = closed_loop(&mut *RaftRs.simulate(&spec).unwrap(), 0..50);
-    // The client asks at once and finds it awake; it sleeps while the append and the answer are under way.
+    // The client's next request finds the core awake. The core sleeps while the append and its response are in flight.
     assert_eq!(latencies[40], 2_000_000 + 2 * waking_ns(50_000, 1_000_000));
     spec.links.iter_mut().flatten().for_each(|link| link.delay = Duration::ZERO);
     let latencies = closed_loop(&mut *RaftRs.simulate(&spec).unwrap(), 0..50);
@@ -82,7 +82,7 @@ fn a_core_that_sleeps_takes_its_time_and_one_that_works_does_not() {
 }
 
 #[test]
-fn shared_cores_outlive_crashes_and_pauses_of_those_who_have_them() {
+fn shared_cores_are_released_on_crashes_and_pauses() {
     let mut spec = SimulationSpec::uniform(5, Duration::from_millis(1), 3);
     spec.durable = true;
     spec.costs.wake_up_ns = 30_000.0;
@@ -97,7 +97,7 @@ fn shared_cores_outlive_crashes_and_pauses_of_those_who_have_them() {
             for id in ids.by_ref().take(20) {
                 simulation.submit(now, Command::new(CommandId(id), &[7; 16]), NEVER);
             }
-            // In the midst of a round, on any core.
+            // Stop in the middle of some replica's round.
             simulation.run_until(Time(now.0 + 15_000 + round * 7_000));
             let (give, take_back) = match round % 2 {
                 0 => (Fault::Crash(leader), Fault::Restart(leader)),
@@ -120,8 +120,8 @@ fn shared_cores_outlive_crashes_and_pauses_of_those_who_have_them() {
     assert_eq!(run(), run());
 }
 
-/// Loses the first snapshot that a follower is sent, which was away for more commands than logs keep, and lets it
-/// catch up.
+/// Keeps a follower down for more commands than the logs retain, loses the first snapshot that is sent to it, and
+/// checks that it catches up.
 fn lose_the_first_snapshot(lose: impl FnOnce(&mut dyn Simulation, ReplicaId, ReplicaId)) {
     let mut spec = SimulationSpec::uniform(3, Duration::from_millis(10), 1);
     spec.durable = true;
@@ -165,7 +165,7 @@ fn a_snapshot_that_is_lost_with_its_follower_is_sent_again() {
     });
 }
 
-/// The leader does not notice: it receives from the follower all the time.
+/// The leader does not notice the loss, because it keeps receiving messages from the follower.
 #[test]
 fn a_snapshot_that_is_lost_on_a_link_is_sent_again() {
     lose_the_first_snapshot(|simulation, from, to| {
@@ -173,7 +173,7 @@ fn a_snapshot_that_is_lost_on_a_link_is_sent_again() {
             let status = &simulation.observe().replicas[to.index()];
             status.counters.of(MessageKind::Heartbeat).messages
         };
-        // The leader has a snapshot on its way as soon as it hears of the follower.
+        // The leader sends a snapshot as soon as the follower responds.
         let before = sent(simulation);
         while sent(simulation) == before {
             run_for(simulation, Duration::from_millis(1));
@@ -184,9 +184,9 @@ fn a_snapshot_that_is_lost_on_a_link_is_sent_again() {
     });
 }
 
-/// The library says so itself: a lease is as good as the clocks and the scheduler.
+/// The library documents this: a lease is only as reliable as the clocks and the scheduler.
 #[test]
-fn a_leader_reads_by_its_lease_for_a_while_after_it_was_replaced() {
+fn replaced_leader_serves_stale_lease_reads() {
     let stale = reads::stale_reads(&RaftRs, Some(&Operation::LEASE_READS));
     assert!(stale.unwrap() > 0, "the check for stale reads finds none where there must be some");
 }

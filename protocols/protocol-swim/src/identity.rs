@@ -1,15 +1,15 @@
-//! Who a member is: a replica, and which of its lives.
+//! The identity of a member: a replica and its incarnation.
 
 use foca::Identity;
 use serde::{Deserialize, Serialize};
 
-/// A replica in one of its lives. The library does not take back a member that it considered down, but a
-/// later life of the same replica is someone else.
+/// One incarnation of a replica. The library does not readmit a member that it considers down, but it treats a later
+/// incarnation as a new member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Which replica.
+    /// The replica's id.
     pub replica: u32,
-    /// Later lives have higher numbers.
+    /// The incarnation number, which is higher for later incarnations.
     pub life: u32,
 }
 

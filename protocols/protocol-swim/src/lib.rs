@@ -1,5 +1,5 @@
-//! consensus-bench adapter over [`foca`]: SWIM membership, with clients' updates on its packets, one member
-//! as a [`Replica`].
+//! The consensus-bench adapter for [`foca`], which implements SWIM membership. Clients' updates are piggybacked on its
+//! packets, and each member runs as a [`Replica`].
 //!
 //! Paper: Das, Gupta, Motivala, "SWIM: Scalable Weakly-consistent Infection-style Process Group Membership
 //! Protocol" (DSN 2002).
@@ -19,7 +19,8 @@ use protocol_core::{
 pub use packet::Packet;
 pub use replica::{SwimReplica, SwimSetup};
 
-/// The smallest packet without the longest header (32 bytes), the length of an update and a command's id.
+/// The payload limit: the smallest packet size, minus the longest header (32 bytes), an update's length and a command's
+/// id.
 const LARGEST_PAYLOAD_BYTES: usize = PACKET.range.0 as usize - 32 - 2 - 8;
 
 const FANOUT: Tunable = Tunable::linear("gossip_fanout_replicas", (1.0, 100.0), 3.0)
@@ -33,7 +34,7 @@ const SUSPICION: Tunable = Tunable::linear("suspicion_periods", (1.0, 20.0), 4.0
     .about("periods until a suspect is declared failed, times log10 of the cluster's size")
     .trades("time to detect a failed member, and rate of false suspicions");
 
-/// A member that is probed more often than it gossips is held to have failed before its news could travel.
+/// A member that is probed more often than it gossips would be considered failed before its news could spread.
 const PROBES_AFTER_GOSSIP: Constraint = Constraint {
     says: "election_max_ms > heartbeat_ms",
     broken: |Situation { timing, .. }| {
@@ -60,7 +61,7 @@ impl Protocol for Swim {
             order: Order::Set,
             commit_means: "delivered by every replica that lives and lived when it was sent; in memory, and in \
                            no order",
-            // Updates of all clients share packets, so there is no least number of them for one.
+            // Updates of all clients share packets, so there is no minimum number of messages per update.
             floors: |replicas| Floors::without_cryptography(0.0, if replicas > 1 { 1.0 } else { 0.0 }),
             tunables: &[FANOUT, PUSH, PACKET, SUSPICION, Timing::HEARTBEAT, Timing::ELECTION_MAX],
             constraints: &[Timing::WHOLE_HEARTBEAT, PROBES_AFTER_GOSSIP],

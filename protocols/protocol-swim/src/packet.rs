@@ -1,4 +1,4 @@
-//! The library's packets, which are bytes already.
+//! The library's packets, which are already encoded.
 
 use bytes::{Buf, Bytes};
 use foca::{Codec, Message, PostcardCodec};
@@ -6,13 +6,13 @@ use protocol_core::{MessageKind, Wire, WireError};
 
 use crate::identity::Member;
 
-/// One packet of the library: its header, what it says of members, and updates.
+/// One packet of the library: a header, membership information, and clients' updates.
 #[derive(Clone, Debug)]
 pub struct Packet(pub Bytes);
 
 impl Packet {
-    /// Whether the packet carries updates of clients, beside what it says of members. A packet that is none
-    /// carries nothing.
+    /// Returns whether the packet carries clients' updates in addition to membership information. An invalid packet
+    /// carries none.
     fn carries_updates(&self) -> bool {
         let mut rest = &self.0[..];
         let Ok(header) = Codec::<Member>::decode_header(&mut PostcardCodec, &mut rest) else { return false };

@@ -17,18 +17,18 @@ use crate::updates::{Received, Updates};
 use crate::{FANOUT, PACKET, PUSH, SUSPICION};
 
 const CLOCK: TimerId = TimerId(0);
-/// A replica that comes back later than this after the launch is in another life.
+/// The time from which a starting replica is treated as restarted, and takes a new identity.
 const FIRST_LIFE: Time = Time(1_000_000_000);
 
-/// What every replica of a cluster is made with.
+/// The configuration that all replicas of a cluster share.
 #[derive(Clone, Debug)]
 pub struct SwimSetup {
-    /// Failure detection: gossip goes out with the heartbeat, and a member is probed once per longest
-    /// election time-out.
+    /// The failure-detection times. The heartbeat is the gossip interval, and the maximum election timeout is the probe
+    /// period.
     pub timing: Timing,
-    /// Tunables.
+    /// The values of the tunables.
     pub settings: Settings,
-    /// Seed of all randomness.
+    /// The seed of all randomness.
     pub seed: u64,
 }
 
@@ -56,14 +56,14 @@ impl SwimSetup {
     }
 }
 
-/// What runs out.
+/// The kinds of timers.
 #[derive(Debug)]
 enum Alarm {
     /// A timer of the library.
     Library(Timer<Member>),
-    /// Whoever was not accepted by now, or does not know of all, asks someone for members.
+    /// The time to ask a replica for its members, if this one has not been accepted or does not know all of them.
     Join,
-    /// Members had the time to get to know each other.
+    /// The end of the time that members have to discover each other.
     Formed,
 }
 
@@ -82,16 +82,16 @@ pub struct SwimReplica {
     push: bool,
     timers: Timers<Alarm>,
     formed: bool,
-    /// Whether some member has accepted this one under the identity it has now. The library keeps the members
-    /// it knew when it takes a new identity, so the number that it knows does not show it.
+    /// Whether some member has accepted this replica under its current identity. The number of known members does not
+    /// show this, because the library keeps them when it takes a new identity.
     accepted: bool,
-    /// Commands that came before there was anyone to send them to.
+    /// The commands that arrived before there was a member to send them to.
     queue: Vec<Command>,
     deliveries: u64,
 }
 
 impl SwimReplica {
-    /// A member that knows no other yet.
+    /// Creates a member that knows no other members yet.
     pub fn new(boot: Boot<Command>, setup: &SwimSetup) -> Self {
         let seed = setup.seed.wrapping_mul(1_000_003).wrapping_add(u64::from(boot.id.0));
         let mut rng = StdRng::seed_from_u64(seed);
@@ -116,13 +116,13 @@ impl SwimReplica {
         }
     }
 
-    /// Replicas join one round trip apart, and commands wait until the last one had the time to become
-    /// known.
+    /// Schedules the join. Replicas join one round trip apart, and commands wait until the last replica has had time to
+    /// become known.
     fn start(&mut self, now: Time) {
         if now >= FIRST_LIFE {
             let life = u32::try_from(now.0 / 1_000_000).unwrap_or(u32::MAX);
             let member = Member { replica: self.id.0, life };
-            // It is another than the one it was made with, which is all that is asked.
+            // This can fail only if the identity is unchanged, and it differs from the initial one.
             self.node.change_identity(member, &mut self.runtime).ok();
         }
         let apart = self.timing.heartbeat / 2;
@@ -132,13 +132,13 @@ impl SwimReplica {
             self.join_anyone(now);
             return self.timers.set(now + settles, Alarm::Formed);
         }
-        // The first has no replica to join; if none appears, it tries all the same.
+        // The first replica has no replica to join, and tries later in case none has joined it.
         let joins = if self.id == ReplicaId(0) { formed } else { Time::default() + apart * self.id.0 };
         self.timers.set(joins.max(now), Alarm::Join);
         self.timers.set(formed, Alarm::Formed);
     }
 
-    /// Asks a replica for the members it knows, and looks later whether that has to be done again.
+    /// Asks a missing replica for the members that it knows, and schedules the next attempt.
     fn join_anyone(&mut self, now: Time) {
         self.timers.set(now + self.timing.heartbeat * 10, Alarm::Join);
         let missing = self.missing();
@@ -148,19 +148,20 @@ impl SwimReplica {
         }
     }
 
-    /// The configured replicas that this one has reason to ask, ascending. The library does none of this by
-    /// itself: until a member was accepted it neither probes nor gossips, and it informs three others at
-    /// most, once, of a new identity; and those it never heard of it can't announce itself to.
+    /// Returns the configured replicas that this one should contact, in ascending order.
+    ///
+    /// The library does not do this by itself. A member neither probes nor gossips until it is accepted, it announces a
+    /// new identity only once and to at most three members, and it cannot announce itself to unknown members.
     fn missing(&self) -> Vec<u32> {
         if !self.formed && self.id.0 > 0 {
-            // Until all have joined only those before this one are there.
+            // While the cluster is forming, only the replicas with lower ids have joined.
             return if self.accepted { Vec::new() } else { (0..self.id.0).collect() };
         }
         let others = (0..self.replicas as u32).filter(|&replica| replica != self.id.0);
         if !self.accepted {
             return others.collect();
         }
-        // The library keeps one entry per replica, held to be down or not.
+        // The library keeps one entry per replica, whether or not it is considered down.
         let heard_of = || {
             let members = self.node.iter_membership_state().map(|member| member.id().replica);
             members.filter(|&replica| replica != self.id.0)
@@ -172,13 +173,13 @@ impl SwimReplica {
         others.filter(|replica| !heard_of.contains(replica)).collect()
     }
 
-    /// Asks a replica for the members it knows. The life it is in is not known and does not matter.
+    /// Asks a replica for the members that it knows. The replica's incarnation is unknown, and does not matter.
     fn announce(&mut self, replica: u32) {
         self.node.announce(Member { replica, life: 0 }, &mut self.runtime).ok();
     }
 
-    /// Some of those to whom a link comes back say so to the other end, so that halves of a cluster which
-    /// hold each other to be down do not wait for the library's rare announcements.
+    /// Announces this replica to a reconnected peer, with some probability. Two halves of a cluster that consider each
+    /// other down then need not wait for the library's rare announcements.
     fn link_is_up(&mut self, peer: ReplicaId) {
         let chance = self.fanout / self.replicas.saturating_sub(1).max(1) as f64;
         if self.rng.random_bool(chance.min(1.0)) {
@@ -186,7 +187,7 @@ impl SwimReplica {
         }
     }
 
-    /// Hands the library what clients gave, once it knows someone to send it to.
+    /// Passes the queued commands to the library, once there is a member to send them to.
     fn broadcast_queue(&mut self, effects: &mut Effects<Self>) {
         if self.queue.is_empty() || !self.formed || !(self.accepted || self.replicas == 1) {
             return;
@@ -197,7 +198,7 @@ impl SwimReplica {
                     effects.proposed();
                     self.deliver(command, effects);
                 }
-                // Another replica had it from the client first, and died after it had sent it here.
+                // The client first sent the command to another replica, which passed it on and then crashed.
                 Ok(false) => effects.reply(command.id(), Slot(0), 0),
                 Err(_) => effects.reject(protocol_core::Rejection { command: command.id(), leader: None }),
             }
@@ -205,7 +206,7 @@ impl SwimReplica {
         self.push();
     }
 
-    /// Sends new updates at once instead of with the next gossip, if that is what was set.
+    /// Sends new updates at once instead of with the next gossip, if `push_flag` is set.
     fn push(&mut self) {
         if self.push {
             self.node.broadcast(&mut self.runtime).ok();
@@ -217,7 +218,7 @@ impl SwimReplica {
         self.deliveries += 1;
     }
 
-    /// Carries out what the library asks for.
+    /// Turns the library's outputs into effects.
     fn carry_out(&mut self, now: Time, effects: &mut Effects<Self>) {
         let received = self.received.take();
         if !received.is_empty() {
@@ -249,13 +250,13 @@ impl SwimReplica {
 
 impl Replica for SwimReplica {
     type Message = Packet;
-    /// Nothing is written: nothing of an earlier life is guaranteed.
+    /// Nothing is written, because the protocol guarantees no durability.
     type Record = Command;
 
     fn step(&mut self, now: Time, input: Input<Packet>, effects: &mut Effects<Self>) {
         match input {
             Input::Start => self.start(now),
-            // The library refuses what does not concern it, such as a packet for an earlier life.
+            // The library rejects irrelevant packets, such as one for an earlier incarnation.
             Input::Message { message, .. } => {
                 self.node.handle_data(&message.0, &mut self.runtime).ok();
             }
@@ -263,7 +264,7 @@ impl Replica for SwimReplica {
                 self.timers.rang();
                 while let Some(alarm) = self.timers.take_due(now) {
                     match alarm {
-                        // An error says that a probe began late, and the library has seen to it.
+                        // An error means that a probe began late, which the library has already handled.
                         Alarm::Library(timer) => drop(self.node.handle_timer(timer, &mut self.runtime)),
                         Alarm::Join => self.join_anyone(now),
                         Alarm::Formed => self.formed = true,
@@ -275,7 +276,7 @@ impl Replica for SwimReplica {
                 self.broadcast_queue(effects);
             }
             Input::Link { peer, up: true } => self.link_is_up(peer),
-            // A failure detector needs no notification.
+            // The failure detector finds broken links without a notification.
             Input::Link { up: false, .. } | Input::Synced(_) | Input::Corrupt(_) | Input::Tune { .. } => {}
         }
     }

@@ -1,4 +1,4 @@
-//! Clients' updates inside the library, as its custom broadcasts.
+//! Clients' updates, as custom broadcasts of the library.
 
 use std::sync::{Arc, Mutex};
 
@@ -8,19 +8,19 @@ use protocol_core::{Command, CommandId, IdSet, WireError, locked};
 
 use crate::identity::Member;
 
-/// Knows which updates are new. The library owns its handler and does not expose it, so what came from
-/// peers is handed over in a cell that both hold.
+/// The broadcast handler, which tracks which updates are new. The library owns the handler and does not expose it, so
+/// updates from peers reach the adapter through a shared buffer.
 #[derive(Debug, Default)]
 pub struct Updates {
     seen: IdSet,
     received: Received,
 }
 
-/// Updates that came from peers and were not taken yet.
+/// The shared buffer of updates that have arrived from peers and have not been taken yet.
 #[derive(Clone, Debug, Default)]
 pub struct Received(Arc<Mutex<Vec<Command>>>);
 
-/// Which update a broadcast is; it replaces none but itself.
+/// The id of a broadcast. A broadcast invalidates only others with the same id.
 #[derive(Clone, Copy, Debug)]
 pub struct Key(CommandId);
 
@@ -31,7 +31,7 @@ impl Invalidates for Key {
 }
 
 impl Updates {
-    /// The cell in which new updates are handed over.
+    /// Returns the shared buffer of new updates.
     pub fn received(&self) -> Received {
         self.received.clone()
     }
@@ -42,7 +42,7 @@ impl Received {
         locked(&self.0).push(command);
     }
 
-    /// Takes them, oldest first.
+    /// Removes and returns the updates, oldest first.
     pub fn take(&self) -> Vec<Command> {
         std::mem::take(&mut *locked(&self.0))
     }
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_update_is_new_once_and_handed_over_if_a_peer_sent_it() {
+    fn updates_are_deduplicated_and_buffered_only_from_peers() {
         let (mut updates, peer) = (Updates::default(), Member { replica: 1, life: 0 });
         let received = updates.received();
         let [first, second] = [1, 2].map(|id| Command::new(CommandId(id), b"update"));

@@ -1,4 +1,4 @@
-//! The library keeps the contract.
+//! Runs the conformance suite on the adapter.
 
-// SWIM has no way to get what was missed.
+// SWIM cannot recover missed updates.
 protocol_conformance::broadcast!(protocol_swim::Swim, arriving: 10 of 30);

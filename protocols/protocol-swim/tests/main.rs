@@ -1,4 +1,4 @@
-//! All tests of the adapter, in one program.
+//! All tests of the adapter, in one executable.
 
 mod conformance;
 mod simulation;

@@ -5,7 +5,7 @@ use protocol_conformance::dissemination::{MILLISECOND, SECOND, launch, times, up
 use protocol_core::{Fault, MessageKind, ReplicaId, Simulation, Time};
 use protocol_swim::Swim;
 
-/// One update after the other. Which of them reach all is up to chance; that nearly all do is not.
+/// Sends one update at a time. Any single update may miss a replica by chance, but nearly all must reach every replica.
 #[test]
 fn nearly_every_update_reaches_all() {
     for (replicas, median_ms) in [(5, 30..150), (25, 100..300), (100, 150..400)] {
@@ -43,7 +43,7 @@ fn is_suspected(simulation: &dyn Simulation, peer: ReplicaId) -> Vec<bool> {
         .collect()
 }
 
-/// The detector finds a crash within its period and the time a suspect has, and no one who lives.
+/// The detector finds a crash within its probe period plus the suspicion timeout, and suspects no live replica.
 #[test]
 fn a_crash_is_detected_by_all_and_taken_back() {
     let mut simulation = launch(&Swim, 9, 1);
@@ -58,15 +58,15 @@ fn a_crash_is_detected_by_all_and_taken_back() {
     }
     let took = simulation.now().0 - crashed;
     println!("9 replicas: detected after {} ms", took / MILLISECOND);
-    // A suspect has four periods of 600 ms.
+    // The suspicion timeout is four periods of 600 ms.
     assert!((2_400 * MILLISECOND..15 * SECOND).contains(&took), "{took} ns");
     simulation.inject(Fault::Restart(victim)).unwrap();
     simulation.run_until(Time(simulation.now().0 + 20 * SECOND));
     assert!(is_suspected(&*simulation, victim).into_iter().all(|suspected| !suspected));
 }
 
-/// Faster than packets can carry, the library drops what it has sent often enough; that shows, and hangs no
-/// one.
+/// If updates arrive faster than packets can carry them, the library drops those that it has sent often enough. The
+/// loss is reported, and no request hangs.
 #[test]
 fn too_many_updates_do_not_all_arrive() {
     let mut simulation = launch(&Swim, 25, 1);

@@ -1,4 +1,4 @@
-//! A library as a `Replica`: inputs go to the library, and the outputs of its port become effects.
+//! The `Replica` that wraps a library. It passes inputs to the library, and turns the outputs of its port into effects.
 
 use std::collections::VecDeque;
 use std::panic::resume_unwind;
@@ -18,7 +18,7 @@ use crate::packet::{Header, Packet};
 use crate::port::{Library, Output, Port, Reply};
 use crate::simulated::Runtime;
 
-/// The host's only timer, which stands for the next one of the library.
+/// The host's only timer, which is set to the library's next timer.
 const TIMER: TimerId = TimerId(0);
 
 /// Returns the replicas of a tokio library, for [`Protocol::replicas`](protocol_core::Protocol::replicas).
@@ -141,12 +141,12 @@ impl<L: Library, const HAS_CALLS: bool> Host<L, HAS_CALLS> {
         within(&mut host.runtime, now, || {
             let library = start(port.clone(), boot);
             tokio::spawn(async move {
-                // The sender is dropped first, also if the library panics.
+                // The sender is dropped before the driver is woken, even if the library panics.
                 let (_wakes, started) = (WakeOnDrop(port), started);
                 started.send(library.await).ok();
             });
         })?;
-        // A library that can't start, or can't be simulated, should fail its launch and not its first round.
+        // A library that cannot start or cannot be simulated should fail at launch rather than in its first round.
         host.run_tasks(now)?;
         Ok(host)
     }
@@ -158,7 +158,7 @@ impl<L: Library, const HAS_CALLS: bool> Host<L, HAS_CALLS> {
         }
     }
 
-    /// Runs the tasks of a simulated replica until all of them wait. In real time it only looks at what they have done.
+    /// Runs the tasks of a simulated replica until all of them wait. In real time it only checks their results.
     fn run_tasks(&mut self, now: Time) -> Result<(), LaunchError> {
         if let Some(runtime) = &mut self.runtime {
             runtime.run_until_idle(now)?;
@@ -188,7 +188,7 @@ impl<L: Library, const HAS_CALLS: bool> Host<L, HAS_CALLS> {
                 Output::Send(to, header, message) => effects.send(to, Packet { header, message }),
                 Output::Persist(record) => self.records.push(record),
                 Output::Checkpoint(records) => {
-                    // The driver would append them after the checkpoint.
+                    // Discard earlier records, which the driver would otherwise append after the checkpoint.
                     self.records.clear();
                     effects.checkpoint(records);
                 }
@@ -311,7 +311,7 @@ impl<L: Library, const HAS_CALLS: bool> Drop for Host<L, HAS_CALLS> {
     }
 }
 
-/// Does work inside the replica's runtime, which in real time is the current one.
+/// Runs `work` inside the replica's runtime, which in real time is the current runtime.
 fn within<T>(runtime: &mut Option<Runtime>, now: Time, work: impl FnOnce() -> T) -> Result<T, LaunchError> {
     match runtime {
         Some(runtime) => runtime.enter(now, work),
@@ -319,7 +319,7 @@ fn within<T>(runtime: &mut Option<Runtime>, now: Time, work: impl FnOnce() -> T)
     }
 }
 
-/// Unwinds with an error, which the contract defines as the failure of a replica.
+/// Returns the value, or unwinds with the error, which the contract defines as the failure of a replica.
 fn or_fail<T>(result: Result<T, LaunchError>) -> T {
     result.unwrap_or_else(|error| resume_unwind(Box::new(error)))
 }

@@ -6,8 +6,8 @@
 //! - It implements [`Library`], through which the host passes messages and commands to the library.
 //! - It implements the library's transport, storage and state machine with a [`Port`].
 //!
-//! The library calls `tokio::spawn`, `tokio::time` and `select!` as usual, and needs no patch and no compiler flag. The
-//! README of this crate says what the host controls in virtual time, and what it refuses.
+//! The library calls `tokio::spawn`, `tokio::time` and `select!` as usual, and needs no patch and no compiler flag.
+//! This crate's README lists the behaviour that the host controls in virtual time, and the operations that it refuses.
 //!
 //! # A complete adapter
 //!

@@ -1,4 +1,4 @@
-//! Takes the place of `simulated` on systems whose C library the host can't intercept.
+//! A replacement for the module `simulated` on systems whose C library the host cannot intercept.
 
 use protocol_core::{LaunchError, Time};
 

@@ -7,7 +7,7 @@ const ONE_WAY: u8 = 0;
 const CALL: u8 = 1;
 const ANSWER: u8 = 2;
 
-/// The part that a message plays in a call, with the number of that call.
+/// The role of a message in a call, with the number of that call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Header {
     OneWay,
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_library_with_calls_pays_for_headers() {
+    fn headers_are_encoded_only_for_libraries_with_calls() {
         let headers = [Header::OneWay, Header::Call(u64::MAX), Header::Answer(3)];
         assert_eq!(headers.map(added_bytes::<true>), [1, 9, 9]);
         assert_eq!(added_bytes::<false>(Header::OneWay), 0);

@@ -1,4 +1,5 @@
-//! The two sides of an adapter: the library as the host calls it, and the port through which the library reaches the host.
+//! The two sides of an adapter: the trait through which the host calls the library, and the port through which the
+//! library calls the host.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -21,7 +22,7 @@ use crate::packet::Header;
 /// The host calls these methods inside the replica's runtime. They must not wait, so they usually pass their argument to a
 /// channel or to a new task. The value is dropped when the replica crashes, and should then stop the library's tasks.
 pub trait Library: Sized + Send + 'static {
-    /// Messages between replicas: one-way messages, and the requests and answers of calls.
+    /// The type of the messages between replicas: one-way messages, and the requests and answers of calls.
     type Message: Message;
     /// The records of the replica's log, which [`Boot::records`](protocol_core::Boot::records) returns after a crash.
     type Record: Wire;
@@ -31,29 +32,31 @@ pub trait Library: Sized + Send + 'static {
     /// Whether the library uses [`Port::call`]. If it does not, its messages need no header.
     const MAKES_CALLS: bool = true;
 
-    /// Takes commands of clients. Each must lead to a [delivery](Port::deliver) or a [rejection](Port::reject).
+    /// Handles client commands. Each must lead to a [delivery](Port::deliver) or a [rejection](Port::reject).
     fn propose(&mut self, commands: Vec<Command>);
 
-    /// Takes a message that a peer has [sent](Port::send).
+    /// Handles a message that a peer has [sent](Port::send).
     fn receive(&mut self, from: ReplicaId, _message: Self::Message) {
         unimplemented!("replica {from} uses `Port::send`, so its adapter must implement `Library::receive`")
     }
 
-    /// Takes the request of a peer's [call](Port::call). Unless links are [FIFO](Library::FIFO), it may come twice.
+    /// Handles the request of a peer's [call](Port::call). Unless links are [FIFO](Library::FIFO), a request may arrive
+    /// twice.
     fn serve(&mut self, from: ReplicaId, _request: Self::Message, _reply: Reply<Self>) {
         unimplemented!("replica {from} uses `Port::call`, so its adapter must implement `Library::serve`")
     }
 
-    /// Learns that the connection to a peer has broken or is back, if links are [FIFO](Library::FIFO). Messages in flight are lost.
+    /// Handles the loss or return of the connection to a peer, if links are [FIFO](Library::FIFO). Messages in flight
+    /// are lost.
     fn link(&mut self, _peer: ReplicaId, _is_up: bool) {}
 
-    /// Decides what follows a flush that the disk has refused. If the replica goes on, the [`sync`](Port::sync) ends as usual.
+    /// Decides how the replica reacts to a failed flush. If it continues, the [`sync`](Port::sync) completes as usual.
     fn flush_failed(&mut self) -> AfterFailedFlush {
         AfterFailedFlush::Stop
     }
 
-    /// Takes the reads that need no log entry, and returns the others, which are then proposed. Each read that it takes must be
-    /// [answered](Port::answer_read) or [rejected](Port::reject).
+    /// Accepts the reads that need no log entry, and returns the others, which are then proposed. Each accepted read
+    /// must be [answered](Port::answer_read) or [rejected](Port::reject).
     fn read(&mut self, reads: Vec<Command>) -> Vec<Command> {
         reads
     }
@@ -61,20 +64,22 @@ pub trait Library: Sized + Send + 'static {
     /// Begins a change that the protocol [supports](protocol_core::Protocol::supports).
     fn change(&mut self, _change: Change) {}
 
-    /// Takes a new value of a tunable that is declared as [live](protocol_core::Tunable::live).
+    /// Handles a new value of a tunable that is declared as [live](protocol_core::Tunable::live).
     fn tune(&mut self, _name: &'static str, _value: f64) {}
 
-    /// Shows the log, the commit index and the members; see [`Replica::show_state`](protocol_core::Replica::show_state).
-    /// This is the only method that is called outside of the runtime, so it must not read a clock or create a hash table.
+    /// Reports the log, the commit index and the members; see
+    /// [`Replica::show_state`](protocol_core::Replica::show_state). This is the only method that is called outside the
+    /// runtime, so it must not read a clock or create a hash table.
     fn show_state(&self, _state: &mut InnerState) {}
 }
 
 /// A replica's network, disk and application, for use in the library's tasks. Clones refer to the same replica.
 ///
-/// After a crash of the replica nothing has an effect, and a task that awaits one of the futures is ended by unwinding.
+/// After the replica has crashed, the methods have no effect, and a task that awaits one of their futures ends by
+/// unwinding.
 pub struct Port<L: Library>(Arc<Shared<L>>);
 
-/// The right to answer one [call](Port::call). If it is dropped, the call times out.
+/// A handle for answering one [call](Port::call). If it is dropped, the call times out.
 pub struct Reply<L: Library> {
     pub(crate) port: Port<L>,
     pub(crate) to: ReplicaId,
@@ -100,7 +105,8 @@ pub(crate) enum Output<L: Library> {
 
 struct Shared<L: Library> {
     is_durable: bool,
-    /// Numbers the calls of the whole cluster, so that an answer to a crashed replica never matches a later call.
+    /// The next call number. The whole cluster shares it, so that an answer to a crashed replica never matches a later
+    /// call.
     next_call: Arc<AtomicU64>,
     state: Mutex<State<L>>,
 }
@@ -110,7 +116,7 @@ struct State<L: Library> {
     calls: BTreeMap<u64, oneshot::Sender<L::Message>>,
     syncs: VecDeque<(SyncToken, Box<dyn FnOnce() + Send>)>,
     last_sync: u64,
-    /// Wakes the driver in real time.
+    /// The waker of the driver, in real time.
     waker: Option<Waker>,
     /// Whether the driver will collect the outputs without another wake-up.
     is_driver_awake: bool,
@@ -125,7 +131,7 @@ impl<L: Library> Port<L> {
 
     /// Sends a request to [`Library::serve`] of a peer, and returns its answer.
     ///
-    /// Nothing reports a lost message or a crashed peer, so the call fails only by its time-out.
+    /// Lost messages and crashed peers are not reported, so the call fails only by timing out.
     pub async fn call(
         &self,
         to: ReplicaId,
@@ -169,7 +175,8 @@ impl<L: Library> Port<L> {
         or_end_task(synced)
     }
 
-    /// Starts a flush as [`sync`](Port::sync) does, and then calls `done`. If logs are in memory, it does so before it returns.
+    /// Starts a flush as [`sync`](Port::sync) does, and calls `done` when it completes. If logs are in memory, `done`
+    /// is called before this method returns.
     pub fn on_sync(&self, done: impl FnOnce() + Send + 'static) {
         let Some(mut state) = self.unless_closed() else { return };
         state.last_sync += 1;
@@ -200,7 +207,7 @@ impl<L: Library> Port<L> {
         self.push(Output::Restore(snapshot));
     }
 
-    /// Answers the client of a command that was delivered before the client asked this replica.
+    /// Answers a request for a command that this replica had already delivered when the request arrived.
     pub fn answer(&self, command: CommandId, slot: Slot) {
         self.push(Output::Answer(command, slot));
     }
@@ -246,7 +253,7 @@ impl<L: Library> Port<L> {
     }
 }
 
-/// The host's side.
+/// The methods that the host calls.
 impl<L: Library> Port<L> {
     pub(crate) fn new(is_durable: bool, next_call: Arc<AtomicU64>) -> Self {
         let state = State {
@@ -341,7 +348,7 @@ impl<L: Library> Reply<L> {
     }
 }
 
-/// Forgets a call when its future is dropped.
+/// A guard that unregisters a call when its future is dropped.
 struct PendingCall<'a, L: Library> {
     port: &'a Port<L>,
     number: u64,
@@ -353,7 +360,8 @@ impl<L: Library> Drop for PendingCall<'_, L> {
     }
 }
 
-/// Waits for the host. In real time, tasks outlive the crash of their replica, and this ends those that still wait.
+/// Waits for a value from the host, and ends the task if the replica has crashed. In real time, tasks outlive the crash
+/// of their replica.
 async fn or_end_task<T>(receiver: oneshot::Receiver<T>) -> T {
     receiver.await.unwrap_or_else(|_| std::panic::resume_unwind(Box::new("the replica has crashed")))
 }

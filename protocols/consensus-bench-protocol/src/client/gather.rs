@@ -8,21 +8,21 @@ use crate::cluster::{Answers, Committed, Reply, Request, SubmitError};
 use crate::command::CommandId;
 use crate::lock::locked;
 
-/// One command on its way to several replicas.
+/// The state of a command that was sent to several replicas.
 struct Gather {
     open: Mutex<Open>,
 }
 
 struct Open {
     votes: Votes,
-    /// The last success.
+    /// The latest successful answer.
     committed: Option<Committed>,
-    /// None once it is answered.
+    /// The reply to the client, or `None` once it has been sent.
     reply: Option<Reply>,
 }
 
 impl Gather {
-    /// A panic of another holder does not hide what was gathered.
+    /// Locks the state, even if another thread panicked while holding the lock.
     fn open(&self) -> MutexGuard<'_, Open> {
         locked(&self.open)
     }
@@ -58,7 +58,7 @@ impl Answers for Gather {
     }
 }
 
-/// As many requests for the same command as there are replicas; together they give one answer.
+/// Returns one copy of the request for each replica. Their answers are combined into one answer to the client.
 pub(super) fn copies(request: Request, rule: ClientRule, replicas: usize) -> impl Iterator<Item = Request> {
     let Request { command, sent, deadline, watches, reply } = request;
     let id = command.id();

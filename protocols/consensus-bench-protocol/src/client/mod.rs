@@ -1,6 +1,6 @@
-//! The shared client of all protocols: it asks whom a protocol's [`ClientRule`] says, remembers who
-//! leads, follows redirects, gathers answers, and tries again until a command's deadline. All
-//! protocols use this one, so none can look faster by its own client.
+//! The client that all protocols share, so that none appears faster because of its client. It contacts the replicas
+//! that the protocol's [`ClientRule`] selects, remembers the leader, follows redirects, collects answers, and retries
+//! until a command's deadline.
 
 mod gather;
 mod votes;
@@ -19,16 +19,16 @@ use crate::cluster::{Request, SubmitError};
 use crate::replica::ReplicaId;
 use crate::seat::Seat;
 
-/// How long the client waits before it asks again when no leader is known.
+/// The delay before a retry when no leader is known.
 const BACKOFF: Duration = Duration::from_millis(5);
 
-/// Hands a request to one replica, or gives it back when that replica is down.
+/// A function that passes a request to one replica, or returns the request if that replica is down.
 pub type Offer = dyn Fn(ReplicaId, Request) -> Result<(), Request> + Send + Sync;
 
-/// All clients of a cluster in one: they share their assumption of who leads.
+/// The client for all requests to a cluster. All requests share one assumption about which replica is the leader.
 pub struct SharedClient {
     rule: ClientRule,
-    /// The replica of this process, when the others have their own. Whom to ask is chosen elsewhere then.
+    /// The replica of this process, if each replica has its own process. Another process then chooses the replicas.
     only: Option<ReplicaId>,
     seal: Option<Seal>,
     replicas: u32,
@@ -45,8 +45,7 @@ impl std::fmt::Debug for SharedClient {
 }
 
 impl SharedClient {
-    /// Starts a client that follows the rule, and the task that holds back retries; abort the task to
-    /// stop it.
+    /// Starts a client that follows `rule`, and the task that delays its retries. Abort the task to stop it.
     pub fn start(
         replicas: usize,
         rule: ClientRule,
@@ -64,7 +63,7 @@ impl SharedClient {
             offer,
             later,
         });
-        // The task must not keep the client alive, nor the client wait for the task.
+        // The task must not keep the client alive, and the client must not wait for the task.
         let weak = Arc::downgrade(&client);
         let task = tokio::spawn(async move {
             while let Some((at, to, request)) = due.recv().await {
@@ -78,7 +77,7 @@ impl SharedClient {
         (client, task)
     }
 
-    /// Sends a command to whom the rule says.
+    /// Sends a request to the replicas that the rule selects.
     pub fn submit(&self, mut request: Request) {
         if let Some(seal) = &self.seal {
             request.command = seal.apply(&request.command);
@@ -100,7 +99,7 @@ impl SharedClient {
         }
     }
 
-    /// Has every replica watch for the command before the first one gets it.
+    /// Makes every other replica watch for the command before the `home` replica receives it.
     fn broadcast(&self, home: ReplicaId, request: Request) {
         let replicas = self.replicas as usize;
         let mut origin = None;
@@ -116,23 +115,23 @@ impl SharedClient {
         }
     }
 
-    /// Whether a replica that no longer leads has to give its commands back.
+    /// Returns whether a replica that loses the leadership must return its pending commands.
     pub(crate) fn follows_leader(&self) -> bool {
         self.rule == ClientRule::Leader
     }
 
-    /// Whether every replica orders what it is given, in turn.
+    /// Returns whether replicas take turns, each ordering the commands that it receives.
     pub(crate) fn asks_by_turns(&self) -> bool {
         matches!(self.rule, ClientRule::Coordinator | ClientRule::Broadcast)
     }
 
-    /// The leader became known from elsewhere than a refusal.
+    /// Records a leader that was learned other than from a rejection.
     pub fn leader_is(&self, leader: ReplicaId) {
         self.leader.store(leader.0, Relaxed);
     }
 
-    /// A replica refused or lost a request. By the rule it is sent to the hinted leader at once, or to
-    /// the next replica after a pause, or again to the same one.
+    /// Handles a request that a replica rejected or lost. The request goes to the hinted leader at once. Without a hint
+    /// it is retried after a pause, at the next replica or the same one, depending on the rule.
     pub fn refused(&self, by: ReplicaId, request: Request, hint: Option<ReplicaId>) {
         if !request.reply.is_wanted() {
             return;
@@ -151,8 +150,8 @@ impl SharedClient {
         }
     }
 
-    /// A replica went down with a request that it had taken up. It is sent again, where that can't make it
-    /// take effect twice.
+    /// Handles a request whose replica went down after accepting it. The request is retried unless it could then take
+    /// effect twice.
     pub fn lost(&self, by: ReplicaId, request: Request) {
         match self.rule {
             ClientRule::Coordinator => request.reply.answer(Err(SubmitError::Lost)),
@@ -160,7 +159,7 @@ impl SharedClient {
         }
     }
 
-    /// Times a command was sent on or sent again.
+    /// Returns the number of times that a command was redirected or retried.
     pub fn resubmissions(&self) -> u64 {
         self.resubmissions.load(Relaxed)
     }
@@ -186,7 +185,7 @@ impl SharedClient {
         self.later.send((now() + BACKOFF, ReplicaId(next), request)).ok();
     }
 
-    /// Assumes that the next replica leads if it assumed this one; returns which one it assumes now.
+    /// Moves the assumed leader to the next replica if it was `failed`, and returns the assumed leader.
     fn doubt(&self, failed: ReplicaId) -> u32 {
         let believed = self.leader.load(Relaxed);
         let next = if believed == failed.0 { (failed.0 + 1) % self.replicas } else { believed };

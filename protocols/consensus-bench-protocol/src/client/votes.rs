@@ -1,33 +1,33 @@
-//! The answers of several replicas to one command, counted until they settle it.
+//! Counts the answers of several replicas to one command until its outcome is decided.
 
 use crate::client_rule::ClientRule;
 use crate::replica::Slot;
 
-/// What an answer, or its loss, means for the command.
+/// The state of a command after an answer has arrived or been lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
-    /// More answers are needed, and can come.
+    /// More answers are needed, and may still arrive.
     Open,
-    /// Enough replicas answered; this one was the last that it took.
+    /// This answer was the last one needed.
     Settled,
-    /// There will never be enough.
+    /// There can no longer be enough answers.
     Failed,
 }
 
 /// The answers so far.
 #[derive(Clone, Debug)]
 pub(crate) struct Votes {
-    /// Equal answers that settle the command; none when it takes all that can come, equal or not.
+    /// The number of equal answers needed, or `None` if every live replica must answer, with any value.
     matching: Option<usize>,
-    /// Replicas that may still answer.
+    /// The number of replicas that may still answer.
     outstanding: usize,
-    /// Answers that differ, each with how many gave it.
+    /// The distinct answers, each with its count.
     answers: Vec<(Slot, u64, usize)>,
     settled: bool,
 }
 
 impl Votes {
-    /// No answers yet of `replicas`.
+    /// Creates an empty tally for a cluster of size `replicas`.
     pub(crate) fn new(rule: ClientRule, replicas: usize) -> Self {
         let matching = match rule {
             ClientRule::Everyone { matching } => Some(matching),
@@ -37,7 +37,7 @@ impl Votes {
         Votes { matching, outstanding: replicas, answers: Vec::new(), settled: false }
     }
 
-    /// A replica answered.
+    /// Records a replica's answer.
     pub(crate) fn accept(&mut self, slot: Slot, output: u64) -> Verdict {
         self.outstanding = self.outstanding.saturating_sub(1);
         let same = self
@@ -51,13 +51,13 @@ impl Votes {
         self.verdict()
     }
 
-    /// A replica will not answer.
+    /// Records that a replica will not answer.
     pub(crate) fn lose(&mut self) -> Verdict {
         self.outstanding = self.outstanding.saturating_sub(1);
         self.verdict()
     }
 
-    /// A live replica did not answer in time. Where every live replica has to, that ends it.
+    /// Records that a live replica did not answer in time. If every live replica must answer, the command fails.
     pub(crate) fn time_out(&mut self) -> Verdict {
         if self.matching.is_some() || self.settled {
             return self.lose();
@@ -66,7 +66,7 @@ impl Votes {
         Verdict::Failed
     }
 
-    /// Answers given, equal or not.
+    /// Returns the number of answers so far, equal or not.
     pub(crate) fn given(&self) -> usize {
         self.answers.iter().map(|answer| answer.2).sum()
     }
@@ -99,7 +99,7 @@ mod tests {
     const B: Slot = Slot(8);
 
     #[test]
-    fn equal_answers_settle_and_lies_do_not_count_together() {
+    fn only_equal_answers_count_towards_the_quorum() {
         let mut votes = Votes::new(ClientRule::Everyone { matching: 2 }, 4);
         assert_eq!(votes.accept(A, 0), Verdict::Open);
         assert_eq!(votes.accept(B, 0), Verdict::Open);
@@ -110,7 +110,7 @@ mod tests {
     }
 
     #[test]
-    fn a_command_fails_once_no_answers_to_come_can_settle_it() {
+    fn command_fails_once_a_quorum_is_impossible() {
         let mut votes = Votes::new(ClientRule::Everyone { matching: 2 }, 4);
         assert_eq!(votes.lose(), Verdict::Open);
         assert_eq!(votes.accept(A, 0), Verdict::Open);
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn a_broadcast_takes_every_replica_that_lives() {
+    fn broadcast_needs_every_live_replica() {
         let mut votes = Votes::new(ClientRule::Broadcast, 3);
         assert_eq!(votes.accept(A, 0), Verdict::Open);
         assert_eq!(votes.lose(), Verdict::Open);

@@ -1,4 +1,4 @@
-//! Connections of one replica whose peers have processes of their own, which may end and come back.
+//! The connections of a replica whose peers run in their own processes, which may exit and restart.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -12,19 +12,19 @@ use super::frames::{connect, greeted, read_frames, write};
 use crate::lock::locked;
 use crate::replica::ReplicaId;
 
-/// Between two attempts to reach a peer that does not listen.
+/// The interval between attempts to connect to a peer that is not listening.
 const AGAIN_AFTER: Duration = Duration::from_millis(10);
 
-/// How often a replica that starts looks for its peers before it goes on without some.
+/// The number of times that a starting replica checks for its peers before it continues without the missing ones.
 const GATHER_LOOKS: u32 = 50;
 
-/// Told whenever the link to a peer comes up or breaks.
+/// A callback for whenever the link to a peer comes up or breaks.
 pub(super) type OnLink = Box<dyn Fn(ReplicaId, bool) + Send + Sync>;
 
-/// Which peers are connected. A link is up while both its directions are.
+/// The connection state of all peers. A link is up while both of its directions are connected.
 #[derive(Default)]
 pub(super) struct Peers {
-    /// By peer: connections from it, and to it.
+    /// The numbers of incoming and outgoing connections, indexed by peer.
     up: Mutex<Vec<[u32; 2]>>,
     pub(super) on_link: OnceLock<OnLink>,
 }
@@ -40,7 +40,7 @@ impl Peers {
         Peers { up: Mutex::new(vec![[0; 2]; replicas]), on_link: OnceLock::new() }
     }
 
-    /// Waits until all peers of a replica are connected, but not long: some may be down.
+    /// Waits until all peers of a replica are connected. The wait is short, because some peers may be down.
     pub(super) async fn gather(&self, own: ReplicaId) {
         let all_are_up = || {
             let up = locked(&self.up);
@@ -56,7 +56,7 @@ impl Peers {
         }
     }
 
-    /// Counts a connection more or less. Between two of them one more may have begun than ended.
+    /// Counts the opening or closing of a connection. A new connection may open before the old one has closed.
     fn count(&self, peer: ReplicaId, direction: Direction, begins: bool) {
         let changed = {
             let mut up = locked(&self.up);
@@ -65,7 +65,7 @@ impl Peers {
             let connections = &mut peer[direction as usize];
             *connections = if begins { *connections + 1 } else { connections.saturating_sub(1) };
             let is_up = peer.iter().all(|&connections| connections > 0);
-            // A peer that comes back may connect before the end of its last connection is noticed.
+            // A restarted peer may connect before the end of its previous connection is detected.
             let is_another = begins && peer[direction as usize] > 1;
             (was_up != is_up || is_another).then_some(is_up)
         };
@@ -91,7 +91,7 @@ pub(super) async fn accept(
                 Err(error) => return eprintln!("replica {to}: {error}"),
             };
             peers.count(from, Direction::From, true);
-            // A peer whose process ends may reset its connections.
+            // A peer whose process exits may reset its connections.
             if let Err(error) = read_frames(stream, from, to, &*inboxes).await
                 && error.kind() == std::io::ErrorKind::Other
             {
@@ -102,7 +102,7 @@ pub(super) async fn accept(
     }
 }
 
-/// Sends to a peer, whenever it listens. What is sent while it does not is lost.
+/// Sends to a peer, reconnecting as needed. Messages that are sent while the peer is not listening are lost.
 pub(super) async fn send(
     from: ReplicaId,
     to: ReplicaId,
@@ -120,7 +120,7 @@ pub(super) async fn send(
         peers.count(to, Direction::To, true);
         tokio::select! {
             () = write(stream, &mut *outbox) => {}
-            // Nothing is ever sent this way, so it only ends.
+            // The peer never writes to this connection, so the read completes only when it closes.
             _ = answers.read_u8() => {}
         }
         peers.count(to, Direction::To, false);

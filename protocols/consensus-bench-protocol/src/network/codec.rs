@@ -1,5 +1,5 @@
-//! Where messages become frames, and frames messages. Sockets and their tasks know no type of message, so they are compiled
-//! once and not with every adapter.
+//! The conversion between messages and frames. Sockets and their tasks do not depend on the message type, so they are
+//! compiled once rather than with every adapter.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -11,7 +11,7 @@ use super::{FRAME_HEADER_BYTES, Inbox};
 use crate::replica::ReplicaId;
 use crate::wire::{Message, WireError};
 
-/// Messages encoded into one write, at most.
+/// The maximum number of messages encoded into one write.
 const WRITE_BATCH: usize = 256;
 
 /// The inboxes of all replicas.
@@ -32,7 +32,7 @@ impl<M: Message> Inboxes for Vec<Inbox<M>> {
 
 /// The messages that wait for one connection.
 pub(super) trait Outbox: Send {
-    /// Appends the next ones as frames; false when no more can come.
+    /// Appends the next messages to `buffer` as frames. Returns `false` once the queue is closed and empty.
     fn poll_frames(&mut self, context: &mut Context<'_>, buffer: &mut Vec<u8>) -> Poll<bool>;
     fn clear(&mut self);
     fn is_closed(&self) -> bool;
@@ -65,22 +65,22 @@ impl<M: Message> Outbox for Queue<M> {
     }
 }
 
-/// What sockets have to connect.
+/// The inboxes and outboxes that the sockets must connect.
 pub(super) struct Ends {
     pub(super) inboxes: Arc<dyn Inboxes>,
-    /// Each with its sender and its receiver.
+    /// The outboxes, each with its sender and its receiver.
     pub(super) outboxes: Vec<(ReplicaId, ReplicaId, Box<dyn Outbox>)>,
 }
 
-/// Puts messages into outboxes.
+/// The sending ends of the outboxes.
 pub(super) struct Senders<M> {
     replicas: usize,
-    /// By `from * replicas + to`; none on the diagonal.
+    /// The senders, indexed by `from * replicas + to`. A replica has no sender to itself.
     senders: Vec<Option<UnboundedSender<M>>>,
 }
 
 impl<M: Message> Senders<M> {
-    /// An outbox for every ordered pair of replicas, or for those whose sender is `only`.
+    /// Creates an outbox for every ordered pair of replicas, or just for the pairs whose sender is `only`.
     pub(super) fn new(inboxes: Vec<Inbox<M>>, only: Option<ReplicaId>) -> (Self, Ends) {
         let replicas = inboxes.len();
         let mut ends = Ends { inboxes: Arc::new(inboxes), outboxes: Vec::new() };

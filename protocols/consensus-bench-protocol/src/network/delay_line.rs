@@ -1,8 +1,8 @@
 //! Holds messages back until they are due, to within tens of microseconds.
 //!
-//! Tokio's timers are a millisecond coarse, which would turn a 0.25 ms link into a 2 ms round trip;
-//! so one thread per network waits on a channel with a deadline instead. It holds numbers that stand for the messages, so
-//! that it is compiled once and not with every adapter.
+//! Tokio's timers have a resolution of one millisecond, which would turn a 0.25 ms link into a 2 ms round trip.
+//! Instead, one thread per network waits on a channel with a deadline. It holds numeric keys rather than messages, so
+//! that it is compiled once rather than with every adapter.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -10,14 +10,14 @@ use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-/// A thread that passes numbers on when they are due. Ends when dropped; what it holds is lost.
+/// A thread that releases keys when they are due. Dropping it ends the thread and discards the remaining keys.
 pub(crate) struct DelayLine {
     queue: Option<Sender<(u64, usize)>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl DelayLine {
-    /// `release` gets every item once its due time (nanoseconds since `epoch`) has come.
+    /// Starts the thread, which calls `release` with each item at its due time (in nanoseconds since `epoch`).
     #[allow(clippy::disallowed_methods, reason = "a thread of the real-time network, not a replica")]
     pub(crate) fn start(epoch: Instant, release: Box<dyn Fn(usize) + Send>) -> std::io::Result<Self> {
         let (queue, incoming) = channel();
@@ -50,7 +50,7 @@ impl Drop for DelayLine {
 
 fn run(epoch: Instant, incoming: &Receiver<(u64, usize)>, release: &dyn Fn(usize)) {
     fine_timers();
-    // By when they are due, and then by when they came.
+    // The items are ordered by due time, and then by arrival.
     let mut held: BinaryHeap<Reverse<(u64, u64, usize)>> = BinaryHeap::new();
     let mut sequence = 0;
     loop {

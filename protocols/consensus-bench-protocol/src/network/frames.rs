@@ -1,4 +1,4 @@
-//! Messages on a connection: who connects, and frames with their length before them.
+//! The wire format of a connection: the sender's id, followed by length-prefixed frames.
 
 use std::future::poll_fn;
 use std::io;
@@ -12,10 +12,10 @@ use tokio_util::codec::{FramedRead, LengthDelimitedCodec};
 use super::codec::{Inboxes, Outbox};
 use crate::replica::ReplicaId;
 
-/// Room for the largest snapshot.
+/// The maximum frame size, which fits the largest snapshot.
 const LARGEST_FRAME: usize = i32::MAX as usize;
 
-/// Connects, and says who does.
+/// Connects to a peer, and sends the id of the connecting replica.
 pub(super) async fn connect(from: ReplicaId, to: SocketAddr) -> io::Result<TcpStream> {
     let mut stream = TcpStream::connect(to).await?;
     stream.set_nodelay(true)?;
@@ -23,7 +23,7 @@ pub(super) async fn connect(from: ReplicaId, to: SocketAddr) -> io::Result<TcpSt
     Ok(stream)
 }
 
-/// Who connected.
+/// Reads the id of the replica that has connected.
 pub(super) async fn greeted(stream: &mut TcpStream, replicas: usize) -> io::Result<ReplicaId> {
     stream.set_nodelay(true)?;
     let from = ReplicaId(stream.read_u32().await?);
@@ -47,11 +47,11 @@ pub(super) async fn read_frames(
     Ok(())
 }
 
-/// Writes messages until the connection breaks, or no more can come.
+/// Writes messages until the connection breaks or the outbox is closed.
 pub(super) async fn write(mut stream: impl AsyncWrite + Unpin, outbox: &mut dyn Outbox) {
     let mut buffer = Vec::new();
     while poll_fn(|context| outbox.poll_frames(context, &mut buffer)).await {
-        // The peer is gone: what it misses, it learns again when it comes back.
+        // The peer is gone. It catches up on the missed messages when it returns.
         if stream.write_all(&buffer).await.is_err() {
             return;
         }

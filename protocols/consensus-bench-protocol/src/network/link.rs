@@ -1,61 +1,62 @@
-//! What a link does to a message: pure rules, the same in real and in virtual time.
+//! The model of a link's delay, loss and bandwidth, as pure functions that real and virtual time share.
 
 use std::time::Duration;
 
 use rand::Rng;
 use serde::{Deserialize, Serialize};
 
-/// The condition of every link of a network. The default is a perfect link.
+/// The conditions of a link. The default is a perfect link.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LinkSpec {
-    /// One-way delay.
+    /// The one-way delay.
     pub delay: Duration,
-    /// Added to the delay, uniform from zero to this. Messages may overtake each other unless
+    /// The maximum extra delay, which is drawn uniformly for each message. Messages may overtake each other unless
     /// `fifo` is set.
     pub jitter: Duration,
-    /// Share of messages lost, 0 to 1.
+    /// The fraction of messages lost, from 0 to 1.
     pub loss: f64,
-    /// Share of messages that arrive twice, 0 to 1.
+    /// The fraction of messages that arrive twice, from 0 to 1.
     pub duplication: f64,
-    /// Bytes per second of one link; none is unlimited.
+    /// The bandwidth of one link in bytes per second, or `None` for no limit.
     pub bandwidth: Option<f64>,
-    /// Messages arrive in the order they were sent, as over one TCP connection.
+    /// Whether messages arrive in the order in which they were sent, as on a TCP connection.
     pub fifo: bool,
-    /// A lost message is sent again until it arrives, up to ten times, each after a retransmission
-    /// time-out; the last time it arrives. Only a link that loses everything carries nothing. Until the
-    /// [heal](crate::Fault::Heal) such a link is as good as cut.
+    /// Whether lost messages are retransmitted. A message is retransmitted up to ten times, each time after a timeout,
+    /// and the last attempt always arrives. The exception is a link with total loss, which behaves like a cut link
+    /// until it is [healed](crate::Fault::Heal).
     pub reliable: bool,
 }
 
-/// Linux sends again when an answer is late by this, or by more where round trips vary (`TCP_RTO_MIN`).
+/// Linux's minimum allowance for a late acknowledgement before it retransmits (`TCP_RTO_MIN`). It allows more if round
+/// trips vary.
 const LATE: Duration = Duration::from_millis(200);
-/// Times that a reliable link sends a message again. Each waits as long as the first, and the last one
-/// arrives, so that what a bad link did is over soon after it is healed.
+/// The maximum number of retransmissions on a reliable link. There is no backoff and the last one always arrives, so
+/// that the effects of a bad link end soon after it is healed.
 const RETRANSMISSIONS: u32 = 10;
 
 impl LinkSpec {
-    /// The link as a TCP connection over it: messages keep their order, none arrives twice, and a loss
-    /// costs a retransmission, which holds up what was sent after.
+    /// Returns the conditions of a TCP connection over this link: messages stay in order, none arrives twice, and a
+    /// loss costs a retransmission, which delays later messages too.
     pub fn connection(&self) -> LinkSpec {
         LinkSpec { fifo: true, reliable: true, duplication: 0.0, ..*self }
     }
 
-    /// Whether messages pass at once and untouched.
+    /// Returns whether the link has no delay, loss, duplication or bandwidth limit.
     pub fn is_perfect(&self) -> bool {
         *self == LinkSpec { fifo: self.fifo, reliable: self.reliable, ..LinkSpec::default() }
     }
 
-    /// Whether a reliable link carries nothing, however often it tries.
+    /// Returns whether the link is reliable but loses every transmission.
     pub(crate) fn is_dead(&self) -> bool {
         self.reliable && self.loss >= 1.0
     }
 
-    /// The round trip and what is allowed for its variation (RFC 6298, section 2.3), with Linux's floor.
+    /// Returns the round trip plus an allowance for its variation (RFC 6298, section 2.3), with Linux's minimum.
     fn retransmission_time_out(&self) -> Duration {
         self.delay.saturating_add(self.jitter).saturating_mul(2).saturating_add(LATE)
     }
 
-    /// The link while it is degraded.
+    /// Returns the conditions of this link with a degradation applied.
     pub fn degraded(&self, by: Degradation) -> LinkSpec {
         LinkSpec {
             delay: self.delay.saturating_add(by.extra_delay),
@@ -64,31 +65,31 @@ impl LinkSpec {
         }
     }
 
-    /// Whether a message may pass at once and untouched while this many earlier ones are still held.
+    /// Returns whether a message may be delivered immediately while `held` earlier messages are still delayed.
     pub fn passes_at_once(&self, held: usize) -> bool {
         self.is_perfect() && (held == 0 || !self.fifo)
     }
 }
 
-/// What a fault adds to the condition of one link. The default adds nothing.
+/// The delay and loss that a fault adds to one link. The default adds nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Degradation {
-    /// Added to the one-way delay.
+    /// The time added to the one-way delay.
     pub extra_delay: Duration,
-    /// Share of messages lost, 0 to 1, of those that the link itself would not lose.
+    /// The fraction of messages lost, from 0 to 1, among those that the link would otherwise deliver.
     pub loss: f64,
 }
 
-/// When a message arrives, in nanoseconds of the network's clock: not at all, once or twice.
+/// The arrival times of a message, in nanoseconds on the network's clock. A message may arrive once, twice or never.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Fate {
-    /// First arrival; none is a loss.
+    /// The first arrival, or `None` if the message is lost.
     pub arrival: Option<u64>,
-    /// Second arrival of a duplicated message.
+    /// The second arrival, if the message is duplicated.
     pub again: Option<u64>,
 }
 
-/// The memory of one directed link.
+/// The mutable state of one directed link.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct LinkState {
     busy_until: u64,
@@ -96,12 +97,12 @@ pub struct LinkState {
 }
 
 impl LinkState {
-    /// Forgets what is under way: what is sent from now on waits for none of it.
+    /// Forgets the messages in flight, so that new messages are not ordered behind them.
     pub fn reconnect(&mut self) {
         self.latest_arrival = 0;
     }
 
-    /// Sends `bytes` at `now` (nanoseconds) and says when they arrive.
+    /// Sends a message of size `bytes` at `now` (in nanoseconds), and returns its arrival times.
     pub fn pass(&mut self, spec: &LinkSpec, now: u64, bytes: usize, random: &mut impl Rng) -> Fate {
         let sent = match spec.bandwidth {
             Some(rate) => {
@@ -135,7 +136,7 @@ impl LinkState {
     }
 }
 
-/// How often a message is lost before it arrives; none when it never does.
+/// Returns how many times a message is lost before it arrives, or `None` if it never arrives.
 fn losses(spec: &LinkSpec, random: &mut impl Rng) -> Option<u32> {
     if !chance(spec.loss, random) {
         return Some(0);
@@ -165,7 +166,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn arrivals_keep_to_the_delay_and_fifo_links_keep_order(delay in 0u64..10_000, jitter in 0u64..50_000) {
+        fn fifo_links_respect_delay_and_order(delay in 0u64..10_000, jitter in 0u64..50_000) {
             let spec = LinkSpec {
                 delay: Duration::from_nanos(delay),
                 jitter: Duration::from_nanos(jitter),
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn a_degradation_adds_to_what_the_link_does_anyway() {
+    fn degradation_adds_to_the_base_delay_and_loss() {
         let delay = Duration::from_millis(3);
         let spec = LinkSpec { delay, loss: 0.5, fifo: true, ..LinkSpec::default() };
         let degraded = spec.degraded(Degradation { extra_delay: delay, loss: 0.2 });
@@ -220,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_overtakes_what_a_fifo_link_still_holds() {
+    fn fifo_link_queues_behind_delayed_messages() {
         let fifo = LinkSpec { fifo: true, ..LinkSpec::default() };
         assert!(fifo.passes_at_once(0) && !fifo.passes_at_once(1));
         assert!(LinkSpec::default().passes_at_once(1));
@@ -235,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_and_duplication_hit_their_share() {
+    fn loss_and_duplication_match_their_probabilities() {
         let spec = LinkSpec { loss: 0.25, duplication: 0.5, ..LinkSpec::default() };
         let fates = arrivals(spec, 10_000);
         let lost = fates.iter().filter(|fate| fate.arrival.is_none()).count();
@@ -245,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_neither_loses_nor_repeats_nor_reorders_but_waits() {
+    fn connection_turns_losses_into_delays() {
         let (delay, jitter) = (Duration::from_millis(1), Duration::from_millis(4));
         let bad = LinkSpec { delay, jitter, loss: 0.25, duplication: 0.5, ..LinkSpec::default() };
         let spec = bad.connection();
@@ -253,7 +254,7 @@ mod tests {
         assert!(fates.iter().all(|fate| fate.again.is_none()));
         let times: Vec<u64> = fates.iter().map(|fate| fate.arrival.unwrap()).collect();
         assert!(times.is_sorted());
-        // A message that was lost holds up those behind it.
+        // A lost message delays the messages behind it.
         let waits = (0..).zip(&times).map(|(at, &time)| time - at * 1000);
         let longest = waits.max().unwrap();
         let time_out = spec.retransmission_time_out().as_nanos() as u64;

@@ -1,8 +1,8 @@
-//! The condition of every link while the network is open: what faults begin and end.
+//! The current conditions of all links of an open network, which faults change.
 //!
-//! Sending over a perfect link must cost next to nothing, so one flag for the whole network says
-//! whether any link needs a closer look. It stays up after a fault for as long as a link that keeps
-//! order still holds a message, which nothing may overtake.
+//! Sending over a perfect link must be very cheap, so one flag for the whole network shows whether any link needs to be
+//! checked. After a fault, the flag stays set as long as a FIFO link still holds a message, which later messages must
+//! not overtake.
 
 use std::sync::atomic::{
     AtomicBool,
@@ -19,24 +19,24 @@ use crate::replica::ReplicaId;
 
 /// One directed link.
 pub(super) struct Link {
-    /// Its condition now.
+    /// The link's current conditions.
     spec: LinkSpec,
     state: LinkState,
     random: ChaCha8Rng,
-    /// Messages that the delay line has for it.
+    /// The number of this link's messages in the delay line.
     held: usize,
-    /// Which connection between the two it is.
+    /// The number of the current connection between the two replicas.
     pub(super) connection: u32,
 }
 
 impl Link {
-    /// Whether a message may be carried at once, past the delay line.
+    /// Returns whether a message may bypass the delay line.
     pub(super) fn passes_at_once(&self) -> bool {
         self.spec.passes_at_once(self.held)
     }
 
-    /// When a message of this many bytes arrives, in nanoseconds of the network's clock. Each arrival has
-    /// to be [released](Links::released).
+    /// Returns the arrival times of a message of this size, in nanoseconds on the network's clock. Each arrival must
+    /// later be [released](Links::released).
     pub(super) fn pass(&mut self, now: u64, bytes: usize) -> Fate {
         let fate = self.state.pass(&self.spec, now, bytes, &mut self.random);
         self.held += usize::from(fate.arrival.is_some()) + usize::from(fate.again.is_some());
@@ -47,19 +47,19 @@ impl Link {
 /// All links of a network.
 pub(crate) struct Links {
     replicas: usize,
-    /// The condition of every link without faults, and whether it is perfect.
+    /// The conditions of every link without faults. `perfect` caches whether they are perfect.
     base: LinkSpec,
     perfect: bool,
-    /// By `from * replicas + to`, as are the cuts.
+    /// The links, indexed by `from * replicas + to`, like `cuts`.
     links: Vec<Mutex<Link>>,
     cuts: Vec<AtomicBool>,
     troubled: AtomicBool,
-    /// Whether any fault lasts. Held while faults begin and end.
+    /// Whether any fault is active. The lock is held while a fault begins or ends.
     faults: Mutex<bool>,
 }
 
 impl Links {
-    /// Links between this many replicas; `seed` decides jitter, losses and duplicates.
+    /// Creates the links between this many replicas. `seed` determines jitter, losses and duplicates.
     pub(super) fn new(replicas: usize, base: LinkSpec, seed: u64) -> Self {
         let links = replicas * replicas;
         let link = |index| {
@@ -78,18 +78,18 @@ impl Links {
         }
     }
 
-    /// Whether messages pass at once on every link of the network.
+    /// Returns whether every link of the network delivers messages immediately.
     pub(super) fn all_perfect(&self) -> bool {
-        // Acquire, so that what is sent now comes after what the delay line released before.
+        // Acquire orders new messages after those that the delay line has already released.
         self.perfect && !self.troubled.load(Acquire)
     }
 
-    /// One link; what is passed and handed to the delay line under this guard stays in order.
+    /// Locks one link. Messages that are passed to the delay line under this guard stay in order.
     pub(super) fn link(&self, from: ReplicaId, to: ReplicaId) -> MutexGuard<'_, Link> {
         locked(&self.links[self.index(from, to)])
     }
 
-    /// A message of this link left the delay line and was carried.
+    /// Records that a message of this link has left the delay line and has been forwarded.
     pub(super) fn released(&self, from: ReplicaId, to: ReplicaId) {
         let drained = {
             let mut link = self.link(from, to);
@@ -112,8 +112,8 @@ impl Links {
         self.cuts[self.index(from, to)].load(Relaxed)
     }
 
-    /// Begins another connection between two replicas: what the last one still holds is void, and holds
-    /// nothing up.
+    /// Opens a new connection between two replicas. Messages on the old connection are discarded, and do not delay new
+    /// ones.
     pub(crate) fn reconnect(&self, one: ReplicaId, other: ReplicaId) {
         for (from, to) in [(one, other), (other, one)] {
             let mut link = self.link(from, to);
@@ -122,7 +122,7 @@ impl Links {
         }
     }
 
-    /// Degrades a link, replacing an earlier degradation. The delay line must be there.
+    /// Degrades a link, replacing an earlier degradation. The delay line must be running.
     pub(super) fn degrade(&self, from: ReplicaId, to: ReplicaId, by: Degradation) {
         let mut faults = locked(&self.faults);
         *faults = true;
@@ -130,7 +130,7 @@ impl Links {
         self.troubled.store(true, Release);
     }
 
-    /// Ends all cuts and degradations, and returns the links that carried nothing.
+    /// Ends all cuts and degradations, and returns the links that were down.
     pub(crate) fn heal(&self) -> Vec<(ReplicaId, ReplicaId)> {
         let cut = {
             let mut faults = locked(&self.faults);
@@ -152,11 +152,10 @@ impl Links {
         cut
     }
 
-    /// Takes the flag down once no fault lasts and nothing is held any more.
+    /// Clears the `troubled` flag if no fault is active and no message is delayed.
     fn settle(&self) {
         let faults = locked(&self.faults);
-        // With no fault a link that holds nothing will hold nothing, so that looking at one after the
-        // other is enough.
+        // Without a fault, an empty link stays empty, so the links can be checked one at a time.
         if !*faults && self.links.iter().all(|link| locked(link).held == 0) {
             self.troubled.store(false, Release);
         }
@@ -177,7 +176,7 @@ mod tests {
     const SLOW: Degradation = Degradation { extra_delay: Duration::from_nanos(1000), loss: 0.0 };
 
     #[test]
-    fn the_flag_is_up_until_what_a_fifo_link_holds_is_released() {
+    fn flag_stays_set_until_a_fifo_link_drains() {
         let links = Links::new(2, LinkSpec { fifo: true, ..LinkSpec::default() }, 1);
         assert!(links.all_perfect());
         links.degrade(A, B, SLOW);
@@ -193,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_connection_waits_for_nothing_that_the_last_one_held() {
+    fn new_connection_does_not_wait_for_old_messages() {
         let links = Links::new(2, LinkSpec { fifo: true, ..LinkSpec::default() }, 1);
         links.degrade(A, B, SLOW);
         assert_eq!(links.link(A, B).pass(0, 10).arrival, Some(1000));
@@ -204,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_degradation_takes_the_place_of_an_earlier_one() {
+    fn later_degradation_replaces_an_earlier_one() {
         let links = Links::new(2, LinkSpec::default(), 1);
         links.degrade(A, B, SLOW);
         links.degrade(A, B, Degradation { extra_delay: 3 * SLOW.extra_delay, loss: 0.0 });
@@ -219,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn links_that_are_never_perfect_are_looked_at_always() {
+    fn imperfect_links_never_take_the_fast_path() {
         let links = Links::new(2, LinkSpec { delay: SLOW.extra_delay, ..LinkSpec::default() }, 1);
         assert!(!links.all_perfect());
         assert_eq!(links.link(A, B).pass(0, 10).arrival, Some(1000));

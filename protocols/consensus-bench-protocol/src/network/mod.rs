@@ -1,8 +1,8 @@
-//! The links between replicas: ours, the same for every protocol.
+//! The network between replicas, which the benchmark provides and which is the same for every protocol.
 //!
-//! A network moves messages between the inboxes of n replicas, either as they are (*channel*) or
-//! encoded over sockets (*tcp*). It owns delay, jitter, loss, duplication, bandwidth and cuts, and
-//! it counts what is sent. Adapters never write fault code.
+//! A network moves messages between the inboxes of n replicas, either as values (*channel*) or encoded over sockets
+//! (*tcp*). It implements delay, jitter, loss, duplication, bandwidth limits and cuts, and it counts the traffic.
+//! Adapters need no code for faults.
 
 mod apart;
 mod codec;
@@ -34,25 +34,25 @@ use apart::Peers;
 use codec::Senders;
 use tcp::TcpLinks;
 
-/// Bytes of the length in front of every message, counted on every kind of network.
+/// The size of the length prefix of every message. It is counted on every kind of network.
 pub const FRAME_HEADER_BYTES: usize = 4;
 
-/// How messages move.
+/// The transport of a network.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NetworkKind {
-    /// Within one process, typed and not encoded; sizes are computed.
+    /// Messages are passed as values within one process. They are not encoded, but their sizes are computed.
     Channel,
-    /// Over sockets, encoded and length-prefixed.
+    /// Messages are encoded, prefixed with their length, and sent over sockets.
     Tcp {
-        /// Where replicas listen.
+        /// The address on which replicas listen.
         address: IpAddr,
-        /// Replica i listens on this plus i; none lets the system choose.
+        /// The port of replica 0; replica i listens on this port plus i. With `None`, the system chooses the ports.
         base_port: Option<u16>,
     },
 }
 
 impl NetworkKind {
-    /// The name in lists and results.
+    /// Returns the name used in lists and results.
     pub fn name(self) -> &'static str {
         match self {
             NetworkKind::Channel => "channel",
@@ -61,30 +61,30 @@ impl NetworkKind {
     }
 }
 
-/// A network to open.
+/// The configuration of a network.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
 pub struct NetworkSpec {
-    /// How messages move.
+    /// The transport.
     pub kind: NetworkKind,
-    /// What every link does to them on the way.
+    /// The conditions of every link.
     pub link: LinkSpec,
 }
 
 impl NetworkSpec {
-    /// Perfect links within one process.
+    /// Returns the spec of perfect links within one process.
     pub fn channel() -> Self {
         NetworkSpec { kind: NetworkKind::Channel, link: LinkSpec::default() }
     }
 
-    /// Perfect links over loopback sockets, on ports that the system chooses.
+    /// Returns the spec of perfect links over loopback sockets, on ports that the system chooses.
     pub fn tcp() -> Self {
         let kind = NetworkKind::Tcp { address: IpAddr::V4(Ipv4Addr::LOCALHOST), base_port: None };
         NetworkSpec { kind, link: LinkSpec::default() }
     }
 }
 
-/// Takes the messages that arrive at one replica. Called on the network's tasks and threads, so it
-/// must not block.
+/// A callback for the messages that arrive at one replica. It runs on the network's tasks and threads, so it must not
+/// block.
 pub type Inbox<M> = Box<dyn Fn(ReplicaId, M) + Send + Sync>;
 
 enum Carrier<M> {
@@ -126,17 +126,17 @@ struct Shared<M> {
     carrier: Arc<Carrier<M>>,
     /// Connections to replicas in other processes.
     peers: Arc<Peers>,
-    /// Started when the first link needs it.
+    /// The delay line, which is started when a link first needs it.
     line: OnceLock<DelayLine>,
-    /// What is on the line, by the numbers that it holds.
+    /// The delayed messages. The delay line holds their keys.
     delayed: Arc<Mutex<Slab<Hop<M>>>>,
-    /// Held while the line is started.
+    /// A lock that is held while the delay line is being started.
     starting: Mutex<()>,
 }
 
 impl<M: Message> Network<M> {
-    /// Opens links between all replicas, one inbox and one counter cell each. `seed` decides
-    /// jitter, losses and duplicates.
+    /// Opens links between all replicas, each of which has one inbox and one counter cell. `seed` determines jitter,
+    /// losses and duplicates.
     #[allow(clippy::disallowed_methods, reason = "the epoch of the real-time network")]
     pub async fn open(
         spec: &NetworkSpec,
@@ -196,7 +196,7 @@ impl<M: Message> Network<M> {
         Ok(())
     }
 
-    /// Sends one message. It is counted even when a cut or a loss swallows it: the sender spent it.
+    /// Sends one message. The message is counted even if it is dropped, because the sender has paid for it.
     pub fn send(&self, from: ReplicaId, to: ReplicaId, message: M) {
         let shared = &*self.shared;
         let bytes = FRAME_HEADER_BYTES + message.encoded_len();
@@ -229,34 +229,33 @@ impl<M: Message> Network<M> {
         }
     }
 
-    /// Loses all messages from one replica to another until [`heal`](Network::heal).
+    /// Drops all messages from one replica to another until [`heal`](Network::heal) is called.
     pub fn cut(&self, from: ReplicaId, to: ReplicaId) {
         self.shared.links.cut(from, to);
     }
 
-    /// Begins another connection between two replicas, as when one of them starts again. What the last one
-    /// still holds is lost.
+    /// Opens a new connection between two replicas, as when one of them restarts. Messages in flight on the old
+    /// connection are lost.
     pub fn reconnect(&self, one: ReplicaId, other: ReplicaId) {
         self.shared.links.reconnect(one, other);
     }
 
-    /// Delays and loses messages from one replica to another, replacing an earlier degradation of
-    /// this link, until [`heal`](Network::heal). Fails when the thread that holds delayed messages
-    /// can't be started.
+    /// Adds delay and loss to the link from one replica to another until [`heal`](Network::heal) is called, replacing
+    /// an earlier degradation. Fails if the thread that holds delayed messages cannot be started.
     pub fn degrade(&self, from: ReplicaId, to: ReplicaId, by: Degradation) -> io::Result<()> {
         self.start_line()?;
         self.shared.links.degrade(from, to, by);
         Ok(())
     }
 
-    /// Ends all cuts and degradations, and returns the links that carried nothing: those that were cut, and
-    /// reliable ones that lost everything. What a degraded link held
-    /// still arrives when it is due; a link that keeps order lets nothing overtake it.
+    /// Ends all cuts and degradations, and returns the links that were down: those that were cut, and reliable links
+    /// with total loss. Messages that a degraded link has delayed still arrive when they are due, and on a FIFO link no
+    /// message overtakes them.
     pub fn heal(&self) -> Vec<(ReplicaId, ReplicaId)> {
         self.shared.links.heal()
     }
 
-    /// Whether messages from one replica to another are lost by a cut.
+    /// Returns whether the link from one replica to another is cut.
     pub fn is_cut(&self, from: ReplicaId, to: ReplicaId) -> bool {
         self.shared.links.is_cut(from, to)
     }
@@ -265,12 +264,13 @@ impl<M: Message> Network<M> {
         &self.shared.links
     }
 
-    /// Calls this whenever the link to a replica in another process comes up or breaks; the first one that is given.
+    /// Registers a callback for whenever the link to a replica in another process comes up or breaks. Only the first
+    /// callback is kept.
     pub fn on_link(&self, tell: impl Fn(ReplicaId, bool) + Send + Sync + 'static) {
         self.shared.peers.on_link.set(Box::new(tell)).ok();
     }
 
-    /// Waits until the replicas of other processes are connected, for half a second at most.
+    /// Waits for at most half a second until the replicas in other processes are connected.
     pub async fn gather(&self) {
         if let Some(seat) = Seat::current() {
             self.shared.peers.gather(seat.replica()).await;
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_a_connection_holds_is_lost_when_another_begins() {
+    async fn reconnecting_drops_messages_in_flight() {
         let mut spec = NetworkSpec::channel();
         (spec.link.fifo, spec.link.delay) = (true, Duration::from_millis(20));
         let (network, _, mut arrivals) = open(spec).await;
@@ -373,7 +373,7 @@ mod tests {
             let send = |ids: std::ops::Range<u64>| {
                 ids.for_each(|id| network.send(ReplicaId(0), ReplicaId(1), Command::new(CommandId(id), b"")));
             };
-            // Several times, so that some sends fall into the moment when the last held message leaves.
+            // Repeat, so that some sends coincide with the release of the last delayed message.
             for round in 0..20 {
                 let first = round * 400;
                 let extra_delay = Duration::from_micros(100 * round);
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_degraded_link_delays_and_loses_by_its_seed_until_it_heals() {
+    async fn degraded_link_delays_and_drops_reproducibly_until_healed() {
         let mut survivors = Vec::new();
         for _ in 0..2 {
             let (network, _, mut arrivals) = open(NetworkSpec::channel()).await;
@@ -410,7 +410,7 @@ mod tests {
             network.heal();
             let mut arrived = vec![arrivals.recv().await.unwrap().1.id()];
             assert!(sent.elapsed() >= by.extra_delay);
-            // Sent later and held as long, it comes last.
+            // This message is sent later with the same delay, so it arrives last.
             network.degrade(ReplicaId(0), ReplicaId(1), Degradation { loss: 0.0, ..by }).unwrap();
             network.send(ReplicaId(0), ReplicaId(1), Command::new(CommandId(101), b""));
             loop {
@@ -426,7 +426,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_port_in_use_is_named() {
+    async fn error_names_the_port_in_use() {
         let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let port = taken.local_addr().unwrap().port();
         let kind = NetworkKind::Tcp { address: Ipv4Addr::LOCALHOST.into(), base_port: Some(port) };

@@ -22,7 +22,8 @@ pub(super) struct TcpLinks {
 }
 
 impl TcpLinks {
-    /// Listens for every replica and connects every pair. In a box, or the future would be compiled with every caller.
+    /// Opens a listener for every replica, and connects every pair. The future is boxed so that it is not compiled
+    /// again with every caller.
     pub(super) fn open(
         address: IpAddr,
         base_port: Option<u16>,
@@ -55,7 +56,7 @@ impl TcpLinks {
         Ok(links)
     }
 
-    /// Listens for the replica of this process, and connects it to the others as they come and go.
+    /// Listens for the replica of this process, and keeps it connected to its peers as they stop and restart.
     pub(super) fn of_seat(seat: &Seat, ends: Ends, peers: Arc<Peers>) -> Result<Self, LaunchError> {
         let own = seat.replica();
         let address = seat.addresses()[own.index()];
@@ -95,7 +96,7 @@ fn refused(address: SocketAddr, source: io::Error) -> LaunchError {
     LaunchError::Network { address: address.to_string(), source }
 }
 
-/// Reads from every peer that connects; its readers end with it.
+/// Reads from every peer that connects. The reader tasks end when this task does.
 async fn accept(listener: TcpListener, to: ReplicaId, inboxes: Arc<dyn Inboxes>) {
     let mut readers = tokio::task::JoinSet::new();
     while let Ok((stream, _)) = listener.accept().await {

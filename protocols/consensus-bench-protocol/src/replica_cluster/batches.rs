@@ -1,15 +1,14 @@
-//! Batches of requests that a replica took up together, and when they passed which milestone.
+//! The timestamps of batches of requests that a replica accepted together.
 //!
-//! Stamps are kept per batch and not per request, which costs a clock reading per round and a few
-//! bytes per batch. Batches are numbered densely and leave in the order they came, so this is an array
-//! with an offset.
+//! Timestamps are kept per batch rather than per request, which costs one clock reading per round and a few bytes per
+//! batch. Batches are numbered consecutively and are removed in order, so they are stored in an array with an offset.
 
 use std::collections::VecDeque;
 
 use crate::phases::{Flush, Milestones};
 use crate::replica::{SyncToken, Time};
 
-/// What is known of a batch.
+/// The timestamps of a batch.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Stamps {
     taken_up: Time,
@@ -18,7 +17,7 @@ pub(super) struct Stamps {
 }
 
 impl Stamps {
-    /// The milestones of one of the batch's requests.
+    /// Returns the milestones of one of the batch's requests.
     pub(super) fn milestones(&self, sent: Time, committed: Time, applied: Time) -> Milestones {
         Milestones {
             sent: sent.0,
@@ -34,18 +33,18 @@ impl Stamps {
 #[derive(Debug)]
 struct Batch {
     stamps: Stamps,
-    /// Requests of it that still wait.
+    /// The number of the batch's requests that are still waiting.
     waiting: usize,
 }
 
-/// The batches of which a request still waits, and those in between.
+/// The batches that still have waiting requests, and the finished batches between them.
 #[derive(Debug, Default)]
 pub(super) struct Batches {
     first: u64,
     batches: VecDeque<Batch>,
-    /// This many of the last batches have yet to be sent.
+    /// The number of batches at the end that have not been sent yet.
     unsent: usize,
-    /// Batches whose round asked for a sync that has not come back, with its token; both increase.
+    /// The batches whose sync is pending, as pairs of token and batch number. Both increase along the queue.
     flushing: VecDeque<(SyncToken, u64)>,
 }
 
@@ -58,14 +57,14 @@ impl Batches {
         self.unsent += 1;
     }
 
-    /// Enters one request into the latest batch, and returns the batch's number.
+    /// Adds one request to the latest batch, and returns the batch's number.
     pub(super) fn enter(&mut self) -> u64 {
         let latest = self.batches.len() - 1;
         self.batches[latest].waiting += 1;
         self.first + latest as u64
     }
 
-    /// One request that was entered into this batch waits no more; what is known of the batch.
+    /// Removes one request from this batch, and returns the batch's timestamps.
     pub(super) fn leave(&mut self, number: u64) -> Stamps {
         // A batch stays for as long as one of its requests waits.
         let batch = &mut self.batches[(number - self.first) as usize];
@@ -73,13 +72,13 @@ impl Batches {
         batch.stamps
     }
 
-    /// Whether a batch has yet to be sent.
+    /// Returns whether any batch has not been sent yet.
     pub(super) fn any_unsent(&self) -> bool {
         self.unsent > 0
     }
 
-    /// The replica has handed everything to the network and to the log, which is flushing it when
-    /// there is a token.
+    /// Records that the replica has passed all batches to the network and the log. `sync` is the token of the pending
+    /// flush, if there is one.
     pub(super) fn sent(&mut self, now: Time, sync: Option<SyncToken>) {
         let known = self.batches.len() - self.unsent.min(self.batches.len());
         self.unsent = 0;
@@ -92,7 +91,7 @@ impl Batches {
         }
     }
 
-    /// Everything up to this token was durable at this time.
+    /// Records that all batches up to this token became durable at time `at`.
     pub(super) fn flushed(&mut self, token: SyncToken, at: Time) {
         while let Some(&(waited_for, number)) = self.flushing.front()
             && waited_for <= token
@@ -105,7 +104,7 @@ impl Batches {
         }
     }
 
-    /// Only sent batches end, so that the last `unsent` ones are always there.
+    /// Removes finished batches from the front. Only sent batches are removed, so the last `unsent` ones always remain.
     fn drop_ended(&mut self) {
         while self.batches.len() > self.unsent && self.batches.front().is_some_and(|batch| batch.waiting == 0)
         {
@@ -132,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn all_batches_of_a_round_are_sent_together_and_flushed_by_their_token() {
+    fn batches_of_a_round_share_send_and_flush_times() {
         let mut batches = Batches::default();
         let (a, b) = (begin(&mut batches, 1, 2), begin(&mut batches, 2, 1));
         assert!(batches.any_unsent());
@@ -162,7 +161,7 @@ mod tests {
         assert_eq!(left(&mut batches, slow).0, 0);
         let number = begin(&mut batches, 100, 1);
         assert_eq!(batches.batches.len(), 1);
-        // The flush of a batch that was forgotten concerns no other.
+        // The flush of a removed batch does not affect other batches.
         batches.flushed(SyncToken(1), Time(101));
         assert_eq!(left(&mut batches, number), (100, None, Flush::None));
     }

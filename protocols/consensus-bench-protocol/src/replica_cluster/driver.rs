@@ -22,8 +22,8 @@ use crate::replica::{
 };
 use crate::storage::Wal;
 
-/// Everything one replica's task owns. Dropping it is the crash: what waits here goes back to the
-/// client, and the log finishes the writes it was given.
+/// The state that one replica's task owns. Dropping it simulates a crash: waiting requests go back to the client, and
+/// the log finishes its queued writes.
 pub(super) struct Driver<R: Replica> {
     pub(super) id: ReplicaId,
     pub(super) replica: R,
@@ -34,20 +34,21 @@ pub(super) struct Driver<R: Replica> {
     pub(super) node: Arc<Node>,
     pub(super) client: Arc<SharedClient>,
     pub(super) wal: Option<Wal>,
-    /// Which commands read, if any do.
+    /// The mix of reads and writes, if there is one.
     pub(super) mix: Option<Mix>,
-    /// Which start of this replica it is.
+    /// The number of the replica's current incarnation, which increases with each start.
     pub(super) life: u64,
     pub(super) timers: Vec<(Time, TimerId)>,
     pub(super) waiting: Waiting,
-    /// Commands applied in this round that someone may wait for; kept for its memory.
+    /// The commands applied in this round that a client may be waiting for. It is a field so that its allocation is
+    /// reused.
     pub(super) delivered: Vec<(Slot, CommandId, u64)>,
     pub(super) held: Held<R::Message>,
     pub(super) led_by_another: bool,
-    /// Clients' requests that the replica has yet to be given.
+    /// The client requests that have not been passed to the replica yet.
     pub(super) requests: Vec<Request>,
     pub(super) linger: Arc<Linger>,
-    /// When those requests have waited long enough for others.
+    /// The time at which those requests stop waiting for the batch to fill.
     pub(super) lingers_until: Option<Time>,
     pub(super) largest_proposal: usize,
 }
@@ -80,7 +81,7 @@ impl<R: Replica> Rounds for Driver<R> {
                 }
                 Event::Request(request) if request.watches => self.watch(request),
                 Event::Request(request) => self.requests.push(request),
-                // An earlier life's log may still have had something to say.
+                // Ignore late results from the log of an earlier incarnation.
                 Event::Synced(life, ..) if life != self.life => {}
                 Event::Synced(_, token, Ok(at)) => {
                     self.waiting.batches.flushed(token, at);
@@ -123,15 +124,15 @@ impl<R: Replica> Driver<R> {
         loop {
             self.replica.flush(self.now(), &mut self.effects);
             match self.carry_out()? {
-                // Memory is durable at once, so the replica goes on within the same round.
+                // With memory storage a sync completes at once, so the replica continues in the same round.
                 Some(token) => self.synced(self.now(), token),
                 None => return Ok(()),
             }
         }
     }
 
-    /// Whether requests wait for others, at the replica that orders them: until the first has waited long
-    /// enough, or there are as many as go together.
+    /// Returns whether requests should keep waiting for the batch to fill. They wait only at the replica that orders
+    /// them, until the linger time is over or the batch is full.
     fn lingers(&mut self, now: Time) -> bool {
         let linger = self.linger.time();
         if linger.is_zero() || self.requests.is_empty() {
@@ -151,7 +152,7 @@ impl<R: Replica> Driver<R> {
         true
     }
 
-    /// Offers the replica what reads. What it does not take stays with the other requests.
+    /// Offers the reads to the replica. Those that it returns stay with the other requests.
     fn read(&mut self, now: Time, mix: Mix) {
         let is_read = |request: &mut Request| mix.is_read(request.command.id());
         let reads: Vec<Request> = self.requests.extract_if(.., is_read).collect();
@@ -167,7 +168,7 @@ impl<R: Replica> Driver<R> {
         self.pass_on_rejections();
     }
 
-    /// Passes waiting clients' commands on as one batch, or several when it is too large.
+    /// Passes the pending client commands to the replica as one batch, or as several if there are too many.
     fn propose(&mut self, now: Time) {
         if let Some(mix) = self.mix {
             self.read(now, mix);
@@ -187,12 +188,12 @@ impl<R: Replica> Driver<R> {
         }
     }
 
-    /// Has a request wait for a command that another replica was given.
+    /// Registers a request that waits for the delivery of a command which was submitted to another replica.
     fn watch(&mut self, request: Request) {
         self.waiting.batches.begin(self.now());
         let id = request.command.id();
         self.waiting.take_up(request);
-        // From another process the command may have been faster than its client.
+        // If the command comes from another process, it may have arrived before the client's request.
         let is_here = self.application.log().ids().contains(id);
         if is_here {
             let now = self.now();
@@ -248,7 +249,7 @@ impl<R: Replica> Driver<R> {
         has_sent || self.effects.sync.is_some() || !self.effects.deliveries.is_empty()
     }
 
-    /// Writes what is to survive a crash; without a log nothing is, and nothing is counted.
+    /// Writes the round's records to the log. Without a log, they are discarded and not counted.
     fn write_records(&mut self) {
         let (checkpoint, records) = (self.effects.checkpoint.take(), &mut self.effects.records);
         if let Some(wal) = &self.wal {
@@ -262,7 +263,7 @@ impl<R: Replica> Driver<R> {
         records.clear();
     }
 
-    /// Sends what was held for the sync, and notifies the replica.
+    /// Sends the messages that were waiting for the sync, and notifies the replica.
     fn synced(&mut self, now: Time, token: SyncToken) {
         self.held.synced(token);
         self.send_durable();
@@ -307,7 +308,7 @@ impl<R: Replica> Driver<R> {
         Ok(())
     }
 
-    /// Gives the answers that need no delivery.
+    /// Sends the explicit replies, which need no delivery.
     fn reply(&mut self) {
         if self.effects.replies.is_empty() {
             return;
@@ -324,7 +325,7 @@ impl<R: Replica> Driver<R> {
         self.effects.replies = replies;
     }
 
-    /// Answers reads with what is applied by now.
+    /// Answers reads from the current state of the application.
     fn answer_reads(&mut self) {
         if self.effects.reads.is_empty() {
             return;
@@ -348,7 +349,7 @@ impl<R: Replica> Driver<R> {
         self.node.set_view(view, leader);
         let led_by_another = leader != Some(self.id);
         if led_by_another && !self.led_by_another && self.client.follows_leader() {
-            // This replica may never learn the outcome of what it proposed; the next leader decides it.
+            // This replica may never learn the outcome of its proposals, which the next leader decides.
             for request in self.waiting.take_all() {
                 self.client.refused(self.id, request, leader);
             }

@@ -1,5 +1,5 @@
-//! How long requests wait for others, and the thread that ends the wait: tokio's timers are a millisecond
-//! coarse, and a linger is often a tenth of that.
+//! The linger time, for which requests wait for a batch to fill, and the thread that ends the wait. Tokio's timers have
+//! a resolution of one millisecond, and the linger time is often a tenth of that.
 
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
@@ -10,7 +10,7 @@ use crate::replica::{ReplicaId, Time};
 
 type Wake = dyn Fn(ReplicaId) + Send + Sync;
 
-/// The linger of all replicas of a cluster.
+/// The linger timer that all replicas of a cluster share.
 pub(super) struct Linger {
     ns: AtomicU64,
     epoch: Instant,
@@ -19,20 +19,20 @@ pub(super) struct Linger {
 }
 
 impl Linger {
-    /// A linger of this many microseconds; `wake` has a replica look at its requests again. There is no
-    /// thread as long as nothing lingers.
+    /// Creates a timer with a linger time of `us` microseconds. `wake` makes a replica check its requests again. No
+    /// thread is started while the linger time is zero.
     pub(super) fn start(us: f64, epoch: Instant, wake: Arc<Wake>) -> std::io::Result<Self> {
         let linger = Linger { ns: AtomicU64::new(0), epoch, line: OnceLock::new(), wake };
         linger.set(us)?;
         Ok(linger)
     }
 
-    /// Changes it. Requests that wait already keep to the time before.
+    /// Changes the linger time. Requests that are already waiting keep their old deadline.
     pub(super) fn set(&self, us: f64) -> std::io::Result<()> {
         let ns = (us * 1e3) as u64;
         if ns > 0 && self.line.get().is_none() {
             let wake = self.wake.clone();
-            // The loser of a race for the place drops a thread that has nothing to do.
+            // If two callers race, the loser drops its idle thread.
             self.line
                 .set(DelayLine::start(self.epoch, Box::new(move |index| wake(ReplicaId(index as u32))))?)
                 .ok();
@@ -41,12 +41,12 @@ impl Linger {
         Ok(())
     }
 
-    /// How long requests wait.
+    /// Returns the linger time.
     pub(super) fn time(&self) -> Duration {
         Duration::from_nanos(self.ns.load(Relaxed))
     }
 
-    /// Wakes a replica then.
+    /// Wakes a replica at time `at`.
     pub(super) fn wake(&self, id: ReplicaId, at: Time) {
         if let Some(line) = self.line.get() {
             line.hold(at.0, id.index());

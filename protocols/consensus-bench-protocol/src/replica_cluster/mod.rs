@@ -1,10 +1,9 @@
 //! Drives any [`Replica`] as a [`Cluster`], in real time on tokio: one task per replica, one inbox
 //! each.
 //!
-//! Batching is explicit. A wake-up drains the inbox, hands every message to the replica, then all
-//! clients' commands as one [`Input::Requests`], then calls [`Replica::flush`] once. How large those
-//! batches came out is in the [counters](crate::Counters): commands per proposal, messages per
-//! wake-up.
+//! Batching is explicit. At each wake-up the driver drains the inbox, passes every message to the replica, passes all
+//! client commands as one [`Input::Requests`], and then calls [`Replica::flush`] once. The [counters](crate::Counters)
+//! show the resulting batch sizes: commands per proposal, and messages per wake-up.
 //!
 //! [`Input::Requests`]: crate::Input::Requests
 #![allow(clippy::disallowed_methods, reason = "the driver is where real time comes from")]
@@ -40,22 +39,22 @@ use running::{RunningCluster, Typed};
 use task::Rounds;
 use waiting::Waiting;
 
-/// What a replica is made from.
+/// The arguments from which a replica is created.
 #[derive(Debug)]
 pub struct Boot<Record> {
-    /// Who it is.
+    /// The replica's id.
     pub id: ReplicaId,
-    /// Size of the cluster.
+    /// The size of the cluster.
     pub replicas: usize,
-    /// The application above it, empty; recovered commands are delivered again.
+    /// The replica's application. It starts empty, so recovered commands are delivered again.
     pub application: Application,
-    /// What its log holds, oldest first; empty at the first start.
+    /// The records in the replica's log, oldest first. The list is empty at the first start.
     pub records: Vec<Record>,
 }
 
 impl<Record> Boot<Record> {
-    /// The time of the start, by the clock that [`Replica::step`] is given: for libraries that ask for it when they are
-    /// made. After a crash it is not zero. Zero in a boot that no driver made.
+    /// Returns the start time on the clock that is passed to [`Replica::step`], for libraries that need the time when
+    /// they are created. After a crash it is not zero. It is zero if no driver created this value.
     pub fn now(&self) -> Time {
         self.application.start()
     }
@@ -64,38 +63,37 @@ impl<Record> Boot<Record> {
 /// Options of the driver that a protocol may set.
 #[derive(Clone, Debug)]
 pub struct DriverOptions {
-    /// Commands handed over in one [`Input::Requests`](crate::Input::Requests), at most.
+    /// The maximum number of commands in one [`Input::Requests`](crate::Input::Requests).
     pub largest_proposal: usize,
-    /// Whom clients ask.
+    /// The rule by which clients choose replicas.
     pub clients: ClientRule,
-    /// What clients append to their commands; nothing when replicas take them unproven.
+    /// The seal that clients append to their commands, or `None` if replicas do not authenticate commands.
     pub seal: Option<Seal>,
-    /// What replicas agree on.
+    /// The kind of agreement that the replicas provide.
     pub order: Order,
-    /// The protocol's settings, of which some change while a cluster runs.
+    /// The protocol's tunables, some of which may change while the cluster runs.
     pub tunables: &'static [Tunable],
-    /// How replicas can be made to behave.
+    /// The Byzantine behaviours that the replicas support.
     pub behaviours: &'static [Behaviour],
     /// Whether a replica may restart without a log ([`Particulars::forgets_safely`](crate::Particulars)).
     pub forgets_safely: bool,
 }
 
 impl DriverOptions {
-    /// How long commands wait for others at the replica that orders them. Every protocol whose driver may wait
-    /// lists it; adapters have nothing to do for it.
+    /// The tunable for how long commands wait for a batch to fill at the replica that orders them. Every protocol that
+    /// allows this wait lists the tunable, and the driver implements it.
     pub const LINGER: Tunable = Tunable::logarithmic("linger_us", (0.0, 1e6), 0.0)
         .about("how long commands wait, at the replica that orders them, for others to share a batch")
         .role(Role::Linger)
         .live();
-    /// The setting behind [`largest_proposal`](DriverOptions::largest_proposal), for protocols that let it be
-    /// chosen.
+    /// The tunable for [`largest_proposal`](DriverOptions::largest_proposal), for protocols that let users set it.
     pub const LARGEST_PROPOSAL: Tunable =
         Tunable::logarithmic("largest_proposal_commands", (1.0, 65_536.0), 1_024.0)
             .about("commands in one proposal")
             .role(Role::BatchSize)
             .live();
 
-    /// What a protocol's descriptor asks of its driver; all else as by default.
+    /// Returns the options that follow from a protocol's descriptor, with defaults for the rest.
     pub fn of(protocol: &Descriptor) -> Self {
         let Descriptor { order, tunables, particulars, .. } = *protocol;
         let Particulars { behaviours, forgets_safely, .. } = particulars;
@@ -126,8 +124,8 @@ pub struct ReplicaCluster<R: Replica> {
 }
 
 impl<R: Replica> ReplicaCluster<R> {
-    /// Opens network and logs, and starts every replica. `factory` makes a replica at its first
-    /// start and again after each crash.
+    /// Opens the network and the logs, and starts every replica. `factory` creates a replica at its first start and
+    /// again after each crash.
     pub async fn launch(
         spec: &LaunchSpec,
         options: DriverOptions,
@@ -136,7 +134,7 @@ impl<R: Replica> ReplicaCluster<R> {
         ReplicaCluster::launch_in(spec, options, Box::new(factory), R::FIFO, None).await
     }
 
-    /// The same with logs in a store instead of files.
+    /// Launches a cluster, with its logs in `store` instead of files if there is one.
     pub(crate) async fn launch_in(
         spec: &LaunchSpec,
         options: DriverOptions,
@@ -151,7 +149,7 @@ impl<R: Replica> ReplicaCluster<R> {
         let network = NetworkSpec { link, ..spec.network };
         let network = Network::open(&network, inboxes, counters, spec.seed).await?;
         let told = nodes.clone();
-        // Only the replicas of this process are live, and so hear of it.
+        // Only the replicas of this process are live, so only they receive the event.
         network.on_link(move |peer, up| told.iter().for_each(|node| drop(node.post(Event::Link(peer, up)))));
         let typed = Box::new(ReplicaCluster { factory, network: network.clone() });
         let cluster = RunningCluster::launch(spec, options, is_fifo, store, nodes, typed)?;

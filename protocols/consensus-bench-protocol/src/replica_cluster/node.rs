@@ -1,4 +1,4 @@
-//! What outsiders know of one replica, and how they reach it.
+//! The state and the inbox of one replica, as seen from outside its task.
 
 use std::any::Any;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -17,27 +17,27 @@ use crate::counters::CounterCell;
 use crate::lock::locked;
 use crate::replica::{Change, ReplicaId, SyncToken, Time};
 
-/// What happens to a replica, from outside its task.
+/// An event that is sent to a replica's task.
 pub(super) enum Event {
     /// A message with its sender. The box hides the message's type, which may be several times larger than a request.
     Message(ReplicaId, Box<dyn Any + Send>),
     Request(Request),
-    /// Which life asked, what is durable, and since when.
+    /// The result of a sync: the incarnation that requested it, its token, and the time at which it completed.
     Synced(u64, SyncToken, Result<Time, String>),
     Link(ReplicaId, bool),
     Corrupt(Behaviour),
     Change(Change),
-    /// A tunable has another value.
+    /// A tunable has a new value.
     Tune(&'static str, f64),
-    /// Nothing happened, but the task should look up.
+    /// A wake-up without any input.
     Wake,
 }
 
-/// What outsiders know of one replica.
+/// The state of one replica that is shared with code outside its task.
 pub(super) struct Node {
-    /// One channel for all lives of the replica, so that posting takes no lock.
+    /// The inbox, which all incarnations of the replica share so that posting needs no lock.
     pub(super) inbox: mpsc::UnboundedSender<Event>,
-    /// Held by the task of the current life.
+    /// The receiving end of the inbox, which the task of the current incarnation keeps locked.
     pub(super) events: Arc<tokio::sync::Mutex<mpsc::UnboundedReceiver<Event>>>,
     pub(super) lives: AtomicU64,
     pub(super) application: Mutex<Application>,
@@ -45,7 +45,7 @@ pub(super) struct Node {
     pub(super) view: AtomicU64,
     pub(super) leader: AtomicU64,
     pub(super) live: AtomicBool,
-    /// Whether it is Byzantine; what it applied is ignored then.
+    /// Whether the replica is Byzantine. If so, the commands that it has applied are ignored.
     pub(super) corrupted: AtomicBool,
     pub(super) pace: Pace,
     pub(super) accusations: Mutex<Accusations>,
@@ -114,7 +114,7 @@ impl Wake for Node {
     }
 }
 
-/// Gives clients' requests back that reached an inbox which nothing reads.
+/// Returns to the client all requests in an inbox that no task is reading.
 pub(super) fn refuse_all(by: ReplicaId, inbox: &mut mpsc::UnboundedReceiver<Event>, client: &SharedClient) {
     while let Ok(event) = inbox.try_recv() {
         if let Event::Request(request) = event {

@@ -1,4 +1,4 @@
-//! Lets the task of a replica stand still, and go on.
+//! Pausing and resuming the task of a replica.
 
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
@@ -7,15 +7,15 @@ use tokio::sync::watch;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Going,
-    /// The task finishes its round first.
+    /// A pause was requested, but the task is still finishing its round.
     Asked,
     Standing,
 }
 
-/// Shared by a replica's task and the caller that pauses it.
+/// The pause state, which a replica's task shares with the caller that pauses it.
 #[derive(Debug)]
 pub(super) struct Pace {
-    /// Whether the state is another than going: what the task looks at in every round.
+    /// Whether the state is not `Going`. The task checks this flag in every round.
     asked: AtomicBool,
     state: watch::Sender<State>,
 }
@@ -27,35 +27,35 @@ impl Default for Pace {
 }
 
 impl Pace {
-    /// Asks the task to stand still; false when it does or was asked already. The task has to be woken.
+    /// Asks the task to pause. Returns `false` if it is already paused or pausing. The caller must wake the task.
     pub(super) fn pause(&self) -> bool {
         self.asked.store(true, Relaxed);
         self.change(State::Going, State::Asked)
     }
 
-    /// Waits until the task stands still, or is gone.
+    /// Waits until the task has paused or ended.
     pub(super) async fn stands(&self) {
         self.state.subscribe().wait_for(|&state| state != State::Asked).await.ok();
     }
 
-    /// Lets the task go on; false when it does not stand still.
+    /// Resumes the task. Returns `false` if it was not paused.
     pub(super) fn resume(&self) -> bool {
         self.asked.store(false, Relaxed);
         self.state.send_replace(State::Going) != State::Going
     }
 
-    /// Whether the task should stand still.
+    /// Returns whether the task should pause.
     pub(super) fn is_paused(&self) -> bool {
         self.asked.load(Relaxed)
     }
 
-    /// Called by the task: stands still until it may go on.
+    /// Pauses the calling task until it is resumed.
     pub(super) async fn stand(&self) {
         self.end();
         self.state.subscribe().wait_for(|&state| state == State::Going).await.ok();
     }
 
-    /// Called by the task: it does nothing any more, for now or permanently.
+    /// Records that the calling task has stopped working, temporarily or permanently.
     pub(super) fn end(&self) {
         self.change(State::Asked, State::Standing);
     }

@@ -1,5 +1,5 @@
-//! A cluster in real time: its start, its faults, and what it shows of its replicas. Nothing here knows the type of a
-//! replica, so it is compiled once and not with every adapter.
+//! A cluster in real time: its launch, its faults, and the status of its replicas. This code does not depend on the
+//! replica type, so it is compiled once rather than with every adapter.
 
 use std::io;
 use std::path::PathBuf;
@@ -34,7 +34,7 @@ use crate::tunable::LiveError;
 
 /// The parts of a cluster that depend on the type of its replicas.
 pub(super) trait Typed: Send + Sync {
-    /// Makes a replica from its log, and returns the driver and the application of that life.
+    /// Creates a replica from its log, and returns the driver and the application of the new incarnation.
     fn boot(
         &self,
         cluster: &RunningCluster,
@@ -61,9 +61,9 @@ pub(super) struct RunningCluster {
     pub(super) linger: Arc<Linger>,
     /// Whether logs are flushed in groups.
     pub(super) group_commit: bool,
-    /// Which commands read, if any do.
+    /// The mix of reads and writes, if there is one.
     pub(super) mix: Option<Mix>,
-    /// Whether the other replicas are in other processes, whose coordinator knows which of them run.
+    /// Whether the other replicas run in other processes. Only the coordinator then knows which of them are running.
     is_apart: bool,
     /// Tunables that were changed since the launch.
     live: Mutex<Tuned>,
@@ -134,7 +134,7 @@ impl RunningCluster {
         *locked(&node.application) = application;
         *locked(&node.failure) = None;
         locked(&node.accusations).forget_suspects();
-        // What came while the replica was down is lost, but clients' requests are not.
+        // Events that arrived while the replica was down are lost, except for requests, which go back to the client.
         refuse_all(id, &mut inbox, &self.client);
         node.lives.fetch_add(1, Relaxed);
         node.live.store(true, Relaxed);
@@ -149,13 +149,13 @@ impl RunningCluster {
         self.nodes[to.index()].post(Event::Link(from, up)).ok();
     }
 
-    /// Tells whom a replica's links went down with it, or came up.
+    /// Notifies a replica's peers that their links to it went down or came up.
     fn tell_peers(&self, id: ReplicaId, up: bool) {
         for peer in ReplicaId::all(self.nodes.len()).filter(|&peer| peer != id) {
             if !self.typed.links().is_cut(id, peer) {
                 self.tell_links(id, peer, up);
             }
-            // A new connection has two ends.
+            // Both ends of a new connection are notified.
             let connected =
                 self.nodes[peer.index()].live.load(Relaxed) && !self.typed.links().is_cut(peer, id);
             if self.is_fifo && up && connected {
@@ -173,7 +173,7 @@ impl RunningCluster {
         node.corrupted.store(false, Relaxed);
         node.leader.store(NO_LEADER, Relaxed);
         task.abort();
-        // Waits until the task is gone, and its log closed. Its error is the abort itself.
+        // Wait until the task has ended and its log is closed. The error only reports the abort.
         task.await.ok();
         node.pace.resume();
         refuse_all(id, &mut *node.events.lock().await, &self.client);
@@ -190,12 +190,12 @@ impl RunningCluster {
             if self.nodes[id.index()].live.load(Relaxed) {
                 return Err(FaultError::is_running(fault, id));
             }
-            // It stopped by itself.
+            // The replica stopped by itself.
             task.await.ok();
         }
         if self.is_fifo {
-            // A connection ends with either end. What the last life sent arrived up to now, what it was sent
-            // no longer does.
+            // A restart ends the replica's connections. Messages from the previous incarnation could arrive until now,
+            // and messages to it are lost.
             ReplicaId::all(self.nodes.len()).for_each(|peer| self.typed.links().reconnect(id, peer));
         }
         let task =
@@ -205,7 +205,7 @@ impl RunningCluster {
         Ok(())
     }
 
-    /// The tasks are held meanwhile, so that no crash and no restart comes in between.
+    /// Pauses a replica. The tasks stay locked meanwhile, so that no crash or restart can interfere.
     async fn pause(&self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
         let tasks = self.tasks.lock().await;
         let node = &self.nodes[id.index()];
@@ -265,7 +265,7 @@ impl Cluster for RunningCluster {
                 .map_err(|error| FaultError::no_delay_line(fault, &error)),
             Fault::Heal => {
                 for (from, to) in self.typed.links().heal() {
-                    // A connection carries both directions, and a new one has two ends.
+                    // A connection carries both directions, so both ends of a new one are notified.
                     if self.is_fifo {
                         self.typed.links().reconnect(from, to);
                         self.tell_links(to, from, true);
@@ -324,7 +324,7 @@ impl Cluster for RunningCluster {
             return self.linger.set(value).map_err(refused);
         }
         locked(&self.live).insert(tunable.name, value);
-        // One that is down is notified after its restart.
+        // A replica that is down is notified after its restart.
         self.nodes.iter().for_each(|node| drop(node.post(Event::Tune(tunable.name, value))));
         Ok(())
     }
@@ -368,7 +368,7 @@ impl Cluster for RunningCluster {
                 task.abort();
                 task.await.ok();
             }
-            // Requests may have waited here for long, when the replica was paused.
+            // If the replica was paused, requests may have been waiting here for a long time.
             refuse_all(id, &mut *node.events.lock().await, &self.client);
         }
         self.typed.close();

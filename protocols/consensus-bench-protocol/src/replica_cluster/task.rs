@@ -11,24 +11,24 @@ use crate::client::SharedClient;
 use crate::cluster::SubmitError;
 use crate::replica::{ReplicaId, Time};
 
-/// Events handed over at one wake-up, at most.
+/// The maximum number of events handled per wake-up.
 const WAKE_UP_EVENTS: usize = 1024;
-/// How often waiting requests are searched for passed deadlines.
+/// The interval at which waiting requests are checked for expired deadlines.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(50);
-/// How long a replica without timers sleeps.
+/// The sleep time of a replica without timers.
 const IDLE: Duration = Duration::from_secs(3600);
 
-/// A replica with its driver. An error ends the replica, and says why.
+/// A replica with its driver. An error stops the replica, and contains the reason.
 pub(super) trait Rounds: Send {
     /// Runs the first round.
     fn start(&mut self) -> Result<(), String>;
-    /// Hands over these events and the timers that are due, and carries out what the replica wants done.
+    /// Passes these events and the expired timers to the replica, and carries out its effects.
     fn round(&mut self, events: &mut Vec<Event>) -> Result<(), String>;
     fn next_timer(&self) -> Option<Time>;
     fn waiting(&mut self) -> &mut Waiting;
 }
 
-/// The task of one life of a replica.
+/// The task of one incarnation of a replica.
 pub(super) struct Task {
     pub(super) id: ReplicaId,
     pub(super) driver: Box<dyn Rounds>,
@@ -42,13 +42,13 @@ impl Task {
     /// Runs until the task is aborted or the log fails.
     pub(super) async fn run(mut self) {
         let mut failure = self.driver.start().err();
-        // Room for all at once would be most of what an idle replica takes.
+        // Do not preallocate: a full-size buffer would be most of an idle replica's memory.
         let mut events = Vec::new();
         let mut sleep = Box::pin(tokio::time::sleep(Duration::ZERO));
         let mut expire_at = self.epoch.elapsed() + EXPIRY_INTERVAL;
         while failure.is_none() {
             let next = self.epoch + self.driver.next_timer().map_or(IDLE, |due| Duration::from_nanos(due.0));
-            // A reset touches tokio's timer wheel.
+            // Avoid needless resets, which update tokio's timer wheel.
             if sleep.deadline() != next.into() {
                 sleep.as_mut().reset(next.into());
             }

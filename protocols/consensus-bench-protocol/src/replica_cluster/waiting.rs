@@ -6,27 +6,26 @@ use super::batches::{Batches, Stamps};
 use crate::cluster::{Request, SubmitError};
 use crate::command::CommandId;
 
-/// A window over command ids: ids are dense and mostly leave in the order they came, so this is an
-/// array with an offset, without hashing.
+/// A map from command ids to requests. Ids are dense and are mostly removed in order, so the map is an array with an
+/// offset rather than a hash table.
 #[derive(Debug, Default)]
 pub(super) struct Waiting {
     first: u64,
     slots: VecDeque<Option<Waiter>>,
     count: usize,
-    /// The batches that the requests were taken up in.
+    /// The batches in which the requests were accepted.
     pub(super) batches: Batches,
 }
 
 #[derive(Debug)]
 struct Waiter {
     request: Request,
-    /// Number of its batch.
+    /// The number of the request's batch.
     batch: u64,
 }
 
 impl Waiting {
-    /// Adds a request to the latest batch, and gives back the one that had the same id (a client that
-    /// asked twice).
+    /// Adds a request to the latest batch, and returns any earlier request with the same id.
     fn insert(&mut self, request: Request) -> Option<Request> {
         let id = request.command.id().0;
         if self.slots.is_empty() {
@@ -49,14 +48,14 @@ impl Waiting {
         })
     }
 
-    /// Adds a request to the latest batch. Who asked twice is answered once.
+    /// Adds a request to the latest batch. An earlier request with the same id is answered as unavailable.
     pub(super) fn take_up(&mut self, request: Request) {
         if let Some(twice) = self.insert(request) {
             twice.reply.answer(Err(SubmitError::Unavailable));
         }
     }
 
-    /// Takes the request for a command, if one waits here, and what is known of its batch.
+    /// Removes and returns the request for a command with its batch's timestamps, if it is waiting here.
     pub(super) fn take(&mut self, id: CommandId) -> Option<(Request, Stamps)> {
         let index = id.0.checked_sub(self.first)?;
         let waiter = self.slots.get_mut(usize::try_from(index).ok()?)?.take()?;
@@ -68,7 +67,7 @@ impl Waiting {
         Some((waiter.request, self.batches.leave(waiter.batch)))
     }
 
-    /// Takes every request, oldest id first.
+    /// Removes and returns every request, oldest id first.
     pub(super) fn take_all(&mut self) -> Vec<Request> {
         self.count = 0;
         let waiters = std::mem::take(&mut self.slots).into_iter().flatten();
@@ -80,7 +79,7 @@ impl Waiting {
             .collect()
     }
 
-    /// Takes the requests whose deadline passed.
+    /// Removes and returns the requests whose deadline has passed.
     pub(super) fn take_expired(&mut self, now: std::time::Instant) -> Vec<Request> {
         if self.count == 0 {
             return Vec::new();
@@ -95,7 +94,7 @@ impl Waiting {
         expired.into_iter().filter_map(|id| self.take(id)).map(|(request, _)| request).collect()
     }
 
-    /// Whether nothing waits.
+    /// Returns whether no request is waiting.
     pub(super) fn is_empty(&self) -> bool {
         self.count == 0
     }

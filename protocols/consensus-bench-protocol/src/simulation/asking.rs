@@ -1,4 +1,4 @@
-//! What clients do with their commands: whom they ask, and what they make of refusals.
+//! The routing of simulated clients' commands, and their retries after rejections.
 
 use super::client::Pending;
 use super::cluster::{Event, SimulatedCluster};
@@ -10,7 +10,7 @@ use crate::command::CommandId;
 use crate::replica::{Replica, ReplicaId, Time};
 
 impl<R: Replica> SimulatedCluster<R> {
-    /// A client turns to whom its rule says.
+    /// Sends a command to the replicas that the client rule selects.
     pub(super) fn ask(&mut self, pending: Pending) {
         let id = pending.command.id();
         match self.clients.rule {
@@ -33,7 +33,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// Ends a command that did not reach every replica in time.
+    /// Times out a command that did not reach every replica by its deadline.
     pub(super) fn give_up(&mut self, id: CommandId) {
         if let Some(answered) = self.clients.give_up(id, Time(self.now)) {
             self.nodes.iter_mut().for_each(|node| drop(node.waiting.remove(&id)));
@@ -41,7 +41,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// Has a replica say when it has delivered a command.
+    /// Makes a replica report when it has delivered a command.
     pub(super) fn watch(&mut self, id: ReplicaId, pending: &Pending) {
         let watch = Pending { watches: true, taken_up: u64::MAX, ..pending.clone() };
         let node = &mut self.nodes[id.index()];
@@ -59,7 +59,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// Has a command leave its client at `at`.
+    /// Schedules a command to leave its client at `at`.
     pub(super) fn send_at(&mut self, at: u64, to: ReplicaId, pending: Pending) {
         match &self.cards {
             Some(cards) => cards.send(at, Packet::Request(to, pending), &mut self.events),
@@ -93,7 +93,8 @@ impl<R: Replica> SimulatedCluster<R> {
 }
 
 impl Clients {
-    /// Sends a replica's answer to its client, from when it was decided. An observer of a broadcast needs no network.
+    /// Sends a replica's answer to its client, starting at the time of the decision. The client of a broadcast observes
+    /// replicas directly, without the network.
     pub(super) fn tell<M: Clone>(
         &self,
         by: ReplicaId,

@@ -1,5 +1,5 @@
-//! The clients of a simulated cluster: they ask, follow redirects, gather answers and try again by the
-//! rules of [`SharedClient`](crate::SharedClient), in virtual time.
+//! The clients of a simulated cluster. They follow redirects, collect answers and retry by the same rules as
+//! [`SharedClient`](crate::SharedClient).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,33 +11,34 @@ use crate::cluster::SubmitError;
 use crate::command::{Command, CommandId};
 use crate::replica::{ReplicaId, Slot, Time};
 
-/// How long clients wait before they ask again when no leader is known.
+/// The delay before a retry when no leader is known.
 const BACKOFF_NS: u64 = 5_000_000;
 
-/// A command on its way. Times are in nanoseconds.
+/// A command that has not been answered yet. Times are in nanoseconds.
 #[derive(Clone, Debug)]
 pub struct Pending {
-    /// What to agree on.
+    /// The command to commit.
     pub command: Command,
-    /// When the client sent it first.
+    /// The time at which the client first sent the command.
     pub submitted: u64,
-    /// When a replica took it up last.
+    /// The time at which a replica last accepted the command.
     pub taken_up: u64,
-    /// When the client stops trying.
+    /// The time at which the client stops retrying.
     pub deadline: u64,
-    /// Redirects without a pause. Replicas that point to each other must not hold time still.
+    /// The number of redirects since the last pause. It is limited, because replicas that redirect to each other could
+    /// otherwise keep virtual time from advancing.
     pub(super) redirects: usize,
-    /// Whether the replica is only to say when it has delivered the command.
+    /// Whether the replica should only report when it has delivered the command.
     pub(super) watches: bool,
 }
 
 impl Pending {
-    /// A command that a client sends at `at`.
+    /// Creates a pending command that a client sends at `at`.
     pub fn new(command: Command, at: u64, deadline: u64) -> Self {
         Pending { command, submitted: at, taken_up: at, deadline, redirects: 0, watches: false }
     }
 
-    /// Its end: a replica knew at `decided`, the client at `answered`.
+    /// Returns the command's outcome, which the replica knew at `decided` and the client at `answered`.
     pub fn answer(&self, decided: u64, answered: u64, outcome: Result<Slot, SubmitError>) -> Answered {
         Answered {
             id: self.command.id(),
@@ -51,7 +52,7 @@ impl Pending {
         }
     }
 
-    /// Its end at a replica that will not answer any more.
+    /// Returns the command's outcome at a replica that will never answer.
     pub(super) fn lost(&self, at: u64) -> Answered {
         self.answer(at, at, Err(SubmitError::Unavailable))
     }
@@ -64,23 +65,23 @@ struct Gather {
     submitted: Time,
     taken_up: Time,
     spread: Spread,
-    /// The last success.
+    /// The latest successful answer.
     committed: Option<(Slot, u64)>,
 }
 
-/// The leader that all clients assume, and how far they are from each replica.
+/// The state of all simulated clients: the leader that they assume, and their delay to each replica.
 #[derive(Debug)]
 pub struct Clients {
     pub(super) rule: ClientRule,
     delays: Vec<u64>,
     leader: ReplicaId,
-    /// Times a command was sent on or sent again.
+    /// The number of times that a command was redirected or retried.
     pub resubmissions: u64,
     gathers: BTreeMap<CommandId, Gather>,
 }
 
 impl Clients {
-    /// Clients at these one-way delays from each replica; they assume that the first one leads.
+    /// Creates clients with these one-way delays to the replicas. They initially assume that replica 0 is the leader.
     pub fn new(delays: &[Duration], rule: ClientRule) -> Self {
         let nanos = |delay: &Duration| u64::try_from(delay.as_nanos()).unwrap_or(u64::MAX);
         Clients {
@@ -92,17 +93,18 @@ impl Clients {
         }
     }
 
-    /// Nanoseconds one way between the clients and a replica.
+    /// Returns the one-way delay between the clients and a replica, in nanoseconds.
     pub fn delay_to(&self, replica: ReplicaId) -> u64 {
         self.delays[replica.index()]
     }
 
-    /// When a client knows what a replica decided. An observer of a broadcast sees all replicas at once.
+    /// Returns the time at which a client learns of a replica's decision. The client of a broadcast observes all
+    /// replicas without delay.
     pub(super) fn hears(&self, of: ReplicaId, decided: u64) -> u64 {
         if self.rule == ClientRule::Broadcast { decided } else { decided.saturating_add(self.delay_to(of)) }
     }
 
-    /// Whom to send a command to, of one replica only.
+    /// Returns the replica to which a command should be sent, under rules that choose a single replica.
     pub fn believed(&self, id: CommandId) -> ReplicaId {
         match self.rule {
             ClientRule::Leader => self.leader,
@@ -110,12 +112,12 @@ impl Clients {
         }
     }
 
-    /// Clients learn of a leader without having been refused.
+    /// Records a leader that was learned other than from a rejection.
     pub fn leader_is(&mut self, leader: ReplicaId) {
         self.leader = leader;
     }
 
-    /// Whom to ask next after a refusal, and after which pause, in nanoseconds.
+    /// Handles a rejection, and returns the replica to try next and the pause before that, in nanoseconds.
     pub fn refused(
         &mut self,
         by: ReplicaId,
@@ -142,14 +144,14 @@ impl Clients {
         }
     }
 
-    /// Begins to gather the answers of all replicas to a command.
+    /// Starts collecting the answers of all replicas to a command.
     pub(super) fn gather(&mut self, id: CommandId, submitted: u64) {
         let votes = Votes::new(self.rule, self.delays.len());
         let (submitted, taken_up, spread) = (Time(submitted), Time(u64::MAX), Spread::default());
         self.gathers.insert(id, Gather { votes, submitted, taken_up, spread, committed: None });
     }
 
-    /// Gathers no more answers to a command; its end, if it had none.
+    /// Stops collecting answers to a command, and returns a timeout unless the command was already answered.
     pub(super) fn give_up(&mut self, id: CommandId, now: Time) -> Option<Answered> {
         let Gather { submitted, taken_up, spread, .. } = self.gathers.remove(&id)?;
         Some(Answered {
@@ -164,7 +166,7 @@ impl Clients {
         })
     }
 
-    /// Whether a command needs more answers than it has.
+    /// Returns whether a command needs more answers.
     pub(super) fn awaits(&self, id: CommandId) -> bool {
         self.gathers.contains_key(&id) || !self.gathers_answers()
     }
@@ -173,7 +175,7 @@ impl Clients {
         matches!(self.rule, ClientRule::Everyone { .. } | ClientRule::Broadcast)
     }
 
-    /// A replica answered; gives the answer of all when this was the last that it took.
+    /// Records a replica's answer, and returns the combined answer if this one decides the outcome.
     pub(super) fn heard(&mut self, answered: Answered) -> Option<Answered> {
         if !self.gathers_answers() {
             return Some(answered);
@@ -203,7 +205,7 @@ impl Clients {
 }
 
 impl Spread {
-    /// The `given`th replica of this many delivered it at this time.
+    /// Records that `given` of the `replicas` had delivered the command at time `at`.
     fn reached(&mut self, given: usize, replicas: usize, at: Time) {
         for (percent, reached) in [(50, &mut self.half), (90, &mut self.most), (99, &mut self.nearly_all)] {
             if given == (replicas * percent).div_ceil(100) {

@@ -1,5 +1,5 @@
-//! The cluster and its loop of events. What a replica does in a round is in `round`, what its clients do in
-//! `asking`, and what befalls it in `faults`.
+//! The simulated cluster and its event loop. The module `round` runs the rounds of replicas, `asking` runs the clients,
+//! and `faults` injects faults.
 
 pub(super) mod cores;
 pub(super) mod trace;
@@ -39,24 +39,24 @@ pub(super) enum Event<M> {
     Submit(Pending),
     /// A client's command reaches a replica.
     Request(ReplicaId, Pending),
-    /// A refusal is back at the client.
+    /// A rejection reaches the client.
     Refused(ReplicaId, Pending, Option<ReplicaId>),
-    /// A message arrives, with its bytes on the wire and the connection that carries it.
+    /// A message arrives, with its size on the wire and the number of its connection.
     Message { from: ReplicaId, to: ReplicaId, message: M, bytes: u32, connection: u32 },
-    /// Something happens at a network card.
+    /// An event of a network card is due.
     Card(CardEvent<M>),
-    /// A replica looks into its inbox.
+    /// A replica wakes up and handles its inbox.
     Wake(ReplicaId, u32),
-    /// A replica that shares its core is through with a round; true when it let others of the same
-    /// moment go first.
+    /// A replica on a shared core finishes a round. The flag is set if it has already yielded to other events of the
+    /// same time.
     RoundOver(ReplicaId, u32, bool),
-    /// A timer runs out, if this is still its latest setting.
+    /// A timer expires, unless it has been set again or cancelled.
     Timer(ReplicaId, u32, TimerId, u64),
-    /// A flush is over.
+    /// A flush completes.
     Flushed(ReplicaId, u32),
-    /// Clients' commands have waited long enough for others, if this is still the wait.
+    /// The linger time of a replica's commands is over, unless a later wait has replaced this one.
     LingerOver(ReplicaId, u32),
-    /// An answer is back at the client.
+    /// An answer reaches the client.
     Answered(Answered),
     /// A client stops waiting for a command that every replica had to deliver.
     GivenUp(CommandId),
@@ -89,50 +89,49 @@ pub struct SimulatedCluster<R: Replica> {
     /// Whether links are connections, which keep the order of messages.
     pub(super) is_fifo: bool,
     pub(super) largest_proposal: usize,
-    /// How long clients' commands wait for others, at the replica that orders them.
+    /// The time for which commands wait for a batch to fill, at the replica that orders them.
     pub(super) linger_ns: u64,
     pub(super) seal: Option<Seal>,
     pub(super) order: Order,
     tunables: &'static [Tunable],
-    /// Tunables of the replicas themselves that were changed since the launch.
+    /// The replicas' own tunables that were changed since the launch.
     live: Tuned,
     pub(super) behaviours: &'static [Behaviour],
     pub(super) forgets_safely: bool,
     pub(super) costs: Costs,
-    /// None when each replica has its own core.
+    /// The shared cores, or `None` if each replica has its own.
     pub(super) cores: Option<Cores>,
     pub(super) flushes: Flushes,
     pub(super) durable: bool,
-    /// Which commands read, if any do.
+    /// The mix of reads and writes, if there is one.
     pub(super) mix: Option<Mix>,
     pub(super) now: u64,
     pub(super) handled: u64,
-    /// Nothing more happens after this many events.
+    /// The number of events after which the simulation stops.
     pub(super) most_events: u64,
     pub(super) events: Events<Event<R::Message>>,
     pub(super) nodes: Vec<Node<R>>,
     pub(super) links: Links,
-    /// None unless the cluster is deployed.
+    /// The network cards, or `None` unless the cluster is deployed.
     pub(super) cards: Option<Box<Cards<R::Message>>>,
     pub(super) sent: Sent,
     pub(super) clients: Clients,
     pub(super) answers: VecDeque<Answered>,
-    /// Clients' commands of the round at hand; kept for its memory.
+    /// The client commands of the current round. It is a field so that its allocation is reused.
     pub(super) requests: Vec<Pending>,
-    /// What gets every event; none unless runs are compared.
+    /// The trace that records every event, or `None` unless runs are compared.
     pub(super) trace: Option<Trace>,
-    /// How the replicas started, for a trace that is asked for when they have.
+    /// The events of the replicas' start, for a trace that is attached after the launch.
     pub(super) starts: Trace,
     pub(super) witness: Option<Witness>,
 }
 
 impl<R: Replica> SimulatedCluster<R> {
-    /// Starts every replica at time zero. `factory` makes a replica at its first start and again after
-    /// each crash.
+    /// Starts every replica at time zero. `factory` creates a replica at its first start and again after each crash.
     ///
     /// # Panics
     ///
-    /// When the spec's tables of links and delays are not of the cluster's size.
+    /// Panics if the spec's tables of links and delays do not match the cluster's size.
     pub fn launch(
         spec: &SimulationSpec,
         options: DriverOptions,
@@ -141,7 +140,7 @@ impl<R: Replica> SimulatedCluster<R> {
         SimulatedCluster::launch_on(spec, options, Box::new(factory), R::FIFO, |disk| disk)
     }
 
-    /// The same on disks that are made into others first.
+    /// Launches a cluster whose disks are first modified by `alter`.
     #[cold]
     pub(crate) fn launch_on(
         spec: &SimulationSpec,
@@ -224,7 +223,7 @@ impl<R: Replica> SimulatedCluster<R> {
         Ok(())
     }
 
-    /// Handles the next event; false when the time came first.
+    /// Handles the next event. Returns `false` if there is none by `until`, or the limit on events is reached.
     pub(super) fn handle_next(&mut self, until: Time) -> bool {
         if self.handled >= self.most_events {
             return false;
@@ -279,14 +278,14 @@ impl<R: Replica> SimulatedCluster<R> {
                 }
             }
             Event::RoundOver(id, life, yielded) => self.round_over(id, life, yielded),
-            // The core was for a life that is over.
+            // The core was reserved for an incarnation that has crashed.
             Event::Wake(..) => self.pass_core_on(),
             Event::Flushed(..) => {}
         }
     }
 
-    /// Something reaches a replica's inbox. What reaches one that is down is lost, but clients are
-    /// notified.
+    /// Puts an item into a replica's inbox. If the replica is down, the item is lost, but a request goes back to its
+    /// client.
     pub(super) fn arrive(&mut self, id: ReplicaId, item: Item<R::Message>) {
         let node = &mut self.nodes[id.index()];
         if node.replica.is_none() {
@@ -369,7 +368,7 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
             Fault::Heal => {
                 for (from, to) in self.links.heal() {
                     self.arrive(to, Item::Link(from, true));
-                    // A connection carries both directions, and a new one has two ends.
+                    // A connection carries both directions, so both ends of a new one are notified.
                     if self.is_fifo {
                         self.links.reconnect(from, to);
                         self.arrive(from, Item::Link(to, true));

@@ -1,5 +1,4 @@
-//! A replica's log in virtual time: what is written is lost in a crash until a flush that began after
-//! it is over.
+//! A replica's log in virtual time. A crash loses every write that no completed flush has covered.
 
 use bytes::Bytes;
 use rand::{Rng, SeedableRng};
@@ -10,17 +9,17 @@ use crate::disk_fault::{DiskFault, DiskSeen};
 use crate::replica::SyncToken;
 use crate::wire::{Wire, WireError};
 
-/// Of all links together there are fewer than this, each with its own random stream.
+/// The random stream for flush times. Each link has its own stream, with a lower number.
 const STREAM: u64 = u64::MAX;
 
-/// Records that are searched for a command that was just acknowledged.
+/// The number of records that are searched for a command that was just acknowledged.
 const LATEST_RECORDS: usize = 256;
 
 fn contains(record: &[u8], bytes: &[u8]) -> bool {
     bytes.is_empty() || record.windows(bytes.len()).any(|part| part[0] == bytes[0] && part == bytes)
 }
 
-/// How long flushes take.
+/// A source of flush durations.
 #[derive(Debug)]
 pub struct Flushes {
     always: u64,
@@ -29,14 +28,14 @@ pub struct Flushes {
 }
 
 impl Flushes {
-    /// As the spec says: always the same time, or one of those seen.
+    /// Creates the source for a spec, which gives either a constant duration or samples to draw from.
     pub fn new(spec: &SimulationSpec) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(spec.seed);
         random.set_stream(STREAM);
         Flushes { always: spec.costs.fsync_ns as u64, times: spec.flushes_ns.clone(), random }
     }
 
-    /// How long the next one takes, in nanoseconds.
+    /// Returns the duration of the next flush, in nanoseconds.
     pub fn next_ns(&mut self) -> u64 {
         if self.times.is_empty() {
             return self.always;
@@ -51,45 +50,45 @@ enum Write<Record> {
     Replace(Vec<Record>),
 }
 
-/// What becomes of a flush whose time is over.
+/// The result of a flush whose duration has elapsed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Flushed {
-    /// It ended, and with it the syncs up to this token.
+    /// The flush has ended, and with it all syncs up to `token`.
     Ended {
-        /// The last of them.
+        /// The last token that the flush covers.
         token: SyncToken,
-        /// Whether the disk refused it.
+        /// Whether the flush failed.
         failed: bool,
         /// Whether another flush begins.
         another: bool,
     },
-    /// It takes so many nanoseconds more.
+    /// The flush takes this many more nanoseconds.
     Later(u64),
-    /// It stands still until the disk [is given](Disk::give) something else; or there is none.
+    /// Either no flush is running, or the flush is stalled until the disk's [fault changes](Disk::give).
     Nothing,
 }
 
-/// One replica's log. Flushes are grouped: one at a time, and what comes meanwhile shares the next.
+/// One replica's simulated log. One flush runs at a time, and syncs that arrive meanwhile share the next one.
 #[derive(Debug)]
 pub struct Disk<Record> {
     durable: Vec<Record>,
     written: Vec<Write<Record>>,
-    /// Syncs that wait for a flush, each with the writes before it.
+    /// The syncs that are waiting for a flush, each with the number of writes before it.
     waiting: Vec<(SyncToken, usize)>,
-    /// The last token and the number of writes of the flush that runs.
+    /// The last token and the number of writes of the running flush.
     flushing: Option<(SyncToken, usize)>,
     /// Whether every sync has its own flush.
     apart: bool,
     fault: Option<DiskFault>,
     seen: DiskSeen,
-    /// Whether the flush that runs was held up by the fault already.
+    /// Whether the fault has already delayed the running flush.
     was_held: bool,
-    /// Whether a flush failed: a log is read up to its first gap, and so nothing after it is saved any more.
+    /// Whether a flush has failed. Recovery reads a log only up to its first gap, so later appends are lost too.
     has_gap: bool,
-    /// Whether half a record is taken for a whole one.
+    /// Whether recovery accepts a torn record as if it were whole.
     unchecked: bool,
-    /// What was being written when the power failed, of which nothing can be made.
+    /// The record that was being written when the power failed, if it cannot be decoded.
     torn: Option<Bytes>,
 }
 
@@ -112,44 +111,44 @@ impl<Record> Default for Disk<Record> {
 }
 
 impl<Record: Wire> Disk<Record> {
-    /// A log that holds nothing.
+    /// Creates an empty log.
     pub fn new() -> Self {
         Disk::default()
     }
 
-    /// A log that holds nothing; syncs that wait for a flush share the next one if they are grouped.
+    /// Creates an empty log. If `group` is set, waiting syncs share the next flush.
     pub fn grouped(group: bool) -> Self {
         Disk { apart: !group, ..Disk::default() }
     }
 
-    /// Appends a record, and returns the bytes it takes.
+    /// Appends a record, and returns its size.
     pub fn append(&mut self, record: Record) -> usize {
         let bytes = record.encoded_len();
         self.written.push(Write::Append(record));
         bytes
     }
 
-    /// Replaces the whole log, and returns the bytes it takes then.
+    /// Replaces the whole log, and returns its new size.
     pub fn replace(&mut self, records: Vec<Record>) -> usize {
         let bytes = records.iter().map(Wire::encoded_len).sum();
         self.written.push(Write::Replace(records));
         bytes
     }
 
-    /// Asks that everything written so far become durable. True when a flush begins with it, and false
-    /// when one runs already.
+    /// Requests that everything written so far become durable. Returns `true` if this starts a flush, and `false` if
+    /// one is already running.
     pub fn sync(&mut self, token: SyncToken) -> bool {
         self.waiting.push((token, self.written.len()));
         self.begin()
     }
 
-    /// The same log without checksums: half a record that a power failure left is taken for a whole one.
+    /// Disables checksums, so that a record torn by a power failure is recovered as if it were whole.
     pub fn unchecked(self) -> Self {
         Disk { unchecked: true, ..self }
     }
 
-    /// The flush is over: its last token, and whether another begins. [`end_flush`](Disk::end_flush) is for disks that can
-    /// be given faults.
+    /// Completes the running flush, and returns its last token and whether another flush begins. Use
+    /// [`end_flush`](Disk::end_flush) instead if the disk can have faults.
     pub fn flushed(&mut self) -> Option<(SyncToken, bool)> {
         self.take_flush(false)
     }
@@ -169,7 +168,7 @@ impl<Record: Wire> Disk<Record> {
         Some((token, self.begin()))
     }
 
-    /// The time of the flush is over: what becomes of it.
+    /// Handles the end of the running flush's duration, taking the disk's fault into account.
     pub fn end_flush(&mut self) -> Flushed {
         if self.flushing.is_none() {
             return Flushed::Nothing;
@@ -200,7 +199,8 @@ impl<Record: Wire> Disk<Record> {
         }
     }
 
-    /// Gives the disk a fault, or takes it back. True when a flush stood still and goes on now: its time begins again.
+    /// Injects a fault or heals the disk. Returns `true` if a stalled flush resumes, in which case its duration starts
+    /// again.
     pub fn give(&mut self, fault: DiskFault) -> bool {
         let stood = self.fault == Some(DiskFault::Stall) && self.was_held && fault != DiskFault::Stall;
         self.was_held &= !stood;
@@ -212,7 +212,7 @@ impl<Record: Wire> Disk<Record> {
         stood
     }
 
-    /// Whether the encoding of one of the latest durable records contains these bytes.
+    /// Returns whether the encoding of one of the latest durable records contains these bytes.
     pub fn has_flushed(&self, bytes: &[u8]) -> bool {
         let mut encoded = Vec::new();
         self.durable.iter().rev().take(LATEST_RECORDS).any(|record| {
@@ -222,7 +222,7 @@ impl<Record: Wire> Disk<Record> {
         })
     }
 
-    /// What the latest fault did.
+    /// Returns the number of operations that the latest fault has affected.
     pub fn seen(&self) -> DiskSeen {
         self.seen
     }
@@ -240,7 +240,7 @@ impl<Record: Wire> Disk<Record> {
         self.flushing.is_some()
     }
 
-    /// The power fails: what no flush made durable is gone.
+    /// Simulates a power failure, which loses all unflushed writes.
     pub fn crash(&mut self) {
         if self.unchecked {
             self.tear();
@@ -251,7 +251,7 @@ impl<Record: Wire> Disk<Record> {
         (self.was_held, self.has_gap) = (false, false);
     }
 
-    /// Half of the record that was being written is there, and after it nothing but zeros.
+    /// Tears the record that was being written: its first half is saved, and the rest is zeros.
     fn tear(&mut self) {
         let Some(Write::Append(record)) = self.written.first() else { return };
         let mut bytes = Vec::with_capacity(record.encoded_len());
@@ -264,7 +264,7 @@ impl<Record: Wire> Disk<Record> {
         }
     }
 
-    /// What a restart finds. Records are copied by way of their encoding, as a real log would have it.
+    /// Returns the records that a restart recovers. They are encoded and decoded, as in a real log.
     pub fn recover(&self) -> Result<Vec<Record>, WireError> {
         let copy = |record: &Record| {
             let mut bytes = Vec::with_capacity(record.encoded_len());
@@ -290,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn flushes_are_drawn_from_all_times_and_again_the_same_by_the_same_seed() {
+    fn flush_times_are_drawn_reproducibly_from_all_samples() {
         let mut spec = SimulationSpec::uniform(3, std::time::Duration::ZERO, 7);
         spec.costs.fsync_ns = 9.0;
         assert_eq!(Flushes::new(&spec).next_ns(), 9);
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_a_flush_began_with_survives() {
+    fn flush_saves_only_writes_made_before_it_began() {
         let mut disk = Disk::new();
         disk.append(command(0));
         assert!(disk.sync(SyncToken(1)));

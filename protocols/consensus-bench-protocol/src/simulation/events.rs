@@ -1,18 +1,18 @@
-//! What is to happen, in order of time; what is to happen at the same time, in the order in which it
-//! was decided.
+//! The event queue. Events are ordered by time, and then by the order in which they were scheduled.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
-/// A queue of events. The heap holds places only: events are several times larger, and moving them up
-/// and down would cost more than finding them.
+/// A queue of events. The heap holds only indices, because events are several times larger, and moving them within the
+/// heap would cost more than the lookup.
 #[derive(Debug)]
 pub struct Events<E> {
     order: Order,
     places: Vec<Option<E>>,
 }
 
-/// The times and places of the events. It has no type parameter, so it is compiled once and not with every adapter.
+/// The times and indices of the events. It has no type parameter, so it is compiled once rather than with every
+/// adapter.
 #[derive(Debug, Default)]
 struct Order {
     heap: BinaryHeap<Reverse<(u64, u64, u32)>>,
@@ -21,7 +21,7 @@ struct Order {
 }
 
 impl Order {
-    /// Returns the place of a new event: a vacant one, or the next after all others.
+    /// Returns the index for a new event: a vacant index if there is one, or else the next unused index.
     fn push(&mut self, at: u64) -> usize {
         let place = self.vacant.pop().unwrap_or(self.heap.len() as u32);
         self.heap.push(Reverse((at, self.sequence, place)));
@@ -43,7 +43,7 @@ impl<E> Default for Events<E> {
 }
 
 impl<E> Events<E> {
-    /// Has an event happen at `at` nanoseconds.
+    /// Schedules an event for `at` nanoseconds.
     pub fn push(&mut self, at: u64, event: E) {
         match self.places.get_mut(self.order.push(at)) {
             Some(place) => *place = Some(event),
@@ -51,12 +51,12 @@ impl<E> Events<E> {
         }
     }
 
-    /// When the next event happens, if there is one.
+    /// Returns the time of the next event, if there is one.
     pub fn next_at(&self) -> Option<u64> {
         self.order.heap.peek().map(|Reverse((at, ..))| *at)
     }
 
-    /// Takes the next event.
+    /// Removes and returns the next event with its time.
     pub fn pop(&mut self) -> Option<(u64, E)> {
         let (at, place) = self.order.pop()?;
         self.places[place].take().map(|event| (at, event))
@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn events_come_by_time_and_then_by_decision() {
+    fn events_are_ordered_by_time_then_by_insertion() {
         let mut events = Events::default();
         for (at, name) in [(20, "c"), (10, "a"), (20, "d"), (10, "b")] {
             events.push(at, name);

@@ -17,7 +17,7 @@ impl<R: Replica> SimulatedCluster<R> {
         Ok(())
     }
 
-    /// Ends a replica's life; its clients hear of it.
+    /// Stops a replica, and notifies its clients and peers.
     #[cold]
     pub(super) fn go_down(&mut self, id: ReplicaId) {
         let (queued, taken_up) = self.nodes[id.index()].end();
@@ -57,8 +57,8 @@ impl<R: Replica> SimulatedCluster<R> {
             return Err(FaultError::is_running(fault, id));
         }
         if self.is_fifo {
-            // A connection ends with either end. What the last life sent arrived up to now, what it was sent
-            // no longer does.
+            // A restart ends the replica's connections. Messages from the previous incarnation could arrive until now,
+            // and messages to it are lost.
             self.links.reconnect_all(id);
         }
         self.boot(id).map_err(|error| FaultError::NotApplicable { fault, why: error.to_string() })?;
@@ -76,7 +76,7 @@ impl<R: Replica> SimulatedCluster<R> {
             (false, false) => return Err(FaultError::is_running(fault, id)),
             _ => node.paused = paused,
         }
-        // One that was woken and then paused sleeps on; there is nothing to undo.
+        // A replica that is paused after its wake-up was scheduled ignores that wake-up, so there is nothing to cancel.
         self.wake_up(id);
         Ok(())
     }
@@ -97,14 +97,14 @@ impl<R: Replica> SimulatedCluster<R> {
         Ok(())
     }
 
-    /// Tells whom a replica's links went down with it, or came up.
+    /// Notifies a replica's peers that their links to it went down or came up.
     #[cold]
     fn tell_peers(&mut self, id: ReplicaId, up: bool) {
         for peer in ReplicaId::all(self.nodes.len()).filter(|&peer| peer != id) {
             if !self.links.is_cut(id, peer) {
                 self.arrive(peer, Item::Link(id, up));
             }
-            // A new connection has two ends.
+            // Both ends of a new connection are notified.
             let connected = self.nodes[peer.index()].replica.is_some() && !self.links.is_cut(peer, id);
             if self.is_fifo && up && connected {
                 self.arrive(id, Item::Link(peer, true));

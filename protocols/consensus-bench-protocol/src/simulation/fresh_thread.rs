@@ -1,24 +1,24 @@
-//! Simulations on a thread of their own, so that nothing carries over from one to the next.
+//! Runs each simulation on its own thread, so that no thread-local state carries over to the next.
 
 use std::cell::Cell;
 use std::panic::resume_unwind;
 
-/// The usual stack of a main thread.
+/// The usual stack size of a main thread.
 const STACK_BYTES: usize = 8 << 20;
 
 thread_local! {
     static IS_FRESH: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Does work on a new thread, waits for it, and passes on its panic.
+/// Runs `work` on a new thread, waits for it, and propagates its panic.
 ///
-/// `HashMap` and `rand::rng` keep their random state in the thread. Two simulations of a library that uses them on the tokio
-/// host are therefore equal only if each has a fresh thread. The harness gives one to each schedule and to each scenario.
-/// A test that compares two simulations has to call this function.
+/// `HashMap` and `rand::rng` keep thread-local random state. Two simulations of a library that uses them on the tokio
+/// host are therefore equal only if each has a fresh thread. The harness uses a fresh thread for each schedule and each
+/// scenario. A test that compares two simulations must call this function.
 ///
 /// # Panics
 ///
-/// Panics if the system refuses another thread.
+/// Panics if the thread cannot be spawned.
 pub fn on_fresh_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     std::thread::scope(|scope| {
         let fresh = || {

@@ -1,5 +1,4 @@
-//! The links of a simulated cluster: the same pure rules as in real time, each link with its own random
-//! stream.
+//! The links of a simulated cluster. They use the same model as in real time, and each link has its own random stream.
 
 use rand::SeedableRng;
 use rand_chacha::ChaCha8Rng;
@@ -25,7 +24,7 @@ pub struct Links {
 }
 
 impl Links {
-    /// Links by sender and receiver, with random streams of `seed`.
+    /// Creates links from specs indexed by sender and receiver, with random streams derived from `seed`.
     pub fn new(specs: &[Vec<LinkSpec>], seed: u64) -> Self {
         let links = specs.iter().flatten().zip(0..).map(|(&spec, stream)| {
             let mut random = ChaCha8Rng::seed_from_u64(seed);
@@ -35,7 +34,7 @@ impl Links {
         Links { replicas: specs.len(), links: links.collect() }
     }
 
-    /// When a message of `bytes` sent at `at` nanoseconds arrives.
+    /// Returns the arrival times of a message of size `bytes` that is sent at `at` nanoseconds.
     pub fn pass(&mut self, from: ReplicaId, to: ReplicaId, at: u64, bytes: usize) -> Fate {
         let link = self.link(from, to);
         if link.cut {
@@ -44,13 +43,12 @@ impl Links {
         link.state.pass(&link.now, at, bytes, &mut link.random)
     }
 
-    /// Which connection between the two a message sent now belongs to.
+    /// Returns the number of the current connection between two replicas.
     pub fn connection(&mut self, from: ReplicaId, to: ReplicaId) -> u32 {
         self.link(from, to).connection
     }
 
-    /// Begins another connection between two replicas. What the last one still carried is lost, and holds
-    /// nothing up.
+    /// Opens a new connection between two replicas. Messages on the old connection are lost, and do not delay new ones.
     pub fn reconnect(&mut self, one: ReplicaId, other: ReplicaId) {
         for (from, to) in [(one, other), (other, one)] {
             let link = self.link(from, to);
@@ -59,28 +57,28 @@ impl Links {
         }
     }
 
-    /// Begins other connections between a replica and all of its peers.
+    /// Opens new connections between a replica and all of its peers.
     pub fn reconnect_all(&mut self, id: ReplicaId) {
         ReplicaId::all(self.replicas).for_each(|peer| self.reconnect(id, peer));
     }
 
-    /// Whether messages of a link are lost permanently.
+    /// Returns whether a link is cut.
     pub fn is_cut(&mut self, from: ReplicaId, to: ReplicaId) -> bool {
         self.link(from, to).cut
     }
 
-    /// Loses all messages of a link from now on.
+    /// Drops all messages of a link from now on.
     pub fn cut(&mut self, from: ReplicaId, to: ReplicaId) {
         self.link(from, to).cut = true;
     }
 
-    /// Makes a link worse, replacing an earlier degradation.
+    /// Adds delay and loss to a link, replacing an earlier degradation.
     pub fn degrade(&mut self, from: ReplicaId, to: ReplicaId, by: Degradation) {
         let link = self.link(from, to);
         link.now = link.base.degraded(by);
     }
 
-    /// Ends all cuts and degradations, and returns the links that carried nothing.
+    /// Ends all cuts and degradations, and returns the links that were down.
     pub fn heal(&mut self) -> Vec<(ReplicaId, ReplicaId)> {
         let mut healed = Vec::new();
         for from in ReplicaId::all(self.replicas) {
@@ -106,7 +104,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_new_connection_waits_for_nothing_that_the_last_one_carried() {
+    fn new_connection_does_not_wait_for_old_messages() {
         let slow = LinkSpec { delay: Duration::from_nanos(1000), ..LinkSpec::default() }.connection();
         let mut links = Links::new(&vec![vec![slow; 3]; 3], 1);
         let [one, other, third] = [0, 1, 2].map(ReplicaId);

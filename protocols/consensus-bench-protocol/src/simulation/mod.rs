@@ -1,18 +1,17 @@
-//! Drives any [`Replica`](crate::Replica) in virtual time: one loop of events in integer nanoseconds,
-//! seeded and ordered, so that the same seed gives the same bytes on any machine.
+//! Drives any [`Replica`](crate::Replica) in virtual time. A single event loop uses integer nanoseconds, seeded
+//! randomness and a fixed order, so the same seed gives identical results on any machine.
 //!
-//! What real time takes from the machine, virtual time takes from the [`SimulationSpec`]: delays from
-//! its links, work from its [`Costs`]. A replica is a server with a queue: it is woken when something
-//! reaches its inbox, handles all that is there as one round, as the real driver does, and is busy for
-//! what the round costs. Replicas may share cores, as those of one runtime do. With all costs zero what remains is the pure protocol.
+//! The [`SimulationSpec`] replaces the real machine: its links determine the delays, and its [`Costs`] the processing
+//! times. A replica is modelled as a server with a queue. It is woken when an input reaches its inbox, handles all
+//! queued inputs in one round as the real driver does, and is then busy for the cost of that round. Replicas may share
+//! cores, like the tasks of one runtime. With all costs at zero, the results depend only on the protocol.
 //!
-//! The loop stands beside [`ReplicaCluster`](crate::ReplicaCluster), its twin in real time, because
-//! types are erased once per run and never per message: its caller sees a [`dyn
-//! Simulation`](Simulation).
+//! The loop is in this crate, beside its real-time counterpart [`ReplicaCluster`](crate::ReplicaCluster), because types
+//! are erased once per run and never per message. Its caller sees a [`dyn Simulation`](Simulation).
 //!
-//! A library that owns its runtime implements [`Simulation`] itself, from the pieces that
-//! [`SimulatedCluster`] is made of: [`Events`], [`Links`], [`Clients`], [`Cards`], [`Disk`]. It tells its steps to the
-//! [`Witness`], if one is present.
+//! The adapter of a library with its own runtime implements [`Simulation`] itself, using the parts of
+//! [`SimulatedCluster`]: [`Events`], [`Links`], [`Clients`], [`Cards`] and [`Disk`]. It reports its steps to the
+//! [`Witness`], if there is one.
 
 mod asking;
 mod client;
@@ -55,62 +54,62 @@ use crate::settings::Settings;
 use crate::timing::Timing;
 use crate::tunable::LiveError;
 
-/// What work costs a replica, in nanoseconds. The default is nothing.
+/// The processing times of a replica, in nanoseconds. By default all are zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Costs {
-    /// Each time that it is woken.
+    /// The cost of each wake-up.
     pub wake_up_ns: f64,
-    /// Each message sent or received.
+    /// The cost of each message sent or received.
     pub message_ns: f64,
-    /// Each byte of those.
+    /// The cost of each byte of those messages.
     pub byte_ns: f64,
-    /// Each client's command taken up.
+    /// The cost of accepting a client's command.
     pub request_ns: f64,
-    /// Each command applied.
+    /// The cost of applying a command.
     pub delivery_ns: f64,
-    /// Each signature made.
+    /// The cost of creating a signature.
     pub sign_ns: f64,
-    /// Each signature checked.
+    /// The cost of verifying a signature.
     pub verify_ns: f64,
-    /// Each message authentication code made or checked.
+    /// The cost of creating or verifying a message authentication code.
     pub mac_ns: f64,
-    /// Each flush of the log. It takes the disk's time and not the replica's; appends that come
-    /// meanwhile share the next one.
+    /// The duration of a flush of the log. It occupies the disk rather than the replica, and appends that arrive
+    /// meanwhile share the next flush.
     pub fsync_ns: f64,
 }
 
-/// A cluster to simulate.
+/// The configuration of a cluster in virtual time.
 #[derive(Clone, Debug)]
 pub struct SimulationSpec {
-    /// Number of replicas.
+    /// The number of replicas.
     pub replicas: usize,
-    /// Failure detection, as [`Timing::set_by`] has it: what the settings say is in it already.
+    /// The failure-detection times, with the settings already applied by [`Timing::set_by`].
     pub timing: Timing,
-    /// Tunables.
+    /// The values of the tunables.
     pub settings: Settings,
-    /// Seed of all randomness.
+    /// The seed of all randomness.
     pub seed: u64,
-    /// Links, by sender and receiver.
+    /// The links, indexed by sender and then by receiver.
     pub links: Vec<Vec<LinkSpec>>,
-    /// One-way delay between the clients and each replica.
+    /// The one-way delay between the clients and each replica.
     pub client_delays: Vec<Duration>,
-    /// What work costs.
+    /// The processing times.
     pub costs: Costs,
-    /// Cores that all replicas share; none gives each replica its own. Woken replicas get one in
-    /// the order in which they were woken.
+    /// The cores that all replicas share, or `None` to give each replica its own. Replicas get a core in the order in
+    /// which they were woken.
     pub cores: Option<SharedCores>,
-    /// Times of flushes in nanoseconds to draw from, each as likely, instead of [`Costs::fsync_ns`]; empty
-    /// takes that.
+    /// Flush durations in nanoseconds, from which each flush draws uniformly. If the list is empty, [`Costs::fsync_ns`]
+    /// is used.
     pub flushes_ns: Vec<u64>,
-    /// Whether replicas keep logs, and so can restart after a crash. What was not flushed is lost.
+    /// Whether replicas keep logs, and so can restart after a crash. A crash loses unflushed records.
     pub durable: bool,
-    /// How much faster than true each replica's clock runs, in parts per million; those missing run
-    /// true.
+    /// The amount by which each replica's clock runs fast, in parts per million. Replicas without an entry have an
+    /// exact clock.
     pub clock_skew_ppm: Vec<i64>,
 }
 
 impl SimulationSpec {
-    /// Replicas with the same delay between any two, clients beside the leader, no costs and no logs.
+    /// Returns a spec with the same delay between any two replicas, no client delays, no costs and no logs.
     pub fn uniform(replicas: usize, one_way: Duration, seed: u64) -> Self {
         let link = LinkSpec { delay: one_way, fifo: true, ..LinkSpec::default() };
         SimulationSpec {
@@ -132,7 +131,7 @@ impl SimulationSpec {
     ///
     /// # Panics
     ///
-    /// When one is missing or there are too many.
+    /// Panics if an entry is missing or there are too many.
     pub fn assert_tables(&self) {
         let square = self.links.len() == self.replicas
             && self.links.iter().all(|row| row.len() == self.replicas)
@@ -140,95 +139,98 @@ impl SimulationSpec {
         assert!(square, "links and client delays for each of {} replicas", self.replicas);
     }
 
-    /// How much faster than true the clock of replica `index` runs, in parts per million.
+    /// Returns the amount by which the clock of replica `index` runs fast, in parts per million.
     pub fn skew_ppm(&self, index: usize) -> i64 {
         self.clock_skew_ppm.get(index).copied().unwrap_or(0)
     }
 }
 
-/// The end of one command.
+/// The outcome and the timestamps of one command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Answered {
-    /// Which.
+    /// The id of the command.
     pub id: CommandId,
-    /// When the client sent it first.
+    /// The time at which the client first sent the command.
     pub submitted: Time,
-    /// When a replica finally accepted it: the one that answered.
+    /// The time at which the answering replica accepted the command.
     pub taken_up: Time,
-    /// When that replica had applied it, or refused it for the last time.
+    /// The time at which that replica applied the command, or rejected it for the last time.
     pub decided: Time,
-    /// When the client knew.
+    /// The time at which the client received the answer.
     pub answered: Time,
-    /// Where it stands in the agreed order, or why it has no place.
+    /// The command's position in the agreed order, or the reason why it failed.
     pub outcome: Result<Slot, SubmitError>,
-    /// What it gave back, as [`Committed::output`](crate::Committed::output).
+    /// The command's output, as in [`Committed::output`](crate::Committed::output).
     pub output: u64,
-    /// How it spread, of a command that every replica had to deliver
+    /// The dissemination times of a command that every replica had to deliver
     /// ([`ClientRule::Broadcast`](crate::ClientRule::Broadcast)).
     pub spread: Option<Spread>,
 }
 
-/// When this many of all replicas had delivered a command.
+/// The times by which given fractions of all replicas had delivered a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Spread {
-    /// Half of them.
+    /// The time for 50 % of the replicas.
     pub half: Time,
-    /// 90 %.
+    /// The time for 90 % of the replicas.
     pub most: Time,
-    /// 99 %.
+    /// The time for 99 % of the replicas.
     pub nearly_all: Time,
 }
 
 /// A cluster in virtual time.
 pub trait Simulation: Send {
-    /// The time that the simulation has reached.
+    /// Returns the current virtual time.
     fn now(&self) -> Time;
 
-    /// Has a client send a command at a time that is not past. It tries until it is answered or the
-    /// deadline passed.
+    /// Schedules a client to send a command at `at`, which must not be in the past. The client retries until it is
+    /// answered or the deadline has passed.
     fn submit(&mut self, at: Time, command: Command, deadline: Time);
 
-    /// Has a client that believes another replica to lead ask that one first, as clients do that did not hear of a new
-    /// leader. False where clients ask no leader, or nothing is known of them; then nothing is sent.
+    /// Schedules a command that goes to the given replica first, as from a client that has not learned of a new leader.
+    /// Returns `false` and sends nothing if clients do not follow a leader, or the simulation does not model them.
     fn submit_to(&mut self, _to: ReplicaId, _at: Time, _command: Command, _deadline: Time) -> bool {
         false
     }
 
-    /// Puts the replicas on these machines, whose clients replace those of the [`SimulationSpec`]; called before anything
-    /// else. False where the simulation has no model of machines.
+    /// Places the replicas on these machines, whose clients replace those of the [`SimulationSpec`]. It must be called
+    /// before any other method. Returns `false` if the simulation does not model machines.
     fn deploy(&mut self, _machines: Machines) -> bool {
         false
     }
 
-    /// What each replica's network card has carried so far; empty unless the replicas are [deployed](Simulation::deploy).
+    /// Returns the bytes that each replica's network card has carried so far. The result is empty unless the replicas
+    /// are [deployed](Simulation::deploy).
     fn card_bytes(&self) -> Vec<CardBytes> {
         Vec::new()
     }
 
-    /// Gives a fault now.
+    /// Injects a fault at the current time.
     fn inject(&mut self, fault: Fault) -> Result<(), FaultError>;
 
-    /// Gives the disk of a replica a fault now, as [`Cluster::break_disk`](crate::Cluster::break_disk) does.
+    /// Injects a fault into a replica's disk at the current time, like
+    /// [`Cluster::break_disk`](crate::Cluster::break_disk).
     fn break_disk(&mut self, id: ReplicaId, fault: DiskFault) -> Result<(), DiskFaultError> {
         Err(DiskFaultError::new(fault, id, "its simulation does not support disk faults"))
     }
 
-    /// Takes one step of an event now. A simulation that can do more than faults of replicas, links and disks overrides it.
+    /// Performs an action at the current time. The default supports only faults of replicas, links and disks.
     fn act(&mut self, action: Action) -> Result<(), ActionError> {
         action.as_fault_of(self)
     }
 
-    /// What the latest fault of a replica's disk did since it was given.
+    /// Returns the number of operations that the latest fault of a replica's disk has affected.
     fn disk_seen(&self, _id: ReplicaId) -> DiskSeen {
         DiskSeen::default()
     }
 
-    /// Whether the latest records that a replica has flushed contain these bytes; none where the simulation can't tell.
+    /// Returns whether the latest records that a replica has flushed contain these bytes, or `None` if the simulation
+    /// cannot tell.
     fn has_flushed(&self, _id: ReplicaId, _bytes: &[u8]) -> Option<bool> {
         None
     }
 
-    /// The messages that all replicas sent so far, by their variant.
+    /// Returns the number of messages of each variant that all replicas have sent so far.
     fn sent(&self) -> Sent {
         Sent::default()
     }
@@ -238,7 +240,7 @@ pub trait Simulation: Send {
         Err(ChangeError::Unsupported)
     }
 
-    /// What changes have made of a replica.
+    /// Returns a replica's membership and compaction state, which shows whether a change has completed.
     fn standing(&self, _id: ReplicaId) -> Standing {
         Standing::default()
     }
@@ -248,38 +250,38 @@ pub trait Simulation: Send {
         Err(LiveError::Unsupported { name: name.into(), live: "nothing".into() })
     }
 
-    /// Runs until the time comes, whatever ends meanwhile.
+    /// Runs until the given time, even if commands are answered before it.
     fn run_until(&mut self, until: Time);
 
-    /// Runs until there is an answer to take or the time comes; false when it was the time. Commands that ended
-    /// are in [`take_answers`](Simulation::take_answers).
+    /// Runs until an answer is available, and returns `false` if the time `until` comes first.
+    /// [`take_answers`](Simulation::take_answers) returns the answers.
     fn run_until_answer(&mut self, until: Time) -> bool;
 
-    /// Has nothing happen any more, time included, after this many events in all: a protocol whose messages
-    /// multiply would keep a run for ever.
+    /// Stops the simulation, including its clock, after `most` events in total. Otherwise a protocol whose messages
+    /// multiply would never finish.
     fn limit_events(&mut self, most: u64);
 
-    /// The ends of commands since the last call, in order of time.
+    /// Returns the outcomes of the commands that have finished since the last call, in order of time.
     fn take_answers(&mut self) -> Vec<Answered>;
 
-    /// Events handled so far.
+    /// Returns the number of events handled so far.
     fn events(&self) -> u64;
 
-    /// Who leads, how far each replica is, what each did.
+    /// Returns the current leader, and each replica's progress and counters.
     fn observe(&self) -> Observation;
 
-    /// Everything each live replica applied.
+    /// Returns the applied log of each live replica.
     fn audit(&self) -> Vec<(ReplicaId, AppliedLog)>;
 
-    /// Has a trace hear of all that replicas are given and do; called before anything else. False where the
-    /// simulation can't record it, and then the trace is given [looks](Trace::look).
+    /// Records all inputs and effects of the replicas in a trace. It must be called before any other method. Returns
+    /// `false` if the simulation cannot do this; the caller then records periodic [observations](Trace::look) instead.
     fn trace(&mut self, _trace: &Trace) -> bool {
         false
     }
 }
 
 impl Action {
-    /// Gives a simulation the actions that are faults, and refuses the others.
+    /// Injects the action into a simulation if it is a fault, and returns an error otherwise.
     fn as_fault_of(self, simulation: &mut (impl Simulation + ?Sized)) -> Result<(), ActionError> {
         if let Action::Fault(fault) = self {
             return Ok(simulation.inject(fault)?);

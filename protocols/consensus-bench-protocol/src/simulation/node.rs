@@ -13,9 +13,9 @@ use crate::counters::Counters;
 use crate::held::Held;
 use crate::replica::{Change, Effects, Replica, ReplicaId, SyncToken, TimerId};
 
-/// What waits to be handled.
+/// An item in a replica's inbox.
 pub(super) enum Item<M> {
-    /// A message, with its bytes on the wire.
+    /// A message, with its sender and its size on the wire.
     Message(ReplicaId, M, u32),
     Timer(TimerId),
     Request(Pending),
@@ -24,25 +24,26 @@ pub(super) enum Item<M> {
     Link(ReplicaId, bool),
     Corrupt(Behaviour),
     Change(Change),
-    /// A tunable has another value.
+    /// A tunable has a new value.
     Tune(&'static str, f64),
-    /// Clients' commands have waited long enough for others.
+    /// The linger time of the pending commands is over.
     LingerOver,
 }
 
-/// Clients' commands that a replica has taken up. A type of its own, so that the tree is not compiled with every adapter.
+/// The client commands that a replica has accepted. It is a separate type so that the tree's code is not compiled again
+/// with every adapter.
 #[derive(Default)]
 pub(super) struct Waiting(BTreeMap<CommandId, Pending>);
 
 impl Waiting {
-    /// Returns the one that had the same id.
+    /// Adds a command, and returns any earlier one with the same id.
     pub(super) fn insert(&mut self, pending: Pending) -> Option<Pending> {
         self.0.insert(pending.command.id(), pending)
     }
 
     #[inline]
     pub(super) fn remove(&mut self, id: &CommandId) -> Option<Pending> {
-        // Followers ask at every delivery, and have none.
+        // Followers call this for every delivery, and their map is empty.
         if self.0.is_empty() { None } else { self.search(id) }
     }
 
@@ -50,7 +51,7 @@ impl Waiting {
         self.0.remove(id)
     }
 
-    /// In the order of their ids.
+    /// Removes and returns all commands, ordered by id.
     pub(super) fn take_all(&mut self) -> Vec<Pending> {
         std::mem::take(&mut self.0).into_values().collect()
     }
@@ -59,42 +60,42 @@ impl Waiting {
 /// A timer that is set.
 pub(super) struct SetTimer {
     pub(super) timer: TimerId,
-    /// The number of its latest setting; events of earlier ones are void.
+    /// The number of the timer's latest setting. Events of earlier settings are ignored.
     pub(super) setting: u64,
-    /// When it runs out, in true time.
+    /// The expiry time, on the simulation's clock rather than the replica's.
     pub(super) due: u64,
 }
 
 /// One replica.
 pub(super) struct Node<R: Replica> {
-    /// None while it is down.
+    /// The state machine, or `None` while the replica is down.
     pub(super) replica: Option<R>,
-    /// Which start of this replica it is; events of an earlier one are void.
+    /// The number of the replica's current incarnation. Events of earlier incarnations are ignored.
     pub(super) life: u32,
     pub(super) effects: Effects<R>,
     pub(super) inbox: VecDeque<Item<R::Message>>,
-    /// Clients' commands that wait for others to be handed over with.
+    /// The client commands that are waiting for their batch to fill.
     pub(super) lingering: Vec<Pending>,
-    /// Until when they wait, and which wait it is, by number.
+    /// The end of that wait, and the wait's sequence number.
     pub(super) lingers: Option<(u64, u32)>,
     pub(super) waits: u32,
-    /// Whether a wake-up is decided.
+    /// Whether a wake-up is scheduled.
     pub(super) woken: bool,
-    /// Whether its inbox has flushes that failed.
+    /// Whether the inbox contains failed flushes.
     pub(super) has_failed_flushes: bool,
-    /// Whether it has a core of those that are shared, or is about to.
+    /// Whether the replica has a shared core, or is about to get one.
     pub(super) has_core: bool,
     pub(super) busy_until: u64,
     pub(super) paused: bool,
-    /// Whether it is Byzantine; what it applied is ignored then.
+    /// Whether the replica is Byzantine. If so, the commands that it has applied are ignored.
     pub(super) corrupted: bool,
     pub(super) timers: Vec<SetTimer>,
-    /// How often timers were set.
+    /// The number of times that a timer was set.
     settings: u64,
     pub(super) waiting: Waiting,
     /// Messages that wait for a flush.
     pub(super) held: Held<R::Message>,
-    /// None without logs.
+    /// The disk, or `None` if replicas keep no logs.
     pub(super) disk: Option<Disk<R::Record>>,
     pub(super) application: Application,
     pub(super) counters: Counters,
@@ -104,7 +105,7 @@ pub(super) struct Node<R: Replica> {
     accusations: Accusations,
     pub(super) failure: Option<String>,
     skew_ppm: i64,
-    /// How far its clock has jumped ahead.
+    /// The total time by which the replica's clock has jumped ahead.
     jumped_ns: u64,
 }
 
@@ -141,7 +142,7 @@ impl<R: Replica> Node<R> {
         }
     }
 
-    /// Starts another life, with an application that is empty.
+    /// Starts a new incarnation with an empty application.
     pub(super) fn begin(&mut self, replica: R, application: Application) {
         self.replica = Some(replica);
         self.application = application;
@@ -149,8 +150,8 @@ impl<R: Replica> Node<R> {
         self.leads = false;
     }
 
-    /// Ends the current life: what was in memory is gone. Returns the clients' commands that were: those
-    /// not taken up, and those that were.
+    /// Ends the current incarnation, and discards its in-memory state. Returns the client commands that were still
+    /// queued, and those that the replica had accepted.
     pub(super) fn end(&mut self) -> (Vec<Pending>, Vec<Pending>) {
         self.replica = None;
         self.life += 1;
@@ -180,12 +181,12 @@ impl<R: Replica> Node<R> {
         self.settings
     }
 
-    /// What the replica's own clock says at a true time.
+    /// Converts a simulation time to the replica's own clock.
     pub(super) fn clock(&self, true_ns: u64) -> u64 {
         skewed(true_ns, self.skew_ppm).saturating_add(self.jumped_ns)
     }
 
-    /// Moves its clock ahead at a true time, and sets all timers anew for when they run out now.
+    /// Moves the replica's clock ahead at simulation time `now`, and reschedules all of its timers accordingly.
     pub(super) fn jump_clock(&mut self, now: u64, by_ns: u64) {
         self.jumped_ns = self.jumped_ns.saturating_add(by_ns);
         for SetTimer { timer, due, .. } in std::mem::take(&mut self.timers) {
@@ -193,7 +194,7 @@ impl<R: Replica> Node<R> {
         }
     }
 
-    /// How long something takes in truth that takes so long by the replica's own clock.
+    /// Converts a duration on the replica's own clock to simulation time.
     pub(super) fn true_duration(&self, local_ns: u64) -> u64 {
         skewed(local_ns, -self.skew_ppm)
     }
@@ -210,7 +211,7 @@ impl<R: Replica> Node<R> {
             live: self.replica.is_some(),
             corrupted: self.corrupted,
             counters: self.counters,
-            // Each life but the first began with a restart; one that is down has not come back yet.
+            // Every crash is followed by a restart, except the last one if the replica is still down.
             restarts: u64::from(self.life) - u64::from(self.life > 0 && self.replica.is_none()),
             failure: self.failure.clone(),
             ..self.accusations.status(&self.application)
@@ -218,9 +219,9 @@ impl<R: Replica> Node<R> {
     }
 }
 
-/// What a clock that runs `ppm` parts per million fast counts in `ns` nanoseconds of truth. In whole
-/// numbers, so that every machine agrees. A clock is off by little, so its inverse is taken to be off by
-/// as much the other way.
+/// Returns the time that a clock which runs `ppm` parts per million fast measures in `ns` true nanoseconds. It uses
+/// integers, so that the result is the same on every machine. Skews are small, so negating `ppm` approximates the
+/// inverse.
 pub fn skewed(ns: u64, ppm: i64) -> u64 {
     if ppm == 0 {
         return ns;

@@ -1,4 +1,4 @@
-//! One round of a replica: what it is handed, what it wants done, and what that costs.
+//! One round of a simulated replica: its inputs, its effects and their cost.
 
 use super::client::Pending;
 use super::cluster::trace::trace_item;
@@ -16,12 +16,12 @@ use crate::replica::{
 };
 use crate::wire::{Message, Wire};
 
-/// Items handed over at one wake-up, at most.
+/// The maximum number of items handled per wake-up.
 const WAKE_UP_ITEMS: usize = 1024;
 
 impl<R: Replica> SimulatedCluster<R> {
-    /// One round: everything in the inbox, then clients' commands, then the effects. False when the
-    /// replica stands still.
+    /// Runs one round: the inbox, then the client commands, then the effects. Returns `false` if the replica is paused
+    /// or down.
     pub(super) fn wake(&mut self, id: ReplicaId) -> bool {
         let node = &mut self.nodes[id.index()];
         node.woken = false;
@@ -89,8 +89,8 @@ impl<R: Replica> SimulatedCluster<R> {
         true
     }
 
-    /// Keeps the commands of this round until others came, unless they have waited long enough, are as many as
-    /// go together, or are not this replica's to order.
+    /// Holds this round's commands back so that their batch can fill. They are released if the linger time is over, the
+    /// batch is full, or this replica does not order them.
     fn linger(&mut self, id: ReplicaId) {
         let orders = match self.clients.rule {
             ClientRule::Leader | ClientRule::Everyone { .. } => self.nodes[id.index()].leads,
@@ -111,7 +111,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// Offers the replica what reads. What it does not take stays with the other requests.
+    /// Offers the reads to the replica. Those that it returns stay with the other requests.
     fn read(&mut self, id: ReplicaId, at: u64, mix: Mix) {
         let is_read = |pending: &mut Pending| mix.is_read(pending.command.id());
         let reads: Vec<Pending> = self.requests.extract_if(.., is_read).collect();
@@ -133,7 +133,7 @@ impl<R: Replica> SimulatedCluster<R> {
         self.pass_on_rejections(id, at);
     }
 
-    /// Passes waiting clients' commands on as one batch, or several when it is too large.
+    /// Passes the pending client commands to the replica as one batch, or as several if there are too many.
     pub(super) fn propose(&mut self, id: ReplicaId, at: u64) {
         if let Some(mix) = self.mix {
             self.read(id, at, mix);
@@ -165,7 +165,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// Flushes the replica until it wants nothing more, and has it busy until then.
+    /// Flushes the replica until it has no more effects, and marks it as busy until they are done.
     pub(super) fn finish_round(&mut self, id: ReplicaId, mut at: u64) {
         loop {
             let node = &mut self.nodes[id.index()];
@@ -174,7 +174,7 @@ impl<R: Replica> SimulatedCluster<R> {
             replica.flush(now, &mut node.effects);
             let synced;
             (at, synced) = self.carry_out(id, at);
-            // Memory is durable at once, so the replica goes on within the same round.
+            // With memory storage a sync completes at once, so the replica continues in the same round.
             let Some(token) = synced else { break };
             let Node { replica: Some(replica), effects, held, .. } = &mut self.nodes[id.index()] else {
                 return;
@@ -190,7 +190,8 @@ impl<R: Replica> SimulatedCluster<R> {
         self.wake_up(id);
     }
 
-    /// Carries out effects from `at` on, and returns when that is done, with a sync that took no time.
+    /// Carries out the effects, starting at `at`. Returns the time at which they are done, and the token of any sync
+    /// that completed at once.
     pub(super) fn carry_out(&mut self, id: ReplicaId, at: u64) -> (u64, Option<SyncToken>) {
         if self.trace.is_some() {
             self.trace_effects(id);
@@ -245,7 +246,7 @@ impl<R: Replica> SimulatedCluster<R> {
         (sign_ns * signed as f64 + verify_ns * verified as f64 + mac_ns * maced as f64) as u64
     }
 
-    /// Sends one after the other; returns when the last one left.
+    /// Sends the queued messages in sequence, and returns the time at which the last one left.
     pub(super) fn send_messages(&mut self, from: ReplicaId, start: u64) -> u64 {
         let mut sends = std::mem::take(&mut self.nodes[from.index()].effects.sends);
         let (mut work, mut at) = (0.0, start);
@@ -260,7 +261,7 @@ impl<R: Replica> SimulatedCluster<R> {
             }
             work += self.costs.message_ns + self.costs.byte_ns * bytes as f64;
             at = start + work as u64;
-            // Without a connection nothing passes a card.
+            // Only messages on a working connection pass through a network card.
             if let Some(cards) = &self.cards
                 && from != to
                 && self.nodes[to.index()].replica.is_some()
@@ -310,7 +311,7 @@ impl<R: Replica> SimulatedCluster<R> {
         if node.leads {
             self.clients.leader_is(id);
         } else if led && self.clients.rule == ClientRule::Leader {
-            // This replica may never learn the outcome of what it proposed; the next leader decides it.
+            // This replica may never learn the outcome of its proposals, which the next leader decides.
             for pending in node.waiting.take_all() {
                 self.send_back(id, at, pending, leader);
             }
@@ -325,7 +326,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// Applies what is committed, and answers the clients that wait for it here.
+    /// Applies the deliveries, and answers the clients that are waiting for them at this replica.
     pub(super) fn deliver(&mut self, id: ReplicaId, start: u64) -> u64 {
         let Node { effects, application, waiting, failure, .. } = &mut self.nodes[id.index()];
         let mute = effects.mute;
@@ -355,7 +356,7 @@ impl<R: Replica> SimulatedCluster<R> {
         at
     }
 
-    /// Gives the answers that need no delivery.
+    /// Sends the explicit replies, which need no delivery.
     pub(super) fn reply(&mut self, id: ReplicaId, at: u64) {
         let Node { effects, waiting, application, .. } = &mut self.nodes[id.index()];
         let mute = effects.mute;
@@ -370,7 +371,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// Answers reads with what is applied by now.
+    /// Answers reads from the current state of the application.
     fn answer_reads(&mut self, id: ReplicaId, at: u64) {
         let Node { effects, waiting, application, .. } = &mut self.nodes[id.index()];
         for read in effects.reads.drain(..) {
@@ -400,7 +401,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// Asks a replica that is woken what it does about flushes that failed. False when it stops.
+    /// Reports the failed flushes in the inbox to the replica. Returns `false` if the replica stops.
     fn survives_failed_flushes(&mut self, id: ReplicaId) -> bool {
         let node = &mut self.nodes[id.index()];
         let now = Time(node.clock(self.now));
@@ -417,7 +418,7 @@ impl<R: Replica> SimulatedCluster<R> {
     }
 }
 
-/// Has the next messages sent that wait for no flush any more.
+/// Queues the held messages whose flush has completed for sending.
 fn release<M: Clone, Record>(held: &mut Held<M>, effects: &mut EffectQueues<M, Record>) {
     while let Some((to, message)) = held.next_durable() {
         effects.send(to, message);

@@ -3,10 +3,10 @@
 use crate::counters::Traffic;
 use crate::wire::{Message, MessageKind};
 
-/// Variants that are counted without another allocation, which would show in the counts of the heap.
+/// The number of variants for which space is preallocated. A later allocation would show in the heap counts.
 const USUAL_VARIANTS: usize = 32;
 
-/// Counts of the messages that agree on commands, by their [variant](Message::variant).
+/// The counts of protocol messages, by [variant](Message::variant).
 #[derive(Clone, Debug)]
 pub struct Sent {
     variants: Vec<(&'static str, u64)>,
@@ -46,7 +46,7 @@ impl Sent {
         }
     }
 
-    /// The variants that were sent since `earlier`, each with its count.
+    /// Returns the variants that were sent since `earlier`, each with its count.
     pub fn since(&self, earlier: &Sent) -> Vec<(&'static str, u64)> {
         // Variants are only ever appended.
         let before = earlier.variants.iter().map(|(_, count)| *count).chain(std::iter::repeat(0));
@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_sent_in_between_is_counted() {
+    fn since_counts_only_later_messages() {
         let mut sent = Sent::default();
         ["Vote", "Append"].into_iter().for_each(|variant| sent.count_variant(variant));
         let earlier = sent.clone();

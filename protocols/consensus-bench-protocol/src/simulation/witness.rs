@@ -1,7 +1,7 @@
-//! What simulated replicas do, step by step and as data: invariants are checked on it, and a violation is explained by it.
+//! A record of the steps of simulated replicas, which is used to check invariants and to explain violations.
 //!
-//! A witness belongs to a thread, as a library's own log does. So it also hears of a launch, and of the parts of an adapter that
-//! know nothing of the simulation.
+//! A witness is thread-local, like a library's own logger. It therefore also sees the launch, and the parts of an
+//! adapter that have no access to the simulation.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -17,14 +17,15 @@ use crate::network::Fate;
 use crate::replica::{ReplicaId, Slot, SyncToken, Time, View};
 use crate::wire::{Message, MessageKind};
 
-/// The characters that are kept of a message's description, or of a line of a log.
+/// The maximum number of characters kept of a message's description or of a log line.
 const LONGEST_TEXT: usize = 600;
 
 thread_local! {
     static OF_THIS_THREAD: RefCell<Option<Witness>> = const { RefCell::new(None) };
 }
 
-/// Collects the steps of the simulations that are launched [in its presence](Witness::during). Clones share them.
+/// A recorder for the steps of the simulations that are launched [while it is installed](Witness::during). Clones share
+/// the record.
 #[derive(Clone, Debug)]
 pub struct Witness {
     sees_all: bool,
@@ -34,86 +35,86 @@ pub struct Witness {
 #[derive(Debug)]
 struct Record {
     steps: Vec<Seen>,
-    /// When the latest round began, and whose it is.
+    /// The start time and the replica of the latest round.
     round: (Time, ReplicaId),
-    /// The latest state that each replica has shown since its start, and a copy for the replica to change.
+    /// The latest state that each replica has reported since its start, and a copy for the replica to update.
     states: BTreeMap<ReplicaId, (Arc<InnerState>, InnerState)>,
 }
 
 /// A step with its time and its replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Seen {
-    /// When the replica's round began.
+    /// The time at which the replica's round began.
     pub at: Time,
-    /// Who took the step.
+    /// The replica that took the step.
     pub replica: ReplicaId,
-    /// What it was.
+    /// The step.
     pub step: Step,
 }
 
-/// What a replica is given, or does.
+/// An input or an action of a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Step {
-    /// It starts, for the first time or after a crash.
+    /// The replica starts, for the first time or after a crash.
     Started,
-    /// It reports a view, and who leads that.
+    /// The replica reports a view and its leader.
     Entered(View, Option<ReplicaId>),
-    /// It applies a command.
+    /// The replica applies a command.
     Applied(Slot, Command),
-    /// It replaces its application's state by a snapshot.
+    /// The replica installs a snapshot of the application's state.
     Installed,
-    /// It asks for a flush of all that it has written.
+    /// The replica requests a flush of all its writes.
     Flushes(SyncToken),
-    /// It hears that all is durable up to this flush.
+    /// The replica learns that all records up to this token are durable.
     Flushed(SyncToken),
-    /// It sends a message, which is due at its receiver then, unless the link loses it.
+    /// The replica sends a message. The time is that of its arrival, or `None` if the link loses it.
     Sent(Passed, Option<Time>),
-    /// It handles a message.
+    /// The replica handles a message.
     Received(Passed),
-    /// It handles a client's command.
+    /// The replica handles a client's command.
     Requested(CommandId),
-    /// One of its timers has run out.
+    /// One of the replica's timers has expired.
     Timer,
-    /// It is given something else, in words.
+    /// The replica receives another input, described as text.
     Given(String),
-    /// Its library writes a line to its own log.
+    /// The replica's library logs a line.
     Logged(String),
-    /// It ends a round with a changed inner state.
+    /// The replica ends a round with a changed inner state.
     Shows(Arc<InnerState>),
 }
 
-/// A message as a witness keeps it.
+/// A witness's summary of a message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Passed {
     /// The replica at the other end.
     pub peer: ReplicaId,
-    /// What the message is for.
+    /// The kind of the message.
     pub kind: MessageKind,
-    /// The digest of its encoding, by which a receipt finds its sending.
+    /// The digest of the encoding, which matches a received message to its sending.
     pub digest: u64,
-    /// Its [description](Message::describe).
+    /// The message's [description](Message::describe).
     pub words: String,
 }
 
 impl Witness {
-    /// A witness of starts, views, deliveries and inner states, which costs little.
+    /// Creates a cheap witness that records only starts, views, deliveries and inner states.
     pub fn of_decisions() -> Witness {
         let record = Record { steps: Vec::new(), round: (Time(0), ReplicaId(0)), states: BTreeMap::new() };
         Witness { sees_all: false, record: Arc::new(Mutex::new(record)) }
     }
 
-    /// A witness of every step.
+    /// Creates a witness that records every step.
     pub fn of_all() -> Witness {
         Witness { sees_all: true, ..Witness::of_decisions() }
     }
 
-    /// The witness of this thread, which a simulation asks for at its launch.
+    /// Returns this thread's witness, if any. A simulation calls this at its launch.
     pub fn present() -> Option<Witness> {
         OF_THIS_THREAD.with_borrow(Clone::clone)
     }
 
-    /// Does some work with this witness as that of the thread.
+    /// Runs `work` with this witness installed as the thread's witness.
     pub fn during<T>(&self, work: impl FnOnce() -> T) -> T {
         struct Leaves(Option<Witness>);
         impl Drop for Leaves {
@@ -125,36 +126,37 @@ impl Witness {
         work()
     }
 
-    /// Whether this thread has a witness of every step, so that descriptions and logs are worth making.
+    /// Returns whether this thread's witness records every step, so that descriptions and logs are worth producing.
     pub fn is_tracing() -> bool {
         Witness::present().is_some_and(|witness| witness.sees_all)
     }
 
-    /// Passes a line of a library's own log to the thread's witness. The line is formatted only if that sees all.
+    /// Passes a library's log line to the thread's witness. The line is formatted only if the witness records every
+    /// step.
     pub fn log(line: &dyn Display) {
         if let Some(witness) = Witness::present().filter(|witness| witness.sees_all) {
             witness.see(Step::Logged(shortened(line.to_string())));
         }
     }
 
-    /// Returns when the latest round began, and whose it is.
+    /// Returns the start time and the replica of the latest round.
     #[doc(hidden)]
     pub fn latest_round(&self) -> (Time, ReplicaId) {
         locked(&self.record).round
     }
 
-    /// The steps since the last call, in their order.
+    /// Returns the steps since the last call, in order.
     pub fn take(&self) -> Vec<Seen> {
         std::mem::take(&mut locked(&self.record).steps)
     }
 
-    /// The steps from now on are this replica's.
+    /// Attributes the following steps to this replica.
     #[cold]
     pub fn begin_round(&self, at: Time, replica: ReplicaId) {
         locked(&self.record).round = (at, replica);
     }
 
-    /// The replica whose round it is takes a step.
+    /// Records a step of the current round's replica.
     #[cold]
     pub fn see(&self, step: Step) {
         let mut record = locked(&self.record);
@@ -165,10 +167,10 @@ impl Witness {
         record.steps.push(Seen { at, replica, step });
     }
 
-    /// Lets the replica whose round it is update its inner state, and records a step if the state has changed.
+    /// Lets the current round's replica update its inner state, and records a step if the state has changed.
     #[cold]
     pub fn see_state(&self, update: &dyn Fn(&mut InnerState)) {
-        // The library may write to its log meanwhile, which needs the lock.
+        // Release the lock during `update`, because the library may log a line, which needs it.
         let ((at, replica), mut state) = {
             let mut record = locked(&self.record);
             let round = record.round;
@@ -185,7 +187,7 @@ impl Witness {
         *copy = state;
     }
 
-    /// The same for a step that is no decision, which is made only for a witness of all.
+    /// Records a detailed step. `step` is called only if the witness records every step.
     #[cold]
     pub fn see_detail(&self, step: &dyn Fn() -> Step) {
         if self.sees_all {
@@ -193,7 +195,7 @@ impl Witness {
         }
     }
 
-    /// The replica whose round it is sends a message, with which the link does this.
+    /// Records that the current round's replica sends a message, with the message's arrival time.
     #[cold]
     #[inline(never)]
     pub fn see_sent(&self, to: ReplicaId, message: &impl Message, fate: &Fate) {
@@ -203,7 +205,7 @@ impl Witness {
 }
 
 impl Passed {
-    /// A message to or from a peer.
+    /// Summarizes a message to or from `peer`.
     pub fn of(peer: ReplicaId, message: &impl Message) -> Passed {
         let mut bytes = Vec::new();
         message.encode(&mut bytes);
@@ -228,7 +230,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_log_reaches_only_a_present_witness_of_all() {
+    fn only_an_installed_full_witness_records_log_lines() {
         let (all, decisions) = (Witness::of_all(), Witness::of_decisions());
         all.begin_round(Time(5), ReplicaId(2));
         all.during(|| {

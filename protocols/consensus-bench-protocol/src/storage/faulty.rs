@@ -1,4 +1,4 @@
-//! A disk that can be given faults, below the log of a replica in real time.
+//! The injection of disk faults below a replica's log, in real time.
 
 use std::fs::OpenOptions;
 use std::io;
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use crate::disk_fault::{DiskFault, DiskSeen};
 use crate::lock::locked;
 
-/// The disk of one replica, in all its lives. Clones share it.
+/// The fault state of one replica's disk, which persists across restarts. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct FaultyDisk(Arc<Shared>);
 
@@ -24,23 +24,24 @@ struct Shared {
 struct State {
     fault: Option<DiskFault>,
     seen: DiskSeen,
-    /// How much of the log a power failure leaves, where that can be imitated.
+    /// The number of bytes of the log that survive a power failure, if the log supports simulating one.
     saved_bytes: Option<u64>,
-    /// How many records a failure left of a log that could not be cut, until it is opened again.
+    /// The number of records that survived a failure, for a log that could not be truncated. It is applied when the log
+    /// is reopened.
     surviving_records: Option<usize>,
 }
 
-/// Why something was not written or flushed.
+/// The reason why a write or a flush failed.
 #[derive(Debug)]
 pub(super) enum WriteError {
-    /// The disk's fault made it fail, and what no flush has saved is lost.
+    /// An injected fault caused the failure, and all unflushed data is lost.
     Injected(io::Error),
     /// The store failed, or the log was closed first.
     Other(io::Error),
 }
 
 impl FaultyDisk {
-    /// Gives it a fault, instead of an earlier one.
+    /// Injects a fault, replacing any earlier one.
     pub fn give(&self, fault: DiskFault) {
         let mut state = self.state();
         if fault == DiskFault::Heal {
@@ -51,12 +52,13 @@ impl FaultyDisk {
         self.0.changed.notify_all();
     }
 
-    /// What the latest fault did.
+    /// Returns the number of operations that the latest fault has affected.
     pub fn seen(&self) -> DiskSeen {
         self.state().seen
     }
 
-    /// Leaves of a closed log what a power failure does: what was saved, and half of what was written after it.
+    /// Truncates a closed log as a power failure would. It keeps the flushed bytes, and half of the bytes written after
+    /// them.
     pub(super) fn cut_power(&self, log: &Path) -> io::Result<()> {
         let saved = self.state().saved_bytes;
         let saved = saved
@@ -69,8 +71,8 @@ impl FaultyDisk {
         file.sync_data()
     }
 
-    /// Takes from a closed log all that no flush has saved. A log in one file is cut now; any other keeps this many records
-    /// when it is opened again.
+    /// Discards the unflushed records of a closed log. A log in a single file is truncated now; any other log is cut to
+    /// `flushed_records` when it is reopened.
     pub(super) fn lose_unflushed(&self, log: &Path, flushed_records: usize) {
         let mut state = self.state();
         let cut = |bytes| OpenOptions::new().write(true).open(log).and_then(|file| file.set_len(bytes));
@@ -79,17 +81,17 @@ impl FaultyDisk {
         }
     }
 
-    /// How many records the log that is being opened may keep; none if it has lost nothing.
+    /// Returns the number of records that the log which is being opened may keep, or `None` if it has lost nothing.
     pub(super) fn take_surviving_records(&self) -> Option<usize> {
         self.state().surviving_records.take()
     }
 
-    /// That so much of the log outlives a power failure.
+    /// Records how many bytes of the log would survive a power failure.
     pub(super) fn saved(&self, bytes: Option<u64>) {
         self.state().saved_bytes = bytes;
     }
 
-    /// An error where nothing can be written.
+    /// Returns an error if the disk is full.
     pub(super) fn room(&self) -> Result<(), WriteError> {
         let mut state = self.state();
         if state.fault != Some(DiskFault::Full) {
@@ -99,7 +101,7 @@ impl FaultyDisk {
         Err(WriteError::Injected(io::Error::new(io::ErrorKind::StorageFull, "no space left on device")))
     }
 
-    /// Flushes as this disk does. A log that is closing waits for nothing.
+    /// Runs `flush`, subject to the disk's current fault. A log that is closing does not wait.
     pub(super) fn flush(
         &self,
         closing: &AtomicBool,
@@ -130,7 +132,7 @@ impl FaultyDisk {
         flush().map_err(WriteError::Other)
     }
 
-    /// Waits until the disk has another fault or none, the log is closing, or the time is over.
+    /// Waits until the disk's fault changes, the log is closing, or the `longest` time has elapsed.
     #[allow(clippy::disallowed_methods, reason = "disks take real time")]
     fn wait(
         &self,
@@ -152,9 +154,9 @@ impl FaultyDisk {
         }
     }
 
-    /// Has a flush that stands still look whether its log is closing.
+    /// Wakes a blocked flush, so that it checks whether its log is closing.
     pub(super) fn wake(&self) {
-        // With the lock, so that it can't come between a look and the wait after it.
+        // Hold the lock, so that the notification cannot fall between a check and the following wait.
         let _state = self.state();
         self.0.changed.notify_all();
     }

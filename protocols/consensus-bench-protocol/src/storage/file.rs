@@ -1,8 +1,8 @@
 //! A log in one append-only file, whose torn tail is dropped when it is opened.
 //!
-//! A record is `u32 length ++ u32 crc32(payload) ++ payload`, little endian. Reading stops at the
-//! first record that is cut short or does not match its checksum; the file is truncated there, so
-//! that later appends don't hide behind garbage.
+//! A record is `u32 length ++ u32 crc32(payload) ++ payload`, little endian. Reading stops at the first record that is
+//! incomplete or does not match its checksum. The file is truncated there, because records appended after garbage would
+//! be unreadable.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -19,7 +19,7 @@ pub(super) struct FileLog {
 }
 
 impl FileLog {
-    /// Opens or creates the log at `path`; what it holds, and the bytes of a torn tail that were dropped.
+    /// Opens or creates the log at `path`. Also returns its records, and the size of the torn tail that was dropped.
     pub(super) fn open(path: &Path) -> io::Result<(FileLog, Vec<Bytes>, u64)> {
         let mut file = OpenOptions::new().read(true).write(true).create(true).truncate(false).open(path)?;
         let mut content = Vec::new();
@@ -42,7 +42,7 @@ impl OpenLog for FileLog {
         Ok(())
     }
 
-    /// Written aside, flushed and renamed.
+    /// Writes a temporary file, flushes it, and renames it over the log.
     fn replace(&mut self, records: Records<'_>) -> io::Result<()> {
         let aside = self.path.with_extension("wal.new");
         let mut file = OpenOptions::new().write(true).create(true).truncate(true).open(&aside)?;
@@ -66,22 +66,22 @@ impl OpenLog for FileLog {
     }
 }
 
-/// Closing a file that has no name any more frees its pages and blocks, which takes about a millisecond for each MiB. No
-/// flush is to wait for that.
+/// Closes a file on another thread. Closing an unlinked file frees its pages and blocks, which takes about a
+/// millisecond per MiB and must not delay a flush.
 #[allow(clippy::disallowed_methods, reason = "a thread of the real-time driver, not a replica")]
 fn close_aside(file: File) {
-    // Where no thread can be started, the file is closed here.
+    // If no thread can be started, the file is closed here.
     drop(std::thread::Builder::new().name("wal-close".into()).spawn(move || drop(file)));
 }
 
-/// The intact records and the bytes they take.
+/// Returns the intact records and their total size.
 fn parse(mut bytes: Bytes) -> (Vec<Bytes>, u64) {
     let total = bytes.len();
     let mut records = Vec::new();
     while bytes.len() >= HEADER_BYTES {
         let mut rest = bytes.clone();
         let (length, checksum) = (rest.get_u32_le() as usize, rest.get_u32_le());
-        // Zeros are what a crash leaves of space that was never written; no record is empty.
+        // A crash leaves zeros in space that was never written. No real record is empty.
         if length == 0 || length > rest.len() || crc32fast::hash(&rest[..length]) != checksum {
             break;
         }

@@ -1,4 +1,4 @@
-//! Where a replica's log is: in memory, or in a file that survives a crash.
+//! The storage of a replica's log: in memory, or in a file that survives a crash.
 
 mod faulty;
 mod file;
@@ -19,13 +19,13 @@ pub use faulty::FaultyDisk;
 pub use store::{OpenLog, Records, Store};
 pub use wal::{Recovered, Wal};
 
-/// Where logs are kept. Durability is part of a result's name.
+/// The kind of storage for logs. It is part of a result's name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum StorageSpec {
     /// Nothing is written and syncs cost nothing; a crashed replica can't restart.
     Memory,
-    /// Each replica appends to `replica-<id>.wal` in this folder and flushes with `fdatasync`,
-    /// many appends to a flush when they queue up.
+    /// Each replica appends to `replica-<id>.wal` in this folder, and flushes with `fdatasync`. Appends that queue up
+    /// share a flush.
     Wal {
         /// The folder; it must exist.
         folder: PathBuf,
@@ -33,31 +33,33 @@ pub enum StorageSpec {
 }
 
 impl StorageSpec {
-    /// How a log on disk is flushed.
+    /// The tunable that enables group commit for a log on disk.
     pub const GROUP_COMMIT: Tunable = Tunable::flag("group_commit_flag", true)
         .about(
             "with a log on disk, 1: queued appends share one fsync (group commit); 0: one fsync per append",
         )
         .role(Role::GroupCommit);
 
-    /// How often a log on disk is compacted: one rule for all protocols, so that none does less of this work than another.
+    /// The tunable for how often a log on disk is compacted. All protocols use the same rule, so that they do the same
+    /// amount of this work.
     pub const COMPACTION: Tunable = Tunable::logarithmic("compaction_mib", (0.001, 65_536.0), 64.0)
         .about("with a log on disk, MiB appended before it is rewritten as a snapshot and what follows it")
         .trades("disk space, and how long a restart reads");
 
-    /// For libraries that leave it to their user whether a leader with a stalled disk is still heard.
+    /// The tunable that makes all messages wait for pending flushes, for libraries that let their user decide whether a
+    /// leader with a stalled disk keeps sending.
     pub const MESSAGES_WAIT: Tunable = Tunable::flag("messages_wait_flag", false)
         .about(
             "with a log on disk, 1: all messages, heartbeats included, wait for the sender's pending fsync",
         )
         .trades("whether a leader whose disk stalls is replaced");
 
-    /// [`COMPACTION`](StorageSpec::COMPACTION) in bytes.
+    /// Returns the value of [`COMPACTION`](StorageSpec::COMPACTION) in bytes.
     pub fn compaction_bytes(settings: &Settings) -> usize {
         (settings.get(&StorageSpec::COMPACTION) * f64::from(1 << 20)) as usize
     }
 
-    /// Where a replica's log is; nowhere in memory.
+    /// Returns the path of a replica's log, or `None` for memory storage.
     pub fn log_of(&self, id: ReplicaId) -> Option<PathBuf> {
         match self {
             StorageSpec::Memory => None,
@@ -65,7 +67,7 @@ impl StorageSpec {
         }
     }
 
-    /// Refuses a fault of the disk of a replica that there is not, and of one whose log is on none.
+    /// Checks that a disk fault is possible: the replica must exist, and its log must be on disk.
     pub fn check_disk(
         &self,
         fault: DiskFault,
@@ -84,7 +86,7 @@ impl StorageSpec {
         }
     }
 
-    /// Leaves of the log of a replica that is down what a power failure does.
+    /// Truncates the log of a replica that is down, as a power failure would.
     pub fn cut_power(&self, disk: &FaultyDisk, id: ReplicaId) -> Result<(), DiskFaultError> {
         let Some(log) = self.log_of(id) else { return Ok(()) };
         let refused = |error: std::io::Error| {
@@ -93,7 +95,7 @@ impl StorageSpec {
         disk.cut_power(&log).map_err(refused)
     }
 
-    /// The name in lists and results.
+    /// Returns the name used in lists and results.
     pub fn name(&self) -> &'static str {
         match self {
             StorageSpec::Memory => "memory",

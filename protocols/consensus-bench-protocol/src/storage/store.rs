@@ -1,4 +1,4 @@
-//! What keeps the records of a replica: a file, or a store of somebody else.
+//! The interface of the storage for a replica's records, which is a file or a third-party store.
 
 use std::io;
 use std::path::Path;
@@ -7,29 +7,30 @@ use bytes::Bytes;
 
 /// A store for logs, such as RocksDB, redb or SQLite.
 ///
-/// [`Replicas::on_store`](crate::Replicas::on_store) has replicas keep their logs in it, and the conformance suite checks that
-/// what was flushed is there after a crash.
+/// [`Replicas::on_store`](crate::Replicas::on_store) makes replicas keep their logs in a store. The conformance suite
+/// checks that flushed records survive a crash.
 pub trait Store: Send + Sync + 'static {
-    /// Opens the log at this path, or creates it; with the records that it holds, the oldest first. The path is free for
-    /// a file or a folder, and lies in a folder that exists.
+    /// Opens or creates the log at `path`, and returns it with its records, oldest first. The store may use the path
+    /// for a file or a folder. The parent folder exists.
     fn open(&self, path: &Path) -> io::Result<(Box<dyn OpenLog>, Vec<Bytes>)>;
 }
 
-/// A log that is open, in the hands of one thread. After an error nothing more is asked of it.
+/// An open log, which one thread owns. No method is called again after an error.
 ///
-/// It is dropped when its replica crashes. A store that tidies up then starts as after a clean shutdown, and its recovery is
-/// not measured: it should write nothing while it is dropped.
+/// The log is dropped when its replica crashes, and should write nothing while it is dropped. A store that cleans up at
+/// that point restarts as after a clean shutdown, so its recovery is not measured.
 pub trait OpenLog: Send + 'static {
-    /// Appends records. They have to outlast a crash from the next flush on.
+    /// Appends records. They must survive a crash once the next flush has returned.
     fn append(&mut self, records: Records<'_>) -> io::Result<()>;
 
-    /// Replaces all records by these, and flushes them. A crash leaves the old ones or the new ones.
+    /// Replaces all records with these, and flushes them. A crash must leave either the old records or the new ones.
     fn replace(&mut self, records: Records<'_>) -> io::Result<()>;
 
-    /// Returns once everything appended so far outlasts a power failure.
+    /// Returns once all records appended so far would survive a power failure.
     fn flush(&mut self) -> io::Result<()>;
 
-    /// The length of the log, if that is one file at its path, which only grows: a power failure can then be imitated.
+    /// Returns the length of the log if it is a single append-only file at its path. This allows a power failure to be
+    /// simulated.
     fn file_bytes(&self) -> Option<u64> {
         None
     }
@@ -39,11 +40,11 @@ pub trait OpenLog: Send + 'static {
 #[derive(Clone, Copy, Debug)]
 pub struct Records<'a>(pub(super) &'a [u8]);
 
-/// Bytes of a length and a checksum.
+/// The size of a record's length and checksum.
 pub(super) const HEADER_BYTES: usize = 8;
 
 impl<'a> Records<'a> {
-    /// Each record by itself.
+    /// Returns an iterator over the records, without their headers.
     pub fn iter(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
         let mut rest = self.0;
         std::iter::from_fn(move || {

@@ -15,12 +15,12 @@ use super::file::FileLog;
 use super::store::{HEADER_BYTES, OpenLog, Records, Store};
 use crate::wire::Wire;
 
-/// What a log held when it was opened.
+/// The contents of a log when it was opened.
 #[derive(Debug)]
 pub struct Recovered<R> {
     /// The records, oldest first.
     pub records: Vec<R>,
-    /// Bytes of a torn tail that were dropped.
+    /// The size of the torn tail that was dropped.
     pub dropped_bytes: u64,
 }
 
@@ -28,15 +28,15 @@ type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 enum Job {
     Append(Vec<u8>),
-    /// Makes the frames that replace the log.
+    /// Replaces the log with the frames that the closure returns.
     Replace(Box<dyn FnOnce() -> Vec<u8> + Send>),
     Sync(Done),
-    /// Whether syncs that queue up share a flush from now on.
+    /// Sets whether queued syncs share a flush.
     Group(bool),
 }
 
-/// An open write-ahead log. Appends and syncs return at once and are carried out in order by the
-/// log's thread; dropping the log lets it finish what was appended, and waits for it.
+/// An open write-ahead log. Appends and syncs return at once, and the log's thread carries them out in order. Dropping
+/// the log waits for the thread to finish the queued appends.
 #[derive(Debug)]
 pub struct Wal {
     jobs: Option<Sender<Job>>,
@@ -46,18 +46,18 @@ pub struct Wal {
 }
 
 impl Wal {
-    /// Opens or creates the log at `path` and reads what it holds.
+    /// Opens or creates the log at `path`, and reads its records.
     pub fn open<R: Wire>(path: &Path) -> io::Result<(Wal, Recovered<R>)> {
         Wal::open_on(&FaultyDisk::default(), path)
     }
 
-    /// The same on a disk that can be given faults.
+    /// Opens or creates the log at `path` on a disk that supports injected faults, and reads its records.
     pub fn open_on<R: Wire>(disk: &FaultyDisk, path: &Path) -> io::Result<(Wal, Recovered<R>)> {
         let (log, records, dropped_bytes) = FileLog::open(path)?;
         Wal::recover(Box::new(log), Recovered { records, dropped_bytes }, disk, path)
     }
 
-    /// The same with a log in this store.
+    /// Opens or creates the log at `path` in `store`, on a disk that supports injected faults, and reads its records.
     pub fn open_in<R: Wire>(
         store: &dyn Store,
         disk: &FaultyDisk,
@@ -67,7 +67,7 @@ impl Wal {
         Wal::recover(log, Recovered { records, dropped_bytes: 0 }, disk, path)
     }
 
-    /// Starts a log without the records that a failure of its disk has lost.
+    /// Starts a log, after removing the records that a disk failure has lost.
     fn recover<R: Wire>(
         mut log: Box<dyn OpenLog>,
         found: Recovered<Bytes>,
@@ -102,7 +102,7 @@ impl Wal {
         Ok(Wal { jobs: Some(jobs), thread: Some(thread), disk: disk.clone(), closing })
     }
 
-    /// Appends records, and returns the bytes they take.
+    /// Appends records, and returns their size in the log.
     pub fn append<R: Wire>(&self, records: &[R]) -> usize {
         let frames = frames(records);
         let bytes = frames.len();
@@ -110,8 +110,8 @@ impl Wal {
         bytes
     }
 
-    /// Replaces the whole log by these records: written aside, synced and renamed, so that a crash
-    /// leaves the old log or the new one. Returns the bytes they take.
+    /// Replaces the whole log with these records, and returns their size in the log. They are written to a temporary
+    /// file that is synced and renamed, so a crash leaves either the old log or the new one.
     pub fn replace<R: Wire>(&self, records: &[R]) -> usize {
         let frames = frames(records);
         let bytes = frames.len();
@@ -119,21 +119,21 @@ impl Wal {
         bytes
     }
 
-    /// The same, but the records are encoded on the log's thread: the caller does not copy a large snapshot.
+    /// Replaces the whole log, and returns its new size. The records are encoded on the log's thread, so the caller
+    /// does not have to copy a large snapshot.
     pub fn replace_owned<R: Wire>(&self, records: Vec<R>) -> usize {
         let bytes = framed_len(&records);
         self.send(Job::Replace(Box::new(move || frames(&records))));
         bytes
     }
 
-    /// Makes everything appended so far durable, then calls `done` on the log's thread. Calls that
-    /// queue up behind a flush share the next one; `done` gets the first error that the log met.
+    /// Makes all records appended so far durable, and then calls `done` on the log's thread. Calls that queue up behind
+    /// a flush share the next one. If the log has failed, `done` receives its first error.
     pub fn sync(&self, done: impl FnOnce(io::Result<()>) + Send + 'static) {
         self.send(Job::Sync(Box::new(done)));
     }
 
-    /// Whether syncs that queue up behind a flush share the next one, as they do by default, or
-    /// each has its own.
+    /// Sets whether syncs that queue up behind a flush share the next one, which is the default, or each get their own.
     pub fn commit_in_groups(&self, group: bool) {
         self.send(Job::Group(group));
     }
@@ -157,17 +157,17 @@ impl Drop for Wal {
 }
 
 struct Writer {
-    /// Closed by the first error: a record that is written after a lost one would hide the gap.
+    /// The log, which is closed at the first error because a record written after a lost one would hide the gap.
     log: Option<Box<dyn OpenLog>>,
     written_records: usize,
     flushed_records: usize,
     path: PathBuf,
-    /// Once a write failed nothing after it may be called durable.
+    /// The first error. No later write may be reported as durable.
     failed: Option<(io::ErrorKind, String)>,
     /// Whether syncs that queue up share a flush.
     group: bool,
     disk: FaultyDisk,
-    /// Whether nobody waits any more for what is flushed.
+    /// Whether the log is closing, so that no caller needs the flushes any more.
     closing: Arc<AtomicBool>,
 }
 
@@ -197,7 +197,7 @@ impl Writer {
         }
     }
 
-    /// One flush for all that wait for one.
+    /// Performs one flush for all waiting syncs.
     fn flush(&mut self, waiting: &mut Vec<Done>) {
         if waiting.is_empty() {
             return;
@@ -215,7 +215,7 @@ impl Writer {
         }
     }
 
-    /// Notes that all that was written is durable.
+    /// Marks all written records as durable.
     fn saved(&mut self) {
         if let Some(log) = &self.log {
             self.disk.saved(log.file_bytes());
@@ -225,7 +225,7 @@ impl Writer {
 
     fn note(&mut self, result: Result<(), WriteError>) {
         let (None, Err(failure)) = (&self.failed, result) else { return };
-        // Closed first, as a store may write what it has buffered when it closes.
+        // Close the log first, because a store may write its buffered data when it closes.
         self.log = None;
         if let WriteError::Injected(_) = failure {
             self.disk.lose_unflushed(&self.path, self.flushed_records);
@@ -269,7 +269,8 @@ fn frames<R: Wire>(records: &[R]) -> Vec<u8> {
     buffer
 }
 
-/// A record that is whole and does not decode is an error: it was written so, not torn.
+/// Decodes the records. An intact record that fails to decode is an error, because it was written that way rather than
+/// torn.
 fn decoded<R: Wire>(records: Vec<Bytes>) -> io::Result<Vec<R>> {
     let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
     records.into_iter().map(|record| R::decode(record).map_err(invalid)).collect()
@@ -308,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_synced_is_there_after_reopening() {
+    fn synced_records_survive_reopening() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("replica-0.wal");
         let (wal, recovered) = Wal::open::<Command>(&path).unwrap();
@@ -322,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn a_replaced_log_holds_the_new_records_and_what_came_after() {
+    fn replaced_log_holds_the_new_records_and_later_appends() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("replica-0.wal");
         let (wal, _) = Wal::open::<Command>(&path).unwrap();
@@ -338,7 +339,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn a_tail_torn_anywhere_loses_only_what_it_tears(cut in 0usize..1_000, garbage in proptest::collection::vec(0x80u8.., 0..20)) {
+        fn torn_tail_loses_only_incomplete_records(cut in 0usize..1_000, garbage in proptest::collection::vec(0x80u8.., 0..20)) {
             let folder = tempfile::tempdir().unwrap();
             let path = folder.path().join("replica-0.wal");
             let whole = frames(&commands(0..10));
@@ -349,7 +350,7 @@ mod tests {
             std::fs::write(&path, torn).unwrap();
             let (wal, recovered) = Wal::open::<Command>(&path).unwrap();
             prop_assert_eq!(&recovered.records, &commands(0..(cut / each) as u64));
-            // Appends after the recovery are found again.
+            // Records appended after the recovery survive the next reopening.
             wal.append(&commands(50..51));
             drop(wal);
             let reopened = Wal::open::<Command>(&path).unwrap().1;
@@ -359,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn without_groups_every_sync_is_answered_before_what_came_after_it_is_written() {
+    fn ungrouped_syncs_complete_before_later_writes() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("replica-0.wal");
         let file = OpenOptions::new().write(true).create_new(true).open(&path).unwrap();
@@ -376,7 +377,7 @@ mod tests {
             drop((jobs, sender));
             file.set_len(0).unwrap();
             let file = OpenOptions::new().append(true).open(&path).unwrap();
-            // All jobs are there when it begins, so what shares a flush does not depend on time.
+            // All jobs are queued before the writer starts, so the grouping of flushes does not depend on timing.
             writer(file, &path).run(&queue);
             seen.iter().collect::<Vec<u64>>()
         };
@@ -387,7 +388,7 @@ mod tests {
 
     #[test]
     fn a_sync_after_a_failed_write_reports_it() {
-        // Every write to /dev/full fails for want of space.
+        // Every write to /dev/full fails with "no space left".
         let device = Path::new("/dev/full");
         if !device.exists() {
             eprintln!("not run: this system has no /dev/full");

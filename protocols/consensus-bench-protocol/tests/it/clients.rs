@@ -1,4 +1,4 @@
-//! Every rule of clients, in both clocks, on toys that keep to it and toys that don't.
+//! Tests of every client rule in real and virtual time, with toy replicas that follow the rule or violate it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -30,14 +30,14 @@ impl Wire for Update {
 
 impl Message for Update {}
 
-/// What a toy does with a command.
+/// The way in which a toy replica handles a command.
 #[derive(Clone, Copy)]
 enum Manner {
-    /// Delivers it; the first replicas name a wrong slot in a reply of their own.
+    /// Delivers the command. The first `byzantine` replicas reply with a wrong slot instead.
     Answer { byzantine: u32 },
-    /// Delivers it, and tells all others to.
+    /// Delivers the command, and broadcasts it for the other replicas to deliver.
     Spread,
-    /// Takes it, and is not heard of again.
+    /// Accepts the command, and never answers.
     Keep,
 }
 
@@ -97,8 +97,8 @@ fn command(id: u64) -> Command {
     Command::new(CommandId(id), &[42])
 }
 
-/// Has four replicas, those listed down, answer one command; they are 1 ms apart from each other, and the
-/// client from each as many milliseconds as its number plus one.
+/// Submits one command to four simulated replicas, after crashing those in `down`. The replicas are 1 ms apart, and the
+/// client is i + 1 ms away from replica i.
 fn simulated(rule: ClientRule, manner: Manner, down: &[u32]) -> Option<Answered> {
     let client_delays = (1..=4).map(|number| MILLISECOND * number).collect();
     let spec = SimulationSpec { client_delays, ..SimulationSpec::uniform(4, MILLISECOND, 1) };
@@ -125,11 +125,11 @@ async fn real(rule: ClientRule, manner: Manner, down: &[u32]) -> Result<(Slot, u
 }
 
 #[tokio::test]
-async fn equal_answers_of_enough_replicas_are_the_answer() {
+async fn enough_matching_answers_complete_the_request() {
     let (rule, manner) = (ClientRule::Everyone { matching: 2 }, Manner::Answer { byzantine: 1 });
     let answered = simulated(rule, manner, &[]).unwrap();
     assert_eq!((answered.outcome, answered.output), (Ok(Slot(2)), 42));
-    // The Byzantine replica's is the first answer; those of the second and the third replica agree.
+    // The Byzantine replica answers first, and then the second and third replicas agree.
     assert_eq!(answered.answered, Time(6_000_000));
     assert_eq!(real(rule, manner, &[]).await, Ok((Slot(2), 42)));
 }
@@ -142,17 +142,17 @@ async fn answers_that_can_never_agree_are_a_failure() {
 }
 
 #[tokio::test]
-async fn a_coordinator_that_is_down_is_passed_over() {
+async fn crashed_coordinator_is_skipped() {
     let (rule, manner) = (ClientRule::Coordinator, Manner::Answer { byzantine: 0 });
     let answered = simulated(rule, manner, &[2]).unwrap();
-    // There and back to the second, a pause, and there and back to the third.
+    // The time is a round trip to replica 2, the retry delay, and a round trip to replica 3.
     assert_eq!((answered.outcome, answered.answered), (Ok(Slot(2)), Time((3 + 3 + 5 + 4 + 4) * 1_000_000)));
     assert_eq!(real(rule, manner, &[2]).await, Ok((Slot(2), 42)));
 }
 
-/// Sent again it might take effect twice.
+/// The command is not retried, because it might then take effect twice.
 #[tokio::test]
-async fn what_a_coordinator_took_up_goes_down_with_it() {
+async fn accepted_command_is_lost_when_its_coordinator_crashes() {
     let (rule, manner) = (ClientRule::Coordinator, Manner::Keep);
     let spec = SimulationSpec::uniform(4, MILLISECOND, 1);
     let mut simulation = SimulatedCluster::launch(&spec, options(rule), toys(manner)).unwrap();
@@ -188,7 +188,7 @@ async fn a_broadcast_is_over_once_every_live_replica_has_it() {
 }
 
 #[tokio::test]
-async fn an_origin_that_is_down_has_a_deputy() {
+async fn broadcast_starts_at_the_next_replica_if_its_origin_is_down() {
     let answered = simulated(ClientRule::Broadcast, Manner::Spread, &[2]).unwrap();
     assert_eq!(answered.outcome, Ok(Slot(0)));
     assert_eq!(real(ClientRule::Broadcast, Manner::Spread, &[2]).await, Ok((Slot(0), 0)));

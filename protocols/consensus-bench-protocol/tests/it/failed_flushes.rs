@@ -1,4 +1,4 @@
-//! What a log in real time holds after its disk failed: the same as one in virtual time.
+//! Tests that a log in real time recovers the same records after a disk failure as a log in virtual time.
 
 use std::io;
 use std::ops::Range;
@@ -12,7 +12,7 @@ use protocol_core::{Command, CommandId, DiskFault, FaultyDisk, OpenLog, Records,
 
 const FAULTS: [DiskFault; 3] = [DiskFault::FailOnce, DiskFault::Fail, DiskFault::Full];
 
-/// A store that is not one file, and keeps every record at once.
+/// A store that is not a single file, and that persists every record without waiting for a flush.
 #[derive(Clone, Default)]
 struct Eager(Arc<Mutex<Vec<Bytes>>>);
 
@@ -48,7 +48,8 @@ fn is_synced(wal: &Wal) -> bool {
     result.recv().unwrap().is_ok()
 }
 
-/// Three records are flushed, the flush of three more fails, and the disk is well again for the last three.
+/// Returns the records that a simulated disk recovers. Three records are flushed, the flush of three more fails, and
+/// the disk is healed for the last three.
 fn in_virtual_time(fault: DiskFault) -> Vec<Command> {
     let mut disk = Disk::new();
     for (first, fault) in [(0, DiskFault::Heal), (3, fault), (6, DiskFault::Heal)] {
@@ -87,7 +88,7 @@ fn loses_what_virtual_time_loses(fault: DiskFault, open: impl Fn(&FaultyDisk) ->
 }
 
 #[test]
-fn a_failed_flush_loses_what_no_flush_has_saved_of_a_file() {
+fn failed_flush_loses_unflushed_records_in_a_file() {
     for fault in FAULTS {
         let folder = tempfile::tempdir().unwrap();
         loses_what_virtual_time_loses(fault, |disk| {
@@ -98,7 +99,7 @@ fn a_failed_flush_loses_what_no_flush_has_saved_of_a_file() {
 }
 
 #[test]
-fn a_failed_flush_loses_what_no_flush_has_saved_of_a_store() {
+fn failed_flush_loses_unflushed_records_in_a_store() {
     for fault in FAULTS {
         let store = Eager::default();
         loses_what_virtual_time_loses(fault, |disk| {

@@ -1,4 +1,4 @@
-//! Messages that are held for a sync that is over already are sent, in both clocks.
+//! Tests that messages which wait for an already completed sync are sent, in real and virtual time.
 
 use std::time::Duration;
 
@@ -30,8 +30,8 @@ impl Wire for Word {
 
 impl Message for Word {}
 
-/// The leader delivers what the follower sends back. The follower writes the first command only, and each of its
-/// answers rests on that.
+/// A toy replica whose leader delivers the commands that the follower echoes. The follower persists only the first
+/// command, and every echo waits for that one sync.
 struct Witness {
     has_written: bool,
 }
@@ -67,7 +67,7 @@ fn command(id: u64) -> Command {
 }
 
 #[tokio::test]
-async fn a_durable_promise_is_sent_in_real_time() {
+async fn message_after_a_completed_sync_is_sent_in_real_time() {
     let folder = tempfile::tempdir().unwrap();
     for storage in [StorageSpec::Memory, StorageSpec::Wal { folder: folder.path().into() }] {
         let spec = LaunchSpec { storage, ..LaunchSpec::in_memory(2) };
@@ -81,7 +81,7 @@ async fn a_durable_promise_is_sent_in_real_time() {
 }
 
 #[test]
-fn a_durable_promise_is_sent_in_virtual_time() {
+fn message_after_a_completed_sync_is_sent_in_virtual_time() {
     let (one_way, flush) = (Duration::from_millis(10), Duration::from_millis(3));
     for durable in [false, true] {
         let mut spec = SimulationSpec::uniform(2, one_way, 1);
@@ -91,7 +91,7 @@ fn a_durable_promise_is_sent_in_virtual_time() {
         for id in 0..COMMANDS {
             simulation.submit(simulation.now(), command(id), Time(u64::MAX));
             assert!(simulation.run_until_answer(Time(0) + Duration::from_secs(1)), "command {id}");
-            // Only the first one waits for the disk.
+            // Only the first command waits for the disk.
             let flushes = if durable && id == 0 { flush } else { Duration::ZERO };
             expected = expected + 2 * one_way + flushes;
             assert_eq!(simulation.take_answers()[0].answered, expected, "command {id}");

@@ -1,4 +1,4 @@
-//! Which replicas are notified of links that come up again, in both clocks.
+//! Tests of the notifications about links that come up again, in real and virtual time.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -11,10 +11,10 @@ use protocol_core::{
 
 use crate::Silence;
 
-/// Which replica was notified, and of the link to which one.
+/// The notifications, as pairs of the notified replica and the peer.
 type Told = Arc<Mutex<BTreeSet<(u32, u32)>>>;
 
-/// Records the links that it is notified of.
+/// A replica that records its link notifications.
 struct Listener<const FIFO: bool> {
     me: ReplicaId,
     reported: Told,
@@ -32,7 +32,7 @@ impl<const FIFO: bool> Replica for Listener<FIFO> {
     }
 }
 
-/// Two replicas crash and one comes back, while a third hears nothing from it; then the other one does.
+/// Replicas 1 and 2 crash, and the link from 1 to 3 is cut. Then replica 1 restarts, followed by replica 2.
 const FAULTS: [Fault; 5] = [
     Fault::Crash(ReplicaId(1)),
     Fault::Crash(ReplicaId(2)),
@@ -41,7 +41,7 @@ const FAULTS: [Fault; 5] = [
     Fault::Restart(ReplicaId(2)),
 ];
 
-/// Which replicas are notified after each of the two restarts, by whether links are connections.
+/// Returns the expected notifications after each of the two restarts, depending on whether links are connections.
 fn expected(fifo: bool) -> [Vec<(u32, u32)>; 2] {
     if fifo {
         [vec![(0, 1), (1, 0), (1, 3)], vec![(0, 2), (1, 2), (2, 0), (2, 1), (2, 3), (3, 2)]]
@@ -101,7 +101,7 @@ async fn in_real_time<const FIFO: bool>() {
 }
 
 #[tokio::test]
-async fn both_ends_of_a_connection_are_told_that_it_is_up_and_else_the_peers_are() {
+async fn restart_notifies_peers_and_on_fifo_links_the_replica_too() {
     in_virtual_time::<true>();
     in_virtual_time::<false>();
     in_real_time::<true>().await;

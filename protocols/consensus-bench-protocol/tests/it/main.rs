@@ -1,4 +1,4 @@
-//! Tests of the drivers of both clocks, in one program.
+//! Tests of the drivers for real and virtual time, in one executable.
 #![allow(clippy::unwrap_used)]
 
 mod clients;
@@ -10,7 +10,7 @@ mod start;
 use bytes::Bytes;
 use protocol_core::{Message, Wire, WireError};
 
-/// The message of replicas that send none.
+/// The message type of replicas that send no messages.
 #[derive(Clone, Debug)]
 struct Silence;
 

@@ -1,4 +1,4 @@
-//! A replica is made with the time at which it starts, also after a crash.
+//! Tests that a replica is created with its start time, even after a crash.
 
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -10,7 +10,7 @@ use protocol_core::{
 
 use crate::Silence;
 
-/// When it was made, and when it was started.
+/// The creation time and the start time of each incarnation.
 type Times = Arc<Mutex<Vec<(Time, Time)>>>;
 
 struct Clock(Time, Times);
@@ -32,7 +32,7 @@ fn maker(times: &Times) -> impl Fn(Boot<Command>) -> Result<Clock, LaunchError> 
 }
 
 #[test]
-fn in_virtual_time_it_is_that_of_the_first_step() {
+fn virtual_boot_time_equals_the_time_of_the_first_step() {
     let (times, mut spec) = (Times::default(), SimulationSpec::uniform(1, Duration::ZERO, 1));
     (spec.durable, spec.clock_skew_ppm) = (true, vec![1_000]);
     let mut simulation = SimulatedCluster::launch(&spec, DriverOptions::default(), maker(&times)).unwrap();
@@ -44,7 +44,7 @@ fn in_virtual_time_it_is_that_of_the_first_step() {
 }
 
 #[tokio::test]
-async fn in_real_time_it_goes_on_after_a_crash() {
+async fn real_boot_time_keeps_advancing_after_a_crash() {
     let (times, folder) = (Times::default(), tempfile::tempdir().unwrap());
     let storage = StorageSpec::Wal { folder: folder.path().into() };
     let spec = LaunchSpec { storage, ..LaunchSpec::in_memory(1) };

@@ -1,5 +1,5 @@
-//! A cluster in real time and its client, which remembers what was answered, and checks what replicas
-//! applied against it.
+//! A test client for a cluster in real time. It records the answers, and compares them with the commands that the
+//! replicas have applied.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -14,21 +14,21 @@ use tempfile::TempDir;
 use super::deduplicates;
 use super::failure::brief;
 
-/// A look at the cluster every so often, and this many looks in which no replica delivers anything before a check gives
-/// up; many more where replicas go on but never get there.
+/// The interval at which the cluster is polled. A check gives up after `LOOKS` polls without any delivery, or after
+/// `MOST_LOOKS` polls if replicas keep delivering but the condition never holds.
 const LOOK_INTERVAL: Duration = Duration::from_millis(5);
 const LOOKS: usize = 6_000;
 const MOST_LOOKS: usize = 20 * LOOKS;
 
-/// Bytes of each command's payload.
+/// The size of each command's payload.
 pub const PAYLOAD_BYTES: u64 = 128;
 
-/// Patience of a request: longer than any fault of these checks lasts.
+/// The timeout of a request, which is longer than any fault in these checks.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 type Outcome = Result<Committed, SubmitError>;
 
-/// What was answered, and when, by the receiver's clock.
+/// The outcome of each command, with the time at which the client received it.
 #[derive(Default)]
 pub struct Answered {
     outcomes: Mutex<BTreeMap<CommandId, (Instant, Outcome)>>,
@@ -42,17 +42,17 @@ impl Answers for Answered {
     }
 }
 
-/// A cluster and its client, who gives every command its own id.
+/// A cluster with a client that gives every command a new id.
 pub struct Bench {
     pub cluster: Arc<dyn Cluster>,
     answered: Arc<Answered>,
     sent: Mutex<Vec<Instant>>,
-    /// Whether any replica coordinates. The first one then stands for the leader.
+    /// Whether the protocol has no leader. The checks then treat the first replica as the leader.
     leaderless: bool,
-    /// Whether the protocol looks for repetitions itself, and agrees on no command again.
+    /// Whether the protocol removes duplicate commands itself, and so never commits a command twice.
     deduplicates: bool,
     spec: LaunchSpec,
-    /// Resubmissions to clusters that this one follows.
+    /// The number of resubmissions before the latest relaunch.
     earlier_resubmissions: u64,
     _folder: Option<TempDir>,
 }
@@ -71,7 +71,7 @@ impl Bench {
         }
     }
 
-    /// A cluster with its logs in a folder that lasts as long as the bench.
+    /// Launches a cluster with its logs in a temporary folder, which is removed with the bench.
     pub async fn launch_on_disk(protocol: &dyn Protocol, spec: LaunchSpec) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let storage = StorageSpec::Wal { folder: folder.path().into() };
@@ -79,7 +79,7 @@ impl Bench {
         Bench { _folder: Some(folder), ..bench }
     }
 
-    /// Stops the cluster and launches it again from its logs. Its client goes on.
+    /// Stops the cluster, and launches it again from its logs. The client keeps its state.
     pub async fn relaunch(&mut self, protocol: &dyn Protocol) {
         self.cluster.stop().await;
         self.earlier_resubmissions += self.cluster.observe().resubmissions;
@@ -91,7 +91,7 @@ impl Bench {
         self.submit_for(count, PATIENCE)
     }
 
-    /// Submits this many commands that no one waits for any longer than this.
+    /// Submits this many commands with the timeout `patience`, and returns their ids.
     pub fn submit_for(&self, count: u64, patience: Duration) -> std::ops::Range<u64> {
         let mut sent = self.sent.lock().unwrap();
         let first = sent.len() as u64;
@@ -105,8 +105,7 @@ impl Bench {
         first..first + count
     }
 
-    /// Submits until this many more commands are acknowledged. Others may wait, for as long as a fault
-    /// lasts.
+    /// Submits commands until `count` more are acknowledged. Other commands may stay pending as long as a fault lasts.
     pub async fn progress(&self, what: &str, count: u64) {
         let before = self.acknowledged().len();
         self.until(what, |_| {
@@ -116,13 +115,13 @@ impl Bench {
         .await;
     }
 
-    /// Waits until everything submitted so far was answered, one way or the other.
+    /// Waits until every command submitted so far has succeeded or failed.
     pub async fn all_answered(&self) {
         let submitted = self.sent.lock().unwrap().len() as u64;
         self.outcomes(0..submitted).await;
     }
 
-    /// Waits until each of these commands was answered, and returns how, with the time that it took.
+    /// Waits until each of these commands is answered, and returns their latencies and outcomes.
     pub async fn outcomes(&self, ids: std::ops::Range<u64>) -> Vec<(Duration, Outcome)> {
         self.until("an answer to every command", |_| {
             let outcomes = self.answered.outcomes.lock().unwrap();
@@ -146,7 +145,7 @@ impl Bench {
             .collect()
     }
 
-    /// The commands acknowledged so far.
+    /// Returns the commands acknowledged so far.
     pub fn acknowledged(&self) -> IdSet {
         let outcomes = self.answered.outcomes.lock().unwrap();
         outcomes.iter().filter(|(_, (_, outcome))| outcome.is_ok()).map(|(&id, _)| id).collect()
@@ -175,7 +174,7 @@ impl Bench {
         tokio::time::sleep(2 * self.spec.timing.election_max).await;
     }
 
-    /// Gives a fault that has to apply.
+    /// Injects a fault, and panics if that fails.
     pub async fn inject(&self, fault: Fault) {
         self.cluster.inject(fault).await.unwrap();
     }
@@ -192,7 +191,7 @@ impl Bench {
         self.cluster.observe().leader.unwrap()
     }
 
-    /// Waits until another replica than `old` leads.
+    /// Waits until a replica other than `old` leads, and returns it.
     pub async fn another_leader(&self, old: ReplicaId) -> ReplicaId {
         if self.leaderless {
             return ReplicaId(old.0 ^ 1);
@@ -204,7 +203,8 @@ impl Bench {
         self.cluster.observe().leader.unwrap()
     }
 
-    /// Whether this many live replicas applied the same, and, where logs show it, everything that was acknowledged.
+    /// Returns whether `live` replicas are running and have applied the same commands. If the logs show agreement, they
+    /// must also contain every acknowledged command.
     pub fn all_same(&self, live: usize) -> bool {
         let (logs, acknowledged) = (self.cluster.audit(), self.acknowledged());
         let same = |(id, log): &(ReplicaId, AppliedLog)| {
@@ -216,8 +216,8 @@ impl Bench {
         logs.len() == live && logs.iter().all(same)
     }
 
-    /// Waits until this many live replicas applied the same, and, where logs show it, that is everything
-    /// that was acknowledged; checks that it is nothing that was not submitted, and each command once.
+    /// Waits until `all_same` holds for `live` replicas. Then asserts that they applied only submitted commands, and
+    /// each only once.
     pub async fn agree(&self, live: usize) {
         self.until("all running replicas to apply the same commands, and all that were acknowledged", |_| {
             self.all_same(live)

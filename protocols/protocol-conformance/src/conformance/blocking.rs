@@ -1,4 +1,5 @@
-//! The checks in real time as plain functions. An `async fn` is compiled where it is called: with every adapter's tests.
+//! Blocking wrappers for the checks in real time. An `async fn` is compiled where it is called, which would be in every
+//! adapter's tests.
 
 macro_rules! blocking {
     ($($file:ident::{$($check:ident),+})*) => {$(

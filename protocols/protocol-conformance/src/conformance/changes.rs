@@ -1,4 +1,5 @@
-//! What an operator asks for, of protocols that [support](Protocol::supports) it.
+//! Checks of membership changes, leader transfers and compaction, for protocols that [support](Protocol::supports)
+//! them.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
 
 use std::time::Duration;
@@ -8,11 +9,11 @@ use protocol_core::{Change, Members, Protocol, ReplicaId, Simulation, Simulation
 use super::virtual_time::{crash, leader, one_by_one, restart, run_for};
 use super::{agree, not_tried, size};
 
-/// Between two times that a change is asked for, and how often it is.
+/// The interval at which a change is requested again. `ASKED` is the maximum number of requests.
 const ASK_AGAIN: Duration = Duration::from_millis(100);
 const ASKED: usize = 600;
 
-/// A cluster that has committed ten commands; none where the protocol does not make such changes.
+/// Returns a cluster that has committed ten commands, or `None` if the protocol does not support this change.
 fn cluster(protocol: &dyn Protocol, replicas: usize, change: &Change) -> Option<Box<dyn Simulation>> {
     if !protocol.supports(change) {
         not_tried(protocol, &format!("{change:?}"), "its adapter does not support it");
@@ -38,7 +39,8 @@ fn set_members(simulation: &mut dyn Simulation, wanted: &Members) {
     panic!("no leader among {wanted:?} reported them as the members");
 }
 
-/// The leader is removed. The others tolerate a crash without it, also after a restart, and it catches up once it is added.
+/// Removes the leader. The remaining members must tolerate a crash without it, even after a restart, and it must catch
+/// up once it is added again.
 pub fn a_removed_member_is_not_needed_and_can_be_added_again(protocol: &dyn Protocol) {
     let replicas = protocol.descriptor().size_for(size(protocol) + 1);
     let all: Members = ReplicaId::all(replicas).collect();
@@ -56,7 +58,7 @@ pub fn a_removed_member_is_not_needed_and_can_be_added_again(protocol: &dyn Prot
     agree(protocol, simulation, replicas, 30);
 }
 
-/// Each replica leads when it is asked to.
+/// Checks that the leadership can be transferred to each replica.
 pub fn the_leader_moves(protocol: &dyn Protocol) {
     let replicas = size(protocol);
     let Some(mut simulation) = cluster(protocol, replicas, &Change::Leader(ReplicaId(0))) else { return };
@@ -69,7 +71,7 @@ pub fn the_leader_moves(protocol: &dyn Protocol) {
     agree(protocol, &mut *simulation, replicas, 10 + replicas as u64);
 }
 
-/// The snapshot has the data, and every command up to the last one.
+/// Checks that a replica behind a compaction receives a snapshot with the state's data and every command.
 pub fn a_replica_behind_a_compaction_gets_the_whole_state(protocol: &dyn Protocol) {
     let (replicas, state_bytes) = (size(protocol), 100_000);
     let compact = Change::Compact { state_bytes };

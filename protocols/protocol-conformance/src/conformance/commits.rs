@@ -1,4 +1,5 @@
-//! Agreement, validity and integrity without a fault: all replicas apply what was sent, the same, and once.
+//! Checks of agreement, validity and integrity without faults: all replicas apply the submitted commands in the same
+//! order, and each once.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -13,7 +14,7 @@ use super::failure::brief;
 use super::virtual_time::{command, one_by_one, settle};
 use super::{bears_faults, deduplicates, size, spec};
 
-/// No election but the first, however busy the machine is.
+/// Timeouts so long that there is no election after the first, even on a busy machine.
 const PATIENT: Timing = Timing {
     heartbeat: Duration::from_millis(50),
     election_min: Duration::from_secs(10),
@@ -52,7 +53,7 @@ async fn commit_once(protocol: &dyn Protocol, bench: Bench, on_disk: bool) {
     let proposals = spent.proposals;
     assert!((1..=COMMANDS).contains(&proposals), "{proposals} proposals counted for {COMMANDS} commands");
     let sent = spent.of(MessageKind::Protocol);
-    // Where clients ask every replica, commands need not travel between replicas.
+    // If clients send to every replica, commands need not travel between replicas.
     let carried = if deduplicates(protocol) { 0 } else { (n - 1) * payload };
     let least = carried + sent.messages * FRAME_HEADER_BYTES as u64;
     assert!(
@@ -75,8 +76,8 @@ async fn commit_once(protocol: &dyn Protocol, bench: Bench, on_disk: bool) {
     assert_eq!(too_late, Err(SubmitError::Unavailable), "the answer of a cluster that was stopped");
 }
 
-/// One command at a time over slow links, and over slower ones: by how much longer the fastest commit takes there says how
-/// many one-way delays it is made of. What replicas compute falls out of the difference.
+/// Commits one command at a time, with two different link delays. The difference between the fastest commits gives the
+/// number of one-way delays per commit, and the replicas' processing time cancels out.
 pub async fn a_closed_loop_takes_the_delays_of_the_floor(protocol: &dyn Protocol) {
     let floor = (protocol.descriptor().floors)(size(protocol)).delays;
     let one_way = [20, 60].map(Duration::from_millis);
@@ -84,7 +85,7 @@ pub async fn a_closed_loop_takes_the_delays_of_the_floor(protocol: &dyn Protocol
     let (mut fastest, mut delays) = ([u64::MAX; 2], 0.0);
     for _ in 0..ROUNDS_OF_DELAYS {
         for ((bench, one_way), fastest) in benches.iter().zip(one_way).zip(&mut fastest) {
-            // Where leaders take turns, it matters when in a turn a command comes.
+            // If leaders take turns, the latency depends on when in a turn a command arrives.
             for halves in 0..8 {
                 tokio::time::sleep(one_way * halves / 2).await;
                 *fastest = bench.commit(1).await[0].1.phases.total_ns().min(*fastest);
@@ -105,7 +106,8 @@ pub async fn a_closed_loop_takes_the_delays_of_the_floor(protocol: &dyn Protocol
     }
 }
 
-/// Looks at the fastest commits again before they are held against the floor: a busy machine makes some slower.
+/// The maximum number of rounds in which the fastest commits are measured before they are compared with the floor. A
+/// busy machine slows some commits down.
 const ROUNDS_OF_DELAYS: usize = 15;
 
 async fn slow_links(protocol: &dyn Protocol, one_way: Duration) -> Bench {
@@ -116,7 +118,7 @@ async fn slow_links(protocol: &dyn Protocol, one_way: Duration) -> Bench {
     bench
 }
 
-/// A client that hears where each command stands, and knows what it asked for, knows what every replica applied.
+/// Checks that the submitted commands and the slots in their answers reproduce every replica's log.
 pub fn answers_tell_what_every_replica_applied(protocol: &dyn Protocol) {
     let spec = SimulationSpec::uniform(size(protocol), Duration::from_millis(2), 1);
     let mut simulation = protocol.simulate(&spec).unwrap();

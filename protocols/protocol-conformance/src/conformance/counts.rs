@@ -1,4 +1,4 @@
-//! Counters add up.
+//! A check that the counters are consistent.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use super::{bears_faults, size};
 
 const COMMANDS: u64 = 50;
 const SETTLED: Duration = Duration::from_secs(1);
-/// By now a cluster has answered that does not wait for an election time-out.
+/// The time within which a new cluster answers, unless it waits for an election timeout.
 const STARTED: Duration = Duration::from_secs(10);
-/// Longest election time-outs in which a first leader is waited for.
+/// The time to wait for the first leader, as a multiple of the maximum election timeout.
 const ELECTIONS: u32 = 3;
 
-/// One command at a time, and nothing else that costs anything: what was sent arrives, all replicas log what
-/// they apply, and nothing is cheaper than the descriptor's floors.
+/// Commits one command at a time, with no other traffic. Every sent message must arrive, every replica must log the
+/// commands that it applies, and no count may be below the descriptor's floors.
 pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
     for replicas in [size(protocol), protocol.descriptor().size_for(size(protocol) + 2)] {
         let one_way = Duration::from_millis(10);
@@ -61,7 +61,7 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
             let headers = traffic.messages * FRAME_HEADER_BYTES as u64;
             assert!(traffic.bytes >= headers, "fewer bytes than the messages' headers take: {traffic:?}");
         }
-        // A library that owns its runtime counts no wake-ups, nor what is handed over at them.
+        // A library with its own runtime counts neither wake-ups nor drained messages.
         let received = spent.drained_messages;
         assert!(spent.wake_ups == 0 || received == sent, "{sent} messages sent and {received} received");
         for (before, after) in before.replicas.iter().zip(&after.replicas) {
@@ -77,20 +77,21 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
     }
 }
 
-/// A cluster that takes commands. Replicas that campaign only after a time-out, which is hours in a quiet cluster, get that
-/// time before the first command, whose client would ask millions of times meanwhile.
+/// Launches a cluster that is ready for commands. Some replicas campaign only after a timeout, which is hours in a
+/// quiet cluster. That time passes before the first command, whose client would otherwise retry millions of times.
 fn launch(protocol: &dyn Protocol, spec: &SimulationSpec) -> Box<dyn Simulation> {
     let waits = !answers_from_the_start(protocol, spec);
     let mut simulation = protocol.simulate(spec).unwrap();
     let until = simulation.now() + spec.timing.election_max * ELECTIONS;
     while waits && simulation.observe().leader.is_none() && simulation.now() < until {
-        // Short steps leave the new leader's next heartbeat far beyond what is counted.
+        // Short steps ensure that the measurement ends long before the new leader's next heartbeat.
         run_for(&mut *simulation, spec.timing.heartbeat / 10);
     }
     simulation
 }
 
-/// Tried with a command, since some clusters have no leader before they get one.
+/// Returns whether a new cluster answers without waiting for an election timeout. It submits a command, because some
+/// clusters have no leader until they receive one.
 fn answers_from_the_start(protocol: &dyn Protocol, spec: &SimulationSpec) -> bool {
     let mut simulation = protocol.simulate(spec).unwrap();
     submit(&mut *simulation, 0..1);

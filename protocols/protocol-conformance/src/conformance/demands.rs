@@ -1,14 +1,14 @@
-//! What each check demands, in words. The tables of `checks.md` are the only source, so that the reference page and a
-//! failure can't differ.
+//! The requirement of each check, as text. The tables in `checks.md` are the only source, so that the reference page
+//! and failure messages cannot differ.
 
 const PAGE: &str = include_str!("checks.md");
 
-/// None for a check that is in no suite, such as an adapter's own.
+/// Returns a check's requirement, or `None` if the check is in no suite, such as an adapter's own check.
 pub(super) fn of(check: &str) -> Option<&'static str> {
     rows().find(|&(name, _)| name == check).map(|(_, demand)| demand)
 }
 
-/// The name and the demand of each check.
+/// Returns the name and the requirement of each check.
 fn rows() -> impl Iterator<Item = (&'static str, &'static str)> {
     PAGE.lines().filter_map(|line| {
         let (name, rest) = line.strip_prefix("| `")?.split_once("` | ")?;
@@ -23,7 +23,7 @@ mod tests {
 
     use super::*;
 
-    /// Names in the macros that are as long as those of checks.
+    /// Identifiers in the macros that have three or more words but are not checks.
     const NO_CHECKS: [&str; 6] = [
         "busy_leader_gives_way",
         "crash_tolerant_log",
@@ -33,8 +33,8 @@ mod tests {
         "leader_steps_down",
     ];
 
-    /// The macros make tests, which a program can't list, so their text is read. A check's name is a sentence, of three
-    /// words or more.
+    /// Returns the names of the checks in the macros' source text, because a program cannot list the generated tests. A
+    /// check's name has three or more words.
     fn checks_of_the_macros() -> BTreeSet<&'static str> {
         let (_, macros) = include_str!("mod.rs").split_once("macro_rules!").unwrap();
         let code = macros.lines().filter(|line| !line.trim_start().starts_with("//"));

@@ -1,4 +1,4 @@
-//! What a disk has not saved is promised to nobody.
+//! Checks that nothing is acknowledged before it is on disk, using disk faults.
 
 use std::time::Duration;
 
@@ -11,15 +11,15 @@ use super::power::separate;
 use super::virtual_time::{all_answered, closed_loop, crash, restart, run_for, submit};
 use super::{agree, not_tried, size, spec};
 
-/// Long enough for other leaders, if there can be any.
+/// A time that is long enough to elect another leader, if that is possible.
 const A_WHILE: Duration = Duration::from_secs(3);
 
 fn tolerated(protocol: &dyn Protocol) -> usize {
     (protocol.descriptor().tolerates)(size(protocol), &Settings::default())
 }
 
-/// A cluster with logs, and its replicas beginning with another one for each seed; none, which is said, where disks can't be
-/// given faults.
+/// Returns a cluster with logs, and its replicas rotated by the seed. If the simulation does not support disk faults,
+/// it reports the check as skipped and returns `None`.
 fn launch(protocol: &dyn Protocol, seed: u64, check: &str) -> Option<(Box<dyn Simulation>, Vec<ReplicaId>)> {
     let mut spec = SimulationSpec::uniform(size(protocol), Duration::from_millis(2), seed);
     (spec.durable, spec.costs.fsync_ns) = (true, 500_000.0);
@@ -33,7 +33,7 @@ fn launch(protocol: &dyn Protocol, seed: u64, check: &str) -> Option<(Box<dyn Si
     Some((simulation, all))
 }
 
-/// The disks of one replica more than may fail stand still, so that no quorum has anything new on its disks.
+/// Stalls the disks of one more replica than may fail, so that no quorum can persist anything new.
 pub fn nothing_is_acknowledged_while_too_many_disks_stall(protocol: &dyn Protocol) {
     let check = "nothing_is_acknowledged_while_too_many_disks_stall";
     for seed in 0..size(protocol) as u64 {
@@ -56,9 +56,11 @@ pub fn nothing_is_acknowledged_while_too_many_disks_stall(protocol: &dyn Protoco
     }
 }
 
-/// Some replicas hear nothing, and among the others as many fail to save what is acknowledged meanwhile. Then all lose their
-/// power, and those two kinds go on alone. For protocols whose replicas all keep to the rules: one that forgets is Byzantine
-/// to the others.
+/// Checks that acknowledged commands survive a failed flush.
+///
+/// One group of replicas is cut off, and in another group of the same size a flush fails while commands are submitted.
+/// Then all replicas lose power, and those two groups continue alone. The check is only for crash-tolerant protocols:
+/// in the others, a replica that loses data counts as Byzantine.
 pub fn what_was_acknowledged_outlasts_a_failed_flush(protocol: &dyn Protocol) {
     for seed in 0..size(protocol) as u64 {
         let check = "what_was_acknowledged_outlasts_a_failed_flush";
@@ -85,7 +87,7 @@ pub fn what_was_acknowledged_outlasts_a_failed_flush(protocol: &dyn Protocol) {
     }
 }
 
-/// In real time, each kind of fault at a follower, whose power fails in the end.
+/// Injects each kind of disk fault at a follower in real time, ending with a power failure.
 pub async fn a_follower_comes_back_from_every_fault_of_its_disk(protocol: &dyn Protocol) {
     let bench = Bench::launch_on_disk(protocol, spec(protocol)).await;
     bench.commit(20).await;
@@ -105,7 +107,7 @@ pub async fn a_follower_comes_back_from_every_fault_of_its_disk(protocol: &dyn P
         bench.commit(20).await;
         bench.cluster.break_disk(follower, DiskFault::Heal).await.unwrap();
         bench.commit(1).await;
-        // A replica may stop later than others answer.
+        // The replica may stop only after the others have answered.
         let stopped = |seen: &Observation| !seen.replicas[follower.index()].live;
         bench
             .until("the replica to catch up or to stop", |seen| {
@@ -120,6 +122,6 @@ pub async fn a_follower_comes_back_from_every_fault_of_its_disk(protocol: &dyn P
     bench.stop().await;
 }
 
-/// The name that released versions have.
+/// The name of this check in released versions.
 #[doc(hidden)]
 pub use nothing_is_acknowledged_while_too_many_disks_stall as nothing_is_acknowledged_while_too_many_disks_stand_still;

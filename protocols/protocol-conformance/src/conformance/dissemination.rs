@@ -1,5 +1,4 @@
-//! What every adapter that spreads updates in no order ([`Order::Set`](protocol_core::Order::Set)) is
-//! checked for.
+//! Checks for adapters that broadcast updates in no particular order ([`Order::Set`](protocol_core::Order::Set)).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,12 +16,12 @@ use crate::conformance::has_virtual_time;
 pub const MILLISECOND: u64 = 1_000_000;
 pub const SECOND: u64 = 1_000 * MILLISECOND;
 
-/// Within this, an update that reaches all replicas at all has reached them.
+/// The time within which an update reaches all replicas, if it ever does.
 const PATIENCE: u64 = 5 * SECOND;
-/// Within this, an overlay has got over a fault.
+/// The time within which an overlay must recover from a fault.
 const MENDED_AFTER: u64 = 60 * SECOND;
 
-/// Replicas with 10 ± 2 ms between any two.
+/// Returns a spec with a delay of 10 ± 2 ms between any two replicas.
 pub fn spec(replicas: usize, seed: u64) -> SimulationSpec {
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(8), seed);
     for link in spec.links.iter_mut().flatten() {
@@ -35,7 +34,7 @@ pub fn launch(protocol: &dyn Protocol, replicas: usize, seed: u64) -> Box<dyn Si
     protocol.simulate(&spec(replicas, seed)).unwrap()
 }
 
-/// Gives a cluster updates one after the other, this many milliseconds apart; how each ended.
+/// Submits updates one at a time, at least `apart_ms` milliseconds apart, and returns their outcomes.
 pub fn updates(
     simulation: &mut dyn Simulation,
     ids: impl IntoIterator<Item = u64>,
@@ -52,7 +51,7 @@ pub fn updates(
     ids.into_iter().flat_map(one).collect()
 }
 
-/// How long each update took that reached all, ascending.
+/// Returns the latencies of the updates that reached all replicas, in ascending order.
 pub fn times(answers: &[Answered]) -> Vec<u64> {
     let reached = answers.iter().filter(|answered| answered.outcome.is_ok());
     let mut times: Vec<u64> = reached.map(|answered| answered.answered.0 - answered.submitted.0).collect();
@@ -60,7 +59,7 @@ pub fn times(answers: &[Answered]) -> Vec<u64> {
     times
 }
 
-/// Sends updates until some number in a row reached all, and returns the first id not used.
+/// Sends updates until five in a row have reached all replicas, and returns the first unused id.
 fn until_fixed(simulation: &mut dyn Simulation, mut id: u64) -> u64 {
     let (end, mut in_a_row) = (simulation.now().0 + MENDED_AFTER, 0);
     while in_a_row < 5 {
@@ -79,7 +78,8 @@ fn assert_sound(simulation: &dyn Simulation) {
     }
 }
 
-/// What is acknowledged is on every replica, once; and at least this many of the updates are.
+/// Checks that at least `at_least` of `count` updates are acknowledged, and that every replica delivers each of those
+/// once.
 pub async fn every_replica_gets_updates(protocol: &dyn Protocol, count: u64, at_least: usize) {
     for network in [NetworkSpec::channel(), NetworkSpec::tcp()] {
         let spec = LaunchSpec { network, ..LaunchSpec::in_memory(5) };
@@ -101,7 +101,7 @@ pub async fn every_replica_gets_updates(protocol: &dyn Protocol, count: u64, at_
     }
 }
 
-/// No one promised to remember anything, so a replica may come back without a log.
+/// Checks that a replica can restart without a log, as the protocol guarantees no durability.
 pub async fn a_replica_comes_back_empty(protocol: &dyn Protocol) {
     let cluster = protocol.launch(LaunchSpec::in_memory(5)).await.unwrap();
     let victim = ReplicaId(2);
@@ -120,7 +120,8 @@ pub async fn a_replica_comes_back_empty(protocol: &dyn Protocol) {
     cluster.stop().await;
 }
 
-/// In real time, for libraries that have no other: connections are made anew after each kind of fault.
+/// Checks that connections are re-established after each kind of fault. It runs in real time, so that it covers
+/// libraries without virtual time.
 pub async fn updates_reach_all_again_after_faults(protocol: &dyn Protocol) {
     let bench = Bench::launch(protocol, LaunchSpec::in_memory(5)).await;
     let victim = ReplicaId(2);
@@ -131,7 +132,7 @@ pub async fn updates_reach_all_again_after_faults(protocol: &dyn Protocol) {
             bench.inject(fault).await;
         }
         let mut tries = 0..MENDED_AFTER / SECOND;
-        // One from each replica.
+        // Each replica originates one update.
         while bench
             .outcomes(bench.submit_for(5, Duration::from_secs(1)))
             .await
@@ -144,7 +145,7 @@ pub async fn updates_reach_all_again_after_faults(protocol: &dyn Protocol) {
     bench.stop().await;
 }
 
-/// Gives a cluster updates all at once; those that reached all replicas.
+/// Submits these updates concurrently, and returns the ids of those that reached all replicas.
 async fn commit(cluster: &Arc<dyn Cluster>, ids: std::ops::Range<u64>) -> Vec<u64> {
     let submit = |id: u64| {
         let cluster = cluster.clone();
@@ -215,7 +216,7 @@ pub fn a_replica_that_came_back_gets_what_is_new(protocol: &dyn Protocol) {
     assert_sound(&*simulation);
 }
 
-/// An update ends as late, and not as done, while a live replica can't have it.
+/// Checks that an update times out, rather than succeeds, while a live replica cannot receive it.
 pub fn a_replica_cut_off_is_waited_for_in_vain(protocol: &dyn Protocol) {
     if !has_virtual_time(protocol, "a_replica_cut_off_is_waited_for_in_vain") {
         return;
@@ -244,8 +245,8 @@ pub fn a_replica_cut_off_is_waited_for_in_vain(protocol: &dyn Protocol) {
     assert_sound(&*simulation);
 }
 
-/// Replicas that came to know each other, and lost each other, over links that lose most messages become one
-/// cluster once the links are good, without a link that comes up or a replica that starts again to tell them.
+/// Checks that replicas which found and lost each other over very lossy links form one cluster again once the links are
+/// good. No link notification or restart tells them about the change.
 pub fn bad_links_leave_no_split(protocol: &dyn Protocol) {
     if !has_virtual_time(protocol, "bad_links_leave_no_split") {
         return;
@@ -264,7 +265,8 @@ pub fn bad_links_leave_no_split(protocol: &dyn Protocol) {
     }
 }
 
-/// An update whose first replica dies reaches all the others, or none and is late; and no one twice.
+/// Checks that an update whose origin crashes either reaches all other replicas, or reaches none and times out. No
+/// replica may deliver it twice.
 pub fn an_origin_that_dies_leaves_one_update_or_none(protocol: &dyn Protocol) {
     if !has_virtual_time(protocol, "an_origin_that_dies_leaves_one_update_or_none") {
         return;
@@ -274,7 +276,7 @@ pub fn an_origin_that_dies_leaves_one_update_or_none(protocol: &dyn Protocol) {
         !times(&updates(&mut *simulation, 0..20, 100)).is_empty(),
         "none of 20 updates reached all replicas"
     );
-    // The replica with the id 22 mod 5 takes the update up, and has sent it when it dies.
+    // Replica 2 (22 mod 5) accepts the update, and has sent it by the time it crashes.
     let now = simulation.now().0;
     simulation.submit(Time(now), Command::new(CommandId(22), &[7; 128]), Time(now + PATIENCE));
     simulation.run_until(Time(now + 5 * MILLISECOND));

@@ -1,4 +1,4 @@
-//! Each command takes effect once, under any leader.
+//! A check that each command takes effect once, even if the leader changes.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use protocol_core::{Protocol, SimulationSpec, Time};
 use super::virtual_time::{MILLISECOND, NEVER, all_answered, closed_loop, command, crash, leader, restart};
 use super::{agree, size};
 
-/// The leader is crashed at every stage of the commands that are under way.
+/// Crashes the leader at every stage of the commands in flight.
 pub fn a_leader_that_crashes_at_any_moment_leaves_each_command_once(protocol: &dyn Protocol) {
     for moment in 0..8 {
         let mut spec = SimulationSpec::uniform(size(protocol), Duration::from_millis(10), moment);

@@ -1,5 +1,5 @@
-//! What a failed check says: its demand, what was seen, with which cluster and seed, and how to repeat it. One paragraph,
-//! though the environment asks for backtraces, whose hundred lines would hide it.
+//! The report of a failed check: its requirement, the observed result, the cluster and seed, and the command to repeat
+//! it. The report is one paragraph. Ordinary backtraces are suppressed, because their hundred lines would hide it.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -18,7 +18,7 @@ use protocol_core::{
 
 use super::demands;
 
-/// Characters of a cause that are shown.
+/// The maximum number of characters shown of a failure's cause.
 const LONGEST_CAUSE: usize = 1_000;
 
 thread_local! {
@@ -31,13 +31,13 @@ struct Running {
     protocol: &'static str,
     check: String,
     cluster: String,
-    /// Holds the latest panic where the caller reports it; none where it is printed.
+    /// The latest panic message if the caller reports failures itself, or `None` if they are printed.
     caught: Option<String>,
-    /// Why the check, or a part of it, was not tried.
+    /// The reason why the check, or a part of it, was skipped.
     not_tried: Option<String>,
 }
 
-/// Runs a check, which is given the protocol and may panic.
+/// Runs a check, which receives the protocol and fails by panicking.
 pub fn run(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)) {
     let _over = begin(protocol, check);
     // A replica that fails with an error unwinds without a message.
@@ -60,18 +60,18 @@ pub(crate) fn afresh<T: Send>(part: impl FnOnce() -> T + Send) -> T {
     ended.unwrap_or_else(|panic| std::panic::resume_unwind(panic))
 }
 
-/// How a check ended.
+/// The outcome of a check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It held for all that the protocol offers.
+    /// The check passed for everything that the protocol supports.
     Passed,
-    /// It launched no cluster, for this reason.
+    /// The check launched no cluster, for this reason.
     Skipped(String),
-    /// The demand, what was seen, and the cluster.
+    /// The check failed. The text has the requirement, the observed result and the cluster.
     Failed(String),
 }
 
-/// The same, but the outcome is returned instead of printed.
+/// Runs a check, and returns its outcome instead of printing it.
 pub(super) fn caught(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)) -> Verdict {
     let _over = begin(protocol, check);
     RUNNING.with_borrow_mut(|running| running.iter_mut().for_each(|one| one.caught = Some(String::new())));
@@ -87,7 +87,7 @@ pub(super) fn caught(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn
     }
 }
 
-/// Keeps the reason for the caller of [`caught`]; false if there is no such caller.
+/// Stores the reason for a skip for the caller of [`caught`]. Returns `false` if there is no such caller.
 pub(super) fn note_not_tried(why: &str) -> bool {
     RUNNING.with_borrow_mut(|running| {
         running
@@ -128,7 +128,7 @@ fn begin(protocol: &dyn Protocol, check: &str) -> Over {
     Over
 }
 
-/// The check is over, however it ended. The next test may be on the same thread.
+/// A guard that clears the running check on drop, because the next test may use the same thread.
 struct Over;
 
 impl Drop for Over {
@@ -149,7 +149,7 @@ fn cause_of(panic: &PanicHookInfo) -> String {
     format!("{shown}{cut}")
 }
 
-/// The message of a failed `assert_eq!` without "left" and "right"; none for any other panic.
+/// Rewords the message of a failed `assert_eq!` without "left" and "right". Returns `None` for any other panic.
 fn comparison_in_words(cause: &str) -> Option<String> {
     let (what, values) =
         cause.strip_prefix("assertion `left == right` failed: ")?.split_once("\n  left: ")?;
@@ -157,7 +157,8 @@ fn comparison_in_words(cause: &str) -> Option<String> {
     Some(format!("{what}: found {found}, expected {expected}"))
 }
 
-/// In one line, because the gate shows only the first line of a failed test.
+/// Prefixes the cause with the check's requirement. Both go on one line, because the gate shows only the first line of
+/// a failed test.
 fn after_demand(check: &str, cause: &str) -> String {
     demands::of(check).map_or_else(|| cause.to_string(), |demand| format!("{demand} Seen: {cause}"))
 }
@@ -171,7 +172,7 @@ fn tell(running: &Running, panic: &PanicHookInfo) -> String {
     format!("\n{protocol}: {cause}\n({check}{cluster}{place})\nTo repeat it: cargo test {flag}{check}\n")
 }
 
-/// A protocol whose launches are noted. Every method of [`Protocol`] that others call is passed on.
+/// A wrapper that records each launch of a protocol. It forwards every method of [`Protocol`] that callers use.
 struct Noted<'a>(&'a dyn Protocol);
 
 fn note(replicas: usize, place: &str, seed: u64, settings: &Settings) {
@@ -237,7 +238,7 @@ impl Protocol for Noted<'_> {
     }
 }
 
-/// What there is to see of a cluster, in a line or two.
+/// Returns a summary of a cluster's status, in one or two lines.
 pub fn brief(seen: &Observation) -> String {
     let mut text = match (seen.leader, seen.view) {
         (Some(leader), Some(view)) => format!("replica {leader} leads in view {}", view.0),

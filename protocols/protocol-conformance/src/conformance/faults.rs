@@ -1,4 +1,4 @@
-//! Replicas that stand still or die, and links that are slow.
+//! Checks with paused replicas, crashed replicas and degraded links.
 
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,7 @@ pub async fn a_paused_leader_is_replaced_and_rejoins(protocol: &dyn Protocol) {
     bench.inject(Fault::Pause(leader)).await;
     let delivered = || bench.cluster.observe().replicas[leader.index()].delivered;
     let before = delivered();
-    // These wait at the old leader, whose process is there but does not answer.
+    // These commands wait at the old leader, which is alive but does not answer.
     bench.submit(50);
     bench.another_leader(leader).await;
     bench.progress("commits without the old leader", 200).await;
@@ -49,7 +49,7 @@ pub async fn a_paused_leader_is_replaced_and_rejoins(protocol: &dyn Protocol) {
     bench.stop().await;
 }
 
-/// No one answers while the replica stands still; what became too late meanwhile ends when it goes on.
+/// Checks that requests whose deadline passed at a paused replica are answered once it resumes.
 pub async fn requests_that_became_late_at_a_paused_replica_end(protocol: &dyn Protocol) {
     let bench = Bench::launch(protocol, spec(protocol)).await;
     bench.commit(100).await;
@@ -61,7 +61,7 @@ pub async fn requests_that_became_late_at_a_paused_replica_end(protocol: &dyn Pr
     bench.until("the deadline to pass", |_| Instant::now() > deadline).await;
     bench.inject(Fault::Resume(leader)).await;
     bench.outcomes(late).await;
-    // A new leader may commit the entries of earlier terms only with one of its own.
+    // A new leader may be unable to commit entries of earlier terms until it commits one of its own.
     bench.commit(1).await;
     bench.agree(size(protocol)).await;
     bench.stop().await;
@@ -85,7 +85,7 @@ pub async fn a_paused_replica_crashes_and_stops_like_any_other(protocol: &dyn Pr
     bench.inject(Fault::Pause(leader)).await;
     let waiting = bench.submit(50);
     bench.inject(Fault::Crash(leader)).await;
-    // The crash gave them back to the client.
+    // The crash returned the waiting commands to the client.
     for (_, outcome) in bench.outcomes(waiting).await {
         outcome.expect("a command was not committed");
     }
@@ -124,13 +124,15 @@ pub async fn pauses_that_make_no_sense_say_so(protocol: &dyn Protocol) {
         matches!(twice, Err(FaultError::NotApplicable { .. })),
         "resuming a replica twice gave {twice:?}"
     );
-    // The crashed replica may have led, and its successor may commit earlier entries only with one of its own.
+    // The crashed replica may have been the leader, and its successor may need an entry of its own to commit earlier
+    // ones.
     bench.commit(1).await;
     bench.agree(size(protocol) - 1).await;
     bench.stop().await;
 }
 
-/// Whichever replicas survive, nothing is acknowledged until there is a majority again, and then all is.
+/// Checks that nothing is acknowledged without a majority, whichever replica survives, and that every command is
+/// acknowledged once the majority is back.
 pub async fn without_a_majority_nothing_is_acknowledged(protocol: &dyn Protocol) {
     for survivor_leads in [false, true] {
         let bench = Bench::launch_on_disk(protocol, spec(protocol)).await;

@@ -1,15 +1,15 @@
-//! What is acknowledged is on enough disks.
+//! A check that acknowledged commands are on enough disks.
 
 use protocol_core::Protocol;
 
 use super::bench::Bench;
 use super::{size, spec};
 
-/// Commands one after the other, so that no two share a flush.
+/// The number of commands. They are sent one at a time, so that no two share a flush.
 const COMMANDS: u64 = 40;
 
-/// One disk more than replicas may fail has a command before its client hears of it. In real time, where power failures
-/// can't be tried, flushes are counted.
+/// Checks that each command is flushed by one more replica than may fail before it is acknowledged. The check runs in
+/// real time, where it counts flushes because it cannot cause real power failures.
 pub async fn every_command_is_flushed_before_its_answer(protocol: &dyn Protocol) {
     let replicas = size(protocol);
     let disks = 1 + (protocol.descriptor().tolerates)(replicas, &Default::default()) as u64;

@@ -9,7 +9,7 @@ type Run<'a> = dyn Fn(&dyn Protocol) + Sync + 'a;
 
 /// One check.
 pub struct Check<'a> {
-    /// The name that its test has.
+    /// The name of the check's test.
     pub name: &'static str,
     file: &'static str,
     run: Box<Run<'a>>,
@@ -20,7 +20,7 @@ impl<'a> Check<'a> {
         Check { name, file, run: Box::new(run) }
     }
 
-    /// Runs the check, if the protocol promises what it checks.
+    /// Runs the check, if it applies to the protocol.
     pub fn run(&self, protocol: &dyn Protocol) -> Verdict {
         failure::caught(protocol, self.name, |protocol| {
             if is_tried(protocol, self.file, self.name) {
@@ -30,8 +30,8 @@ impl<'a> Check<'a> {
     }
 }
 
-/// The checks of a simulated protocol that agrees on one order while replicas crash. `quiet` lists the tunables that need
-/// not show an effect.
+/// Returns the checks for a protocol that supports virtual time and agrees on a total order despite crashes. `quiet`
+/// lists the tunables that need not have an effect.
 pub fn of_crash_tolerant_log<'a>(leader_steps_down: bool, quiet: &'a [&'a str]) -> Vec<Check<'a>> {
     let mut all = checks!(log, list, ());
     all.extend(checks!(crashes, list, ()));

@@ -1,5 +1,5 @@
-//! What every adapter has to survive, in the same words for all. An adapter's `tests/conformance.rs` calls the macro
-//! of its protocol's kind, which makes one test of each check:
+//! The checks that every adapter must pass. An adapter's `tests/conformance.rs` calls the macro for its kind of
+//! protocol, which generates one test for each check:
 //!
 //! | macro | for |
 //! |---|---|
@@ -7,11 +7,11 @@
 //! | [`byzantine_log`] | one order of all commands, with Byzantine replicas; see also `tests/byzantine.rs` of the adapters |
 //! | [`registers`] | reads and writes of registers, without an order |
 //!
-//! Sizes of clusters, faults that are borne, tunables and floors come from the protocol's descriptor. What it rules
-//! out is not tried, nor what takes virtual time of a protocol without it, and a line on standard error says so.
-//! Protocols that spread updates have a suite of their own, `dissemination.rs`.
+//! Cluster sizes, tolerated faults, tunables and floors come from the protocol's descriptor. A check is skipped if the
+//! descriptor rules it out, or if it needs virtual time and the protocol has none; a line on standard error reports
+//! this. Broadcast protocols have their own suite in `dissemination.rs`.
 //!
-//! `checks.md` has a row for each check, with the demand that its failure begins with.
+//! `checks.md` has a row for each check. The row states the requirement, with which the check's failure message begins.
 #![allow(
     dead_code,
     missing_docs,
@@ -57,46 +57,48 @@ use std::time::Duration;
 
 use protocol_core::{FaultModel, LaunchError, LaunchSpec, Protocol, Settings, Simulation, SimulationSpec};
 
-/// Largest cluster that is looked at for what it tolerates.
+/// The largest cluster size that is considered when searching for one that tolerates faults.
 const LARGEST: usize = 1_000;
 
-/// Replicas of the clusters of most checks: the fewest, from three on, that tolerate a fault, if any do.
+/// Returns the cluster size for most checks: the smallest size of at least three that tolerates a fault, or the
+/// smallest valid size of at least three if none does.
 pub fn size(protocol: &dyn Protocol) -> usize {
     let least = protocol.descriptor().size_for(protocol.descriptor().cluster_sizes.0.max(3));
     size_that_bears_more(protocol, least, 0).unwrap_or(least)
 }
 
-/// Such a cluster, in memory.
+/// Returns the spec of an in-memory cluster of the size that most checks use.
 pub fn spec(protocol: &dyn Protocol) -> LaunchSpec {
     LaunchSpec::in_memory(size(protocol))
 }
 
-/// Whether a leader stays until it fails. Where another one's turn comes with each decision, who leads
-/// shows nothing.
+/// Returns whether a leader stays in place until it fails. If leaders rotate with each decision, the identity of the
+/// leader proves nothing.
 pub fn keeps_its_leader(protocol: &dyn Protocol) -> bool {
     protocol.descriptor().fault_model == FaultModel::Crash
 }
 
-/// Whether the protocol looks for repetitions itself. Where replicas may be Byzantine every replica is asked, so each
-/// command comes to a leader several times.
+/// Returns whether the protocol removes duplicate commands itself. Byzantine protocols do, because clients send to
+/// every replica, so each command reaches a leader several times.
 pub fn deduplicates(protocol: &dyn Protocol) -> bool {
     protocol.descriptor().fault_model == FaultModel::Byzantine
 }
 
-/// The smallest cluster from `least` on that tolerates more than `borne` faults; none when no size does.
+/// Returns the smallest cluster size of at least `least` that tolerates more than `borne` faults, or `None` if there is
+/// none.
 pub fn size_that_bears_more(protocol: &dyn Protocol, least: usize, borne: usize) -> Option<usize> {
     let descriptor = protocol.descriptor();
     let bears = |&size: &usize| (descriptor.tolerates)(size, &Settings::default()) > borne;
     (least..=descriptor.cluster_sizes.1.min(LARGEST)).filter(|&size| descriptor.fits(size)).find(bears)
 }
 
-/// Whether a cluster of any size tolerates a fault. One that does not promises nothing about crashes and cuts, and
-/// needs no log.
+/// Returns whether some cluster size tolerates a fault. Otherwise the protocol guarantees nothing about crashes and
+/// cuts, and needs no log.
 pub fn bears_faults(protocol: &dyn Protocol) -> bool {
     size_that_bears_more(protocol, protocol.descriptor().cluster_sizes.0, 0).is_some()
 }
 
-/// Checks that give faults: all of these files, and one more.
+/// The modules in which every check injects faults. `MORE_WITH_FAULTS` lists further such checks.
 const WITH_FAULTS: [&str; 10] = [
     "disks",
     "exactly_once",
@@ -115,7 +117,7 @@ const MORE_WITH_FAULTS: [&str; 3] = [
     "replicas_agree_after_a_crash_a_pause_and_a_cut",
 ];
 
-/// Whether a check is for this protocol; says so where it is not.
+/// Returns whether a check applies to this protocol, and reports it as skipped if not.
 pub fn is_tried(protocol: &dyn Protocol, file: &str, check: &str) -> bool {
     let injects_faults = WITH_FAULTS.contains(&file) || MORE_WITH_FAULTS.contains(&check);
     let tried = !injects_faults || bears_faults(protocol);
@@ -125,12 +127,13 @@ pub fn is_tried(protocol: &dyn Protocol, file: &str, check: &str) -> bool {
     tried
 }
 
-/// As [`is_tried`], of a check in virtual time, which a protocol without [`Protocol::simulate`] does not have.
+/// Returns whether a check in virtual time applies. In addition to [`is_tried`], the protocol must support
+/// [`Protocol::simulate`].
 pub fn is_tried_virtually(protocol: &dyn Protocol, file: &str, check: &str) -> bool {
     is_tried(protocol, file, check) && has_virtual_time(protocol, check)
 }
 
-/// Whether the protocol can be simulated; says what is not tried where it can't.
+/// Returns whether the protocol can be simulated, and reports the check as skipped if not.
 pub fn has_virtual_time(protocol: &dyn Protocol, check: &str) -> bool {
     let spec = SimulationSpec::uniform(size(protocol), Duration::from_millis(1), 1);
     match protocol.simulate(&spec) {
@@ -138,12 +141,12 @@ pub fn has_virtual_time(protocol: &dyn Protocol, check: &str) -> bool {
             not_tried(protocol, check, &format!("it takes virtual time, and {refused}"));
             false
         }
-        // Any other failure is the check's to report.
+        // The check itself reports any other failure.
         _ => true,
     }
 }
 
-/// Says what was not tried, and why. `eprintln!` would be hidden, because the test passes.
+/// Reports a skipped check with the reason. It avoids `eprintln!`, whose output is hidden for a passing test.
 pub fn not_tried(protocol: &dyn Protocol, what: &str, why: &str) {
     if failure::note_not_tried(why) {
         return;
@@ -152,16 +155,17 @@ pub fn not_tried(protocol: &dyn Protocol, what: &str, why: &str) {
     std::io::stderr().write_all(line.as_bytes()).ok();
 }
 
-/// Runs a check in real time, so that callers of the macros need no runtime of its own.
+/// Runs a check in real time, so that callers of the macros need no runtime of their own.
 pub fn block_on(check: impl Future<Output = ()>) {
-    // One runtime is compiled, not one for each check.
+    // The inner function is not generic, so the runtime is compiled once rather than for each check.
     fn run(check: Pin<&mut dyn Future<Output = ()>>) {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(check);
     }
     run(pin!(check));
 }
 
-/// Waits until this many live replicas of a simulation applied the same, and this many commands, each once.
+/// Runs a simulation until its replicas agree, and asserts that `live` replicas have applied the same `commands`
+/// commands, each once.
 pub fn agree(protocol: &dyn Protocol, simulation: &mut dyn Simulation, live: usize, commands: u64) {
     virtual_time::settle(simulation, commands);
     if deduplicates(protocol) {
@@ -171,7 +175,8 @@ pub fn agree(protocol: &dyn Protocol, simulation: &mut dyn Simulation, live: usi
     }
 }
 
-/// Makes a test of each check: those in real time of `real`, those in virtual time of `virtually`.
+/// Generates one test for each check. The checks under `real` run in real time, and those under `virtually` in virtual
+/// time.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! tests {
@@ -206,7 +211,7 @@ macro_rules! tests {
 }
 pub use tests;
 
-/// Passes a group of checks to the macro `$each`, which makes tests or a list of them.
+/// Passes a group of checks to the macro `$each`, which generates either tests or a list.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! checks {
@@ -291,7 +296,7 @@ macro_rules! checks {
 }
 pub use checks;
 
-/// Makes a [`Check`](listed::Check) of each check, for a caller that is no test.
+/// Builds a list with one [`Check`](listed::Check) for each check, for callers that are not tests.
 macro_rules! list {
     (
         $unused:expr;
@@ -306,7 +311,7 @@ macro_rules! list {
 }
 use list;
 
-/// What a log in one order has to survive, whatever its replicas may do wrong.
+/// Generates the tests for a totally ordered log, for any fault model.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! log {
@@ -343,14 +348,15 @@ macro_rules! log {
 }
 pub use log;
 
-/// The suite of a protocol that agrees on one order of all commands while replicas crash.
+/// Generates the conformance tests for a protocol that agrees on a total order of commands despite crashes.
 ///
-/// With only the protocol, it demands what the descriptor promises. `leader_steps_down` adds the checks of a library whose
-/// leader gives way when it hears no majority (Raft's CheckQuorum and PreVote), and so does `busy_leader_gives_way`, where
-/// `false` is of a library whose leader stays while it has entries to send.
+/// Given only the protocol, the macro checks the guarantees in its descriptor. `leader_steps_down` adds the checks for
+/// a library whose leader steps down when it loses contact with a majority (Raft's CheckQuorum and PreVote).
+/// `busy_leader_gives_way` adds the same checks; set it to `false` if the leader stays while it has entries to send.
 ///
-/// `quiet_settings` lists tunables that show in no run of [`tunables::every_setting_takes_effect`], and
-/// `values_tried` says with which values it looks, beside the ends of their ranges and the size of the cluster.
+/// `quiet_settings` lists the tunables that have no effect in any run of [`tunables::every_setting_takes_effect`].
+/// `values_tried` lists the values that this check tries, in addition to the ends of each range and the size of the
+/// cluster.
 #[macro_export]
 macro_rules! crash_tolerant_log {
     ($protocol:expr) => {
@@ -382,8 +388,9 @@ macro_rules! crash_tolerant_log {
 }
 pub use crash_tolerant_log;
 
-/// The suite of a protocol that agrees on one order of all commands beside Byzantine replicas. It has no cluster of one
-/// replica, and in none of its clusters do replicas make a quorum that hear each other through a third one.
+/// Generates the conformance tests for a protocol that agrees on a total order of commands despite Byzantine replicas.
+/// Such a protocol has no cluster of one replica, and replicas that reach each other only through a third one never
+/// form a quorum.
 #[macro_export]
 macro_rules! byzantine_log {
     ($protocol:expr) => {
@@ -402,8 +409,8 @@ macro_rules! byzantine_log {
 }
 pub use byzantine_log;
 
-/// The suite of a protocol that spreads updates in no order. One that does not promise that all of a burst arrive says
-/// how many do, as in `arriving: 10 of 30`.
+/// Generates the conformance tests for a protocol that broadcasts updates in no particular order. If the protocol does
+/// not guarantee that all updates of a burst arrive, state how many must, as in `arriving: 10 of 30`.
 #[macro_export]
 macro_rules! broadcast {
     ($protocol:expr) => {
@@ -448,8 +455,8 @@ macro_rules! broadcast {
     };
 }
 
-/// The suite of a protocol of registers, which has no leader and whose logs show nothing. Whether a log is
-/// waited for is not in it: the phases of an ABD write don't tell.
+/// Generates the conformance tests for a register protocol, which has no leader and whose logs need not agree. The
+/// tests do not check that commits wait for the log, because the phases of an ABD write do not show it.
 #[macro_export]
 macro_rules! registers {
     ($protocol:expr) => {

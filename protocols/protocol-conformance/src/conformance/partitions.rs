@@ -1,4 +1,4 @@
-//! Networks that carry some messages and not others.
+//! Checks with full and partial network partitions.
 
 use protocol_core::{Fault, LaunchSpec, Protocol, ReplicaId};
 
@@ -9,7 +9,7 @@ pub async fn a_leader_that_is_cut_off_is_replaced_and_rejoins(protocol: &dyn Pro
     cut_off_the_leader(protocol, false).await;
 }
 
-/// Commands that reach a leader without a majority are committed by the next one, while the partition lasts.
+/// Checks that commands which reach an isolated leader are committed by the next leader, during the partition.
 pub async fn a_leader_that_is_cut_off_gives_commands_back(protocol: &dyn Protocol) {
     cut_off_the_leader(protocol, true).await;
 }
@@ -48,7 +48,8 @@ pub async fn a_leader_that_no_one_hears_is_replaced(protocol: &dyn Protocol) {
     heal_and_agree(bench, size(protocol)).await;
 }
 
-/// Its followers still hear it, and don't miss a leader unless it gives way by itself.
+/// Checks that an idle leader steps down when it receives no messages. Its followers still receive its heartbeats, so
+/// they would not start an election themselves.
 pub async fn an_idle_leader_that_hears_no_one_gives_way(protocol: &dyn Protocol) {
     let bench = Bench::launch(protocol, spec(protocol)).await;
     bench.commit(100).await;
@@ -59,8 +60,8 @@ pub async fn an_idle_leader_that_hears_no_one_gives_way(protocol: &dyn Protocol)
     heal_and_agree(bench, size(protocol)).await;
 }
 
-/// As before, with commands in the leader's log that wait for a quorum. Some libraries go on sending
-/// them, which keeps the followers quiet until the fault ends; then nothing may be lost.
+/// Cuts the incoming links of a leader whose log has commands that wait for a quorum. Some libraries keep sending those
+/// commands, which prevents an election until the fault ends. No command may be lost in either case.
 pub async fn a_busy_leader_that_hears_no_one(protocol: &dyn Protocol, gives_way: bool) {
     let bench = Bench::launch(protocol, spec(protocol)).await;
     bench.commit(100).await;
@@ -83,7 +84,8 @@ pub async fn a_busy_leader_that_hears_no_one(protocol: &dyn Protocol, gives_way:
     heal_and_agree(bench, size(protocol)).await;
 }
 
-/// Whether or not it is replaced meanwhile, every command is answered once it hears the others again.
+/// Checks that every command is answered once a leader's incoming links are restored, whether or not the leader was
+/// replaced.
 pub async fn a_leader_that_hears_no_one_loses_nothing(protocol: &dyn Protocol) {
     let bench = Bench::launch(protocol, spec(protocol)).await;
     bench.commit(100).await;
@@ -110,8 +112,8 @@ async fn heal_and_agree(bench: Bench, replicas: usize) {
     bench.stop().await;
 }
 
-/// Five replicas of which all can talk to one, and to no other. Only that one can lead, while the
-/// leader is another: the *quorum-loss* case of Ng, Haridi and Carbone, "Omni-Paxos" (EuroSys 2023).
+/// Checks five replicas that can each reach only one hub, which is not the current leader. Only the hub can lead. This
+/// is the *quorum-loss* case of Ng, Haridi and Carbone, "Omni-Paxos" (EuroSys 2023).
 pub async fn only_the_hub_can_lead(protocol: &dyn Protocol) {
     let bench = Bench::launch(protocol, LaunchSpec::in_memory(5)).await;
     bench.commit(100).await;

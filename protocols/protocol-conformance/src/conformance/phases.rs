@@ -1,4 +1,4 @@
-//! Phases are parts of what was measured.
+//! Checks that the reported phases are consistent with the measured latency.
 
 use std::time::Duration;
 
@@ -7,14 +7,14 @@ use protocol_core::{Committed, LaunchSpec, Protocol};
 use super::bench::Bench;
 use super::{size, spec};
 
-/// Commands in flight at once; enough for batches of many sizes.
+/// The number of commands in flight at once, which is enough for batches of many sizes.
 const COMMANDS: u64 = 300;
 
 fn nanos(time: Duration) -> u64 {
     time.as_nanos() as u64
 }
 
-/// Commits commands all at once and one by one, on this many replicas.
+/// Commits commands concurrently and then one at a time, checks their phases, and returns the results.
 async fn commit(bench: &Bench, replicas: usize) -> Vec<Committed> {
     let mut committed = bench.commit(COMMANDS).await;
     for _ in 0..20 {
@@ -43,8 +43,8 @@ pub async fn without_a_disk_nothing_is_flushed(protocol: &dyn Protocol) {
     bench.stop().await;
 }
 
-/// On a fast disk the flush is often over before the messages are out, and then no one waits for it; so
-/// commands are tried until one had to.
+/// Checks that some command waits for a flush. On a fast disk the flush often finishes before the messages are sent, so
+/// the check repeats until one command has waited.
 pub async fn a_log_on_disk_is_waited_for(protocol: &dyn Protocol) {
     let bench = Bench::launch_on_disk(protocol, spec(protocol)).await;
     let mut committed = commit(&bench, size(protocol)).await;
@@ -57,7 +57,7 @@ pub async fn a_log_on_disk_is_waited_for(protocol: &dyn Protocol) {
     panic!("no command ever waited for the log");
 }
 
-/// For most protocols that is a replica alone.
+/// Checks the phases of the smallest cluster, which for most protocols is a single replica.
 pub async fn the_smallest_cluster_has_phases_too(protocol: &dyn Protocol) {
     let smallest = protocol.descriptor().size_for(1);
     for bench in [
@@ -73,10 +73,11 @@ pub async fn the_smallest_cluster_has_phases_too(protocol: &dyn Protocol) {
     }
 }
 
-/// No quorum is there before a round trip is over. The messages to several peers go out one after the
-/// other, and the first answer may be to the first, so that the whole round trip lies within
-/// replication and quorum wait. That it is not all called replication some command shows; on a busy machine, where
-/// sending is interrupted, not every one.
+/// Checks that reaching a quorum takes at least a round trip.
+///
+/// Messages to several peers are sent in sequence, and the first answer may be to the first message. The round trip
+/// therefore lies within replication and quorum wait together. At least one command must have a whole round trip in its
+/// quorum wait; on a busy machine, where sending is interrupted, not every command does.
 pub async fn a_quorum_takes_a_round_trip(protocol: &dyn Protocol) {
     let mut spec = spec(protocol);
     spec.network.link.delay = Duration::from_millis(5);

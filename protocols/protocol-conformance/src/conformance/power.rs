@@ -1,4 +1,4 @@
-//! What a replica has said it still knows after a power failure.
+//! A check that the state behind a replica's messages survives a power failure.
 
 use std::time::Duration;
 
@@ -8,17 +8,21 @@ use super::virtual_time::{MILLISECOND, all_answered, closed_loop, crash, restart
 use super::{agree, size};
 
 const SEEDS: u64 = 12;
-/// How often the replicas between two parts lose power.
+/// The number of times that the replicas between the two groups lose power.
 const FAILURES: u64 = 16;
-/// Longer than a message is under way: an answer that did not wait for its flush arrives, and is forgotten.
+/// The duration of a flush. It exceeds the link delay, so a message that did not wait for its flush arrives before its
+/// state is durable.
 const FLUSH: Duration = Duration::from_millis(6);
-/// Between two looks, and looks until a part that gets nowhere is left.
+/// The polling interval. `LOOKS` is the number of polls after which the check stops waiting for a group to make
+/// progress.
 const LOOK_INTERVAL: Duration = Duration::from_millis(1);
 const LOOKS: u64 = 300;
 
-/// Two parts of the cluster never hear each other. Those between them hear one part at a time, make a quorum with it, and
-/// lose power as soon as it got anywhere: a vote, an entry or a promise that was not on the disk when it was sent is
-/// broken towards the other part.
+/// Checks that votes, entries and promises are on disk before they are sent.
+///
+/// Two groups of replicas can never reach each other. The replicas between them are connected to one group at a time,
+/// form a quorum with it, and lose power as soon as it makes progress. Any state that was not on disk is then missing
+/// when they form a quorum with the other group.
 pub fn promises_outlast_power_failures(protocol: &dyn Protocol) {
     let replicas = size(protocol);
     let tolerated = (protocol.descriptor().tolerates)(replicas, &Default::default());
@@ -48,7 +52,7 @@ pub fn promises_outlast_power_failures(protocol: &dyn Protocol) {
         all_answered(&mut *simulation, 3..sent);
         settle(&mut *simulation, sent);
         if simulation.audit().iter().any(|(_, log)| log.ids().len() < sent) {
-            // A leader that was elected after the last answer may commit earlier entries only with one of its own.
+            // A leader elected after the last answer may need an entry of its own to commit earlier ones.
             closed_loop(&mut *simulation, sent..sent + 1);
             sent += 1;
         }
@@ -63,7 +67,7 @@ pub(super) fn separate(simulation: &mut dyn Simulation, some: &[ReplicaId], othe
     }
 }
 
-/// Until another leads, or something more is delivered.
+/// Runs until the leader or the view changes, or another command is delivered.
 fn until_it_gets_anywhere(simulation: &mut dyn Simulation) {
     let state = |seen: Observation| -> (Option<ReplicaId>, Option<View>, u64) {
         (seen.leader, seen.view, seen.replicas.iter().map(|replica| replica.delivered).sum())

@@ -1,4 +1,4 @@
-//! What can't be proven was not said, neither by replicas nor by clients.
+//! Checks that messages and commands with invalid signatures or MACs are ignored.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use protocol_core::{Behaviour, ClusterSpec, CommandId, Fault, Protocol, ReplicaI
 use super::virtual_time::{closed_loop, command, crash, leader, run_for, submit};
 use super::{agree, not_tried, size};
 
-/// Long enough for many views.
+/// A time that is long enough for many views.
 const VIEWS: Duration = Duration::from_secs(3);
 
 fn spec(protocol: &dyn Protocol) -> SimulationSpec {
     SimulationSpec::uniform(size(protocol), Duration::from_millis(2), 1)
 }
 
-/// As many replicas are down as the protocol tolerates, and the proofs of one more don't hold. If its votes were counted,
-/// there would be a quorum.
+/// Crashes as many replicas as the protocol tolerates, and makes one more send invalid proofs. There is a quorum only
+/// if that replica's votes are wrongly counted.
 pub fn votes_without_valid_proofs_do_not_count(protocol: &dyn Protocol) {
     let (descriptor, replicas) = (protocol.descriptor(), size(protocol));
     if !descriptor.particulars.behaviours.contains(&Behaviour::CorruptSignatures) {
@@ -41,7 +41,7 @@ pub fn votes_without_valid_proofs_do_not_count(protocol: &dyn Protocol) {
     );
 }
 
-/// Every other command is one that its client did not seal.
+/// Gives every second command an invalid seal, and checks that only the others are applied.
 pub fn forged_commands_are_never_applied(protocol: &dyn Protocol) {
     const COMMANDS: u64 = 10;
     let is_forged = |id: CommandId| !id.0.is_multiple_of(2);

@@ -1,4 +1,4 @@
-//! Reads of protocols whose commands are entries of a log, with or without an entry of their own.
+//! Checks of reads in log-based protocols, whether or not the reads go through the log.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
 
 use std::collections::BTreeMap;
@@ -12,14 +12,14 @@ use super::failure::brief;
 use super::virtual_time::{NEVER, command, one_by_one, run_for, submit};
 use super::{not_tried, size};
 
-/// By now a replica that was cut off knows that it leads no longer.
+/// The time within which an isolated leader learns that it no longer leads.
 const SUCCEEDED: Duration = Duration::from_secs(10);
-/// By now another replica leads, if any ever does.
+/// The time within which another replica must become the leader.
 const REPLACED: Duration = Duration::from_secs(300);
-/// By now a read is answered that waits for no write, and by now one that does.
+/// The time within which a read is answered if it waits for no write. `READ_AFTER_WRITE` applies if it does.
 const READ_ALONE: Duration = Duration::from_secs(10);
 const READ_AFTER_WRITE: Duration = Duration::from_secs(300);
-/// Between two looks at who leads.
+/// The interval at which the leader is polled.
 const LOOK_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A cluster with one register, and the ids of its reads and writes.
@@ -30,7 +30,7 @@ struct Readable {
 }
 
 impl Readable {
-    /// None where no command can read.
+    /// Launches the cluster, or returns `None` if the protocol does not support reads or this `flag`.
     fn of(protocol: &dyn Protocol, flag: Option<&Tunable>) -> Option<Readable> {
         let descriptor = protocol.descriptor();
         let lists = |tunable: &Tunable| descriptor.tunables.iter().any(|listed| listed.name == tunable.name);
@@ -47,7 +47,7 @@ impl Readable {
         Some(Readable { simulation: protocol.simulate(&spec).unwrap(), mix, next_id: 0 })
     }
 
-    /// The id of the next command that reads, or of one that writes.
+    /// Returns the id of the next read, or of the next write if `reads` is false.
     fn next(&mut self, reads: bool) -> u64 {
         let ids = (self.next_id..).map(protocol_core::CommandId);
         let id = ids.into_iter().find(|id| self.mix.is_read(*id) == reads).unwrap().0;
@@ -66,8 +66,8 @@ impl Readable {
         one_by_one(&mut *self.simulation, id..id + 1)[0].output
     }
 
-    /// Reads before anything is written. A leader may hold reads back until it has committed an entry in its term, so a read
-    /// that waits is joined by a write, and may then see it.
+    /// Reads before anything is written. A leader may delay reads until it has committed an entry in its term, so a
+    /// write follows if the read waits. The read may then see that write.
     fn read_first(&mut self) {
         let read = self.next(true);
         submit(&mut *self.simulation, read..read + 1);
@@ -93,7 +93,7 @@ impl Readable {
         assert!(found == 0 || was_written, "the first read returned {found}, which no one wrote");
     }
 
-    /// Has a client ask the replica that led, for as long as that takes it to know better; what it was answered.
+    /// Sends reads to a former leader until it must have noticed its replacement, and returns the answers.
     fn read_from(&mut self, replica: ReplicaId) -> Vec<Answered> {
         let until = self.simulation.now() + SUCCEEDED;
         while self.simulation.now() < until {
@@ -109,7 +109,7 @@ impl Readable {
     }
 }
 
-/// A read sees the last write, in each way that the protocol has of answering reads.
+/// Checks that a read sees the last write, in each of the protocol's read modes.
 pub fn a_read_sees_the_last_write(protocol: &dyn Protocol) {
     for flag in [None, Some(Operation::LOG_READS), Some(Operation::LEASE_READS)] {
         let Some(mut cluster) = Readable::of(protocol, flag.as_ref()) else {
@@ -128,7 +128,7 @@ pub fn a_read_sees_the_last_write(protocol: &dyn Protocol) {
     }
 }
 
-/// A leader that was cut off, while another one takes writes, answers no read with what it holds.
+/// Checks that an isolated leader answers no read with stale data while another leader accepts writes.
 pub fn a_leader_that_was_replaced_answers_no_read(protocol: &dyn Protocol) {
     let Some(old) = stale_reads(protocol, None) else {
         return not_tried(
@@ -140,8 +140,8 @@ pub fn a_leader_that_was_replaced_answers_no_read(protocol: &dyn Protocol) {
     assert_eq!(old, 0, "reads that the old leader answered with an overwritten value");
 }
 
-/// Cuts a leader off, has the next one take a write, and counts the reads that the old one answers without it. None where
-/// there are no such reads, or clients ask no leader.
+/// Isolates the leader, commits a write at the next leader, and returns the number of stale reads that the old leader
+/// answers. Returns `None` if the read mode is unsupported, or clients do not follow a leader.
 pub fn stale_reads(protocol: &dyn Protocol, flag: Option<&Tunable>) -> Option<usize> {
     let mut cluster = Readable::of(protocol, flag)?;
     cluster.write();

@@ -1,4 +1,4 @@
-//! What was acknowledged outlasts every crash, and a replica that was away gets it.
+//! Checks that acknowledged commands survive every crash, and that a restarted replica catches up.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ pub async fn a_crashed_leader_is_replaced_and_comes_back_from_its_log(protocol: 
     bench.stop().await;
 }
 
-/// First each replica's process dies, then the whole cluster is stopped and launched again.
+/// Crashes and restarts every replica, and then stops and relaunches the whole cluster.
 pub async fn the_whole_cluster_restarts_with_everything_it_acknowledged(protocol: &dyn Protocol) {
     let mut bench = Bench::launch_on_disk(protocol, spec(protocol)).await;
     bench.commit(500).await;
@@ -48,7 +48,8 @@ pub async fn the_whole_cluster_restarts_with_everything_it_acknowledged(protocol
     bench.stop().await;
 }
 
-/// A follower is away for this many commands under settings with which the others forget the first of them.
+/// Checks that a follower receives a snapshot after missing `commands` commands. The `settings` must make the other
+/// replicas discard the first of those commands.
 pub async fn a_follower_beyond_the_kept_log_gets_a_snapshot(
     protocol: &dyn Protocol,
     settings: Settings,
@@ -70,7 +71,7 @@ pub async fn a_follower_beyond_the_kept_log_gets_a_snapshot(
     bench.stop().await;
 }
 
-/// All at once, with what they wrote last on its way to the disk.
+/// Crashes all replicas at once, while their latest writes are still being flushed.
 pub fn a_crash_of_all_at_any_moment_loses_nothing_acknowledged(protocol: &dyn Protocol) {
     for after_us in (1..12).map(|k| k * 700) {
         let mut spec = SimulationSpec::uniform(size(protocol), Duration::from_millis(2), after_us);

@@ -1,4 +1,4 @@
-//! What can't be done is said, with what could.
+//! Checks that impossible requests are refused, with an error that names the valid alternatives.
 
 use protocol_core::{Behaviour, Fault, FaultError, LaunchError, Protocol, ReplicaId, Settings};
 
@@ -46,7 +46,7 @@ async fn restarts_of_what_runs(protocol: &dyn Protocol) {
     bench.stop().await;
 }
 
-/// Unknown names are answered with all names, and values with their range.
+/// Checks that the error for an unknown setting lists all names, and that invalid values are reported as out of range.
 fn settings(protocol: &dyn Protocol) {
     let descriptor = protocol.descriptor();
     let set = |name: &str, value| Settings::checked([(name.to_string(), value)].into(), &descriptor);

@@ -1,4 +1,4 @@
-//! Virtual time repeats itself, and agrees with itself after faults.
+//! Checks that virtual time is deterministic, and that replicas agree after faults.
 
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
@@ -12,7 +12,8 @@ use super::{agree, bears_faults, keeps_its_leader, size};
 
 type Run = (Vec<u64>, Observation, u64, Vec<(ReplicaId, AppliedLog)>);
 
-/// Everything that can be seen of a run with all that is drawn by chance, and a crash where one is borne.
+/// Runs a simulation with every source of randomness, and with a crash if the protocol tolerates one. Returns
+/// everything that can be observed.
 fn run(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> Run {
     let replicas = protocol.descriptor().size_for(5);
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(10), seed);
@@ -41,7 +42,7 @@ fn run(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> Run {
 
 pub fn the_same_seed_gives_the_same_run_and_another_seed_another(protocol: &dyn Protocol) {
     let traces = [Trace::default(), Trace::default()];
-    // A run that fails for want of determinism must not hide it behind what failed.
+    // Catch panics, so that a failure caused by non-determinism is reported as non-determinism.
     let runs =
         [0, 1].map(|index| catch_unwind(AssertUnwindSafe(|| afresh(|| run(protocol, 7, &traces[index])))));
     if let Some(difference) = traces[0].difference(&traces[1]) {
@@ -69,7 +70,8 @@ pub fn replicas_agree_after_a_crash_a_pause_and_a_cut(protocol: &dyn Protocol) {
     simulation.inject(Fault::Pause(first)).unwrap();
     let stands = |simulation: &dyn Simulation| simulation.observe().replicas[first.index()].delivered;
     let delivered = stands(&*simulation);
-    // Where clients ask the leader alone, these wait at one that stands still while the others elect another.
+    // If clients send only to the leader, these commands wait at the paused replica while the others elect a new
+    // leader.
     submit(&mut *simulation, 100..110);
     run_for(&mut *simulation, Duration::from_secs(5));
     assert_eq!(stands(&*simulation), delivered, "commands that a replica delivered, by the end of its pause");

@@ -1,4 +1,4 @@
-//! Sizes of clusters.
+//! A check of cluster sizes.
 
 use std::time::Duration;
 
@@ -9,8 +9,8 @@ use super::virtual_time::closed_loop;
 
 const LARGEST: usize = 8;
 
-/// The smallest ones commit, whether they tolerate a fault or not; those that the descriptor rules out are
-/// refused, with what it says.
+/// Checks that small clusters commit, whether or not they tolerate a fault. Sizes that the descriptor rules out must be
+/// refused with its rule.
 pub fn clusters_of_every_size_commit_or_are_refused(protocol: &dyn Protocol) {
     let descriptor = protocol.descriptor();
     for replicas in (0..=LARGEST).chain([descriptor.cluster_sizes.1 + 1]) {

@@ -1,11 +1,11 @@
-//! The same faults again and again, to find what goes wrong once in a hundred times.
+//! A soak test, which repeats the same faults to find rare failures.
 
 use protocol_core::{Fault, Protocol};
 
 use super::bench::Bench;
 use super::{size, spec};
 
-/// Repetitions when the environment says nothing: enough to see that the check works.
+/// The default number of repetitions, which is just enough to show that the check works.
 const REPETITIONS: u64 = 3;
 
 fn repetitions() -> u64 {
@@ -15,7 +15,7 @@ fn repetitions() -> u64 {
     }
 }
 
-/// The leader crashes under load and comes back from its log.
+/// Repeatedly crashes the leader under load, and restarts it from its log.
 pub async fn leaders_crash_and_restart_under_load(protocol: &dyn Protocol) {
     let bench = Bench::launch_on_disk(protocol, spec(protocol)).await;
     for _ in 0..repetitions() {

@@ -1,4 +1,4 @@
-//! What a store has to keep of the logs that replicas trust it with.
+//! Checks of the durability of a store for replicas' logs.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "tests fail by panicking")]
 
 mod page_cache;
@@ -11,10 +11,10 @@ use protocol_core::{Command, CommandId, FaultyDisk, Recovered, Store, Wal};
 
 use page_cache::Files;
 
-/// Large against what a store writes for its own bookkeeping.
+/// The size of a random record, which is large compared with a store's own metadata.
 const NOISE_BYTES: usize = 256 * 1024;
 
-/// Records of all sizes that replicas write.
+/// Returns records of all the sizes that replicas write.
 fn records(ids: std::ops::Range<u64>) -> Vec<Command> {
     let sizes = [0, 1, 100, 5_000, 300_000];
     ids.map(|id| Command::new(CommandId(id), &vec![id as u8; sizes[id as usize % sizes.len()]])).collect()
@@ -26,7 +26,7 @@ fn flush(log: &Wal) {
     flushed.recv().unwrap().expect("the store flushes");
 }
 
-/// What a log holds if its process is killed now: all that lies beside it is copied while it is open.
+/// Returns the ids that a log would recover if its process were killed now, by copying its folder while it is open.
 fn after_a_crash(store: &dyn Store, folder: &Path) -> Vec<u64> {
     let copy = tempfile::tempdir().unwrap();
     copy_all(folder, copy.path());
@@ -57,10 +57,10 @@ fn held(store: &dyn Store, folder: &Path) -> Vec<u64> {
     open(store, folder).1
 }
 
-/// What was flushed is there after a crash, in its order; what was not may be, from the first record on. Records that were
-/// replaced do not come back, and a log that is opened again goes on where it ended.
+/// Checks that flushed records survive a crash, in order. A prefix of the unflushed records may survive too. Replaced
+/// records must not reappear, and a reopened log must continue where it ended.
 ///
-/// Includes [`flushes_reach_the_disk`], and says on standard error where that is not checked.
+/// The check includes [`flushes_reach_the_disk`], and reports on standard error if it has to skip that part.
 pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
     let folder = tempfile::tempdir().unwrap();
     let ids = |range: std::ops::Range<u64>| range.collect::<Vec<u64>>();
@@ -89,21 +89,21 @@ pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
     flush(&log);
     assert_eq!(after_a_crash(store, folder.path()), ids(45..61), "a log that was opened again");
     if let Err(why) = flushes_reach_the_disk(store) {
-        // Not `eprintln!`, of which a test that passes shows nothing.
+        // Avoid `eprintln!`, whose output is hidden for a passing test.
         writeln!(std::io::stderr(), "not checked whether the store's flushes reach the disk: {why}").ok();
     }
 }
 
-/// After a flush the records are no longer only in the system's memory, where a killed process finds them and a power
-/// failure does not. Panics if they are; the error says why this machine can't tell.
+/// Checks that flushed records are no longer only in the page cache, where they would survive a killed process but not
+/// a power failure. Panics if they are. Returns an error with the reason if this machine cannot check it.
 ///
-/// A record of random bytes can't be compressed. So at least as many bytes of the store's files have to be new and
-/// written back, whatever its format. Whether the device's own cache and the folder were flushed is not seen.
+/// A record of random bytes cannot be compressed. Whatever the store's format, at least as many bytes of its files must
+/// therefore be new and written back. The check cannot see whether the device's own cache and the folder were flushed.
 pub fn flushes_reach_the_disk(store: &dyn Store) -> Result<(), String> {
     let folder = tempfile::tempdir().unwrap();
     page_cache::check_visible(folder.path())?;
     let (log, _) = open(store, folder.path());
-    // Several times, as the system may write back by itself just then.
+    // Repeat, because the system may happen to write the data back by itself.
     for round in 0..8 {
         let before = Files::read(folder.path());
         let record = [Command::new(CommandId(round), &noise(round))];
@@ -123,7 +123,7 @@ pub fn flushes_reach_the_disk(store: &dyn Store) -> Result<(), String> {
     Ok(())
 }
 
-/// By Marsaglia's xorshift.
+/// Returns pseudo-random bytes from Marsaglia's xorshift generator.
 fn noise(seed: u64) -> Vec<u8> {
     let mut state = (seed + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     let next = || {
@@ -146,7 +146,7 @@ mod tests {
 
     use super::*;
 
-    /// Keeps a log in a file of its own form, with a flaw or without.
+    /// A simple file-based store, optionally with a bug.
     #[derive(Clone, Copy, PartialEq)]
     enum Simple {
         Sound,
@@ -158,7 +158,7 @@ mod tests {
     struct OpenSimple {
         kind: Simple,
         log: File,
-        /// What a store writes about itself, and need not sync.
+        /// A file for the store's own metadata, which need not be synced.
         diary: File,
         unwritten: Vec<Vec<u8>>,
     }

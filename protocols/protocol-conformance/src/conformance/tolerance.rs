@@ -1,4 +1,5 @@
-//! As many faults as the protocol tolerates stop no one; one more stops everyone, and no answer is false.
+//! Checks that commits continue with as many crashes as the protocol tolerates, and that one more crash stops them
+//! without any false acknowledgement.
 
 use std::time::Duration;
 
@@ -7,7 +8,8 @@ use protocol_core::{Protocol, ReplicaId, Simulation, SimulationSpec};
 use super::virtual_time::{all_answered, closed_loop, crash, leader, restart, run_for, submit};
 use super::{agree, not_tried, size, size_that_bears_more};
 
-/// Clusters that tolerate one fault and two, with how many, and whether the leader is among those hit.
+/// Returns the test cases: the cluster size, the number of faults that it tolerates, and whether the leader is among
+/// the crashed replicas. They cover the usual size, and the next one that tolerates more.
 fn cases(protocol: &dyn Protocol) -> Vec<(usize, usize, bool)> {
     let (descriptor, least) = (protocol.descriptor(), size(protocol));
     let tolerates = |replicas| (descriptor.tolerates)(replicas, &Default::default());
@@ -23,7 +25,7 @@ fn cases(protocol: &dyn Protocol) -> Vec<(usize, usize, bool)> {
     sizes.map(|(replicas, with_leader)| (replicas, tolerates(replicas), with_leader)).collect()
 }
 
-/// Long enough for many elections, or views.
+/// A time that is long enough for many elections or views.
 const ELECTIONS: Duration = Duration::from_secs(3);
 
 fn launch(protocol: &dyn Protocol, replicas: usize) -> Box<dyn Simulation> {
@@ -32,7 +34,7 @@ fn launch(protocol: &dyn Protocol, replicas: usize) -> Box<dyn Simulation> {
     protocol.simulate(&spec).unwrap()
 }
 
-/// So many replicas in a row, from the leader on, or from the one behind it.
+/// Returns `count` consecutive replicas, starting with the leader or with the replica after it.
 fn victims(simulation: &dyn Simulation, count: usize, with_leader: bool) -> Vec<ReplicaId> {
     let replicas = simulation.observe().replicas.len();
     let first = leader(simulation).index() + usize::from(!with_leader);
@@ -64,7 +66,7 @@ pub fn one_crash_more_stops_all_commits(protocol: &dyn Protocol) {
         run_for(&mut *simulation, ELECTIONS);
         let answers = simulation.take_answers().len();
         assert_eq!(answers, 0, "commands acknowledged though {} replicas are down", tolerated + 1);
-        // Nothing is applied either that was not acknowledged.
+        // The unacknowledged commands must not have been applied either.
         agree(protocol, &mut *simulation, replicas - tolerated - 1, 10);
         restart(&mut *simulation, victims);
         all_answered(&mut *simulation, 10..20);
@@ -72,6 +74,6 @@ pub fn one_crash_more_stops_all_commits(protocol: &dyn Protocol) {
     }
 }
 
-/// The name that released versions have.
+/// The name of this check in released versions.
 #[doc(hidden)]
 pub use one_crash_more_stops_all_commits as one_crash_more_stops_everyone_and_no_one_lies;

@@ -1,4 +1,4 @@
-//! Tunables take effect: the same seed gives another run when one is set otherwise, and a good one.
+//! Checks that tunables take effect: with the same seed, a different value must give a different, correct run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,23 +12,26 @@ use super::failure::brief;
 use super::virtual_time::{crash, leader, lossy, restart, run_for, settle, submit};
 use super::{agree, bears_faults, size};
 
-/// Values to try, of those in a tunable's range, beside its ends and the size of the cluster.
+/// The values to try if they are within a tunable's range, in addition to the ends of the range and the size of the
+/// cluster.
 pub const TRIED: [f64; 3] = [1.0, 2.0, 16.0];
-/// Ways of setting all other tunables together.
+/// The number of backgrounds that set all other tunables together.
 const TOGETHER: usize = 3;
-/// Commands that clients send at nearly once.
+/// The number of commands that clients send almost at once.
 const BURST: u64 = 30;
-/// By now all is answered, however long settings have it wait.
+/// The time within which every command is answered, whatever delays the settings cause.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// By now all is answered that can be under a fault.
+/// The time within which every command is answered that can be answered during a fault.
 const SETTLED: Duration = Duration::from_secs(1);
 
 type Seen = (Vec<Answered>, Observation, u64);
 
-/// Each tunable has two values that runs tell apart, while the others are at what brings it out. Those that
-/// `quiet` lists have none, while the others are at their defaults or at their ends. A protocol whose virtual
-/// time is slow may have fewer values tried than [`TRIED`], as long as its tunables still show. [Rare
-/// settings](Protocol::rare_settings) are left to wide schedules, because most show only in what these runs don't do.
+/// Checks that each tunable has two values that give different runs, for some values of the other tunables.
+///
+/// The tunables in `quiet` must have no effect while the others are at their defaults or at the ends of their ranges. A
+/// protocol that is slow to simulate may try fewer values than [`TRIED`], as long as its tunables still show an effect.
+/// [Rare settings](Protocol::rare_settings) are left to wide schedules, because most of them matter only in situations
+/// that these runs lack.
 pub fn every_setting_takes_effect(protocol: &dyn Protocol, quiet: &[&str], tried: &[f64]) {
     let (all, replicas) = (usual_tunables(protocol), size(protocol) as f64);
     let shows = |tunable: &&Tunable| {
@@ -40,7 +43,7 @@ pub fn every_setting_takes_effect(protocol: &dyn Protocol, quiet: &[&str], tried
     assert_eq!(hidden.collect::<Vec<_>>(), quiet, "settings that have no effect");
 }
 
-/// The same for the tunables that `is_checked` selects. Nothing is expected of the others.
+/// Checks that the tunables which `is_checked` selects have an effect. Nothing is expected of the others.
 pub(super) fn settings_take_effect(protocol: &dyn Protocol, is_checked: impl Fn(&str) -> bool) {
     let (all, replicas) = (usual_tunables(protocol), size(protocol) as f64);
     let shows = |tunable: &Tunable| {
@@ -56,13 +59,14 @@ fn usual_tunables(protocol: &dyn Protocol) -> Vec<Tunable> {
     protocol.descriptor().tunables.iter().copied().filter(is_usual).collect()
 }
 
-/// The times of failure detection are compared with each other and against links, so they stay near those
-/// that the links ask for, in every background.
+/// Returns whether a tunable is a failure-detection time. These times depend on each other and on the links, so they
+/// stay near their usual values in every background.
 fn is_time(tunable: &Tunable) -> bool {
     Timing::default().in_force_ms(tunable).is_some()
 }
 
-/// Values to tell apart, the ends of the range first: the same run would only repeat itself.
+/// Returns the values to compare. The ends of the range come first, and are not repeated, because that would only
+/// repeat a run.
 fn values(tunable: &Tunable, tried: &[f64], replicas: f64) -> Vec<f64> {
     if let Some(usual) = Timing::default().in_force_ms(tunable) {
         return vec![0.0, usual * 1.5];
@@ -72,8 +76,9 @@ fn values(tunable: &Tunable, tried: &[f64], replicas: f64) -> Vec<f64> {
     [low, high].into_iter().chain(between).collect()
 }
 
-/// All other tunables at their defaults; all at an end of their ranges; and one of them at an end, or, for
-/// quorums, at the size of the cluster.
+/// Returns the *backgrounds* for a tunable, which are the settings of all other tunables. First all are at their
+/// defaults, then all at one end of their ranges. Then each in turn is at an end or, for quorums, at the size of the
+/// cluster.
 fn backgrounds<'a>(
     all: &'a [Tunable],
     tunable: &'a Tunable,
@@ -89,7 +94,7 @@ fn backgrounds<'a>(
     together.into_iter().chain(alone)
 }
 
-/// Whether runs that differ only in a tunable differ in their events.
+/// Returns whether two values of a tunable give different runs with this background.
 fn differs(
     protocol: &dyn Protocol,
     tunable: &Tunable,
@@ -105,8 +110,8 @@ fn differs(
     })
 }
 
-/// Bursts of commands, and, where faults are tolerated, a leader that crashes and one that is cut off. None where the
-/// values contradict each other.
+/// Runs bursts of commands. If the protocol tolerates faults, one leader crashes and another is isolated. Returns
+/// `None` if the values contradict each other.
 fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<Seen> {
     let replicas = size(protocol);
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(2), 1);
@@ -114,7 +119,7 @@ fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<See
     (spec.durable, spec.costs.fsync_ns) = (true, 2_000_000.0);
     spec.settings = Settings::checked(values.clone(), &protocol.descriptor()).unwrap();
     if Mix::of_log(&spec.settings).is_some() {
-        // What reads return shows that there are some.
+        // With a single key, the outputs of reads show that reads took place.
         spec.settings = spec.settings.or(&Operation::KEYS, 1.0);
     }
     spec.timing = spec.timing.set_by(&spec.settings);
@@ -148,7 +153,7 @@ fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<See
     }
     let only_reads = spec.settings.get(&Operation::READ_PERCENT_OF_LOG) >= 100.0;
     if only_reads && protocol.descriptor().order.shows_in_logs() && (seen.len() as u64) < 3 * BURST {
-        // A leader may hold reads back until it has committed an entry in its term, which takes a write.
+        // A leader may delay reads until it has committed an entry in its term, which needs a write.
         values.insert(Operation::READ_PERCENT_OF_LOG.name.into(), 50.0);
         return run(protocol, values);
     }
@@ -163,7 +168,7 @@ fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<See
         assert!(refused.is_none(), "not every command was committed: {refused:?}");
         match Mix::of_log(&spec.settings) {
             None => agree(protocol, &mut *simulation, replicas, 3 * BURST),
-            // Reads may have no place in the log.
+            // Reads may bypass the log.
             Some(mix) => {
                 let writes = (0..3 * BURST).filter(|&id| !mix.is_read(CommandId(id))).count() as u64;
                 settle(&mut *simulation, writes);
@@ -182,7 +187,7 @@ fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<See
     Some((seen, simulation.observe(), simulation.events()))
 }
 
-/// Commands that come faster than they can be agreed on, and what was answered of them soon.
+/// Submits commands faster than they can be committed, and adds the answers that arrive soon to `seen`.
 fn burst(simulation: &mut dyn Simulation, number: u64, seen: &mut Vec<Answered>) {
     for part in 0..3 {
         let first = number * BURST + part * BURST / 3;

@@ -1,4 +1,4 @@
-//! A cluster in virtual time and its clients, for the checks and for an adapter's own tests of virtual time.
+//! Helpers for driving a cluster in virtual time, for the checks and for an adapter's own tests.
 #![allow(
     dead_code,
     clippy::unwrap_used,
@@ -17,28 +17,28 @@ use protocol_core::{
 
 use super::failure::brief;
 
-/// A deadline that does not come.
+/// A deadline that is never reached.
 pub const NEVER: Time = Time(u64::MAX);
 pub const MILLISECOND: u64 = 1_000_000;
-/// Bytes of each command's payload.
+/// The size of each command's payload.
 pub const PAYLOAD_BYTES: u64 = 128;
-/// By now a command is answered that ever will be, whatever fault came before it.
+/// The time within which a command is answered if it ever is, whatever fault preceded it.
 const PATIENCE: Duration = Duration::from_secs(300);
-/// Between two looks at what replicas applied.
+/// The interval at which the replicas' logs are polled.
 const LOOK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// A command with its own payload.
+/// Returns a command whose payload is derived from its id.
 pub fn command(id: u64) -> Command {
     Command::new(CommandId(id), &id.to_be_bytes().repeat(PAYLOAD_BYTES as usize / 8))
 }
 
-/// Has clients send commands now.
+/// Submits these commands at the current time.
 pub fn submit(simulation: &mut dyn Simulation, ids: Range<u64>) {
     let now = simulation.now();
     ids.for_each(|id| simulation.submit(now, command(id), NEVER));
 }
 
-/// Sends commands one after the other, each when the last is answered; their answers, all of them good.
+/// Submits each command after the previous one is answered, asserts that all are committed, and returns the answers.
 pub fn one_by_one(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<Answered> {
     let one = |id| {
         submit(simulation, id..id + 1);
@@ -56,19 +56,20 @@ pub fn one_by_one(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<Answe
     ids.map(one).collect()
 }
 
-/// As [`one_by_one`]; the commands' latencies in nanoseconds.
+/// Commits commands with [`one_by_one`], and returns their latencies in nanoseconds.
 pub fn closed_loop(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<u64> {
     let answers = one_by_one(simulation, ids);
     answers.iter().map(|answer| answer.answered.0 - answer.submitted.0).collect()
 }
 
-/// Lets time pass.
+/// Advances the simulation by `time`.
 pub fn run_for(simulation: &mut dyn Simulation, time: Duration) {
     let until = simulation.now() + time;
     simulation.run_until(until);
 }
 
-/// Waits until these commands and no others are answered, all of them well and each once.
+/// Runs until these commands are answered, and asserts that each is committed once and that no other command is
+/// answered.
 pub fn all_answered(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<Answered> {
     let (until, mut answers) = (simulation.now() + PATIENCE, BTreeMap::new());
     while (answers.len() as u64) < ids.end - ids.start {
@@ -88,8 +89,7 @@ pub fn all_answered(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<Ans
     answers.into_values().collect()
 }
 
-/// Lets time pass until all live replicas applied the same, and this many commands; at most until they ever
-/// will.
+/// Runs until all live replicas agree and have applied at least `commands` commands, or until a long timeout.
 pub fn settle(simulation: &mut dyn Simulation, commands: u64) {
     let until = simulation.now() + PATIENCE;
     let same = |simulation: &dyn Simulation| {
@@ -102,7 +102,7 @@ pub fn settle(simulation: &mut dyn Simulation, commands: u64) {
     }
 }
 
-/// Who leads, as far as anyone does; else the first replica.
+/// Returns the leader, or the first replica if there is none.
 pub fn leader(simulation: &dyn Simulation) -> ReplicaId {
     simulation.observe().leader.unwrap_or(ReplicaId(0))
 }
@@ -115,8 +115,8 @@ pub fn restart(simulation: &mut dyn Simulation, replicas: impl IntoIterator<Item
     replicas.into_iter().for_each(|id| simulation.inject(Fault::Restart(id)).unwrap());
 }
 
-/// Asserts that this many live replicas applied the same, and this many commands; each once, except that one
-/// which a client sent again may have been agreed on again.
+/// Asserts that `live` replicas are running and have applied the same `commands` commands. A command may be delivered
+/// twice only if a client has resent it.
 pub fn assert_agree(simulation: &dyn Simulation, live: usize, commands: u64) {
     let (logs, resubmissions) = (simulation.audit(), simulation.observe().resubmissions);
     assert_eq!(logs.len(), live, "live replicas");
@@ -145,7 +145,8 @@ pub fn assert_agree(simulation: &dyn Simulation, live: usize, commands: u64) {
     }
 }
 
-/// As [`assert_agree`], of a protocol that looks for repetitions itself: it agrees on no command again.
+/// Asserts the same as [`assert_agree`], and that no command was delivered twice. This is for protocols that remove
+/// duplicates themselves.
 pub fn assert_agree_once(simulation: &dyn Simulation, live: usize, commands: u64) {
     assert_agree(simulation, live, commands);
     for (id, log) in simulation.audit() {
@@ -159,7 +160,7 @@ pub fn assert_no_one_accused(simulation: &dyn Simulation) {
     }
 }
 
-/// Has heartbeats and elections so rare that none happens while something is counted.
+/// Makes heartbeats and elections so rare that none happens during a measurement.
 pub fn quiet(mut spec: SimulationSpec) -> SimulationSpec {
     spec.timing.heartbeat = Duration::from_secs(1_000);
     spec.timing.election_min = Duration::from_secs(10_000);
@@ -167,7 +168,7 @@ pub fn quiet(mut spec: SimulationSpec) -> SimulationSpec {
     spec
 }
 
-/// Links that lose one message in this many.
+/// Sets the jitter and the fraction of lost messages on every link.
 pub fn lossy(spec: &mut SimulationSpec, jitter: Duration, loss: f64) {
     for link in spec.links.iter_mut().flatten() {
         (link.jitter, link.loss) = (jitter, loss);

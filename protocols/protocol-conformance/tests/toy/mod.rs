@@ -1,4 +1,4 @@
-//! The contract's example as someone else's first adapter, in which slips can be planted.
+//! The contract's example as a first-time author's adapter, with optional mistakes.
 
 #![allow(
     dead_code,
@@ -13,29 +13,29 @@ use async_trait::async_trait;
 
 include!("../../../consensus-bench-protocol/example.rs");
 
-/// What its author did wrong.
+/// A mistake in the adapter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Slip {
     None,
-    /// Backups are in a hash set, which has another order each time.
+    /// The backups are kept in a hash set, whose order differs between runs.
     RandomOrder,
-    /// The same, and the primary panics when the last backup comes first a few times.
+    /// The backups are kept in a hash set, and the primary panics the tenth time that their order is unsorted.
     DiesInSomeOrders,
-    /// The descriptor promises that a replica may crash.
+    /// The descriptor claims that one replica may crash.
     PromisesTooMuch,
-    /// It promises so of clusters of five and more.
+    /// The descriptor claims that a replica may crash in clusters of five or more.
     BearsFaultsFrom5,
-    /// Clusters of this size can't be had, though the descriptor promises them.
+    /// Clusters of this size fail to launch, although the descriptor allows them.
     NoClusterOf(usize),
 }
 
-/// The example with a slip.
+/// The example protocol with a mistake.
 pub struct WithSlip(pub Slip);
 
 /// A replica of the example whose primary goes through its backups in the order of a hash set.
 struct Unordered {
     backup: Backup,
-    /// How many more times it outlasts another order than the sorted one; none if it does not mind.
+    /// The number of unsorted orders left until the replica panics, or `None` if it never does.
     lives: Option<usize>,
 }
 
@@ -65,7 +65,7 @@ impl Replica for Unordered {
     }
 }
 
-/// The same by an author who left virtual time out, as most do whose library has its own threads.
+/// The example protocol without virtual time, like most adapters whose library has its own threads.
 pub struct InRealTimeOnly(pub WithSlip);
 
 #[async_trait]

@@ -40,7 +40,7 @@ fn address_of(name: &CStr, known: &AtomicPtr<c_void>) -> *mut c_void {
     address
 }
 
-/// Sets `errno`, and returns what a C function returns after an error.
+/// Sets `errno` and returns -1, as a C function does after an error.
 fn fail(error: c_int) -> c_int {
     // SAFETY: the pointer is to this thread's `errno`.
     unsafe { *libc::__errno_location() = error };
@@ -84,8 +84,8 @@ unsafe extern "C" fn getrandom(buffer: *mut u8, length: size_t, flags: c_uint) -
     length as ssize_t
 }
 
-/// Locks and older versions of the crate `getrandom` make their system calls through this function. It is variadic, but on the
-/// supported processors integers are passed to it as to any other function.
+/// Intercepts raw system calls, which locks and older versions of the crate `getrandom` use. The original is variadic,
+/// but on the supported processors it receives integers like any other function.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn syscall(
     number: c_long,
@@ -113,7 +113,7 @@ unsafe extern "C" fn syscall(
     }
 }
 
-/// Returns the time-out of a futex operation, if it is a wait and has one. Locks are waited for without a time-out.
+/// Returns the timeout of a futex operation, if it is a wait and has one. Waits for locks have no timeout.
 unsafe fn timeout_of(operation: c_int, timeout: *const timespec) -> Option<Timeout> {
     let kind = match operation & !(libc::FUTEX_PRIVATE_FLAG | libc::FUTEX_CLOCK_REALTIME) {
         libc::FUTEX_WAIT => Timeout::After,

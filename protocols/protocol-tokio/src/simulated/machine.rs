@@ -1,7 +1,7 @@
 //! The clock and the random numbers that a simulated replica sees instead of the system's.
 //!
-//! They apply to one thread, and only while that thread runs the replica. The intercepted functions read them, also in signal
-//! handlers and while a thread ends, so nothing here allocates, locks or has a destructor.
+//! They apply to one thread, and only while that thread runs the replica. The intercepted functions read them even in
+//! signal handlers and while a thread exits, so nothing here allocates, locks or has a destructor.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -10,11 +10,11 @@ use std::time::Duration;
 use protocol_core::simulation::is_on_fresh_thread;
 use protocol_core::{Time, panics};
 
-/// The monotonic clock starts here, so that a library can subtract from the first instant.
+/// The start of the monotonic clock. It is not zero, so that a library can subtract from the first instant.
 const UPTIME: Duration = Duration::from_secs(86_400);
 /// The wall clock starts on 1 January 2025.
 const SINCE_1970: Duration = Duration::from_secs(1_735_689_600);
-/// A replica that reads the clock this often in one round is waiting for it to change.
+/// The number of clock readings in one round beyond which a replica is assumed to be busy-waiting.
 const MOST_CLOCK_READS: u32 = 2_000_000;
 const BUSY_WAITS: &str = "its library hangs in a busy loop that reads the clock, or on a timer that is always due: \
                           sleep for at least 1 ms in each turn";
@@ -36,15 +36,15 @@ thread_local! {
 struct Thread {
     /// The time of the replica that this thread runs, or `None` outside of any.
     now: Cell<Option<Time>>,
-    /// The replica's random numbers. Outside of a replica they are those of a fresh thread.
+    /// The replica's random state. Outside a replica, it is the state for a fresh thread.
     random: Cell<Random>,
     clock_reads: Cell<u32>,
-    /// Whether tokio has run out of tasks, so that the next wait is its own and not the library's.
+    /// Whether tokio has run out of tasks, so that the next wait comes from tokio rather than the library.
     is_parking: Cell<bool>,
     requested_wait: Cell<Option<Duration>>,
     /// Whether the next reading of the monotonic clock shows the end of the requested wait.
     skips_wait: Cell<bool>,
-    /// The first thing that the replica did which the host can't control, and whether panics were quiet before.
+    /// The replica's first operation that the host cannot control, and whether panics were quiet before it.
     uncontrolled: Cell<Option<(&'static str, bool)>>,
 }
 
@@ -76,7 +76,7 @@ impl Machine {
         self.now
     }
 
-    /// Does work on this machine. The error says what the work did that can't be simulated.
+    /// Runs `work` on this machine. The error describes an operation of `work` that cannot be simulated.
     pub(super) fn enter<T>(&mut self, now: Time, work: impl FnOnce() -> T) -> Result<T, &'static str> {
         let outside = self.begin(now);
         let outcome = catch_unwind(AssertUnwindSafe(work));
@@ -122,7 +122,7 @@ pub(super) fn read_clock(is_wall_clock: bool) -> Option<Duration> {
             note_uncontrolled(BUSY_WAITS);
         }
         if thread.uncontrolled.get().is_some() {
-            // The run has failed, and only has to end.
+            // The run has already failed, so advance the clock to let it end.
             now = now + Duration::from_secs(1);
             thread.now.set(Some(now));
         }
@@ -149,11 +149,11 @@ pub(super) fn draw_random(length: usize, mut write: impl FnMut(usize, u8)) {
     (0..length).for_each(|index| write(index, mix(request.wrapping_add(index as u64)) as u8));
 }
 
-/// Notes that the replica does something that can't be simulated, and returns `false` outside of a replica.
+/// Records that the replica performs an operation that cannot be simulated. Returns `false` outside a replica.
 pub(super) fn note_uncontrolled(why: &'static str) -> bool {
     THREAD.with(|thread| {
         if thread.now.get().is_some() && thread.uncontrolled.get().is_none() {
-            // The library may well panic now, and the reason says more than that message.
+            // Silence the panic that may follow, because `why` is more informative than its message.
             thread.uncontrolled.set(Some((why, panics::set_quiet(true))));
         }
         thread.now.get().is_some()
@@ -179,7 +179,7 @@ pub(super) enum Timeout {
     At(Duration),
 }
 
-/// Notes a wait with a time-out as tokio's wait for its next timer, and returns `false` if the library waits instead.
+/// Records a timed wait as tokio's wait for its next timer. Returns `false` if the wait comes from the library instead.
 pub(super) fn note_wait(timeout: Timeout) -> bool {
     THREAD.with(|thread| {
         let Some(now) = thread.now.get().filter(|_| thread.is_parking.get()) else { return false };
@@ -192,7 +192,7 @@ pub(super) fn note_wait(timeout: Timeout) -> bool {
     })
 }
 
-/// Returns how long tokio has wanted to wait in this round.
+/// Returns the duration of the wait that tokio has requested in this round.
 pub(super) fn requested_wait() -> Option<Duration> {
     THREAD.with(|thread| thread.requested_wait.get())
 }

@@ -1,7 +1,7 @@
 //! The tokio runtime of one simulated replica. It runs only when it is asked to, and only until all of its tasks wait.
 //!
-//! The runtime is an ordinary one whose system calls are intercepted. Tokio's paused clock would not do: it reveals the next
-//! timer only by jumping to it, and can't go back for a message that arrives earlier.
+//! The runtime is an ordinary one whose system calls are intercepted. Tokio's paused clock is not enough: it reveals
+//! the next timer only by jumping to it, and cannot go back for a message that arrives earlier.
 
 mod intercepted;
 mod machine;
@@ -22,14 +22,14 @@ use select_seed::SelectSeed;
 
 /// The resolution of tokio's timers.
 const TICK_NS: u64 = 1_000_000;
-/// A timer that is further away than this counts as none.
+/// The distance beyond which a timer is ignored.
 const YEAR: Duration = Duration::from_secs(365 * 86_400);
 
 const NOT_INTERCEPTED: &str =
     "the host can't see the timers of this version of tokio: add `tokio = \"~1.54\"` to [dependencies]";
 
 thread_local! {
-    /// Ends the `block_on` that runs on this thread.
+    /// The waker that ends the `block_on` on this thread.
     static END_OF_RUN: Cell<Option<Waker>> = const { Cell::new(None) };
 }
 
@@ -62,11 +62,11 @@ impl Runtime {
         let built = machine.enter(now, || {
             let mut builder = Builder::new_current_thread();
             select_seed.set(&mut builder, seed);
-            // Tasks that inputs have woken run in their order and before all others, as they do in real time.
+            // Tasks that inputs have woken run in order and before all other tasks, as they do in real time.
             builder.enable_time().global_queue_interval(1);
             let tokio =
                 builder.on_thread_park(machine::begin_parking).on_thread_unpark(end_parking).build()?;
-            // Without any timer, an idle runtime would wait without a time-out, and nothing could end that wait.
+            // Without a timer, an idle runtime would wait without a timeout, and nothing could end that wait.
             tokio.spawn(async {
                 loop {
                     tokio::time::sleep(2 * YEAR).await;
@@ -80,7 +80,7 @@ impl Runtime {
         Ok(Runtime { protocol, tokio, machine, started: now, next_timer: None, has_input: true })
     }
 
-    /// Does work as if one of the replica's tasks did it. Tasks that it wakes or spawns wait for the next run.
+    /// Runs `work` as if in one of the replica's tasks. Tasks that it wakes or spawns wait for the next run.
     pub(crate) fn enter<T>(&mut self, now: Time, work: impl FnOnce() -> T) -> Result<T, LaunchError> {
         self.has_input = true;
         let _entered = self.tokio.enter();
@@ -121,8 +121,8 @@ impl Runtime {
         Ok(())
     }
 
-    /// Returns when the runtime next needs to run. That is up to a few times before a distant timer, because tokio keeps such
-    /// timers in coarse slots.
+    /// Returns the time at which the runtime next needs to run. A distant timer may need a few earlier runs, because
+    /// tokio keeps such timers in coarse slots.
     pub(crate) fn next_timer(&self) -> Option<Time> {
         self.next_timer
     }
@@ -136,13 +136,13 @@ impl Runtime {
             drop(entered);
             tokio.shutdown_background();
         };
-        // The replica has no effects any more, whatever it does.
+        // Ignore errors, because the replica can no longer have any effect.
         machine.enter(machine.now(), shut_down).ok();
     }
 }
 
-/// Returns the error for something that can't be simulated. It is not `NotSimulated`, because checks skip a protocol for that, and
-/// only an adapter may decide to go without them.
+/// Returns the error for an operation that cannot be simulated. It is not `NotSimulated`, because that makes the checks
+/// skip the protocol, and only an adapter may opt out of them.
 fn failure(protocol: &str, why: &str) -> LaunchError {
     LaunchError::Library(format!("{protocol} can't be simulated: {why}"))
 }
@@ -156,8 +156,8 @@ fn end_parking() {
 
 /// Checks that the host's techniques work with the versions of tokio and of the C library in this program.
 ///
-/// It uses a thread of its own: the caller's thread must not be changed by something that happens only once in a process, and a
-/// wait that is not intercepted never ends.
+/// The check runs on its own thread. It happens only once per process, so it must not change the state of the caller's
+/// thread, and a wait that is not intercepted would never end.
 fn try_out() -> Result<SelectSeed, &'static str> {
     let (sender, outcome) = mpsc::channel();
     let trial = move || {

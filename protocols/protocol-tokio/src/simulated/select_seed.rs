@@ -12,7 +12,7 @@ use tokio::runtime::Builder;
 const NEEDS_FLAG: &str = "this version of tokio can seed `select!` only with a compiler flag: add \
                           `\"--cfg\", \"tokio_unstable\"` to `rustflags` under [build] in .cargo/config.toml";
 const WORDS: usize = size_of::<Builder>() / size_of::<u32>();
-/// Building a runtime draws at most this many numbers.
+/// The maximum number of random values that building a runtime draws.
 const MOST_DRAWS: usize = 16;
 
 /// A way to seed the runtimes of a `Builder`.
@@ -84,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn words_that_change_in_any_other_way_are_left_alone() {
+    fn only_xorshift_changes_identify_the_generator() {
         assert!(matches!(SelectSeed::find(), Ok(SelectSeed::Words(..))));
         assert!(generator_between(&[0, 0, 7, 9], &[0, 0, 8, 10]).is_none());
         assert!(generator_between(&[0, 0, 7, 9], &[0, 0, 7, 9]).is_none());

@@ -1,4 +1,4 @@
-//! The example keeps the contract.
+//! Runs the conformance suite on the example.
 
 include!("../../example.rs");
 

@@ -1,4 +1,4 @@
-//! All tests of the host, in one program.
+//! All tests of the host, in one executable.
 #![allow(clippy::unwrap_used)]
 
 mod example;

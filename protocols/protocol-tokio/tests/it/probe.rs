@@ -1,4 +1,4 @@
-//! A library that only runs one task of a test in each replica.
+//! A minimal library that runs one task for a test.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub fn ping() -> Encoded<Ping> {
     Encoded::new(Ping(Bytes::from_static(b"ping")))
 }
 
-/// Answers each call with its request.
+/// A library that answers each call with its request.
 pub struct Echo;
 
 impl Library for Echo {
@@ -42,11 +42,11 @@ impl Library for Echo {
     }
 }
 
-/// The task gets the port, and the records that have survived a crash.
+/// A protocol that runs a task, which receives the port and the records that have survived a crash.
 pub struct Probe(Arc<dyn Fn(Port<Echo>, Vec<Command>) -> Task + Send + Sync>);
 
 impl Probe {
-    /// Returns a protocol whose replica 0 runs this task in each of its lives.
+    /// Returns a protocol whose replica 0 runs this task after each start.
     pub fn of<F>(task: impl Fn(Port<Echo>, Vec<Command>) -> F + Send + Sync + 'static) -> Probe
     where
         F: Future<Output = ()> + Send + 'static,

@@ -1,4 +1,4 @@
-//! In real time the library has the system's clock, random numbers and threads.
+//! Tests that in real time the library uses the system's clock, random numbers and threads.
 #![allow(clippy::disallowed_methods, reason = "the test does what libraries do")]
 
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,4 @@
-//! In virtual time everything that a library can observe follows from the seed, or the host says why it doesn't.
+//! Tests that in virtual time the seed determines everything that a library can observe, or the host reports an error.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "the tests do what libraries do")]
 
 use std::collections::HashSet;
@@ -17,7 +17,7 @@ use crate::probe::{Echo, Probe, ping};
 
 const MS: Duration = Duration::from_millis(1);
 
-/// The values that a task has noted.
+/// The values that a task has recorded.
 struct Notes<T>(Arc<Mutex<Vec<T>>>);
 
 impl<T> Notes<T> {
@@ -34,7 +34,7 @@ fn at(ms: u64) -> Time {
     Time(ms * 1_000_000)
 }
 
-/// Runs a task in a simulation that `drive` advances, and returns what the task has noted.
+/// Runs a task in a simulation that `drive` advances, and returns the values that the task has recorded.
 fn noted<T: Send + 'static, F: Future<Output = ()> + Send + 'static>(
     spec: SimulationSpec,
     task: impl Fn(Port<Echo>, Vec<Command>, Notes<T>) -> F + Send + Sync + 'static,
@@ -122,7 +122,7 @@ fn a_pause_stops_the_tasks_and_not_the_clock() {
 }
 
 #[test]
-fn a_crash_ends_the_tasks_and_keeps_only_what_was_flushed() {
+fn crash_ends_tasks_and_keeps_only_flushed_records() {
     let task = |port: Port<Echo>, records: Vec<Command>, notes: Notes<Vec<u64>>| async move {
         notes.push(records.iter().map(|record| record.id().0).collect());
         port.persist(|| Command::new(CommandId(1), b""));
@@ -196,7 +196,7 @@ fn each_thing_that_cannot_be_simulated_is_named() {
 }
 
 #[test]
-fn a_thread_at_the_start_fails_the_launch_and_is_no_reason_to_skip_the_protocol() {
+fn thread_at_startup_fails_the_launch_instead_of_skipping() {
     let probe = Probe::of(|_, _| async { drop(tokio::task::spawn_blocking(|| {})) });
     let error = probe.simulate(&spec(1)).err().unwrap();
     assert!(matches!(&error, LaunchError::Library(why) if why.contains("starts a thread")), "{error}");

@@ -1,8 +1,8 @@
-//! Cores that replicas share, and the queue of those that wait for one.
+//! The cores that replicas share, and the queue of replicas that are waiting for one.
 //!
-//! In real time all replicas of a cluster are tasks of one runtime: a replica that is woken waits until
-//! those before it have gone to sleep, and one that goes on finding something in its inbox keeps its
-//! core, because the real driver looks there again before it gives way.
+//! In real time, all replicas of a cluster are tasks of one runtime. A woken replica therefore waits until the replicas
+//! before it are idle. A replica whose inbox keeps filling keeps its core, because the real driver checks the inbox
+//! again before it yields.
 
 use std::collections::VecDeque;
 use std::f64::consts::LOG10_2;
@@ -13,31 +13,30 @@ use crate::replica::{Replica, ReplicaId};
 /// Cores that the replicas of a simulated cluster share.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SharedCores {
-    /// How many; 0 counts as 1.
+    /// The number of cores; 0 counts as 1.
     pub count: usize,
-    /// How long a core that had nothing to do takes until it runs the replica that is woken, in
-    /// nanoseconds: its thread sleeps, and has to be woken first. This is after [`USUAL_SLEEP_NS`]; other
-    /// sleeps are [`waking_ns`].
+    /// The time that an idle core needs to wake its thread and run a replica, in nanoseconds. The value applies after a
+    /// sleep of [`USUAL_SLEEP_NS`], and [`waking_ns`] scales it for other sleeps.
     pub resume_ns: u64,
 }
 
-/// The sleep that times of waking up are measured after, in nanoseconds: the median pause between requests
-/// that arrive at random, 1,000 in a second.
+/// The sleep duration after which wake-up latencies are measured, in nanoseconds. It is the median gap between requests
+/// that arrive randomly at 1,000 per second.
 pub const USUAL_SLEEP_NS: u64 = 693_147;
-/// Longer sleeps make waking up no slower, as far as was measured.
+/// The sleep duration beyond which no further increase in wake-up latency was measured.
 const LONGEST_SLEEP_NS: u64 = 25_000_000;
 
-/// How long something takes to wake up that slept for `slept_ns`, when it takes `usual_ns` after
-/// [`USUAL_SLEEP_NS`]. Cores that sleep longer sleep deeper, and lose more of their caches: ten times the sleep
-/// takes twice as long to end.
+/// Returns the wake-up latency after a sleep of `slept_ns`, given the latency `usual_ns` after [`USUAL_SLEEP_NS`].
+/// Cores that sleep longer enter deeper sleep states and lose more of their caches, so a sleep ten times as long
+/// doubles the latency.
 pub fn waking_ns(usual_ns: u64, slept_ns: u64) -> u64 {
     let times_usual = slept_ns.min(LONGEST_SLEEP_NS) as f64 / USUAL_SLEEP_NS as f64;
     (usual_ns as f64 * times_usual.powf(LOG10_2)) as u64
 }
 
-/// Who has a core, and who waits for one. Replicas come with the number of their life.
+/// The idle cores, and the queue of waiting replicas with their incarnation numbers.
 pub(in crate::simulation) struct Cores {
-    /// Since when each core that has nothing to do sleeps; the last to fall asleep is woken first.
+    /// The time at which each idle core went to sleep. The most recent one is woken first.
     asleep_since: Vec<u64>,
     resume_ns: u64,
     queue: VecDeque<(ReplicaId, u32)>,
@@ -49,7 +48,7 @@ impl Cores {
         Cores { asleep_since, resume_ns: shared.resume_ns, queue: VecDeque::new() }
     }
 
-    /// Asks for a core at `now`. Returns after how many nanoseconds it is there, or queues the replica.
+    /// Requests a core at `now`. Returns the nanoseconds until it is ready, or queues the replica and returns `None`.
     pub(in crate::simulation) fn ask(&mut self, id: ReplicaId, life: u32, now: u64) -> Option<u64> {
         let Some(since) = self.asleep_since.pop() else {
             self.queue.push_back((id, life));
@@ -58,8 +57,7 @@ impl Cores {
         Some(waking_ns(self.resume_ns, now.saturating_sub(since)))
     }
 
-    /// Passes a core on to the first in the queue, which has it at once; with no one there it goes to
-    /// sleep.
+    /// Passes a core to the first replica in the queue without delay. If the queue is empty, the core goes to sleep.
     pub(in crate::simulation) fn pass_on(&mut self, now: u64) -> Option<(ReplicaId, u32)> {
         let next = self.queue.pop_front();
         if next.is_none() {
@@ -69,10 +67,10 @@ impl Cores {
     }
 }
 
-// None of this is inlined into the loop of events, which is to stay as small as it is without it.
+// These functions are not inlined, so that they do not enlarge the event loop.
 impl<R: Replica> SimulatedCluster<R> {
-    /// A woken replica wants a core from `ready` on. One that has a core looks into its inbox again before
-    /// it gives that away.
+    /// Requests a core for a woken replica, from time `ready` on. A replica that already has a core checks its inbox
+    /// again before releasing it.
     #[inline(never)]
     pub(in crate::simulation) fn ask_for_core(&mut self, id: ReplicaId, ready: u64) {
         let (Some(cores), node) = (&mut self.cores, &mut self.nodes[id.index()]) else { return };
@@ -85,7 +83,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// After a wake-up on a shared core: the core is taken until the round is over.
+    /// Keeps a shared core until the replica's round is over, or releases it if no round ran.
     #[inline(never)]
     pub(in crate::simulation) fn keep_core(&mut self, id: ReplicaId, ran: bool) {
         let node = &mut self.nodes[id.index()];
@@ -97,8 +95,8 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// A replica goes on with what came meanwhile, or gives its core away. What happens at the same
-    /// moment comes first: the client that was answered last may have asked again.
+    /// Starts another round if more input has arrived, and releases the core otherwise. Other events of the same time
+    /// are handled first, because the client that was just answered may have sent another request.
     #[inline(never)]
     pub(in crate::simulation) fn round_over(&mut self, id: ReplicaId, life: u32, yielded: bool) {
         if !yielded && self.events.next_at() == Some(self.now) {
@@ -115,7 +113,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// Gives a core that became free to the first that waits for one and still lives.
+    /// Gives a free core to the first waiting replica that has not crashed.
     #[inline(never)]
     pub(in crate::simulation) fn pass_core_on(&mut self) {
         let Some(cores) = &mut self.cores else { return };
@@ -134,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn cores_are_given_in_the_order_of_asking_and_only_sleeping_ones_take_time() {
+    fn cores_are_granted_fifo_and_only_idle_ones_add_latency() {
         let usual = USUAL_SLEEP_NS;
         let mut cores = Cores::new(SharedCores { count: 2, resume_ns: 30 });
         assert_eq!(
@@ -150,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn longer_sleeps_end_later_up_to_a_limit() {
+    fn wake_up_latency_grows_with_sleep_up_to_a_limit() {
         assert_eq!(
             [0, USUAL_SLEEP_NS, 10 * USUAL_SLEEP_NS].map(|slept| waking_ns(1_000, slept)),
             [0, 1_000, 2_000]

@@ -1,6 +1,5 @@
-//! What replicas were given and did, in order, to compare two runs of one seed. A
-//! replica that does something else the second time can be neither replayed nor counted, and its author has to be
-//! shown where.
+//! A trace of the replicas' inputs and effects, for comparing two runs with the same seed. A non-deterministic replica
+//! can be neither replayed nor counted exactly, so its author needs to see where the runs diverge.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -14,15 +13,15 @@ use crate::lock::locked;
 use crate::replica::{Delivery, EffectQueues, Replica, ReplicaId, Time, TimerChange};
 use crate::wire::Wire;
 
-/// Events that are kept in words, at most: some tens of megabytes. Of later ones there is a digest.
+/// The maximum number of events kept as text, which take some tens of megabytes. Later events only update a digest.
 const KEPT: usize = 200_000;
-/// Inputs of a round that are named, at most.
+/// The maximum number of a round's inputs that a report names.
 const NAMED: usize = 3;
 const REMEDY: &str = "look for a static, a memory address, an environment variable, the order of a `HashMap` (use a \
                       `BTreeMap`), a real clock, or random numbers without the run's seed. The tokio host controls the \
                       last three, except in `ahash`, `hashbrown` and `fastrand`";
 
-/// The events of one run. Clones share them, so that they can still be read when the simulation is gone.
+/// The events of one run. Clones share the events, so they can be read after the simulation is dropped.
 #[derive(Clone, Debug, Default)]
 pub struct Trace {
     record: Arc<Mutex<Record>>,
@@ -31,7 +30,7 @@ pub struct Trace {
 #[derive(Debug, Default)]
 struct Record {
     kept: Vec<Event>,
-    /// Events after those that are kept, and their digest.
+    /// The number and the digest of the events after the kept ones.
     others: (u64, u64),
 }
 
@@ -39,24 +38,24 @@ struct Record {
 struct Event {
     at: Time,
     replica: ReplicaId,
-    /// Whether it is an input, and not what the replica made of it.
+    /// Whether the event is an input rather than an effect.
     given: bool,
     what: String,
 }
 
 impl Trace {
-    /// A replica is given something: `a message of 40 bytes from replica 1`.
+    /// Records a replica's input, such as `a message of 40 bytes from replica 1`.
     pub fn given(&self, at: Time, replica: ReplicaId, what: String) {
         self.push(Event { at, replica, given: true, what });
     }
 
-    /// A replica does something with what it was given last: `applied command 7`.
+    /// Records an effect of a replica's latest input, such as `applied command 7`.
     pub fn did(&self, at: Time, replica: ReplicaId, what: String) {
         self.push(Event { at, replica, given: false, what });
     }
 
-    /// Where replicas stand. For simulations that can't be [traced](crate::Simulation::trace): looks at equal
-    /// distances show when two runs part, and which replica did.
+    /// Records the progress of every replica. For a simulation that cannot be [traced](crate::Simulation::trace),
+    /// observations at regular intervals show when two runs diverge, and at which replica.
     pub fn look(&self, at: Time, seen: &Observation) {
         for (replica, status) in ReplicaId::all(seen.replicas.len()).zip(&seen.replicas) {
             let sent: u64 = status.counters.traffic.iter().map(|traffic| traffic.messages).sum();
@@ -66,8 +65,8 @@ impl Trace {
         }
     }
 
-    /// Says that a replica is not deterministic, with the first event in which two runs of one seed differ, and
-    /// the remedy; nothing when the runs are the same.
+    /// Compares two runs with the same seed, and returns `None` if they are equal. Otherwise it returns a message that
+    /// reports the non-determinism, with the first differing event and a remedy.
     pub fn difference(&self, again: &Trace) -> Option<String> {
         if Arc::ptr_eq(&self.record, &again.record) {
             return None;
@@ -94,7 +93,7 @@ impl Trace {
         [format!("{count} {digest}\n")].into_iter().chain(record.kept.iter().map(line)).collect()
     }
 
-    /// Reads the result of [`to_text`](Trace::to_text).
+    /// Parses the result of [`to_text`](Trace::to_text).
     #[doc(hidden)]
     pub fn from_text(text: &str) -> Option<Trace> {
         let event = |line: &str| {
@@ -129,9 +128,11 @@ impl Trace {
     }
 }
 
-/// Where two runs part: when, who, given what, and what it did in each. Before are the events that they share.
+/// Describes where two runs diverge: the time, the replica, its inputs, and its effect in each run. `shared` holds the
+/// common events before that point.
 fn describe(shared: &[Event], events: [Option<&Event>; 2]) -> String {
-    // A round begins with its inputs. So where one run is in a round that is over in the other, it did more.
+    // A round begins with its inputs. If one run has an effect where the other has the next input, the first run did
+    // more in that round.
     let more = events.into_iter().flatten().min_by_key(|event| (event.given, event.at));
     let Some(Event { at, replica, given, .. }) = more else { return String::new() };
     let of_round = |event: &Event| (event.at, event.replica) == (*at, *replica);
@@ -164,9 +165,9 @@ fn ids(commands: &[Command]) -> String {
     ids.join(", ")
 }
 
-// None of this is inlined into the loop of events, which is to stay as small as it is without it.
+// These functions are not inlined, so that they do not enlarge the event loop.
 impl<R: Replica> SimulatedCluster<R> {
-    /// Has a trace hear of everything from now on, and of how the replicas started.
+    /// Records the replicas' start, and all events from now on, in `trace`.
     pub(in crate::simulation) fn trace_from_the_start(&mut self, trace: &Trace) {
         trace.extend(&self.starts);
         self.trace = Some(trace.clone());
@@ -180,7 +181,7 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    /// What a replica wants done at the end of a round.
+    /// Records a replica's effects at the end of a round.
     #[cold]
     #[inline(never)]
     pub(in crate::simulation) fn trace_effects(&self, id: ReplicaId) {
@@ -225,7 +226,7 @@ impl<R: Replica> SimulatedCluster<R> {
     }
 }
 
-/// An input in words; none for what is traced when it is handed over.
+/// Records an input as text. Requests are skipped, because they are traced when they are passed to the replica.
 #[cold]
 #[inline(never)]
 pub(in crate::simulation) fn trace_item<M>(trace: &Trace, at: u64, id: ReplicaId, item: &Item<M>) {
@@ -268,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_event_that_differs_is_named_with_what_led_to_it() {
+    fn difference_names_the_first_differing_event_and_its_inputs() {
         let one = [(1_500_000, "given timer 3"), (1_500_000, "sent a"), (1_500_000, "sent b")];
         let other = [one[0], one[2], one[1]];
         assert_eq!(difference(&one, &one), None);
@@ -285,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn events_beyond_those_that_are_kept_count_too() {
+    fn events_beyond_the_limit_are_compared_by_digest() {
         let long = |last: &str| {
             let trace = Trace::default();
             (0..KEPT as u64).for_each(|at| trace.did(Time(at), SECOND, String::new()));

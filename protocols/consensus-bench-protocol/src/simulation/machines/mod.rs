@@ -1,7 +1,8 @@
 //! The machines of a simulated cluster: a network card for each replica, and clients in regions.
 //!
-//! A message leaves through its sender's card, crosses its link, and enters through the receiver's card, first come, first
-//! served. It passes both cards as a stream of packets would: the receiver takes the first bytes while the last ones leave.
+//! A message leaves through its sender's card, crosses its link, and enters through the receiver's card in order of
+//! arrival. It passes both cards like a stream of packets: the receiver takes the first bytes while the last ones are
+//! still leaving.
 
 mod uplink;
 
@@ -14,28 +15,29 @@ use crate::network::FRAME_HEADER_BYTES;
 use crate::replica::{ReplicaId, Time};
 use crate::wire::Wire;
 
-/// What a replica sends to a client: the command's id, its slot and its output, or a refusal of that size.
+/// The size of a replica's answer to a client: the command's id, its slot and its output. A rejection has the same
+/// size.
 const ANSWER_BYTES: usize = FRAME_HEADER_BYTES + 3 * size_of::<u64>();
 
 /// The rates of a network card, in bytes per second.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Card {
-    /// Of all that its replica receives.
+    /// The rate for all incoming traffic.
     pub incoming: f64,
-    /// Of all that its replica sends.
+    /// The rate for all outgoing traffic.
     pub outgoing: f64,
 }
 
 /// The bytes that a card has carried.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CardBytes {
-    /// From peers and clients.
+    /// The bytes received from peers and clients.
     pub incoming: u64,
-    /// To peers and clients.
+    /// The bytes sent to peers and clients.
     pub outgoing: u64,
 }
 
-/// What a cluster is [deployed](super::Simulation::deploy) on.
+/// The machines on which a cluster is [deployed](super::Simulation::deploy).
 #[derive(Clone, Debug)]
 pub struct Machines {
     card: Card,
@@ -44,8 +46,8 @@ pub struct Machines {
 }
 
 impl Machines {
-    /// Replicas with such a card each, or with cards without a limit. `client_delays` has a row for each region of clients,
-    /// and at least one, with the one-way delay to each replica.
+    /// Creates machines that each have this card, or an unlimited one for `None`. `client_delays` has one row for each
+    /// region of clients, with the one-way delay to each replica, and must not be empty.
     pub fn new(card: Option<Card>, client_delays: &[Vec<Duration>]) -> Machines {
         let nanos = |delay: &Duration| u64::try_from(delay.as_nanos()).unwrap_or(u64::MAX);
         Machines {
@@ -58,7 +60,8 @@ impl Machines {
         self.client_delays[0].len()
     }
 
-    /// Regions take turns. The turns shift now and then, because coordinators take turns too, and each region is to meet all.
+    /// Returns the delay between a replica and the client of a command. Regions take turns to send commands.
+    /// Coordinators take turns too, so the rotation shifts periodically to pair each region with every coordinator.
     fn client_delay(&self, command: CommandId, replica: ReplicaId) -> u64 {
         let regions = self.client_delays.len() as u64;
         let shift = command.0 / (regions * self.replicas() as u64);
@@ -66,21 +69,21 @@ impl Machines {
     }
 }
 
-/// What passes a network card.
+/// A packet that passes through a network card.
 #[derive(Debug)]
 #[allow(missing_docs)]
 pub enum Packet<M> {
-    /// A message between replicas, with its bytes on the wire and the connection that carries it.
+    /// A message between replicas, with its size on the wire and the number of its connection.
     Message { from: ReplicaId, to: ReplicaId, message: M, bytes: u32, connection: u32 },
     /// A client's command for a replica.
     Request(ReplicaId, Pending),
-    /// A replica's refusal of a command, with the leader that it knows.
+    /// A replica's rejection of a command, with the leader if it knows one.
     Refused(ReplicaId, Pending, Option<ReplicaId>),
-    /// A replica's answer. The time at which the client has it is filled in on the way.
+    /// A replica's answer. Its arrival time at the client is filled in on the way.
     Answered(ReplicaId, Answered),
 }
 
-/// An event that a simulation only queues, and gives back to its [`Cards`] when it is due.
+/// An opaque event that a simulation queues, and passes back to its [`Cards`] when it is due.
 #[derive(Debug)]
 pub struct CardEvent<M>(Box<Stage<M>>);
 
@@ -88,14 +91,14 @@ pub struct CardEvent<M>(Box<Stage<M>>);
 enum Stage<M> {
     /// A replica gives its card a packet.
     Given(ReplicaId, Packet<M>),
-    /// Something may have left a replica's card.
+    /// A packet may have left a replica's card.
     Left(ReplicaId),
     /// A packet has crossed its link.
     Reached(ReplicaId, Packet<M>),
 }
 
-/// The cards of a cluster with what is under way. A simulation has them [send](Cards::send) its packets, and finds each
-/// packet among its events when it has arrived. Times are in nanoseconds.
+/// The network cards of a cluster, with their packets in flight. A simulation [sends](Cards::send) packets through
+/// them, and each packet appears in its event queue on arrival. Times are in nanoseconds.
 #[derive(Debug)]
 pub struct Cards<M> {
     machines: Machines,
@@ -104,9 +107,9 @@ pub struct Cards<M> {
 
 #[derive(Debug)]
 struct CardState<M> {
-    /// With a connection to each replica, and a last one to all clients.
+    /// The outgoing side, with one connection to each replica and a last one for all clients.
     uplink: Uplink<Packet<M>>,
-    /// When the uplink is looked at next.
+    /// The time at which the uplink is checked next.
     look_at: Option<u64>,
     received_until: u64,
     received: u64,
@@ -117,7 +120,7 @@ fn time_of(bytes: usize, bytes_per_s: f64) -> u64 {
 }
 
 impl<M: Clone> Cards<M> {
-    /// Idle cards.
+    /// Creates idle cards.
     pub fn new(machines: Machines) -> Self {
         let card = |_| CardState {
             uplink: Uplink::new(machines.card.outgoing, machines.replicas() + 1),
@@ -128,7 +131,7 @@ impl<M: Clone> Cards<M> {
         Cards { cards: (0..machines.replicas()).map(card).collect(), machines }
     }
 
-    /// Has a replica or a client send a packet at `at`. Clients have no cards.
+    /// Sends a packet from a replica or a client at `at`. Clients have no cards.
     #[inline(never)]
     pub fn send<E: From<CardEvent<M>>>(&self, at: u64, packet: Packet<M>, events: &mut Events<E>) {
         match packet {
@@ -142,7 +145,7 @@ impl<M: Clone> Cards<M> {
         }
     }
 
-    /// Handles one of its events.
+    /// Handles a card event that is due.
     #[inline(never)]
     pub fn handle<E>(&mut self, now: u64, event: CardEvent<M>, links: &mut Links, events: &mut Events<E>)
     where
@@ -174,7 +177,7 @@ impl<M: Clone> Cards<M> {
         }
     }
 
-    /// What each replica's card has carried by now.
+    /// Returns the bytes that each replica's card has carried by `now`.
     pub fn carried(&self, now: u64) -> Vec<CardBytes> {
         let of = |card: &CardState<M>| {
             let queued = card.received_until.saturating_sub(now) as f64 * self.machines.card.incoming / 1e9;
@@ -214,7 +217,7 @@ impl<M: Clone> Cards<M> {
         }
     }
 
-    /// When a replica has a packet whose last byte reaches its card now.
+    /// Receives a packet whose last byte reaches the card at `now`, and returns the time at which the replica gets it.
     fn receive(&mut self, now: u64, id: ReplicaId, packet: &Packet<M>) -> u64 {
         let Card { incoming, outgoing } = self.machines.card;
         let (bytes, first_byte_at) = match packet {
@@ -243,7 +246,7 @@ mod tests {
     const MESSAGE: Packet<()> =
         Packet::Message { from: ReplicaId(0), to: ONE, message: (), bytes: 100, connection: 0 };
 
-    /// One byte takes 10 ns to leave, and so long to come in.
+    /// Returns cards on which a byte takes 10 ns to leave, and `ns_per_byte_in` to enter.
     fn cards(ns_per_byte_in: f64) -> Cards<()> {
         let regions = [1, 2, 3].map(|ms| vec![Duration::from_millis(ms); 3]);
         Cards::new(Machines::new(Some(Card { incoming: 1e9 / ns_per_byte_in, outgoing: 1e8 }), &regions))
@@ -258,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn what_arrives_together_shares_the_card_and_counts_when_it_has_passed() {
+    fn simultaneous_packets_queue_and_are_counted_as_they_pass() {
         let mut cards = cards(10.0);
         assert_eq!([(); 2].map(|()| cards.receive(9_000, ONE, &MESSAGE)), [9_000, 10_000]);
         assert_eq!([9_000, 9_500, 20_000].map(|now| cards.carried(now)[1].incoming), [100, 150, 200]);

@@ -1,21 +1,23 @@
-//! The outgoing side of a network card, which its connections share as those of TCP do: each one with something to send
-//! gets the same rate. So a follower that catches up slows the others down, but does not make them wait for its backlog.
+//! The outgoing side of a network card. Its connections share the rate like TCP connections: each connection with data
+//! to send gets an equal share. A follower that is catching up therefore slows the others down, but does not make them
+//! wait for its backlog.
 //!
-//! This is generalised processor sharing (Parekh and Gallager, 1993). `served` counts the bytes that a connection which was
-//! always busy would have sent, and a message has left when that count reaches its mark.
+//! This is generalised processor sharing (Parekh and Gallager, 1993). `served` counts the bytes that an always busy
+//! connection would have sent. Each message has a *mark*, which is the value of that count at which it has left.
 
 use std::collections::BTreeMap;
 
-/// A card with what it has yet to send. Times are in nanoseconds, and never go back.
+/// A card's queue of outgoing messages. Times are in nanoseconds, and never decrease.
 #[derive(Debug)]
 pub(super) struct Uplink<T> {
     bytes_per_ns: f64,
     served: f64,
     served_at: u64,
-    /// The mark of each connection's last message, and how many of its messages wait.
+    /// For each connection, the mark of its last message and the number of its queued messages.
     connections: Vec<(f64, usize)>,
     busy: usize,
-    /// By the bits of their marks, which are in the order of the marks, and then by the bytes that were given before them.
+    /// The queued messages, keyed by the bits of their mark, which sort like the mark, and then by the total bytes
+    /// queued before them.
     waiting: BTreeMap<(u64, u64), (usize, T)>,
     given: u64,
 }
@@ -44,14 +46,14 @@ impl<T> Uplink<T> {
         self.given += bytes as u64;
     }
 
-    /// When the next message has left, unless more are given before.
+    /// Returns the time at which the next message will have left, unless more are queued before then.
     pub(super) fn next_at(&self) -> Option<u64> {
         let (&(mark, _), _) = self.waiting.first_key_value()?;
         let bytes = (f64::from_bits(mark) - self.served).max(0.0) * self.busy as f64;
         Some(self.served_at.saturating_add((bytes / self.bytes_per_ns).ceil() as u64))
     }
 
-    /// A message that has left by now.
+    /// Removes and returns a message that has left by `now`, if any.
     pub(super) fn take(&mut self, now: u64) -> Option<T> {
         self.served_at = self.next_at().filter(|&at| at <= now)?;
         let ((mark, _), (connection, message)) = self.waiting.pop_first()?;
@@ -61,7 +63,7 @@ impl<T> Uplink<T> {
         Some(message)
     }
 
-    /// The bytes that have left by now.
+    /// Returns the number of bytes that have left by `now`.
     pub(super) fn sent(&self, now: u64) -> u64 {
         let (served, busy) =
             (self.served_by(now), self.connections.iter().filter(|(_, waiting)| *waiting > 0));
@@ -82,7 +84,8 @@ mod tests {
 
     use super::*;
 
-    /// When each message has left a card of one byte per nanosecond. Each has a time, a connection and a size.
+    /// Returns the time at which each message has left a card that sends one byte per nanosecond. A message is given as
+    /// its time, connection and size.
     fn left_at(messages: &[(u64, usize, usize)]) -> Vec<u64> {
         let (mut uplink, mut times) = (Uplink::new(1e9, 4), vec![0; messages.len()]);
         let mut run_until = |uplink: &mut Uplink<usize>, until| {
@@ -100,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_keeps_its_order_and_shares_the_rate_with_the_busy_ones() {
+    fn connections_keep_order_and_share_the_rate() {
         assert_eq!(left_at(&[(0, 0, 100), (0, 0, 10), (500, 0, 10)]), [100, 110, 510]);
         assert_eq!(left_at(&[(0, 0, 100), (0, 1, 100), (0, 2, 100)]), [300; 3]);
         assert_eq!(
@@ -119,7 +122,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_card_is_done_when_a_single_queue_would_be(
+        fn last_departure_matches_a_single_fifo_queue(
             mut messages in prop::collection::vec((0u64..2_000, 0usize..4, 1usize..300), 1..30),
         ) {
             messages.sort_unstable();

@@ -1,18 +1,18 @@
-//! Which parts of files are only in the system's memory, as Linux tells it since version 6.5.
+//! Finds the parts of files that are only in the page cache. This needs Linux 6.5 or later.
 
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-/// Files are compared in pieces of this size.
+/// The size of the blocks in which files are compared.
 const BLOCK_BYTES: usize = 4096;
 
-/// What the files below a folder held at one time.
+/// The contents of all files below a folder at one time.
 pub(super) struct Files(BTreeMap<PathBuf, Vec<u8>>);
 
 impl Files {
-    /// Leaves out those that the store removes meanwhile.
+    /// Reads all files below a folder, skipping those that the store removes in the meantime.
     pub(super) fn read(folder: &Path) -> Files {
         let mut files = BTreeMap::new();
         for path in std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
@@ -25,7 +25,8 @@ impl Files {
         Files(files)
     }
 
-    /// The size of the blocks that have changed since, hold more than zeros, and are written back.
+    /// Returns the total size of the blocks that have changed since this reading, are not all zeros, and have been
+    /// written back.
     pub(super) fn new_bytes_on_disk(&self, folder: &Path) -> usize {
         let mut bytes = 0;
         for (path, content) in Files::read(folder).0 {
@@ -42,7 +43,8 @@ impl Files {
     }
 }
 
-/// Whether a file in this folder is seen to be dirty after a write and clean after a flush; else why not.
+/// Checks that a file in this folder appears dirty after a write and clean after a flush. The error gives the reason if
+/// not.
 pub(super) fn check_visible(folder: &Path) -> Result<(), String> {
     let is_visible = || -> io::Result<bool> {
         let mut file = tempfile::tempfile_in(folder)?;
@@ -51,7 +53,7 @@ pub(super) fn check_visible(folder: &Path) -> Result<(), String> {
         file.sync_data()?;
         Ok(was_dirty && !is_dirty(&file, 0)?)
     };
-    // The system may write back by itself between the write and the look.
+    // Retry, because the system may write the block back between the write and the check.
     for _ in 0..3 {
         if is_visible().map_err(|error| format!("`cachestat` of Linux 6.5 or later is needed: {error}"))? {
             return Ok(());
@@ -60,7 +62,7 @@ pub(super) fn check_visible(folder: &Path) -> Result<(), String> {
     Err(format!("the file system of {} does not show it; set TMPDIR to a folder on a disk", folder.display()))
 }
 
-/// Whether a block waits to be written, or is being written.
+/// Returns whether a block is waiting to be written, or is being written.
 #[cfg(target_os = "linux")]
 #[expect(unsafe_code, reason = "neither the C library nor rustix wraps this system call")]
 fn is_dirty(file: &File, block: usize) -> io::Result<bool> {
