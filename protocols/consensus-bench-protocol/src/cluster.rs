@@ -238,7 +238,7 @@ impl FaultError {
         let why = if known.is_empty() {
             "this protocol tolerates crashes only, and has no Byzantine behaviours".to_string()
         } else {
-            format!("this protocol's replicas can be made {}", known.join(", "))
+            format!("this protocol supports only these Byzantine behaviours: {}", known.join(", "))
         };
         Err(FaultError::Unsupported { fault, why })
     }

@@ -93,7 +93,7 @@ pub trait Protocol: Send + Sync {
     /// Connects as a client to a cluster that another process launched, using that cluster's
     /// [invitation](Cluster::invitation). Stopping the returned cluster does not stop the replicas.
     async fn join(&self, _invitation: &str) -> Result<Arc<dyn Cluster>, LaunchError> {
-        Err(LaunchError::Library("its clients are all in the process that launched it".into()))
+        Err(LaunchError::Library("only the process that launched this cluster can send it commands".into()))
     }
 
     /// Returns `self` as `Any`, for crates that need to downcast to a particular kind of protocol. The default is

@@ -11,8 +11,8 @@ use consensus_bench_run::run::{isolated, simulate};
 use consensus_bench_run::safety::Registers;
 use protocol_core::simulation::Trace;
 use protocol_core::{
-    Action, CommandId, DiskFault, Fault, FaultError, IdSet, LaunchError, Members, Mix, Observation,
-    Operation, Order, Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
+    Action, CommandId, DiskFault, Fault, FaultError, IdSet, Members, Mix, Observation, Operation, Order,
+    Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
 use super::event::{Disk, Event, Timed};

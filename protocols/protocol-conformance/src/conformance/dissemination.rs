@@ -63,7 +63,10 @@ pub fn times(answers: &[Answered]) -> Vec<u64> {
 fn until_fixed(simulation: &mut dyn Simulation, mut id: u64) -> u64 {
     let (end, mut in_a_row) = (simulation.now().0 + MENDED_AFTER, 0);
     while in_a_row < 5 {
-        assert!(simulation.now().0 < end, "updates {id} before did not reach all replicas");
+        assert!(
+            simulation.now().0 < end,
+            "the cluster did not recover: the updates before {id} kept missing some replicas"
+        );
         let reached = updates(simulation, [id], 100)[0].outcome.is_ok();
         in_a_row = if reached { in_a_row + 1 } else { 0 };
         id += 1;
@@ -170,7 +173,10 @@ pub fn the_same_seed_gives_the_same_run(protocol: &dyn Protocol) {
     if let Some(difference) = traces[0].difference(&traces[1]) {
         panic!("{difference}");
     }
-    assert!(first == again, "two runs of one seed differ, though their events do not: in answers or counts");
+    assert!(
+        first == again,
+        "two runs of one seed differ in their answers or counts, although their traces are equal"
+    );
     assert!(first.0 != eventful(protocol, 8, &Trace::default()).0, "seeds 7 and 8 give the same answers");
 }
 

@@ -138,7 +138,7 @@ pub fn has_virtual_time(protocol: &dyn Protocol, check: &str) -> bool {
     let spec = SimulationSpec::uniform(size(protocol), Duration::from_millis(1), 1);
     match protocol.simulate(&spec) {
         Err(refused @ LaunchError::NotSimulated { .. }) => {
-            not_tried(protocol, check, &format!("it takes virtual time, and {refused}"));
+            not_tried(protocol, check, &format!("the check needs virtual time, but {refused}"));
             false
         }
         // The check itself reports any other failure.

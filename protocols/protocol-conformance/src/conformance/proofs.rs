@@ -19,7 +19,7 @@ fn spec(protocol: &dyn Protocol) -> SimulationSpec {
 pub fn votes_without_valid_proofs_do_not_count(protocol: &dyn Protocol) {
     let (descriptor, replicas) = (protocol.descriptor(), size(protocol));
     if !descriptor.particulars.behaviours.contains(&Behaviour::CorruptSignatures) {
-        let why = "its replicas can't be made to send false proofs";
+        let why = "its replicas do not support the behaviour corrupt_signatures";
         return not_tried(protocol, "votes_without_valid_proofs_do_not_count", why);
     }
     let tolerated = (descriptor.tolerates)(replicas, &Default::default());

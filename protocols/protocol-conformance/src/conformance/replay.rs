@@ -51,7 +51,7 @@ pub fn the_same_seed_gives_the_same_run_and_another_seed_another(protocol: &dyn 
     let [first, again] = runs.map(|run| run.unwrap_or_else(|failure| resume_unwind(failure)));
     assert!(
         first == again,
-        "two runs of one seed differ, though their events do not: in latencies, counts or logs"
+        "two runs of one seed differ in their latencies, counts or logs, although their traces are equal"
     );
     let other = run(protocol, 8, &Trace::default());
     assert!(

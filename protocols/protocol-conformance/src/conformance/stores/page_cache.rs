@@ -59,7 +59,10 @@ pub(super) fn check_visible(folder: &Path) -> Result<(), String> {
             return Ok(());
         }
     }
-    Err(format!("the file system of {} does not show it; set TMPDIR to a folder on a disk", folder.display()))
+    Err(format!(
+        "the file system of {} does not report dirty pages; set TMPDIR to a folder on a disk",
+        folder.display()
+    ))
 }
 
 /// Returns whether a block is waiting to be written, or is being written.
