@@ -14,9 +14,9 @@ use protocol_core::Descriptor;
 use crate::measured;
 
 /// The minimum possible gain for which a change is recommended.
-const WORTH_IT: f64 = 0.05;
+const MIN_IMPACT: f64 = 0.05;
 /// The rule that names the exhausted resource. Under enough load some resource always is exhausted.
-const EXHAUSTED: &str = "resource-constraint";
+const EXHAUSTED_RESOURCE_RULE: &str = "resource-constraint";
 
 /// Returns advice on all results of a run. `descriptor` looks up a protocol by name; without a descriptor, the
 /// protocol's tunables are unknown.
@@ -40,7 +40,7 @@ pub fn advise_rows(
         let descriptor = descriptor(&result.protocol);
         let found = findings(row, descriptor.as_ref(), background);
         let reason = reason_to_withhold(result);
-        let heard = match (&reason, &result.outcome) {
+        let relevant = match (&reason, &result.outcome) {
             (None, _) => found,
             // Keep the findings that explain the problem: a late generator for a disturbed run, or timeouts for a run
             // that served little or nothing.
@@ -49,12 +49,12 @@ pub fn advise_rows(
             (Some(_), _) => Vec::new(),
         };
         match reason {
-            Some(reason) if heard.is_empty() => advice.withheld.push(Withheld {
+            Some(reason) if relevant.is_empty() => advice.withheld.push(Withheld {
                 protocol: result.protocol.clone(),
                 scenario: result.scenario.name.clone(),
                 reason,
             }),
-            _ => heard.into_iter().for_each(|finding| add(&mut advice, result, finding)),
+            _ => relevant.into_iter().for_each(|finding| add_finding(&mut advice, result, finding)),
         }
     }
     rank(&mut advice.recommendations);
@@ -74,11 +74,11 @@ fn reason_to_withhold(result: &ScenarioResult) -> Option<String> {
     }
 }
 
-fn add(advice: &mut Advice, result: &ScenarioResult, finding: Finding) {
+fn add_finding(advice: &mut Advice, result: &ScenarioResult, finding: Finding) {
     let (protocol, scenario) = (result.protocol.clone(), result.scenario.name.clone());
     match finding.change {
         None => advice.symptoms.push(Symptom { protocol, scenario, bottleneck: finding.bottleneck() }),
-        Some(_) if finding.impact < WORTH_IT => {}
+        Some(_) if finding.impact < MIN_IMPACT => {}
         Some(change) => advice.recommendations.push(Recommendation {
             rule: finding.rule.into(),
             protocol,
@@ -100,7 +100,7 @@ fn add(advice: &mut Advice, result: &ScenarioResult, finding: Finding) {
 /// Returns whether a finding without a recommendation is a defect that can be fixed, such as a leader that stays in
 /// office with a stalled disk. The other findings only describe the load, and are not shown.
 pub fn is_defect(symptom: &Symptom) -> bool {
-    symptom.bottleneck.severity == Severity::High && symptom.bottleneck.rule != EXHAUSTED
+    symptom.bottleneck.severity == Severity::High && symptom.bottleneck.rule != EXHAUSTED_RESOURCE_RULE
 }
 
 /// Copies the trial results from earlier advice on the same run.

@@ -4,7 +4,7 @@
 
 use std::cmp::Reverse;
 
-use crate::measured::{CPU_SHARE, SPENT_ON, cpu_share};
+use crate::measured::{CPU_SHARE, WORK_SHARE_PREFIX, cpu_share};
 use consensus_bench_data::files::FileError;
 use consensus_bench_data::findings::CODE_RULES;
 use consensus_bench_data::output::with_own_command;
@@ -21,26 +21,26 @@ use consensus_bench_table::quantity;
 /// The share of the CPU time from which a function is reported.
 pub const WORTH_A_LOOK: f64 = 0.05;
 /// The maximum number of functions reported for each protocol.
-const MOST: usize = 5;
+const MAX_FUNCTIONS: usize = 5;
 /// The share of a function's time from which a kind of work is named.
-const MUCH: f64 = 0.4;
+const MIN_WORK_SHARE: f64 = 0.4;
 /// The factor from which a cost per commit counts as growing. Smaller growth may come from caches and tables that fill
 /// up.
-const GROWS: f64 = 1.25;
+const MIN_GROWTH_FACTOR: f64 = 1.25;
 /// Below this sensitivity, something other than CPU time limits the load.
-const LIMITED: f64 = 0.3;
+const MIN_CPU_SENSITIVITY: f64 = 0.3;
 /// The multiples of the floor from which messages and flushes count as excessive. Healthy protocols announce some
 /// commits in separate messages.
 const MESSAGES_OVER_FLOOR: f64 = 2.5;
 const FLUSHES_OVER_FLOOR: f64 = 1.5;
 /// The maximum number of profiles that are searched for each protocol's newest one.
-const LOOKED_THROUGH: usize = 100;
+const MAX_PROFILES_SEARCHED: usize = 100;
 
 /// A rule's finding about a function.
-struct Observation {
+struct Diagnosis {
     rule: &'static str,
     /// The explanation that follows the function's cost in the reason.
-    because: String,
+    explanation: String,
     /// The suggested next step.
     action: String,
     /// The dominant kind of work, with its share of the function's time.
@@ -52,14 +52,14 @@ pub fn of_profile(profile: &Attribution, places: &Places, source: &str) -> Vec<R
     let mut spent = places.to_change();
     spent.extend(places.with_spread_cost(WORTH_A_LOOK));
     spent.sort_by_key(|place| Reverse(place.alone.samples));
-    let worth_it = spent.iter().filter(|place| place.alone.share.value >= WORTH_A_LOOK).take(MOST);
-    let costly = worth_it.map(|place| recommendation(place, (profile, places), source));
-    costly.chain(needless(profile, places, source)).collect()
+    let worth_it = spent.iter().filter(|place| place.alone.share.value >= WORTH_A_LOOK).take(MAX_FUNCTIONS);
+    let costly = worth_it.map(|place| advise_on_hotspot(place, (profile, places), source));
+    costly.chain(advise_on_excess(profile, places, source)).collect()
 }
 
 /// Returns recommendations for the functions that cause the most messages or flushes, if the protocol uses more than it
 /// needs.
-fn needless<'a>(
+fn advise_on_excess<'a>(
     profile: &'a Attribution,
     places: &'a Places,
     source: &'a str,
@@ -78,7 +78,7 @@ fn needless<'a>(
             most(a).unwrap_or(0.0).total_cmp(&most(b).unwrap_or(0.0))
         })?;
         let (count, impact) = (most(&place)?, share * (1.0 - 1.0 / over));
-        let why = format!(
+        let reason = format!(
             "a proposal takes {over:.1} times the {name} that such a protocol needs; this code causes {} per commit",
             quantity::count(count)
         );
@@ -92,7 +92,7 @@ fn needless<'a>(
         let action = format!("check which of its {name} the protocol needs");
         (impact >= WORTH_A_LOOK).then(|| Recommendation {
             confidence: Confidence::Medium,
-            ..on(place, profile, rule, impact, (why, action), vec![evidence])
+            ..new_recommendation(place, profile, rule, impact, (reason, action), vec![evidence])
         })
     })
 }
@@ -106,22 +106,22 @@ pub fn of_newest(
 ) -> Advice {
     let mut advice = Advice::default();
     let mut seen: Vec<String> = Vec::new();
-    for files in ProfileFiles::all(store).take(LOOKED_THROUGH) {
+    for files in ProfileFiles::all(store).take(MAX_PROFILES_SEARCHED) {
         let Ok(profile) = files.attribution() else { continue };
-        let of = profile.profiled.clone();
-        if !is_asked(&of.protocol) || seen.contains(&of.protocol) {
+        let profiled = profile.profiled.clone();
+        if !is_asked(&profiled.protocol) || seen.contains(&profiled.protocol) {
             continue;
         }
-        seen.push(of.protocol.clone());
+        seen.push(profiled.protocol.clone());
         let is_of_this_build =
-            of.commit.as_deref() == commit && (of.machine.is_empty() || of.machine == machine);
+            profiled.commit.as_deref() == commit && (profiled.machine.is_empty() || profiled.machine == machine);
         let reason = match files.places() {
             _ if !is_of_this_build => {
                 let other =
-                    of.commit.as_deref().map_or("another build".into(), |commit| format!("commit {commit}"));
+                    profiled.commit.as_deref().map_or("another build".into(), |commit| format!("commit {commit}"));
                 Some(format!(
                     "its newest profile is of {other}: {} makes one of this scenario",
-                    command(&profile)
+                    profile_command(&profile)
                 ))
             }
             Ok(Some(places)) => {
@@ -129,14 +129,14 @@ pub fn of_newest(
                 None
             }
             Ok(None) => {
-                Some(format!("its profile has no per-function costs: {} makes one", command(&profile)))
+                Some(format!("its profile has no per-function costs: {} makes one", profile_command(&profile)))
             }
             Err(ProfileError::File(FileError::Missing { .. })) => None,
             Err(error) => Some(error.to_string()),
         };
         advice.withheld.extend(reason.map(|reason| Withheld {
-            protocol: of.protocol,
-            scenario: of.scenario,
+            protocol: profiled.protocol,
+            scenario: profiled.scenario,
             reason,
         }));
     }
@@ -152,7 +152,7 @@ pub fn in_a_line(store: &Store, build: (Option<&str>, &str), measured: &[(&str, 
     if let Some((share, one @ Recommendation { change: Change::Code { place, .. }, .. })) = first {
         return Some(with_own_command(format!(
             "code: {} of {}'s CPU time is spent in {place}; `cargo consensus-bench recommend` has the details",
-            percent(share),
+            format_percent(share),
             one.protocol,
         )));
     }
@@ -162,7 +162,7 @@ pub fn in_a_line(store: &Store, build: (Option<&str>, &str), measured: &[(&str, 
             .attribution()
             .is_ok_and(|profile| measured.iter().any(|(_, name)| *name == profile.profiled.protocol))
     };
-    if found.withheld.is_empty() && ProfileFiles::all(store).take(LOOKED_THROUGH).any(is_of) {
+    if found.withheld.is_empty() && ProfileFiles::all(store).take(MAX_PROFILES_SEARCHED).any(is_of) {
         return Some("code: no function takes 5 % of the CPU time in its profile".into());
     }
     Some(with_own_command(format!(
@@ -178,22 +178,22 @@ pub fn source(files: &ProfileFiles, profile: &Attribution) -> String {
 }
 
 /// Returns the command that repeats a profile.
-fn command(profile: &Attribution) -> String {
-    let of = &profile.profiled;
-    let load = match of.load {
+fn profile_command(profile: &Attribution) -> String {
+    let profiled = &profile.profiled;
+    let load = match profiled.load {
         ProfiledLoad::Open { rate_per_s } => format!(" --rate {rate_per_s}"),
         _ => String::new(),
     };
-    format!("`cargo consensus-bench profile {} {}{load}`", of.scenario, of.protocol)
+    format!("`cargo consensus-bench profile {} {}{load}`", profiled.scenario, profiled.protocol)
 }
 
-fn recommendation(
+fn advise_on_hotspot(
     place: &CodePlace,
     (profile, places): (&Attribution, &Places),
     source: &str,
 ) -> Recommendation {
     let share = place.alone.share;
-    let Observation { rule, because, action, work } = observation(place);
+    let Diagnosis { rule, explanation, action, work } = diagnose(place);
     let cost = place
         .alone
         .ns_per_commit
@@ -204,7 +204,7 @@ fn recommendation(
     };
     let inner =
         place.passes_on_to.as_ref().map_or(String::new(), |inner| format!(", nearly all of it in {inner}"));
-    let reason = format!("{} of the CPU time{cost}{path}{inner}{because}", percent(share.value));
+    let reason = format!("{} of the CPU time{cost}{path}{inner}{explanation}", format_percent(share.value));
     let mut evidence = vec![Evidence {
         what: CPU_SHARE.into(),
         value: share.value,
@@ -213,32 +213,32 @@ fn recommendation(
         source: source.into(),
     }];
     evidence.extend(work.map(|(on, share)| Evidence {
-        what: format!("{SPENT_ON}{on}"),
+        what: format!("{WORK_SHARE_PREFIX}{on}"),
         value: share,
-        threshold: Some(MUCH),
+        threshold: Some(MIN_WORK_SHARE),
         unit: "1".into(),
         source: source.into(),
     }));
     evidence.extend(place.causes.iter().map(|(counted, count)| Evidence {
-        what: in_words(*counted).into(),
+        what: counted_label(*counted).into(),
         value: count.value,
         threshold: None,
         unit: "per commit".into(),
         source: source.into(),
     }));
     let worth = match places.sensitivity {
-        Some(measured) if measured.throughput.value < LIMITED => limit(profile),
+        Some(measured) if measured.throughput.value < MIN_CPU_SENSITIVITY => describe_longest_wait(profile),
         Some(measured) => format!(
             ". By the measured sensitivity, throughput would be {} higher without any of this cost",
-            percent(measured.throughput_without(share.value).value - 1.0)
+            format_percent(measured.throughput_without(share.value).value - 1.0)
         ),
         None => String::new(),
     };
-    on(place, profile, rule, share.value, (reason + &worth, action), evidence)
+    new_recommendation(place, profile, rule, share.value, (reason + &worth, action), evidence)
 }
 
 /// Builds a recommendation for a function.
-fn on(
+fn new_recommendation(
     place: &CodePlace,
     profile: &Attribution,
     rule: &str,
@@ -265,21 +265,21 @@ fn on(
 }
 
 /// Describes the longest wait, which limits the load when CPU time does not.
-fn limit(profile: &Attribution) -> String {
+fn describe_longest_wait(profile: &Attribution) -> String {
     let longest =
         profile.waits.iter().flat_map(|waits| &waits.phases).max_by(|a, b| a.share.total_cmp(&b.share));
     longest.map_or(String::new(), |phase| {
         format!(
             ". CPU time does not limit this load: {} of a request's time is spent waiting for {}",
-            percent(phase.share),
+            format_percent(phase.share),
             phase.waits_for
         )
     })
 }
 
 /// Describes the growth of a function's cost, if it grows.
-fn grows(place: &CodePlace) -> Option<String> {
-    let is_more = |growth: &Bounded| growth.lower > GROWS;
+fn describe_growth(place: &CodePlace) -> Option<String> {
+    let is_more = |growth: &Bounded| growth.lower > MIN_GROWTH_FACTOR;
     if let Some(growth) = place.growth.filter(is_more) {
         return Some(format!(
             ". A commit cost {:.1} times as much there in the second half of the profile as in the first",
@@ -291,17 +291,17 @@ fn grows(place: &CodePlace) -> Option<String> {
 }
 
 /// Chooses the rule that matches a function's work.
-fn observation(place: &CodePlace) -> Observation {
+fn diagnose(place: &CodePlace) -> Diagnosis {
     let [costly, copies, allocations, encoding, hashing, waking, growing, ..] = CODE_RULES;
-    if let Some(because) = grows(place) {
-        return Observation {
+    if let Some(explanation) = describe_growth(place) {
+        return Diagnosis {
             rule: growing,
-            because,
+            explanation,
             action: "find out why its cost grows".into(),
             work: None,
         };
     }
-    let much = |work: Work| place.work.get(&work).copied().filter(|share| *share >= MUCH);
+    let much = |work: Work| place.work.get(&work).copied().filter(|share| *share >= MIN_WORK_SHARE);
     let kinds = [
         (Work::Copies, copies, "copies"),
         (Work::Encoding, encoding, "encoding and decoding"),
@@ -313,13 +313,13 @@ fn observation(place: &CodePlace) -> Observation {
     let found = kinds.into_iter().find_map(|(kind, rule, on)| Some((rule, on, much(kind)?)));
     let Some((rule, on, share)) = found else {
         let action = "look at what it does per commit".into();
-        return Observation { rule: costly, because: String::new(), action, work: None };
+        return Diagnosis { rule: costly, explanation: String::new(), action, work: None };
     };
-    let because = format!(". {} of that is spent on {on}", percent(share));
-    Observation { rule, because, action: format!("look at its {on}"), work: Some((on, share)) }
+    let explanation = format!(". {} of that is spent on {on}", format_percent(share));
+    Diagnosis { rule, explanation, action: format!("look at its {on}"), work: Some((on, share)) }
 }
 
-fn in_words(counted: Counted) -> &'static str {
+fn counted_label(counted: Counted) -> &'static str {
     match counted {
         Counted::Allocations => "allocations",
         Counted::AllocatedBytes => "allocated bytes",
@@ -329,7 +329,7 @@ fn in_words(counted: Counted) -> &'static str {
     }
 }
 
-fn percent(share: f64) -> String {
+fn format_percent(share: f64) -> String {
     format!("{:.0} %", share * 100.0)
 }
 

@@ -17,26 +17,26 @@ use consensus_bench_profile::{
     AllocationSite, Attribution, CodePlace, FoundProfile, Kind, Share, allocations_of, profiles_of,
 };
 
-const ALLOCATIONS: &str = "allocations_per_commit";
+const ALLOCATIONS_METRIC: &str = "allocations_per_commit";
 /// The number of functions that are named for each kind of work.
-const PLACES: usize = 3;
+const MAX_FUNCTIONS_PER_KIND: usize = 3;
 /// The minimum number of earlier runs whose median counts as the usual value.
-const FEWEST_RUNS: usize = 3;
+const MIN_EARLIER_RUNS: usize = 3;
 
 /// The name of the file with a run's advice, in the run's folder.
 pub const ADVICE_FILE: &str = "advice.json";
 
-const ADVICE: Document = Document { what: "advice on a run", version: 1 };
+const ADVICE_DOCUMENT: Document = Document { what: "advice on a run", version: 1 };
 
 /// Writes a run's advice into its folder atomically.
 pub fn write(folder: &Path, advice: &Advice) -> Result<(), FileError> {
-    ADVICE.write(&folder.join(ADVICE_FILE), advice)
+    ADVICE_DOCUMENT.write(&folder.join(ADVICE_FILE), advice)
 }
 
 /// Reads the advice in a run's folder, or returns `None` if there is none. A stored verdict that is based on disturbed
 /// blocks is withdrawn.
 pub fn read(folder: &Path) -> Result<Option<Advice>, FileError> {
-    let mut advice: Advice = match ADVICE.read_or_older(&folder.join(ADVICE_FILE)) {
+    let mut advice: Advice = match ADVICE_DOCUMENT.read_or_older(&folder.join(ADVICE_FILE)) {
         Err(FileError::Missing { .. }) => return Ok(None),
         read => read?,
     };
@@ -56,16 +56,16 @@ pub fn background_of(folder: &Path, run: &RunResults, store: &Store) -> Backgrou
             let source = code_advice::source(&found.files, &profile);
             // If the profile has per-function costs, the advice on code is given separately.
             let protocol = match found.files.places() {
-                Ok(Some(places)) => to_change(&places, &source),
+                Ok(Some(places)) => costliest_functions(&places, &source),
                 _ => {
                     let shares = profile.kinds.iter().map(|kind| (kind.of.name().to_string(), kind.lower));
                     background.work_shares.insert(key.clone(), shares.collect());
-                    functions(&profile, &[Kind::ProtocolLogic, Kind::Encoding], &source)
+                    functions_of_kinds(&profile, &[Kind::ProtocolLogic, Kind::Encoding], &source)
                 }
             };
             let places = Places {
                 protocol,
-                encoding: functions(&profile, &[Kind::Encoding], &source),
+                encoding: functions_of_kinds(&profile, &[Kind::Encoding], &source),
                 allocations: Vec::new(),
             };
             background.places.insert(key, places);
@@ -80,10 +80,10 @@ pub fn background_of(folder: &Path, run: &RunResults, store: &Store) -> Backgrou
             source: format!("profile of allocations {}", found.run),
         };
         let key = (found.sites.profiled.protocol.clone(), found.sites.profiled.scenario.clone());
-        let sites = found.sites.beside_harness().take(PLACES).map(place);
+        let sites = found.sites.beside_harness().take(MAX_FUNCTIONS_PER_KIND).map(place);
         background.places.entry(key).or_default().allocations = sites.collect();
     }
-    background.usual = usual(run, store);
+    background.usual = usual_allocations(run, store);
     background
 }
 
@@ -101,7 +101,7 @@ pub fn on_code(folder: &Path, run: &RunResults, store: &Store) -> Vec<Recommenda
 }
 
 /// Returns the author's most expensive functions, including the libraries that they call.
-fn to_change(places: &consensus_bench_profile::Places, source: &str) -> Vec<Evidence> {
+fn costliest_functions(places: &consensus_bench_profile::Places, source: &str) -> Vec<Evidence> {
     let place = |place: CodePlace| Evidence {
         what: format!("{} {}", place.place(), place.name),
         value: place.alone.share.value,
@@ -109,11 +109,11 @@ fn to_change(places: &consensus_bench_profile::Places, source: &str) -> Vec<Evid
         unit: "of the CPU time".into(),
         source: source.into(),
     };
-    places.to_change().into_iter().take(PLACES).map(place).collect()
+    places.to_change().into_iter().take(MAX_FUNCTIONS_PER_KIND).map(place).collect()
 }
 
 /// Returns the functions that do these kinds of work, with their shares of the CPU time.
-fn functions(profile: &Attribution, kinds: &[Kind], source: &str) -> Vec<Evidence> {
+fn functions_of_kinds(profile: &Attribution, kinds: &[Kind], source: &str) -> Vec<Evidence> {
     let place = |function: &Share<String>| Evidence {
         what: function.of.clone(),
         value: function.share,
@@ -121,13 +121,13 @@ fn functions(profile: &Attribution, kinds: &[Kind], source: &str) -> Vec<Evidenc
         unit: "of the CPU time".into(),
         source: source.into(),
     };
-    profile.functions_of(kinds).take(PLACES).map(place).collect()
+    profile.functions_of(kinds).take(MAX_FUNCTIONS_PER_KIND).map(place).collect()
 }
 
 /// Returns the median allocations per commit of earlier undisturbed runs with the same scenario and settings, in
 /// virtual time for each combination. The result is empty if the history cannot be read, because the history only
 /// refines the advice that the counts give anyway.
-fn usual(run: &RunResults, store: &Store) -> BTreeMap<(String, String), BTreeMap<String, f64>> {
+fn usual_allocations(run: &RunResults, store: &Store) -> BTreeMap<(String, String), BTreeMap<String, f64>> {
     let Ok(Some(history)) = History::open_existing(&store.history_path()) else {
         return BTreeMap::new();
     };
@@ -138,7 +138,7 @@ fn usual(run: &RunResults, store: &Store) -> BTreeMap<(String, String), BTreeMap
         let filter = Filter { protocol: Some(protocol), scenario: Some(scenario), ..Filter::default() };
         let all = history.series(&filter, &options).ok()?.series;
         let alike = all.iter().filter(|one| {
-            Key::of(&one.metric).is(ALLOCATIONS)
+            Key::of(&one.metric).is(ALLOCATIONS_METRIC)
                 && (&one.scenario, &one.settings) == (&result.scenario, &result.settings)
         });
         let mut by_metric: BTreeMap<String, Vec<f64>> = BTreeMap::new();
@@ -146,7 +146,7 @@ fn usual(run: &RunResults, store: &Store) -> BTreeMap<(String, String), BTreeMap
             let earlier = one.observations.iter().filter(|seen| seen.run_id != run.run_id);
             by_metric.entry(one.metric.clone()).or_default().extend(earlier.map(|seen| seen.value));
         }
-        by_metric.retain(|_, values| values.len() >= FEWEST_RUNS);
+        by_metric.retain(|_, values| values.len() >= MIN_EARLIER_RUNS);
         let medians =
             by_metric.into_iter().filter_map(|(name, mut values)| Some((name, median(&mut values)?)));
         Some((key, medians.collect()))

@@ -13,12 +13,12 @@ use consensus_bench_data::results::{Change, Effect, Evidence, Recommendation, St
 /// The name of the evidence that holds a function's share of the CPU time.
 pub const CPU_SHARE: &str = "share of the CPU time, with the libraries that it uses";
 /// The name prefix of the evidence that holds the share of a kind of work in a function's time.
-pub const SPENT_ON: &str = "share of that spent on ";
+pub const WORK_SHARE_PREFIX: &str = "share of that spent on ";
 
 /// Sources of the evidence from a trial.
-const TRIAL: &str = "trial";
-const BEFORE: &str = "trial, without the change";
-const AFTER: &str = "trial, with the change";
+const TRIAL_SOURCE: &str = "trial";
+const BASE_SOURCE: &str = "trial, without the change";
+const HEAD_SOURCE: &str = "trial, with the change";
 
 /// The medians of a metric in a trial, without and with a change.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,9 +33,9 @@ pub struct Shift {
 
 impl Shift {
     /// Formats the shift, as in `p50 20.0 µs → 550 µs`.
-    pub fn in_words(&self) -> String {
+    pub fn describe(&self) -> String {
         let [before, after] = [self.before, self.after].map(|value| quantity::in_unit(value, self.unit()));
-        format!("{} {before} → {after}", metric_in_words(&self.metric))
+        format!("{} {before} → {after}", metric_label(&self.metric))
     }
 
     fn unit(&self) -> &'static str {
@@ -43,7 +43,7 @@ impl Shift {
     }
 
     fn evidence(&self) -> [Evidence; 2] {
-        [(self.before, BEFORE), (self.after, AFTER)].map(|(value, source)| Evidence {
+        [(self.before, BASE_SOURCE), (self.after, HEAD_SOURCE)].map(|(value, source)| Evidence {
             what: self.metric.clone(),
             value,
             threshold: None,
@@ -64,7 +64,7 @@ pub fn enter_trial(one: &mut Recommendation, status: Status, shifts: &[Shift], d
             value: disturbed_blocks as f64,
             threshold: None,
             unit: "1".into(),
-            source: TRIAL.into(),
+            source: TRIAL_SOURCE.into(),
         });
     }
     one.status = status;
@@ -72,7 +72,7 @@ pub fn enter_trial(one: &mut Recommendation, status: Status, shifts: &[Shift], d
 
 /// Returns whether a piece of evidence comes from a trial rather than from the run.
 pub fn is_of_trial(seen: &Evidence) -> bool {
-    [TRIAL, BEFORE, AFTER].contains(&seen.source.as_str())
+    [TRIAL_SOURCE, BASE_SOURCE, HEAD_SOURCE].contains(&seen.source.as_str())
 }
 
 /// Withdraws a verdict that is based on disturbed blocks, which stored advice may contain.
@@ -103,7 +103,7 @@ pub fn is_measured(one: &Recommendation) -> bool {
 /// Describes the recommended change, and names the owner of a setting that is not the library's.
 pub fn change_in_words(one: &Recommendation) -> String {
     let owner =
-        |name: &str| owner_of(name).map_or_else(String::new, |owner| format!(" (a setting of {owner})"));
+        |name: &str| setting_owner(name).map_or_else(String::new, |owner| format!(" (a setting of {owner})"));
     let change = match &one.change {
         Change::Setting { name, from, to } => format!("set {name} from {from} to {to}{}", owner(name)),
         Change::Code { place, action } => format!("in {place}: {action}"),
@@ -114,7 +114,7 @@ pub fn change_in_words(one: &Recommendation) -> String {
 }
 
 /// Returns the owner of a setting that protocols list although their library or server does not have it.
-pub fn owner_of(setting: &str) -> Option<&'static str> {
+pub fn setting_owner(setting: &str) -> Option<&'static str> {
     let is_among = |names: [&str; 2]| names.contains(&setting);
     if is_among([DriverOptions::LINGER.name, DriverOptions::LARGEST_PROPOSAL.name]) {
         Some("consensus-bench's driver, not of the library")
@@ -130,11 +130,11 @@ pub fn owner_of(setting: &str) -> Option<&'static str> {
 /// Describes the gain and the price of a confirmed setting, as in `a trade: CPU time -25 %, p50 20.0 µs → 550 µs`. For
 /// an unconfirmed setting it returns only a price that is known in advance.
 pub fn gain_and_price(one: &Recommendation) -> Option<String> {
-    let shifts = shifts_of(one);
+    let shifts = trial_shifts(one);
     let (gain, mut price) = match &one.status {
         Status::Verified { effect, .. } if is_measured(one) => {
             let others = shifts.iter().filter(|shift| shift.metric != effect.metric);
-            (gain_in_words(effect), Vec::from_iter(others.map(Shift::in_words)))
+            (format_gain(effect), Vec::from_iter(others.map(Shift::describe)))
         }
         Status::Rescued { .. } if is_measured(one) => {
             ("commits where the current settings do not".into(), Vec::new())
@@ -162,21 +162,21 @@ fn known_price(rule: &str) -> Option<&'static str> {
     }
 }
 
-fn shifts_of(one: &Recommendation) -> Vec<Shift> {
+fn trial_shifts(one: &Recommendation) -> Vec<Shift> {
     let from = |source: &'static str| one.evidence.iter().filter(move |seen| seen.source == source);
     let shift = |(before, after): (&Evidence, &Evidence)| Shift {
         metric: before.what.clone(),
         before: before.value,
         after: after.value,
     };
-    from(BEFORE).zip(from(AFTER)).map(shift).collect()
+    from(BASE_SOURCE).zip(from(HEAD_SOURCE)).map(shift).collect()
 }
 
-fn gain_in_words(effect: &Effect) -> String {
-    format!("{} {}", metric_in_words(&effect.metric), quantity::change(effect.ratio - 1.0))
+fn format_gain(effect: &Effect) -> String {
+    format!("{} {}", metric_label(&effect.metric), quantity::change(effect.ratio - 1.0))
 }
 
-fn metric_in_words(metric: &str) -> &str {
+fn metric_label(metric: &str) -> &str {
     match metric {
         "cpu_ns_per_commit" => "CPU time",
         "throughput_per_s" => "throughput",
@@ -196,7 +196,7 @@ pub fn cpu_share(one: &Recommendation) -> Option<f64> {
 /// `raft/src/raft.rs:7 (step) takes 16 % of the CPU time, 80 % of that for copies`.
 pub fn hotspot_in_words(one: &Recommendation) -> Option<String> {
     let Change::Code { place, .. } = &one.change else { return None };
-    let work = one.evidence.iter().find_map(|seen| Some((seen.value, seen.what.strip_prefix(SPENT_ON)?)));
+    let work = one.evidence.iter().find_map(|seen| Some((seen.value, seen.what.strip_prefix(WORK_SHARE_PREFIX)?)));
     let work =
         work.map_or_else(String::new, |(share, on)| format!(", {:.0} % of that for {on}", 100.0 * share));
     Some(format!("{place} takes {:.0} % of the CPU time{work}", 100.0 * cpu_share(one)?))

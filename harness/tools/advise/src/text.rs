@@ -21,27 +21,27 @@ pub fn text(advice: &Advice) -> String {
         }
         let _ = writeln!(text, "   why:      {} ({})", one.reason, one.rule);
         for seen in &one.evidence {
-            let _ = writeln!(text, "   evidence: {}", evidence(seen));
+            let _ = writeln!(text, "   evidence: {}", format_evidence(seen));
         }
-        if let Some(expected) = expected(one) {
+        if let Some(expected) = format_prediction(one) {
             let _ = writeln!(text, "   expected: {expected}");
         }
         if let Some(outcome) = gain_and_price(one) {
             let _ = writeln!(text, "   effect:   {outcome}");
         }
-        let _ = writeln!(text, "   sure:     {}; {}", confidence(one.confidence), status(&one.status));
+        let _ = writeln!(text, "   sure:     {}; {}", describe_confidence(one.confidence), describe_status(&one.status));
     }
     if advice.recommendations.is_empty() {
-        let _ = writeln!(text, "{}", nothing(advice));
+        let _ = writeln!(text, "{}", no_advice_message(advice));
     }
-    for defect in defects(advice) {
+    for defect in defect_lines(advice) {
         let _ = writeln!(text, "{defect}");
     }
     for withheld in &advice.withheld {
         let _ =
             writeln!(text, "no advice on {}, {}: {}", withheld.protocol, withheld.scenario, withheld.reason);
     }
-    let rules = rules_of(advice);
+    let rules = recommended_rules(advice);
     if !rules.is_empty() {
         let hint = with_own_command("`cargo consensus-bench explain RULE` explains these rules");
         let _ = writeln!(text, "{hint}: {}", rules.join(", "));
@@ -63,41 +63,41 @@ pub fn markdown(advice: &Advice) -> String {
             },
             change_in_words(one),
             format!("{} ({})", one.reason, one.rule),
-            outcome(one),
-            format!("{}; {}", confidence(one.confidence), status(&one.status)),
+            format_effect_cell(one),
+            format!("{}; {}", describe_confidence(one.confidence), describe_status(&one.status)),
         ];
         table.add_row(cells);
     }
-    let mut text = if table.is_empty() { nothing(advice) } else { table.markdown() } + "\n";
+    let mut text = if table.is_empty() { no_advice_message(advice) } else { table.markdown() } + "\n";
     if !advice.symptoms.is_empty() || !advice.withheld.is_empty() {
         text.push('\n');
     }
-    for defect in defects(advice) {
+    for defect in defect_lines(advice) {
         let _ = writeln!(text, "- {}", markdown_text(&defect));
     }
     for withheld in &advice.withheld {
-        let why = format!("no advice on {}, {}: {}", withheld.protocol, withheld.scenario, withheld.reason);
-        let _ = writeln!(text, "- {}", markdown_text(&why));
+        let reason = format!("no advice on {}, {}: {}", withheld.protocol, withheld.scenario, withheld.reason);
+        let _ = writeln!(text, "- {}", markdown_text(&reason));
     }
     text.trim_end().into()
 }
 
-fn defects(advice: &Advice) -> impl Iterator<Item = String> {
+fn defect_lines(advice: &Advice) -> impl Iterator<Item = String> {
     let defects = advice.symptoms.iter().filter(|one| is_defect(one));
     defects.map(|one| format!("defect of {}, {}: {}", one.protocol, one.scenario, one.bottleneck.evidence))
 }
 
 /// Returns the message that explains why there is nothing to recommend.
-fn nothing(advice: &Advice) -> String {
-    let why = match (advice.withheld.is_empty(), advice.symptoms.is_empty()) {
+fn no_advice_message(advice: &Advice) -> String {
+    let reason = match (advice.withheld.is_empty(), advice.symptoms.is_empty()) {
         (false, _) => "some results are unreliable, and in the others no rule found a worthwhile change",
         (true, false) => "there is no known fix for what was observed",
         (true, true) => "no rule found anything that a change would fix",
     };
-    format!("nothing to recommend: {why}")
+    format!("nothing to recommend: {reason}")
 }
 
-fn evidence(seen: &Evidence) -> String {
+fn format_evidence(seen: &Evidence) -> String {
     let unit = if seen.unit == "1" { String::new() } else { format!(" {}", seen.unit) };
     let number =
         |value: f64| if value.abs() >= 100.0 { format!("{value:.0}") } else { format!("{value:.3}") };
@@ -107,29 +107,29 @@ fn evidence(seen: &Evidence) -> String {
 }
 
 /// Formats the predicted gain, unless a trial has measured it. Changes of code have no prediction.
-fn expected(one: &Recommendation) -> Option<String> {
+fn format_prediction(one: &Recommendation) -> Option<String> {
     let predicted = one.expected.as_ref().filter(|_| !is_measured(one))?;
     Some(match predicted.lower < predicted.upper {
-        true => effect(predicted),
+        true => format_effect(predicted),
         false => format!("{} × {:.3}, by: {}", predicted.metric, predicted.ratio, predicted.basis),
     })
 }
 
 /// Formats the predicted and the measured effect of a change for one table cell.
-fn outcome(one: &Recommendation) -> String {
-    let expected = expected(one).map(|expected| format!("expected: {expected}"));
+fn format_effect_cell(one: &Recommendation) -> String {
+    let expected = format_prediction(one).map(|expected| format!("expected: {expected}"));
     let parts = Vec::from_iter(expected.into_iter().chain(gain_and_price(one)));
     if parts.is_empty() { "not predicted".into() } else { parts.join("; ") }
 }
 
-fn effect(effect: &Effect) -> String {
+fn format_effect(effect: &Effect) -> String {
     format!(
         "{} × {:.3} ({:.3} to {:.3}), by: {}",
         effect.metric, effect.ratio, effect.lower, effect.upper, effect.basis
     )
 }
 
-fn confidence(confidence: Confidence) -> &'static str {
+fn describe_confidence(confidence: Confidence) -> &'static str {
     match confidence {
         Confidence::High => "the only explanation of the numbers",
         Confidence::Medium => "the likely cause",
@@ -137,17 +137,17 @@ fn confidence(confidence: Confidence) -> &'static str {
     }
 }
 
-fn status(status: &Status) -> String {
+fn describe_status(status: &Status) -> String {
     let mut text = match status {
         Status::Untested => "untested".into(),
-        Status::Verified { effect: found, .. } => format!("verified: {}", effect(found)),
-        Status::Refuted { effect: found, .. } => format!("refuted: {}", effect(found)),
+        Status::Verified { effect: found, .. } => format!("verified: {}", format_effect(found)),
+        Status::Refuted { effect: found, .. } => format!("refuted: {}", format_effect(found)),
         Status::Rescued { rounds, .. } => {
             format!("verified: commits in all of {rounds} rounds, and in none before")
         }
         Status::Refused { reason } => format!("tested and rejected: {reason}"),
         Status::Inconclusive { effect: found, .. } => {
-            format!("tested, inconclusive: {}", effect(found))
+            format!("tested, inconclusive: {}", format_effect(found))
         }
     };
     for (reason, blocks) in status.disturbed().into_iter().flatten() {
@@ -156,7 +156,7 @@ fn status(status: &Status) -> String {
     text
 }
 
-fn rules_of(advice: &Advice) -> Vec<&str> {
+fn recommended_rules(advice: &Advice) -> Vec<&str> {
     let recommended = advice.recommendations.iter().map(|one| one.rule.as_str());
     recommended.filter(|rule| !rule.is_empty()).collect::<BTreeSet<_>>().into_iter().collect()
 }

@@ -12,9 +12,9 @@ use consensus_bench_table::quantity::{self, NOTHING};
 use super::{Change, JudgedComparison, Verdict};
 
 /// The maximum number of lines for the changes, and for the omitted results.
-const MOST_LINES: usize = 16;
+const MAX_LINES: usize = 16;
 /// A larger relative change, such as a pause where there was none before, is shown as an absolute value.
-const LARGEST_SHARE: f64 = 9.0;
+const MAX_RELATIVE_CHANGE: f64 = 9.0;
 
 /// A comparison with everything that is needed to explain it.
 #[derive(Clone, Debug)]
@@ -94,7 +94,7 @@ impl Cell {
         !matches!(self.verdict, Verdict::Same | Verdict::Unknown)
     }
 
-    fn word(&self) -> &'static str {
+    fn verdict_label(&self) -> &'static str {
         match self.verdict {
             Verdict::Worse => "worse",
             Verdict::Better => "better",
@@ -107,27 +107,27 @@ impl Cell {
     fn text(&self) -> String {
         match (&self.basis, self.verdict) {
             (Basis::Busy | Basis::LeftOut, _) => NOTHING.into(),
-            (Basis::Blocks { .. }, Verdict::Same) => self.word().into(),
+            (Basis::Blocks { .. }, Verdict::Same) => self.verdict_label().into(),
             (_, Verdict::Same) => "equal".into(),
-            (Basis::Blocks { unit, before, change, .. }, _) if *change > LARGEST_SHARE => {
-                format!("+{} {}", quantity::in_unit(before * change, unit), self.word())
+            (Basis::Blocks { unit, before, change, .. }, _) if *change > MAX_RELATIVE_CHANGE => {
+                format!("+{} {}", quantity::in_unit(before * change, unit), self.verdict_label())
             }
-            (Basis::Blocks { change, .. }, _) => format!("{} {}", quantity::change(*change), self.word()),
+            (Basis::Blocks { change, .. }, _) => format!("{} {}", quantity::change(*change), self.verdict_label()),
             (Basis::Simulated { before, after, .. }, _) if *before > 0.0 => {
-                format!("{} {}", quantity::change(after / before - 1.0), self.word())
+                format!("{} {}", quantity::change(after / before - 1.0), self.verdict_label())
             }
-            _ => self.word().into(),
+            _ => self.verdict_label().into(),
         }
     }
 
     /// Describes the change, with the values before and after.
-    fn change(&self) -> String {
+    fn describe_change(&self) -> String {
         let values = |before, after, unit| {
             let [before, after] = [before, after].map(|value| quantity::in_unit(value, unit));
-            format!("{}: {} {} {before} → {after}", self.word(), self.line, self.column)
+            format!("{}: {} {} {before} → {after}", self.verdict_label(), self.line, self.column)
         };
         match &self.basis {
-            Basis::Blocks { unit, before, change, .. } if *change > LARGEST_SHARE => {
+            Basis::Blocks { unit, before, change, .. } if *change > MAX_RELATIVE_CHANGE => {
                 // A side with a value of zero is stored as 1, so that the change is finite.
                 values(if *before > 1.0 { *before } else { 0.0 }, before * (1.0 + change), *unit)
             }
@@ -227,10 +227,10 @@ impl Answer {
         changed.sort_by_key(|cell| cell.verdict != Verdict::Worse);
         let lines = changed.iter().flat_map(|cell| {
             let causes = cell.causes.iter().filter(move |_| with_functions).map(|cause| format!("  {cause}"));
-            [cell.change()].into_iter().chain(causes)
+            [cell.describe_change()].into_iter().chain(causes)
         });
         match (changed.is_empty(), self.cells.iter().any(|cell| cell.verdict == Verdict::Same)) {
-            (false, _) => shortened(lines.collect()),
+            (false, _) => truncate_lines(lines.collect()),
             (true, true) => match self.cells.iter().filter(|cell| cell.verdict == Verdict::Unknown).count() {
                 0 => vec!["No change was found.".into()],
                 open => vec![format!(
@@ -263,13 +263,13 @@ impl Answer {
             format!("not judged: {first}{more}: {reason}")
         };
         let lines = distinct(reasons.iter().map(|(_, why)| *why)).into_iter().map(line);
-        [Vec::from_iter(busy), shortened(lines.collect()), self.notes.clone()].concat()
+        [Vec::from_iter(busy), truncate_lines(lines.collect()), self.notes.clone()].concat()
     }
 }
 
-fn shortened(mut lines: Vec<String>) -> Vec<String> {
-    if lines.len() > MOST_LINES {
-        let more = lines.split_off(MOST_LINES).len();
+fn truncate_lines(mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > MAX_LINES {
+        let more = lines.split_off(MAX_LINES).len();
         lines.push(format!("and {more} more lines"));
     }
     lines

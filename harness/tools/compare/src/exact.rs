@@ -15,7 +15,7 @@ use consensus_bench_table::Table;
 use consensus_bench_table::quantity::NOTHING;
 
 /// If more rows than this exist on only one side, they are counted instead of named.
-const ROWS_NAMED: usize = 8;
+const MAX_ROWS_NAMED: usize = 8;
 
 /// What [`compare_exact`] found.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -118,7 +118,7 @@ impl fmt::Display for ExactComparison {
         rows.dedup();
         for row in rows {
             let mut table = Table::new(&["metric", "old", "new", "new / old"]);
-            table.add_rows(self.changed.iter().filter(|change| change.row == row).map(cells));
+            table.add_rows(self.changed.iter().filter(|change| change.row == row).map(change_cells));
             write!(f, "{row}\n{}\n\n", table.terminal())?;
         }
         for (what, names) in [("gone", &self.gone), ("new", &self.new)] {
@@ -127,8 +127,8 @@ impl fmt::Display for ExactComparison {
         for (what, rows) in [("not in the new one", &self.rows_gone), ("not in the old one", &self.rows_new)]
         {
             match rows.len() {
-                0..=ROWS_NAMED => rows.iter().try_for_each(|row| writeln!(f, "{what}: {row}"))?,
-                count => writeln!(f, "{what}: {count} rows of {}", scenarios_of(rows).join(", "))?,
+                0..=MAX_ROWS_NAMED => rows.iter().try_for_each(|row| writeln!(f, "{what}: {row}"))?,
+                count => writeln!(f, "{what}: {count} rows of {}", distinct_scenarios(rows).join(", "))?,
             }
         }
         for refused in &self.refused {
@@ -143,13 +143,13 @@ impl fmt::Display for ExactComparison {
 }
 
 /// Returns the distinct scenarios of the rows.
-fn scenarios_of(rows: &[String]) -> Vec<&str> {
+fn distinct_scenarios(rows: &[String]) -> Vec<&str> {
     let mut scenarios: Vec<&str> = rows.iter().filter_map(|row| row.split('/').next()).collect();
     scenarios.dedup();
     scenarios
 }
 
-fn cells(change: &ExactChange) -> Vec<String> {
+fn change_cells(change: &ExactChange) -> Vec<String> {
     // Rounding would make numbers look equal that are not.
     let ratio = change.ratio.map_or_else(|| NOTHING.into(), |ratio| format!("{ratio:.4}"));
     vec![change.metric.clone(), change.old.to_string(), change.new.to_string(), ratio]

@@ -5,10 +5,10 @@ use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::results::Class;
 use serde::{Deserialize, Serialize};
 
-use super::{Change, ComparedRow, Comparison, ONLY_IN_A, Verdict};
+use super::{Change, ComparedRow, Comparison, ONLY_IN_BASE_NOTE, Verdict};
 
 /// The maximum number of rows that one line names.
-const ROWS_NAMED: usize = 3;
+const MAX_ROWS_NAMED: usize = 3;
 
 /// A comparison whose verdicts on timings come from running both sides interleaved.
 #[derive(Clone, Debug, Serialize)]
@@ -50,7 +50,7 @@ pub struct RanMetric {
 }
 
 impl RanRow {
-    fn is_whole(&self) -> bool {
+    fn is_fully_judged(&self) -> bool {
         !self.metrics.is_empty() && self.why_not.is_none()
     }
 }
@@ -84,10 +84,10 @@ impl JudgedComparison {
     /// Returns whether both sides of a row were run again, or all its metrics are exact counts that both sides have.
     fn is_compared(&self, row: &ComparedRow) -> bool {
         if let Some(ran) = self.side_by_side.iter().find(|ran| ran.name == row.name) {
-            return ran.is_whole();
+            return ran.is_fully_judged();
         }
         let is_counted = row.metrics.iter().all(|metric| metric.class == Class::Exact);
-        is_counted && !row.metrics.is_empty() && !row.notes.iter().any(|note| note.ends_with(ONLY_IN_A))
+        is_counted && !row.metrics.is_empty() && !row.notes.iter().any(|note| note.ends_with(ONLY_IN_BASE_NOTE))
     }
 
     /// Returns one line that names the head's rows in which a regression could have been missed, or `None` if there are
@@ -97,7 +97,7 @@ impl JudgedComparison {
         let open = rows.iter().filter(|row| !self.is_compared(row)).map(|row| &row.name);
         // These rows were only run side by side.
         let is_deferred = |name: &String| rows.iter().all(|row| row.name != *name);
-        let not_run = self.side_by_side.iter().filter(|ran| !ran.is_whole() && is_deferred(&ran.name));
+        let not_run = self.side_by_side.iter().filter(|ran| !ran.is_fully_judged() && is_deferred(&ran.name));
         let names: Vec<&str> = open
             .chain(not_run.map(|ran| &ran.name))
             .chain(refused.iter().map(|row| &row.name))
@@ -106,10 +106,10 @@ impl JudgedComparison {
             .collect();
         let more = match names.len() {
             0 => return None,
-            1..=ROWS_NAMED => String::new(),
-            all => format!(" and {} more", all - ROWS_NAMED),
+            1..=MAX_ROWS_NAMED => String::new(),
+            all => format!(" and {} more", all - MAX_ROWS_NAMED),
         };
-        let named = names[..names.len().min(ROWS_NAMED)].join("; ");
+        let named = names[..names.len().min(MAX_ROWS_NAMED)].join("; ");
         // A new baseline helps only if this one lacks a row, has a different scenario, or has lost its program.
         let is_outdated = !(refused.is_empty() && only_in_b.is_empty())
             || self.side_by_side.iter().any(|ran| ran.lost_program);

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 /// The metric of commits per second. A side on which it is zero served nothing.
 const THROUGHPUT: &str = "throughput_per_s";
 /// The end of the note for a metric that the head lacks.
-const ONLY_IN_A: &str = "only A has it";
+const ONLY_IN_BASE_NOTE: &str = "only A has it";
 
 pub mod answer;
 mod exact;
@@ -158,16 +158,16 @@ pub fn compare_rows(a: &RecordedRows, b: &RecordedRows) -> Comparison {
         only_in_a: Vec::new(),
         only_in_b: Vec::new(),
     };
-    for (name, of_a, of_b) in by_name(a.rows(), b.rows(), |one| name_of(one.row)) {
-        match (of_a.as_slice(), of_b.as_slice()) {
+    for (name, in_base, in_head) in group_by_name(a.rows(), b.rows(), |one| name_of(one.row)) {
+        match (in_base.as_slice(), in_head.as_slice()) {
             (_, []) => comparison.only_in_a.push(name),
             ([], _) => comparison.only_in_b.push(name),
             ([a], [b]) => match compare_row(*a, *b) {
                 Ok(row) => comparison.rows.push(row),
                 Err(reason) => comparison.refused.push(RefusedRow { name, reason }),
             },
-            (of_a, of_b) => {
-                let counts = format!("A has {} results of this row and B {}", of_a.len(), of_b.len());
+            (in_base, in_head) => {
+                let counts = format!("A has {} results of this row and B {}", in_base.len(), in_head.len());
                 let reason =
                     format!("{counts}: it is unclear which results to pair; compare runs that have one each");
                 comparison.refused.push(RefusedRow { name, reason });
@@ -182,14 +182,14 @@ pub fn rows_of_both<'a>(
     a: &'a RecordedRows,
     b: &'a RecordedRows,
 ) -> Vec<(String, RowOfRun<'a>, RowOfRun<'a>)> {
-    once_in_both(by_name(a.rows(), b.rows(), |one| name_of(one.row)))
+    unique_pairs(group_by_name(a.rows(), b.rows(), |one| name_of(one.row)))
 }
 
 /// A name with the rows that each side has under it.
-type Named<T> = (String, Vec<T>, Vec<T>);
+type NamedGroup<T> = (String, Vec<T>, Vec<T>);
 
-fn once_in_both<T: Copy>(all: Vec<Named<T>>) -> Vec<(String, T, T)> {
-    let once = |(name, of_a, of_b): Named<T>| match (&of_a[..], &of_b[..]) {
+fn unique_pairs<T: Copy>(all: Vec<NamedGroup<T>>) -> Vec<(String, T, T)> {
+    let once = |(name, in_base, in_head): NamedGroup<T>| match (&in_base[..], &in_head[..]) {
         ([a], [b]) => Some((name, *a, *b)),
         _ => None,
     };
@@ -197,21 +197,21 @@ fn once_in_both<T: Copy>(all: Vec<Named<T>>) -> Vec<(String, T, T)> {
 }
 
 /// Groups all rows by name, in order of first appearance, starting with the base.
-fn by_name<T>(
+fn group_by_name<T>(
     a: impl Iterator<Item = T>,
     b: impl Iterator<Item = T>,
     name_of: impl Fn(&T) -> String,
-) -> Vec<Named<T>> {
-    let mut named: Vec<Named<T>> = Vec::new();
+) -> Vec<NamedGroup<T>> {
+    let mut named: Vec<NamedGroup<T>> = Vec::new();
     let mut known = BTreeMap::new();
-    for (row, is_second) in a.map(|row| (row, false)).chain(b.map(|row| (row, true))) {
+    for (row, is_head) in a.map(|row| (row, false)).chain(b.map(|row| (row, true))) {
         let name = name_of(&row);
         let index = *known.entry(name.clone()).or_insert_with(|| {
             named.push((name, Vec::new(), Vec::new()));
             named.len() - 1
         });
-        let (_, of_a, of_b) = &mut named[index];
-        if is_second { of_b.push(row) } else { of_a.push(row) }
+        let (_, in_base, in_head) = &mut named[index];
+        if is_head { in_head.push(row) } else { in_base.push(row) }
     }
     named
 }
@@ -222,7 +222,7 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
     let same_machine = machines[0] == machines[1];
     let comparable = |metric: &&Metric| same_machine || metric.class == Class::Exact;
 
-    let mut notes = differences_to_know(a, b);
+    let mut notes = difference_notes(a, b);
     if a.row.has_unrecorded_timeline() != b.row.has_unrecorded_timeline() {
         notes.push(consensus_bench_data::task::Difference::Rules.to_string());
     }
@@ -230,18 +230,18 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
         let [a, b] = machines;
         notes.push(format!("measured on different machines ({a}, {b}): only exact metrics are compared"));
     }
-    let served = Served::of(a.row, b.row);
+    let served = ServingSides::from_results(a.row, b.row);
     match served {
-        Served::Alike => {}
-        Served::OnlyA => notes.push("B served nothing".into()),
-        Served::OnlyB => notes.push("A served nothing".into()),
+        ServingSides::Alike => {}
+        ServingSides::OnlyBase => notes.push("B served nothing".into()),
+        ServingSides::OnlyHead => notes.push("A served nothing".into()),
     }
     let mut metrics = Vec::new();
-    let (of_a, of_b) = (sound_by_name(a.row), sound_by_name(b.row));
+    let (in_base, in_head) = (sound_metrics_by_name(a.row), sound_metrics_by_name(b.row));
     let mut bounds = Vec::new();
     for metric in a.row.sound_metrics().filter(comparable) {
-        match of_b.get(metric.name.as_str()).map(|other| b.row.number_of(other)) {
-            Some(other) if same_kind(metric, &other.metric) => {
+        match in_head.get(metric.name.as_str()).map(|other| b.row.number_of(other)) {
+            Some(other) if is_same_kind(metric, &other.metric) => {
                 let numbers = [a.row.number_of(metric), other];
                 if numbers.iter().any(|number| number.kind == NumberKind::Absent) {
                     continue;
@@ -257,11 +257,11 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
                 metrics.push(compare_metrics(&ours, &theirs, served));
             }
             Some(_) => notes.push(format!("{}: left out: its unit, class or direction differs", metric.name)),
-            None => notes.push(format!("{}: {ONLY_IN_A}", metric.name)),
+            None => notes.push(format!("{}: {ONLY_IN_BASE_NOTE}", metric.name)),
         }
     }
     for metric in b.row.sound_metrics().filter(comparable) {
-        if !of_a.contains_key(metric.name.as_str()) {
+        if !in_base.contains_key(metric.name.as_str()) {
             notes.push(format!("{}: only B has it", metric.name));
         }
     }
@@ -286,7 +286,7 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
 
 /// Indexes a row's metrics by name, because a row can have thousands. Of two metrics with the same name, the first is
 /// used.
-fn sound_by_name(result: &ScenarioResult) -> BTreeMap<&str, &Metric> {
+fn sound_metrics_by_name(result: &ScenarioResult) -> BTreeMap<&str, &Metric> {
     let mut by_name = BTreeMap::new();
     for metric in result.sound_metrics() {
         by_name.entry(metric.name.as_str()).or_insert(metric);
@@ -295,7 +295,7 @@ fn sound_by_name(result: &ScenarioResult) -> BTreeMap<&str, &Metric> {
 }
 
 /// Returns notes on differences that do not prevent a comparison, because they may be its subject.
-fn differences_to_know(a: RowOfRun, b: RowOfRun) -> Vec<String> {
+fn difference_notes(a: RowOfRun, b: RowOfRun) -> Vec<String> {
     let commit = |one: RowOfRun| one.run.manifest.commit.clone().unwrap_or_else(|| "none".into());
     let pairs = [
         ("implementation", a.row.implementation.clone(), b.row.implementation.clone()),
@@ -304,7 +304,7 @@ fn differences_to_know(a: RowOfRun, b: RowOfRun) -> Vec<String> {
     ];
     let differing = pairs.into_iter().filter(|(_, a, b)| a != b);
     let differing = differing.map(|(what, a, b)| format!("{what}: {a} → {b}"));
-    differing.chain(refusal::different_aims(&a.row.scenario, &b.row.scenario)).collect()
+    differing.chain(refusal::target_and_hook_notes(&a.row.scenario, &b.row.scenario)).collect()
 }
 
 fn different_settings(a: &ScenarioResult, b: &ScenarioResult) -> Vec<SettingDifference> {
@@ -317,11 +317,11 @@ fn different_settings(a: &ScenarioResult, b: &ScenarioResult) -> Vec<SettingDiff
     pairs.filter(|setting| setting.a != setting.b).collect()
 }
 
-fn same_kind(a: &Metric, b: &Metric) -> bool {
+fn is_same_kind(a: &Metric, b: &Metric) -> bool {
     a.unit == b.unit && a.class == b.class && a.better == b.better
 }
 
-fn compare_metrics(a: &Metric, b: &Metric, served: Served) -> ComparedMetric {
+fn compare_metrics(a: &Metric, b: &Metric, served: ServingSides) -> ComparedMetric {
     let change = stats::relative_change(estimate(a), estimate(b));
     ComparedMetric {
         name: a.name.clone(),
@@ -342,36 +342,36 @@ fn estimate(metric: &Metric) -> Estimate {
 
 /// The sides of a row that served any requests.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Served {
+enum ServingSides {
     /// Both, or neither, or it was not measured.
     Alike,
-    OnlyA,
-    OnlyB,
+    OnlyBase,
+    OnlyHead,
 }
 
-impl Served {
-    fn of(a: &ScenarioResult, b: &ScenarioResult) -> Served {
+impl ServingSides {
+    fn from_results(a: &ScenarioResult, b: &ScenarioResult) -> ServingSides {
         let served = |result: &ScenarioResult| result.metric(THROUGHPUT).map(|metric| metric.value > 0.0);
         match (served(a), served(b)) {
-            (Some(true), Some(false)) => Served::OnlyA,
-            (Some(false), Some(true)) => Served::OnlyB,
-            _ => Served::Alike,
+            (Some(true), Some(false)) => ServingSides::OnlyBase,
+            (Some(false), Some(true)) => ServingSides::OnlyHead,
+            _ => ServingSides::Alike,
         }
     }
 }
 
 /// Judges a stored metric. Exact counts are compared for equality. Timings stored at different times get no verdict,
 /// unless one side served nothing. That side is then worse in every metric, however fast it failed.
-fn verdict(a: &Metric, b: &Metric, served: Served) -> Verdict {
+fn verdict(a: &Metric, b: &Metric, served: ServingSides) -> Verdict {
     match (a.class, served, a.better) {
         (Class::Exact, ..) if a.value == b.value => Verdict::Same,
         (Class::Exact, _, Better::Neither) => Verdict::Differs,
         (Class::Exact, _, Better::Higher) if b.value > a.value => Verdict::Better,
         (Class::Exact, _, Better::Lower) if b.value < a.value => Verdict::Better,
         (Class::Exact, ..) => Verdict::Worse,
-        (_, Served::Alike, _) | (_, _, Better::Neither) => Verdict::Unknown,
-        (_, Served::OnlyA, _) => Verdict::Worse,
-        (_, Served::OnlyB, _) => Verdict::Better,
+        (_, ServingSides::Alike, _) | (_, _, Better::Neither) => Verdict::Unknown,
+        (_, ServingSides::OnlyBase, _) => Verdict::Worse,
+        (_, ServingSides::OnlyHead, _) => Verdict::Better,
     }
 }
 

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 
 /// Checks that the rows are comparable. The error is the reason why they are not.
 pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
-    same("results schema", &a.run.schema_version, &b.run.schema_version)?;
+    check_equal("results schema", &a.run.schema_version, &b.run.schema_version)?;
     for (side, row) in [("A", a.row), ("B", b.row)] {
         if let Some(reason) = reason_not_to_compare(row) {
             return Err(format!("{side}: {reason}"));
@@ -21,9 +21,9 @@ pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
             ));
         }
     }
-    same("family", &a.row.family, &b.row.family)?;
-    same("what a commit means", &a.row.commit_means, &b.row.commit_means)?;
-    same("clients", &a.run.manifest.client_placement, &b.run.manifest.client_placement)?;
+    check_equal("family", &a.row.family, &b.row.family)?;
+    check_equal("what a commit means", &a.row.commit_means, &b.row.commit_means)?;
+    check_equal("clients", &a.run.manifest.client_placement, &b.run.manifest.client_placement)?;
     match a.row.task().difference(&b.row.task()) {
         Some(other @ Difference::Scenario(_)) => return Err(other.to_string()),
         // Baselines of released versions stay comparable, and the comparison gets a note instead.
@@ -33,25 +33,25 @@ pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
         }
         None => {}
     }
-    same_networks(a, b)?;
+    check_same_networks(a, b)?;
     // A time that was changed through a setting is reported as that setting, not as a difference in timing.
     let is_set = |name: &String| [a, b].iter().any(|one| one.row.settings.contains_key(name));
     let unset = |one: RowOfRun| -> Map<String, Value> {
         let times = json!(one.row.timing).as_object().cloned().unwrap_or_default();
         times.into_iter().filter(|(name, _)| !is_set(name)).collect()
     };
-    same("timing", &unset(a), &unset(b))
+    check_equal("timing", &unset(a), &unset(b))
 }
 
 /// Checks that the topology files are equal. A scenario only names its files, and a file may have changed between the
 /// runs. Older results do not contain the files, so they pass.
-fn same_networks(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
+fn check_same_networks(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
     // The same file may be in another folder on the other side.
     for (of_a, of_b) in a.row.work.topologies().into_iter().zip(b.row.work.topologies()) {
         let kept = |one: RowOfRun, name: &str| one.run.manifest.topologies.get(name).map(links_of);
         if let Some((links_of_a, links_of_b)) = kept(a, of_a).zip(kept(b, of_b)) {
             let what = format!("the network has changed: topology {}", printable(of_a));
-            same(&what, &links_of_a, &links_of_b)?;
+            check_equal(&what, &links_of_a, &links_of_b)?;
         }
     }
     Ok(())
@@ -59,13 +59,13 @@ fn same_networks(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
 
 /// Describes the differences in latency targets and hooks. They do not change the load, but the reader needs to know
 /// them.
-pub(super) fn different_aims(a: &Scenario, b: &Scenario) -> Vec<String> {
+pub(super) fn target_and_hook_notes(a: &Scenario, b: &Scenario) -> Vec<String> {
     let target = |scenario: &Scenario| json!({ "target": scenario.target });
     let hooks = |scenario: &Scenario| json!({ "hooks": scenario.hooks });
-    let differences = [same("scenario", &target(a), &target(b)), same("scenario", &hooks(a), &hooks(b))];
+    let differences = [check_equal("scenario", &target(a), &target(b)), check_equal("scenario", &hooks(a), &hooks(b))];
     differences.into_iter().filter_map(Result::err).collect()
 }
 
-pub(super) fn same<T: Serialize>(what: &str, a: &T, b: &T) -> Result<(), String> {
+pub(super) fn check_equal<T: Serialize>(what: &str, a: &T, b: &T) -> Result<(), String> {
     difference(a, b).map_or(Ok(()), |difference| Err(format!("{what} differs: {difference}")))
 }

@@ -7,9 +7,9 @@ use consensus_bench_data::row;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::{ExactValues, Recorded};
 
-use super::refusal::same;
-use super::{Comparison, ExactComparison, by_name, compare_rows, compare_rows_exact};
-use super::{name_of, once_in_both, other_settings};
+use super::refusal::check_equal;
+use super::{Comparison, ExactComparison, group_by_name, compare_rows, compare_rows_exact};
+use super::{name_of, unique_pairs, other_settings};
 
 /// A result with the run it is from.
 #[derive(Clone, Copy)]
@@ -31,12 +31,12 @@ pub fn paired_rows<'a>(a: &'a Recorded, b: &'a Recorded) -> impl Iterator<Item =
     let rows = |side: &'a Recorded| {
         side.runs.iter().flat_map(|run| run.results.iter().map(move |result| Row { run, result }))
     };
-    once_in_both(by_name(rows(a), rows(b), |row| name_of(row.result))).into_iter()
+    unique_pairs(group_by_name(rows(a), rows(b), |row| name_of(row.result))).into_iter()
 }
 
 /// Checks that two scenarios measure the same thing. The error describes the first difference.
 pub fn same_scenario(a: &Scenario, b: &Scenario) -> Result<(), String> {
-    same("scenario", &a.as_measured(), &b.as_measured())
+    check_equal("scenario", &a.as_measured(), &b.as_measured())
 }
 
 /// Compares a run with the committed values. These are assumed to come from the scenario that `expected` returns for

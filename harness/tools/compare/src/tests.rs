@@ -17,7 +17,7 @@ fn side(name: &str, runs: Vec<RunResults>) -> Recorded {
 }
 
 /// Compares the sample with a modified copy of itself.
-fn against(change: impl FnOnce(&mut RunResults)) -> Comparison {
+fn compare_with_edited(change: impl FnOnce(&mut RunResults)) -> Comparison {
     let mut changed = run();
     change(&mut changed);
     compare(&side("main", vec![run()]), &side("this run", vec![changed]))
@@ -36,7 +36,7 @@ fn verdict_of(row: &ComparedRow, name: &str) -> Verdict {
 
 #[test]
 fn stored_timings_never_get_a_verdict() {
-    let comparison = against(|run| scale(&mut run.results[0], "cpu_ns_per_commit", 9.0));
+    let comparison = compare_with_edited(|run| scale(&mut run.results[0], "cpu_ns_per_commit", 9.0));
     assert_eq!(comparison.rows.len(), 2);
     let mut metrics = comparison.rows.iter().flat_map(|row| &row.metrics);
     assert!(metrics.all(|metric| metric.verdict == Verdict::Unknown));
@@ -50,7 +50,7 @@ fn stored_timings_never_get_a_verdict() {
 
 #[test]
 fn run_that_serves_nothing_is_worse() {
-    let comparison = against(|run| scale(&mut run.results[0], "throughput_per_s", 0.0));
+    let comparison = compare_with_edited(|run| scale(&mut run.results[0], "throughput_per_s", 0.0));
     assert_eq!(verdict_of(&comparison.rows[0], "throughput_per_s"), Verdict::Worse);
 }
 
@@ -118,7 +118,7 @@ fn what_cannot_be_compared_is_refused_with_the_first_reason() {
         ),
     ];
     for (edit, expected) in cases {
-        let comparison = against(edit);
+        let comparison = compare_with_edited(edit);
         assert_eq!(comparison.refused[0].reason, expected);
         assert_eq!(comparison.refused[0].name, "high_load raft-rs [channel, memory]");
     }
@@ -126,7 +126,7 @@ fn what_cannot_be_compared_is_refused_with_the_first_reason() {
 
 #[test]
 fn deliberate_setting_changes_are_compared_and_listed() {
-    let comparison = against(|run| {
+    let comparison = compare_with_edited(|run| {
         let result = &mut run.results[0];
         result.timing.election_min_ms = 1_000.0;
         result.settings.insert("election_min_ms".into(), 1_000.0);
@@ -154,7 +154,7 @@ fn the_folder_of_a_topology_is_not_a_difference() {
 }
 
 /// Returns a run over a custom topology, with the file's content stored in the manifest.
-fn over_links(file: &str, one_way_ms: f64, about: &str) -> RunResults {
+fn run_with_topology(file: &str, one_way_ms: f64, about: &str) -> RunResults {
     let mut run = run();
     run.results.truncate(1);
     let plan = ExactPlan { topologies: vec![file.into()], ..ExactPlan::default() };
@@ -171,15 +171,15 @@ fn a_topology_whose_file_was_edited_is_another_network() {
         let comparison = compare(&side("a", vec![a]), &side("b", vec![b]));
         comparison.refused.first().map(|refused| refused.reason.clone())
     };
-    let before = || over_links("ours.toml", 50.0, "before");
+    let before = || run_with_topology("ours.toml", 50.0, "before");
     assert_eq!(
-        reason(before(), over_links("ours.toml", 60.0, "after")).as_deref(),
+        reason(before(), run_with_topology("ours.toml", 60.0, "after")).as_deref(),
         Some("the network has changed: topology ours.toml differs: one_way_ms[0][0] 50.0 ≠ 60.0")
     );
-    assert_eq!(reason(before(), over_links("maps/ours.toml", 50.0, "in other words")), None);
+    assert_eq!(reason(before(), run_with_topology("maps/ours.toml", 50.0, "in other words")), None);
     let mut older = before();
     older.manifest.topologies.clear();
-    assert_eq!(reason(older, over_links("ours.toml", 60.0, "")), None, "nothing was kept of it");
+    assert_eq!(reason(older, run_with_topology("ours.toml", 60.0, "")), None, "nothing was kept of it");
 }
 
 #[test]
@@ -204,7 +204,7 @@ fn a_baseline_of_several_runs_is_compared_row_by_row() {
 
 #[test]
 fn a_comparison_is_shown_with_all_that_a_reader_must_know() {
-    let comparison = against(|run| {
+    let comparison = compare_with_edited(|run| {
         let mut refused = run.results[1].clone();
         run.manifest.commit = Some("fd39e89".into());
         run.results[1].scenario.storage = StorageConfig::Wal;
@@ -254,7 +254,7 @@ fn a_response_time_is_compared_as_the_runs_show_it() {
 #[test]
 fn summary_lists_inconclusive_metrics() {
     let judged = |verdicts: [Verdict; 2], why_not: Option<String>| {
-        let comparison = against(|_| {});
+        let comparison = compare_with_edited(|_| {});
         let name = comparison.rows[0].name.clone();
         let metrics =
             ["cpu_ns_per_commit", "response_ns_p50"].into_iter().zip(verdicts).map(|(metric, verdict)| {

@@ -7,28 +7,28 @@ use consensus_bench_data::results::{Better, Class, shown_as};
 
 use super::judged::{RanMetric, RanRow};
 use super::{
-    Change, ComparedMetric, ComparedRow, Comparison, JudgedComparison, ONLY_IN_A, Reading, SettingDifference,
+    Change, ComparedMetric, ComparedRow, Comparison, JudgedComparison, ONLY_IN_BASE_NOTE, Reading, SettingDifference,
     Verdict,
 };
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 /// The main metrics of a row. Other metrics are shown if they changed or if all are requested.
-const HEADLINES: [&str; 5] =
+const HEADLINE_METRICS: [&str; 5] =
     ["throughput_per_s", "response_ns_p50", "response_ns_p99", "cpu_ns_per_commit", "messages_per_commit"];
 /// The number of metrics shown for a row without main metrics. Those that changed most are chosen.
-const MOVED_LISTED: usize = 6;
+const MAX_FALLBACK_METRICS: usize = 6;
 /// The maximum number of changes that the summary lists.
-const CHANGES_LISTED: usize = 20;
+const MAX_CHANGES_LISTED: usize = 20;
 /// The maximum number of inconclusive metrics that the summary names.
-const OPEN_LISTED: usize = 5;
+const MAX_INCONCLUSIVE_LISTED: usize = 5;
 /// The note that is printed once if any number has no verdict.
 const CAVEAT: &str = "\
 Numbers without a verdict were measured at different times, so they also differ in background load.
 They are only indicative.";
 
 /// A comparison as text.
-pub(crate) struct Shown<'a> {
+pub(crate) struct ComparisonDisplay<'a> {
     comparison: &'a Comparison,
     /// The results of the interleaved runs, by row name.
     ran: BTreeMap<&'a str, &'a RanRow>,
@@ -39,27 +39,27 @@ impl JudgedComparison {
     /// Returns the comparison as text, with all metrics or only each row's main metrics.
     pub fn shown(&self, all: bool) -> impl fmt::Display + '_ {
         let ran = self.side_by_side.iter().map(|row| (row.name.as_str(), row)).collect();
-        Shown { comparison: &self.comparison, ran, all }
+        ComparisonDisplay { comparison: &self.comparison, ran, all }
     }
 }
 
 impl fmt::Display for Comparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Shown { comparison: self, ran: BTreeMap::new(), all: false }.fmt(f)
+        ComparisonDisplay { comparison: self, ran: BTreeMap::new(), all: false }.fmt(f)
     }
 }
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for ComparisonDisplay<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let comparison = self.comparison;
         write!(f, "A = {}, B = {}; changes are from A to B", comparison.a, comparison.b)?;
         if comparison.rows.is_empty() {
             write!(f, "\n\nNothing could be compared.")?;
         } else {
-            write!(f, "\n\n{}", self.what_changed())?;
+            write!(f, "\n\n{}", self.format_summary())?;
         }
         for row in &comparison.rows {
-            write!(f, "\n\n{}", self.of_row(row))?;
+            write!(f, "\n\n{}", self.format_row(row))?;
         }
         for refused in &comparison.refused {
             write!(f, "\n\nnot compared: {}: {}", refused.name, refused.reason)?;
@@ -69,7 +69,7 @@ impl fmt::Display for Shown<'_> {
                 write!(f, "\n\nonly in {side}: {}", names.join("; "))?;
             }
         }
-        for (reason, rows) in self.reasons() {
+        for (reason, rows) in self.unjudged_reasons() {
             write!(f, "\n\nnot run side by side, or not judged in full ({rows} rows): {reason}")?;
         }
         let mut metrics = comparison.rows.iter().flat_map(|row| &row.metrics);
@@ -80,13 +80,13 @@ impl fmt::Display for Shown<'_> {
     }
 }
 
-impl Shown<'_> {
-    fn ran(&self, row: &str, metric: &str) -> Option<&RanMetric> {
+impl ComparisonDisplay<'_> {
+    fn interleaved_metric(&self, row: &str, metric: &str) -> Option<&RanMetric> {
         self.ran.get(row)?.metrics.iter().find(|ran| ran.name == metric)
     }
 
     /// Returns the summary, with one line for each metric that is worse, better or otherwise different.
-    fn what_changed(&self) -> String {
+    fn format_summary(&self) -> String {
         let (mut changed, mut judged, mut open) = (Vec::new(), 0, Vec::new());
         for row in &self.comparison.rows {
             for metric in &row.metrics {
@@ -96,20 +96,20 @@ impl Shown<'_> {
                     Verdict::Differs => (2, "differs"),
                     Verdict::Same | Verdict::Unknown => {
                         judged += usize::from(metric.verdict == Verdict::Same);
-                        if metric.verdict == Verdict::Unknown && self.ran(&row.name, &metric.name).is_some() {
+                        if metric.verdict == Verdict::Unknown && self.interleaved_metric(&row.name, &metric.name).is_some() {
                             open.push(format!("{}: {}", row.name, metric.name));
                         }
                         continue;
                     }
                 };
-                let change = self.of_change(row, metric);
+                let change = self.format_change(row, metric);
                 changed.push((order, format!("{word}: {}: {} {change}", row.name, metric.name)));
             }
         }
         // The sort is stable, so changes of one kind stay in the order of their rows.
         changed.sort_by_key(|(order, _)| *order);
-        let more = changed.len().saturating_sub(CHANGES_LISTED);
-        let mut lines: Vec<String> = changed.into_iter().map(|(_, line)| line).take(CHANGES_LISTED).collect();
+        let more = changed.len().saturating_sub(MAX_CHANGES_LISTED);
+        let mut lines: Vec<String> = changed.into_iter().map(|(_, line)| line).take(MAX_CHANGES_LISTED).collect();
         match (lines.is_empty(), judged) {
             (true, 0) if open.is_empty() => lines.push("No verdict: no metric could be judged.".into()),
             (true, 0) => {}
@@ -121,8 +121,8 @@ impl Shown<'_> {
             (false, _) => {}
         }
         if !open.is_empty() {
-            let more = open.len().saturating_sub(OPEN_LISTED);
-            open.truncate(OPEN_LISTED);
+            let more = open.len().saturating_sub(MAX_INCONCLUSIVE_LISTED);
+            open.truncate(MAX_INCONCLUSIVE_LISTED);
             let more = if more > 0 { format!("; and {more} more") } else { String::new() };
             lines.push(format!("Inconclusive, so there may be a change: {}{more}", open.join("; ")));
         }
@@ -133,29 +133,29 @@ impl Shown<'_> {
         lines.join("\n")
     }
 
-    fn of_row(&self, row: &ComparedRow) -> String {
+    fn format_row(&self, row: &ComparedRow) -> String {
         let mut lines = vec![row.name.clone()];
         if !row.disturbed.is_empty() {
             lines[0] += " (disturbed)";
             lines.push(format!("  disturbed: {}", row.disturbed.join("; ")));
         }
-        lines.extend(row.settings.iter().map(of_setting));
+        lines.extend(row.settings.iter().map(format_setting));
         // Results of earlier versions lack many metrics, which is not worth a note. A count that has disappeared is.
         let is_counted = row.metrics.iter().all(|metric| metric.class == Class::Exact);
         let is_shown = |note: &&String| {
-            self.all || !note.ends_with(" has it") || (is_counted && note.ends_with(ONLY_IN_A))
+            self.all || !note.ends_with(" has it") || (is_counted && note.ends_with(ONLY_IN_BASE_NOTE))
         };
         lines.extend(row.notes.iter().filter(is_shown).map(|note| format!("  {note}")));
         let changed = |metric: &ComparedMetric| !matches!(metric.verdict, Verdict::Same | Verdict::Unknown);
         let has_headlines = row.metrics.iter().any(|metric| self.is_headline(row, metric));
-        let moved = if has_headlines { Vec::new() } else { moved_most(row) };
+        let moved = if has_headlines { Vec::new() } else { most_changed_metrics(row) };
         let is_shown = |metric: &&ComparedMetric| {
             self.all || changed(metric) || self.is_headline(row, metric) || moved.contains(metric)
         };
         let metrics: Vec<&ComparedMetric> = row.metrics.iter().filter(is_shown).collect();
         if !metrics.is_empty() {
             // The change comes from the interleaved runs rather than from the stored numbers, so the headings say so.
-            let has_run = metrics.iter().any(|metric| self.ran(&row.name, &metric.name).is_some());
+            let has_run = metrics.iter().any(|metric| self.interleaved_metric(&row.name, &metric.name).is_some());
             let heads = match has_run {
                 true => [
                     "metric",
@@ -168,7 +168,7 @@ impl Shown<'_> {
             };
             let mut table = Table::new(&heads);
             for metric in metrics {
-                table.add_row(self.of_metric(row, metric));
+                table.add_row(self.metric_cells(row, metric));
             }
             lines.push(table.terminal());
         }
@@ -187,12 +187,12 @@ impl Shown<'_> {
     fn is_headline(&self, row: &ComparedRow, metric: &ComparedMetric) -> bool {
         let has_other =
             |name: &str| row.metrics.iter().any(|other| other.name != name && shown_as(&other.name) == name);
-        let is_judged = self.ran(&row.name, &metric.name).is_some();
-        HEADLINES.contains(&shown_as(&metric.name)) && (is_judged || !has_other(&metric.name))
+        let is_judged = self.interleaved_metric(&row.name, &metric.name).is_some();
+        HEADLINE_METRICS.contains(&shown_as(&metric.name)) && (is_judged || !has_other(&metric.name))
     }
 
-    fn of_metric(&self, row: &ComparedRow, metric: &ComparedMetric) -> Vec<String> {
-        let ran = self.ran(&row.name, &metric.name);
+    fn metric_cells(&self, row: &ComparedRow, metric: &ComparedMetric) -> Vec<String> {
+        let ran = self.interleaved_metric(&row.name, &metric.name);
         let verdict = match (metric.verdict, metric.class) {
             (Verdict::Better, _) => "better",
             (Verdict::Worse, _) => "worse",
@@ -202,14 +202,14 @@ impl Shown<'_> {
             (Verdict::Unknown, _) if ran.is_some() => "inconclusive",
             (Verdict::Unknown, _) => "not judged",
         };
-        let of = |reading| of_reading(reading, metric);
-        vec![metric.name.clone(), of(metric.a), of(metric.b), self.of_change(row, metric), verdict.into()]
+        let of = |reading| format_reading(reading, metric);
+        vec![metric.name.clone(), of(metric.a), of(metric.b), self.format_change(row, metric), verdict.into()]
     }
 
     /// Formats the change that a verdict is based on. A change from interleaved runs has an interval. A change between
     /// stored numbers has none, because no interval covers the machine's drift between the runs.
-    fn of_change(&self, row: &ComparedRow, metric: &ComparedMetric) -> String {
-        match self.ran(&row.name, &metric.name) {
+    fn format_change(&self, row: &ComparedRow, metric: &ComparedMetric) -> String {
+        match self.interleaved_metric(&row.name, &metric.name) {
             Some(RanMetric { ratio, change: Change { lower, upper }, .. }) => {
                 let [change, lower, upper] = [ratio - 1.0, *lower, *upper].map(quantity::change);
                 format!("{change} ({lower} to {upper})")
@@ -219,7 +219,7 @@ impl Shown<'_> {
     }
 
     /// Returns each reason why rows were not fully judged, with its number of rows.
-    fn reasons(&self) -> BTreeMap<&str, usize> {
+    fn unjudged_reasons(&self) -> BTreeMap<&str, usize> {
         let mut reasons = BTreeMap::new();
         for reason in self.ran.values().filter_map(|row| row.why_not.as_deref()) {
             *reasons.entry(reason).or_default() += 1;
@@ -229,22 +229,22 @@ impl Shown<'_> {
 }
 
 /// Returns the metrics without a verdict whose stored values differ most.
-fn moved_most(row: &ComparedRow) -> Vec<&ComparedMetric> {
+fn most_changed_metrics(row: &ComparedRow) -> Vec<&ComparedMetric> {
     let is_open =
         |metric: &&ComparedMetric| metric.verdict == Verdict::Unknown && metric.better != Better::Neither;
     let distance = |metric: &ComparedMetric| metric.ratio.map_or(0.0, |ratio| ratio.ln().abs());
     let mut open: Vec<&ComparedMetric> = row.metrics.iter().filter(is_open).collect();
     open.sort_by(|a, b| distance(b).total_cmp(&distance(a)));
-    open.truncate(MOVED_LISTED);
+    open.truncate(MAX_FALLBACK_METRICS);
     open
 }
 
-fn of_setting(setting: &SettingDifference) -> String {
+fn format_setting(setting: &SettingDifference) -> String {
     let shown = |value: Option<f64>| value.map_or_else(|| "default".into(), |value| value.to_string());
     format!("  setting {}: {} → {}", setting.name, shown(setting.a), shown(setting.b))
 }
 
-fn of_reading(reading: Reading, metric: &ComparedMetric) -> String {
+fn format_reading(reading: Reading, metric: &ComparedMetric) -> String {
     // Rounding would make numbers look equal that are compared for equality.
     let value = match metric.class {
         Class::Exact => reading.value.to_string(),

@@ -153,7 +153,7 @@ pub fn run(command: HistoryCommand) -> Result<u8, Failure> {
         HistoryCommand::Prune { older_than, dry_run } => prune(older_than.as_deref(), dry_run)?,
         HistoryCommand::Pin { id } => {
             let id: EntryId = id.parse()?;
-            recorded()?.pin(id)?;
+            open_history()?.pin(id)?;
             say!("entry {id} is kept until it is unpinned");
         }
         HistoryCommand::Unpin { id, keep_for } => unpin(id.parse()?, keep_for.as_deref())?,
@@ -186,7 +186,7 @@ fn list(filter: &Filter, format: Format) -> Result<(), Failure> {
     let Some(history) = History::open_existing(&path)? else {
         // Programs that read the JSON expect a list, even if it is empty.
         match format {
-            Format::Text => say!("{}", nothing_recorded(&path)),
+            Format::Text => say!("{}", no_history_message(&path)),
             Format::Json => say!("[]"),
         }
         return Ok(());
@@ -199,7 +199,7 @@ fn list(filter: &Filter, format: Format) -> Result<(), Failure> {
     entries.truncate(shown);
     match format {
         Format::Json => say!("{}", serde_json::to_string_pretty(&entries)?),
-        Format::Text if entries.is_empty() => say!("{}", no_match(&history)?),
+        Format::Text if entries.is_empty() => say!("{}", no_match_message(&history)?),
         Format::Text => {
             say!("{}", text::list(&history, &entries, now_unix_ms()));
             if has_more {
@@ -211,7 +211,7 @@ fn list(filter: &Filter, format: Format) -> Result<(), Failure> {
 }
 
 fn trials(filter: &Filter, format: Format) -> Result<(), Failure> {
-    let found = recorded()?.trials(filter)?;
+    let found = open_history()?.trials(filter)?;
     match format {
         Format::Json => say!("{}", serde_json::to_string_pretty(&found)?),
         Format::Text if found.is_empty() => say!("no trial matches; `cargo consensus-bench tune` makes some"),
@@ -221,7 +221,7 @@ fn trials(filter: &Filter, format: Format) -> Result<(), Failure> {
 }
 
 fn show(id: EntryId, format: Format) -> Result<(), Failure> {
-    let history = recorded()?;
+    let history = open_history()?;
     let entry = history.get(id)?;
     match format {
         Format::Text => say!("{}", text::entry(&entry.summary, &history.row(id)?, now_unix_ms())),
@@ -231,11 +231,11 @@ fn show(id: EntryId, format: Format) -> Result<(), Failure> {
 }
 
 fn query(metric: &str, filter: &Filter, format: Format) -> Result<(), Failure> {
-    let history = recorded()?;
+    let history = open_history()?;
     let points = history.query(metric, filter)?;
     match format {
         Format::Json => say!("{}", serde_json::to_string_pretty(&points)?),
-        Format::Text if points.is_empty() => say!("{}", no_match(&history)?),
+        Format::Text if points.is_empty() => say!("{}", no_match_message(&history)?),
         Format::Text => say!("{}", text::points(&history, &points)),
     }
     Ok(())
@@ -246,7 +246,7 @@ fn prune(older_than: Option<&str>, dry_run: bool) -> Result<(), Failure> {
         Some(text) => Prune::OlderThan(age("--older-than", text)?),
         None => Prune::Expired,
     };
-    let mut history = recorded()?;
+    let mut history = open_history()?;
     let (verb, Pruned { entries, trials }) = match dry_run {
         true => ("would be removed", history.would_prune(what)?),
         false => ("removed", history.prune(what)?),
@@ -262,13 +262,13 @@ fn prune(older_than: Option<&str>, dry_run: bool) -> Result<(), Failure> {
 
 fn unpin(id: EntryId, keep_for: Option<&str>) -> Result<(), Failure> {
     let keep_for = keep_for.map_or(Ok(DEFAULT_RETENTION), |text| age("--keep-for", text))?;
-    recorded()?.unpin(id, keep_for)?;
+    open_history()?.unpin(id, keep_for)?;
     say!("entry {id} expires in {}", humantime::format_duration(keep_for));
     Ok(())
 }
 
 fn export(filter: &Filter, format: ExportFormat, output: Option<&Path>) -> Result<(), Failure> {
-    let history = recorded()?;
+    let history = open_history()?;
     let mut file = Writing::start(output.unwrap_or(Path::new("-")))?;
     let mut is_read = true;
     let mut failed = |error: FileError| {
@@ -282,12 +282,12 @@ fn export(filter: &Filter, format: ExportFormat, output: Option<&Path>) -> Resul
 }
 
 /// Opens the store's history, and fails if there is none.
-fn recorded() -> Result<History, Failure> {
+fn open_history() -> Result<History, Failure> {
     let path = store().history_path();
-    History::open_existing(&path)?.ok_or_else(|| Failure::usage(nothing_recorded(&path)))
+    History::open_existing(&path)?.ok_or_else(|| Failure::usage(no_history_message(&path)))
 }
 
-fn nothing_recorded(path: &Path) -> String {
+fn no_history_message(path: &Path) -> String {
     format!(
         "no run was recorded yet ({} is not there); `cargo consensus-bench run` records one",
         path.display()
@@ -295,7 +295,7 @@ fn nothing_recorded(path: &Path) -> String {
 }
 
 /// Returns the message for a filter that matches no entry. It lists the available namespaces, protocols and scenarios.
-fn no_match(history: &History) -> Result<String, HistoryError> {
+fn no_match_message(history: &History) -> Result<String, HistoryError> {
     let (namespaces, protocols, scenarios) =
         (history.namespaces()?, history.protocols()?, history.scenarios()?);
     if namespaces.is_empty() {

@@ -6,7 +6,7 @@ use consensus_bench_data::results::SCHEMA_VERSION;
 use rusqlite::ErrorCode;
 use thiserror::Error;
 
-use super::schema::{PATIENCE, VERSION};
+use super::schema::{BUSY_TIMEOUT, VERSION};
 use super::{EntryId, KEEP_FOR_VARIABLE};
 
 /// An error while recording to or reading from the history.
@@ -46,11 +46,11 @@ pub enum HistoryError {
     #[error(
         "{}: another process has kept it locked for {} s; end that process or try again",
         path.display(),
-        PATIENCE.as_secs()
+        BUSY_TIMEOUT.as_secs()
     )]
     Busy { path: PathBuf },
     /// The system or SQLite failed.
-    #[error("{}: {}", path.display(), said_of(source))]
+    #[error("{}: {}", path.display(), describe_sqlite_error(source))]
     Database { path: PathBuf, source: rusqlite::Error },
     /// The retention time is not a valid age.
     #[error(
@@ -106,7 +106,7 @@ pub enum HistoryError {
     Csv(#[from] csv::Error),
 }
 
-fn said_of(source: &rusqlite::Error) -> String {
+fn describe_sqlite_error(source: &rusqlite::Error) -> String {
     match source.sqlite_error_code() {
         Some(ErrorCode::ReadOnly) => {
             "is read-only for this user: get write permission for it and its folder".into()
@@ -118,7 +118,7 @@ fn said_of(source: &rusqlite::Error) -> String {
 
 impl HistoryError {
     /// Converts an SQLite error into the matching variant.
-    pub(super) fn of(path: &Path, source: rusqlite::Error) -> Self {
+    pub(super) fn from_sqlite(path: &Path, source: rusqlite::Error) -> Self {
         let path = path.to_path_buf();
         match source.sqlite_error_code() {
             Some(ErrorCode::NotADatabase) => HistoryError::NotADatabase { path },

@@ -18,7 +18,7 @@ pub enum ExportFormat {
 }
 
 /// The column headings of the CSV.
-const HEADS: [&str; 18] = [
+const CSV_HEADERS: [&str; 18] = [
     "id",
     "recorded",
     "namespace",
@@ -75,8 +75,8 @@ impl History {
                 write(if before == "[" { "[]\n" } else { "\n]\n" })
             }
             ExportFormat::Csv => {
-                write(&csv(&[HEADS.map(String::from)])?)?;
-                self.each_entry(filter, |entry| write(&csv(&lines(&entry))?))
+                write(&format_csv(&[CSV_HEADERS.map(String::from)])?)?;
+                self.each_entry(filter, |entry| write(&format_csv(&csv_records(&entry))?))
             }
         }
     }
@@ -91,7 +91,7 @@ pub fn timestamp(unix_ms: i64) -> String {
     humantime::format_rfc3339_millis(UNIX_EPOCH + since_1970).to_string()
 }
 
-fn csv(lines: &[[String; HEADS.len()]]) -> Result<String, HistoryError> {
+fn format_csv(lines: &[[String; CSV_HEADERS.len()]]) -> Result<String, HistoryError> {
     let mut writer = csv::Writer::from_writer(Vec::new());
     lines.iter().try_for_each(|line| writer.write_record(line))?;
     let bytes = writer.into_inner().map_err(|error| csv::Error::from(error.into_error()))?;
@@ -100,16 +100,16 @@ fn csv(lines: &[[String; HEADS.len()]]) -> Result<String, HistoryError> {
 }
 
 /// Returns a CSV line for each metric of an entry.
-fn lines(Entry { summary, result }: &Entry) -> Vec<[String; HEADS.len()]> {
+fn csv_records(Entry { summary, result }: &Entry) -> Vec<[String; CSV_HEADERS.len()]> {
     match metrics_of(result) {
         // A failed entry has no metrics, but must still appear.
-        [] => vec![line(summary, None)],
-        metrics => metrics.iter().map(|metric| line(summary, Some(metric))).collect(),
+        [] => vec![csv_record(summary, None)],
+        metrics => metrics.iter().map(|metric| csv_record(summary, Some(metric))).collect(),
     }
 }
 
 /// Returns one CSV line. Fields that do not apply are empty.
-fn line(entry: &Summary, metric: Option<&Metric>) -> [String; HEADS.len()] {
+fn csv_record(entry: &Summary, metric: Option<&Metric>) -> [String; CSV_HEADERS.len()] {
     let number = |value: Option<f64>| value.map(|value| value.to_string()).unwrap_or_default();
     [
         entry.id.to_string(),

@@ -85,10 +85,10 @@ impl Default for Retention {
 impl Retention {
     /// Returns the default retention, overridden by `CONSENSUS_BENCH_NAMESPACE` and `CONSENSUS_BENCH_KEEP_FOR`.
     pub fn from_environment() -> Result<Self, HistoryError> {
-        Retention::of_variables(consensus_bench_data::caller::variable)
+        Retention::from_variables(consensus_bench_data::caller::variable)
     }
 
-    fn of_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Self, HistoryError> {
+    fn from_variables(variable: impl Fn(&str) -> Option<String>) -> Result<Self, HistoryError> {
         let mut retention = Retention::default();
         if let Some(name) = variable(NAMESPACE_VARIABLE) {
             retention = retention.in_namespace(&name)?;
@@ -132,7 +132,7 @@ impl History {
             std::fs::create_dir_all(folder)
                 .map_err(|source| HistoryError::Folder { path: folder.into(), source })?;
         }
-        History::on(path, schema::connect(path, true)?)
+        History::from_connection(path, schema::connect(path, true)?)
     }
 
     /// Opens the history at `path`, or returns `None` if it does not exist. An unwritable file is opened read-only.
@@ -141,11 +141,11 @@ impl History {
         if !path.try_exists().unwrap_or(true) {
             return Ok(None);
         }
-        History::on(path, schema::connect_existing(path)?).map(Some)
+        History::from_connection(path, schema::connect_existing(path)?).map(Some)
     }
 
-    fn on(path: &Path, connection: Connection) -> Result<History, HistoryError> {
-        let has_plans = schema::has_plans(&connection).map_err(|source| HistoryError::of(path, source))?;
+    fn from_connection(path: &Path, connection: Connection) -> Result<History, HistoryError> {
+        let has_plans = schema::has_plans(&connection).map_err(|source| HistoryError::from_sqlite(path, source))?;
         Ok(History { path: path.into(), connection, has_plans })
     }
 
@@ -182,7 +182,7 @@ impl History {
         row: &Row,
         retention: &Retention,
     ) -> Result<EntryId, HistoryError> {
-        self.insert(run, row, Some(rows::plan_text(row)?), retention, now_unix_ms())
+        self.insert(run, row, Some(rows::serialize_plan(row)?), retention, now_unix_ms())
     }
 
     fn insert(
@@ -194,10 +194,10 @@ impl History {
         now_ms: i64,
     ) -> Result<EntryId, HistoryError> {
         check_namespace(&retention.namespace)?;
-        let (json, kept) = readable_back(result)?;
-        let expires = retention.keep_for.filter(|_| !retention.pinned).map(|age| after(now_ms, age));
+        let (json, kept) = json_round_trip(result)?;
+        let expires = retention.keep_for.filter(|_| !retention.pinned).map(|age| time_after(now_ms, age));
         self.write(|transaction| {
-            remove(transaction, Prune::Expired, now_ms)?;
+            delete_prunable(transaction, Prune::Expired, now_ms)?;
             transaction.execute(
                 "INSERT INTO entries (namespace, key, scenario, protocol, run_id, recorded_unix_ms,
                      expires_unix_ms, pinned, commit_id, fingerprint, outcome, disturbed,
@@ -206,7 +206,7 @@ impl History {
                      :expires, :pinned, :commit, :fingerprint, :outcome, :disturbed, :schema, :result)",
                 named_params! {
                     ":namespace": retention.namespace,
-                    ":key": key_of(&kept),
+                    ":key": entry_key(&kept),
                     ":scenario": kept.scenario.name,
                     ":protocol": kept.protocol,
                     ":run_id": run.run_id,
@@ -215,7 +215,7 @@ impl History {
                     ":pinned": retention.pinned,
                     ":commit": run.manifest.commit,
                     ":fingerprint": run.manifest.machine.fingerprint,
-                    ":outcome": status_of(&kept.outcome),
+                    ":outcome": outcome_name(&kept.outcome),
                     ":disturbed": !kept.disturbed.is_empty(),
                     ":schema": SCHEMA_VERSION,
                     ":result": json,
@@ -238,7 +238,7 @@ impl History {
     /// Lets an entry expire after `keep_for`. The time counts from now rather than from the recording, because an old
     /// entry would otherwise expire immediately.
     pub fn unpin(&mut self, id: EntryId, keep_for: Duration) -> Result<(), HistoryError> {
-        self.set_retention(id, false, Some(after(now_unix_ms(), keep_for)))
+        self.set_retention(id, false, Some(time_after(now_unix_ms(), keep_for)))
     }
 
     fn set_retention(&mut self, id: EntryId, pinned: bool, expires: Option<i64>) -> Result<(), HistoryError> {
@@ -257,7 +257,7 @@ impl History {
     }
 
     fn prune_at(&mut self, what: Prune, now_ms: i64) -> Result<Pruned, HistoryError> {
-        self.write(|transaction| remove(transaction, what, now_ms))
+        self.write(|transaction| delete_prunable(transaction, what, now_ms))
     }
 
     /// Returns the file's unused space to the file system. This temporarily needs as much extra space as the remaining
@@ -272,19 +272,19 @@ impl History {
             // The file shrinks only when the write-ahead log is checkpointed.
             connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(()))
         };
-        shrink(&self.connection).map_err(|source| self.failed(source))
+        shrink(&self.connection).map_err(|source| self.sqlite_error(source))
     }
 
     /// Returns the numbers of entries and trials that [`History::prune`] would remove now.
     pub fn would_prune(&self, what: Prune) -> Result<Pruned, HistoryError> {
         let now_ms = now_unix_ms();
         let count = |table| {
-            let (condition, bound) = removable(table, what, now_ms);
+            let (condition, bound) = prune_condition(table, what, now_ms);
             let count = format!("SELECT count(*) FROM {condition}");
             let count: Result<u32, _> = self.connection.query_row(&count, [bound], |row| row.get(0));
-            count.map(|count| count as usize).map_err(|source| self.failed(source))
+            count.map(|count| count as usize).map_err(|source| self.sqlite_error(source))
         };
-        Ok(Pruned { entries: count(Kept::Entries)?, trials: count(Kept::Trials)? })
+        Ok(Pruned { entries: count(ExpiringTable::Entries)?, trials: count(ExpiringTable::Trials)? })
     }
 
     /// Runs `writes` in one transaction. The write lock is taken at the start, because SQLite does not wait for it in
@@ -299,11 +299,11 @@ impl History {
             transaction.commit()?;
             Ok(written)
         };
-        attempt(&mut self.connection).map_err(|source| HistoryError::of(&self.path, source))
+        attempt(&mut self.connection).map_err(|source| HistoryError::from_sqlite(&self.path, source))
     }
 
-    fn failed(&self, source: rusqlite::Error) -> HistoryError {
-        HistoryError::of(&self.path, source)
+    fn sqlite_error(&self, source: rusqlite::Error) -> HistoryError {
+        HistoryError::from_sqlite(&self.path, source)
     }
 }
 
@@ -329,7 +329,7 @@ pub fn check_namespace(name: &str) -> Result<(), HistoryError> {
 /// Returns the system time in milliseconds since 1970.
 pub fn now_unix_ms() -> i64 {
     // A time before 1970 is wrong anyway, and is no reason for recording to fail.
-    milliseconds(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
+    saturating_millis(SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default())
 }
 
 /// Returns the metrics of a result, or an empty slice if tables withhold its numbers.
@@ -337,27 +337,27 @@ pub fn metrics_of(result: &ScenarioResult) -> &[Metric] {
     if shows_numbers(result) { &result.metrics } else { &[] }
 }
 
-fn milliseconds(duration: Duration) -> i64 {
+fn saturating_millis(duration: Duration) -> i64 {
     i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
-fn after(now_ms: i64, age: Duration) -> i64 {
-    now_ms.saturating_add(milliseconds(age))
+fn time_after(now_ms: i64, age: Duration) -> i64 {
+    now_ms.saturating_add(saturating_millis(age))
 }
 
 /// Returns the time `age` before `now_ms`, in milliseconds since 1970.
 pub fn before(now_ms: i64, age: Duration) -> i64 {
-    now_ms.saturating_sub(milliseconds(age))
+    now_ms.saturating_sub(saturating_millis(age))
 }
 
 /// Returns the key that identifies repeated measurements: scenario, protocol, network and storage.
-fn key_of(result: &ScenarioResult) -> String {
+fn entry_key(result: &ScenarioResult) -> String {
     let scenario = &result.scenario;
     let (network, storage) = (result.network_name(), scenario.storage.name());
     format!("{}/{}/{network}/{storage}", scenario.name, result.protocol)
 }
 
-fn status_of(outcome: &Outcome) -> &'static str {
+fn outcome_name(outcome: &Outcome) -> &'static str {
     match outcome {
         Outcome::Completed => "completed",
         Outcome::Interrupted => "interrupted",
@@ -368,9 +368,9 @@ fn status_of(outcome: &Outcome) -> &'static str {
 
 /// Serializes a result as JSON and parses it back, returning both. JSON cannot represent infinity, and an error now is
 /// better than an entry that turns out to be unreadable weeks later.
-fn readable_back(result: &ScenarioResult) -> Result<(String, ScenarioResult), HistoryError> {
+fn json_round_trip(result: &ScenarioResult) -> Result<(String, ScenarioResult), HistoryError> {
     let refused = |error: serde_json::Error| HistoryError::NotReadableBack {
-        key: key_of(result),
+        key: entry_key(result),
         reason: error.to_string(),
     };
     let json = serde_json::to_string(result).map_err(refused)?;
@@ -395,30 +395,30 @@ fn insert_metrics(
 
 /// The tables whose rows expire.
 #[derive(Clone, Copy)]
-enum Kept {
+enum ExpiringTable {
     Entries,
     Trials,
 }
 
 /// Returns the SQL table and condition that select the rows to remove, and the value of the condition's parameter.
-fn removable(of: Kept, what: Prune, now_ms: i64) -> (&'static str, i64) {
+fn prune_condition(of: ExpiringTable, what: Prune, now_ms: i64) -> (&'static str, i64) {
     let earlier = |age| before(now_ms, age);
     match (of, what) {
-        (Kept::Entries, Prune::Expired) => ("entries WHERE expires_unix_ms <= ?", now_ms),
-        (Kept::Trials, Prune::Expired) => ("trials WHERE expires_unix_ms <= ?", now_ms),
-        (Kept::Entries, Prune::OlderThan(age)) => {
+        (ExpiringTable::Entries, Prune::Expired) => ("entries WHERE expires_unix_ms <= ?", now_ms),
+        (ExpiringTable::Trials, Prune::Expired) => ("trials WHERE expires_unix_ms <= ?", now_ms),
+        (ExpiringTable::Entries, Prune::OlderThan(age)) => {
             ("entries WHERE pinned = 0 AND recorded_unix_ms < ?", earlier(age))
         }
-        (Kept::Trials, Prune::OlderThan(age)) => ("trials WHERE recorded_unix_ms < ?", earlier(age)),
+        (ExpiringTable::Trials, Prune::OlderThan(age)) => ("trials WHERE recorded_unix_ms < ?", earlier(age)),
     }
 }
 
-fn remove(transaction: &Transaction<'_>, what: Prune, now_ms: i64) -> rusqlite::Result<Pruned> {
+fn delete_prunable(transaction: &Transaction<'_>, what: Prune, now_ms: i64) -> rusqlite::Result<Pruned> {
     let of = |table| {
-        let (condition, bound) = removable(table, what, now_ms);
+        let (condition, bound) = prune_condition(table, what, now_ms);
         transaction.execute(&format!("DELETE FROM {condition}"), [bound])
     };
-    Ok(Pruned { entries: of(Kept::Entries)?, trials: of(Kept::Trials)? })
+    Ok(Pruned { entries: of(ExpiringTable::Entries)?, trials: of(ExpiringTable::Trials)? })
 }
 
 #[cfg(test)]

@@ -88,22 +88,22 @@ pub struct Point {
     pub unit: String,
 }
 
-/// The columns of a [`Summary`], in the order of [`summary`].
-pub(super) const SUMMARY: &str = "entries.id, namespace, key, scenario, protocol, run_id, recorded_unix_ms, \
+/// The columns of a [`Summary`], in the order of [`read_summary`].
+pub(super) const SUMMARY_COLUMNS: &str = "entries.id, namespace, key, scenario, protocol, run_id, recorded_unix_ms, \
     expires_unix_ms, pinned, commit_id, fingerprint, outcome, disturbed, \
     (SELECT value FROM metrics WHERE entry = entries.id AND name = 'throughput_per_s'), \
     (SELECT value FROM metrics WHERE entry = entries.id AND name = 'response_ns_p99_outside_stalls'), \
     (SELECT value FROM metrics WHERE entry = entries.id AND name = 'response_ns_p99'), \
     (SELECT value FROM metrics WHERE entry = entries.id AND name = 'stalled_share')";
 
-/// The number of columns in [`SUMMARY`].
-const SUMMARY_COLUMNS: usize = 17;
+/// The number of columns in [`SUMMARY_COLUMNS`].
+const SUMMARY_COLUMN_COUNT: usize = 17;
 
 /// Returns the SQL conditions, order (newest first) and limit for a [`Filter`]. A negative limit means no limit.
 ///
 /// Only the fields that are set become conditions, so that SQLite can use an index. An optional condition would make it
 /// scan all entries.
-pub(super) fn filtered(filter: &Filter) -> String {
+pub(super) fn filter_sql(filter: &Filter) -> String {
     let conditions = [
         (filter.namespace.is_some(), "namespace = :namespace AND "),
         (filter.protocol.is_some(), "protocol = :protocol AND "),
@@ -117,18 +117,18 @@ pub(super) fn filtered(filter: &Filter) -> String {
 impl History {
     /// Returns the matching entries without their results, newest first.
     pub fn list(&self, filter: &Filter) -> Result<Vec<Summary>, HistoryError> {
-        let sql = format!("SELECT {SUMMARY} FROM entries WHERE {}", filtered(filter));
-        self.select(&sql, filter, &[], summary)
+        let sql = format!("SELECT {SUMMARY_COLUMNS} FROM entries WHERE {}", filter_sql(filter));
+        self.select(&sql, filter, &[], read_summary)
     }
 
     /// Returns the entry with this id.
     pub fn get(&self, id: EntryId) -> Result<Entry, HistoryError> {
-        let sql = format!("SELECT {SUMMARY}, result_schema, result FROM entries WHERE id = ?");
-        let read = || self.connection.prepare_cached(&sql)?.query_row([id.0], stored);
+        let sql = format!("SELECT {SUMMARY_COLUMNS}, result_schema, result FROM entries WHERE id = ?");
+        let read = || self.connection.prepare_cached(&sql)?.query_row([id.0], read_raw_entry);
         match read() {
-            Ok(found) => entry(found),
+            Ok(found) => parse_entry(found),
             Err(rusqlite::Error::QueryReturnedNoRows) => Err(HistoryError::UnknownEntry { id }),
-            Err(source) => Err(self.failed(source)),
+            Err(source) => Err(self.sqlite_error(source)),
         }
     }
 
@@ -150,8 +150,8 @@ impl History {
         mut take: impl FnMut(Entry) -> Result<(), E>,
     ) -> Result<(), E> {
         // Read from a snapshot, so that entries that another process removes meanwhile stay visible.
-        let _snapshot = self.connection.unchecked_transaction().map_err(|source| self.failed(source))?;
-        let ids = format!("SELECT entries.id FROM entries WHERE {}", filtered(filter));
+        let _snapshot = self.connection.unchecked_transaction().map_err(|source| self.sqlite_error(source))?;
+        let ids = format!("SELECT entries.id FROM entries WHERE {}", filter_sql(filter));
         let ids: Vec<i64> = self.select(&ids, filter, &[], |row| row.get(0))?;
         for id in ids.into_iter().rev() {
             take(self.get(EntryId(id))?)?;
@@ -163,12 +163,12 @@ impl History {
     /// names.
     pub fn query(&self, metric: &str, filter: &Filter) -> Result<Vec<Point>, HistoryError> {
         let sql = format!(
-            "SELECT {SUMMARY}, metrics.name, metrics.value, metrics.lower, metrics.upper, metrics.unit \
+            "SELECT {SUMMARY_COLUMNS}, metrics.name, metrics.value, metrics.lower, metrics.upper, metrics.unit \
              FROM entries JOIN metrics ON metrics.entry = entries.id AND metrics.name = :metric \
              WHERE {}",
-            filtered(filter)
+            filter_sql(filter)
         );
-        let mut points = self.select(&sql, filter, &[(":metric", &metric)], point)?;
+        let mut points = self.select(&sql, filter, &[(":metric", &metric)], read_point)?;
         if points.is_empty() {
             self.check_metric(metric)?;
         }
@@ -178,22 +178,22 @@ impl History {
 
     /// Returns the sorted names of all recorded metrics.
     pub fn metric_names(&self) -> Result<Vec<String>, HistoryError> {
-        self.names("SELECT DISTINCT name FROM metrics ORDER BY name")
+        self.select_names("SELECT DISTINCT name FROM metrics ORDER BY name")
     }
 
     /// Returns the sorted names of all namespaces that have entries.
     pub fn namespaces(&self) -> Result<Vec<String>, HistoryError> {
-        self.names("SELECT DISTINCT namespace FROM entries ORDER BY namespace")
+        self.select_names("SELECT DISTINCT namespace FROM entries ORDER BY namespace")
     }
 
     /// Returns the sorted names of all protocols that have entries.
     pub fn protocols(&self) -> Result<Vec<String>, HistoryError> {
-        self.names("SELECT DISTINCT protocol FROM entries ORDER BY protocol")
+        self.select_names("SELECT DISTINCT protocol FROM entries ORDER BY protocol")
     }
 
     /// Returns the sorted names of all scenarios that have entries.
     pub fn scenarios(&self) -> Result<Vec<String>, HistoryError> {
-        self.names("SELECT DISTINCT scenario FROM entries ORDER BY scenario")
+        self.select_names("SELECT DISTINCT scenario FROM entries ORDER BY scenario")
     }
 
     pub(super) fn check_metric(&self, metric: &str) -> Result<(), HistoryError> {
@@ -201,7 +201,7 @@ impl History {
         if names.iter().any(|name| name == metric) {
             return Ok(());
         }
-        let near = nearest(metric, &names);
+        let near = most_similar_names(metric, &names);
         let known = if names.is_empty() {
             "no entry has metrics yet".to_string()
         } else if near.is_empty() {
@@ -212,11 +212,11 @@ impl History {
         Err(HistoryError::UnknownMetric { name: metric.into(), known })
     }
 
-    fn names(&self, sql: &str) -> Result<Vec<String>, HistoryError> {
+    fn select_names(&self, sql: &str) -> Result<Vec<String>, HistoryError> {
         let read = || -> rusqlite::Result<Vec<String>> {
             self.connection.prepare(sql)?.query_map([], |row| row.get(0))?.collect()
         };
-        read().map_err(|source| self.failed(source))
+        read().map_err(|source| self.sqlite_error(source))
     }
 
     pub(super) fn select<T>(
@@ -240,14 +240,14 @@ impl History {
             parameters.retain(|(name, _)| matches!(statement.parameter_index(name), Ok(Some(_))));
             statement.query_map(&*parameters, read)?.collect()
         };
-        rows().map_err(|source| self.failed(source))
+        rows().map_err(|source| self.sqlite_error(source))
     }
 }
 
 /// A summary with the schema version and the JSON text of its result.
-type Stored = (Summary, u32, String);
+type RawEntry = (Summary, u32, String);
 
-fn summary(row: &Row<'_>) -> rusqlite::Result<Summary> {
+fn read_summary(row: &Row<'_>) -> rusqlite::Result<Summary> {
     Ok(Summary {
         id: EntryId(row.get(0)?),
         namespace: row.get(1)?,
@@ -267,22 +267,22 @@ fn summary(row: &Row<'_>) -> rusqlite::Result<Summary> {
     })
 }
 
-pub(super) fn stored(row: &Row<'_>) -> rusqlite::Result<Stored> {
-    Ok((summary(row)?, row.get(SUMMARY_COLUMNS)?, row.get(SUMMARY_COLUMNS + 1)?))
+pub(super) fn read_raw_entry(row: &Row<'_>) -> rusqlite::Result<RawEntry> {
+    Ok((read_summary(row)?, row.get(SUMMARY_COLUMN_COUNT)?, row.get(SUMMARY_COLUMN_COUNT + 1)?))
 }
 
-fn point(row: &Row<'_>) -> rusqlite::Result<Point> {
+fn read_point(row: &Row<'_>) -> rusqlite::Result<Point> {
     Ok(Point {
-        summary: summary(row)?,
-        metric: row.get(SUMMARY_COLUMNS)?,
-        value: row.get(SUMMARY_COLUMNS + 1)?,
-        lower: row.get(SUMMARY_COLUMNS + 2)?,
-        upper: row.get(SUMMARY_COLUMNS + 3)?,
-        unit: row.get(SUMMARY_COLUMNS + 4)?,
+        summary: read_summary(row)?,
+        metric: row.get(SUMMARY_COLUMN_COUNT)?,
+        value: row.get(SUMMARY_COLUMN_COUNT + 1)?,
+        lower: row.get(SUMMARY_COLUMN_COUNT + 2)?,
+        upper: row.get(SUMMARY_COLUMN_COUNT + 3)?,
+        unit: row.get(SUMMARY_COLUMN_COUNT + 4)?,
     })
 }
 
-pub(super) fn entry((summary, schema, result): Stored) -> Result<Entry, HistoryError> {
+pub(super) fn parse_entry((summary, schema, result): RawEntry) -> Result<Entry, HistoryError> {
     let id = summary.id;
     if schema > SCHEMA_VERSION {
         return Err(HistoryError::LaterResult { id, found: schema });
@@ -293,7 +293,7 @@ pub(super) fn entry((summary, schema, result): Stored) -> Result<Entry, HistoryE
 }
 
 /// Returns the names that share the most words with `asked`, or nothing if no name shares a word.
-fn nearest<'a>(asked: &str, names: &'a [String]) -> Vec<&'a str> {
+fn most_similar_names<'a>(asked: &str, names: &'a [String]) -> Vec<&'a str> {
     fn words(name: &str) -> BTreeSet<&str> {
         name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()).collect()
     }
@@ -311,9 +311,9 @@ mod tests {
     fn the_nearest_names_share_the_most_words() {
         let names = ["response_ns_p50", "response_ns_p99", "service_ns_p50", "crash_leader/lost"];
         let names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
-        assert_eq!(nearest("response_ms_p99", &names), ["response_ns_p99"]);
-        assert_eq!(nearest("response", &names), ["response_ns_p50", "response_ns_p99"]);
-        assert_eq!(nearest("lost", &names), ["crash_leader/lost"]);
-        assert!(nearest("throughput", &names).is_empty() && nearest("", &names).is_empty());
+        assert_eq!(most_similar_names("response_ms_p99", &names), ["response_ns_p99"]);
+        assert_eq!(most_similar_names("response", &names), ["response_ns_p50", "response_ns_p99"]);
+        assert_eq!(most_similar_names("lost", &names), ["crash_leader/lost"]);
+        assert!(most_similar_names("throughput", &names).is_empty() && most_similar_names("", &names).is_empty());
     }
 }

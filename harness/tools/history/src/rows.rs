@@ -33,15 +33,15 @@ impl History {
     }
 
     pub(super) fn row_of(&self, Entry { summary, result }: &Entry) -> Result<Row, HistoryError> {
-        if let Some(plans) = self.plans_of(summary.id)? {
+        if let Some(plans) = self.stored_plans(summary.id)? {
             return Ok(plans.row(result));
         }
         let row = Row::from(result.clone());
-        let of_run = (!is_explained(&row)).then(|| self.plans_of_run(&summary.run_id)).flatten();
+        let of_run = (!scenario_describes_work(&row)).then(|| self.plans_from_run_folder(&summary.run_id)).flatten();
         Ok(of_run.map_or(row, |plans| plans.row(result)))
     }
 
-    fn plans_of(&self, id: EntryId) -> Result<Option<RunPlans>, HistoryError> {
+    fn stored_plans(&self, id: EntryId) -> Result<Option<RunPlans>, HistoryError> {
         if !self.has_plans {
             return Ok(None);
         }
@@ -49,21 +49,21 @@ impl History {
             let mut select = self.connection.prepare_cached("SELECT plan FROM plans WHERE entry = ?")?;
             select.query_row([id.0], |row| row.get(0)).optional()
         };
-        let text = read().map_err(|source| self.failed(source))?;
+        let text = read().map_err(|source| self.sqlite_error(source))?;
         let plans = text.map(|text| serde_json::from_str(&text)).transpose();
         plans.map_err(|error| HistoryError::BadResult { id, reason: printable(&error.to_string()) })
     }
 
     /// Reads the plans from a run's folder next to the history, if it still exists. Older versions stored plans only
     /// there.
-    fn plans_of_run(&self, run_id: &str) -> Option<RunPlans> {
+    fn plans_from_run_folder(&self, run_id: &str) -> Option<RunPlans> {
         let home = self.path.parent().filter(|_| Store::is_run(run_id))?;
         RunPlans::read(&home.join(run_id).join(RESULTS_FILE)).ok()
     }
 }
 
 /// Serializes a row's plan for the history, in the format of results files.
-pub(super) fn plan_text(row: &Row) -> Result<String, serde_json::Error> {
+pub(super) fn serialize_plan(row: &Row) -> Result<String, serde_json::Error> {
     let mut plans = RunPlans::default();
     plans.enter(row);
     // The kinds of numbers can be derived from the result, so they are not stored.
@@ -72,7 +72,7 @@ pub(super) fn plan_text(row: &Row) -> Result<String, serde_json::Error> {
 }
 
 /// Returns whether the scenario alone describes the work that a row measured.
-fn is_explained(row: &Row) -> bool {
+fn scenario_describes_work(row: &Row) -> bool {
     match row.work {
         Work::Events { .. } => {
             row.episodes().iter().map(|episode| &episode.name).eq(row.faults.iter().map(|fault| &fault.fault))
@@ -154,7 +154,7 @@ mod tests {
         }
         history.connection.execute_batch("DROP TABLE plans; PRAGMA user_version = 2").unwrap();
         // Use the database without migrating it, as a read-only user would.
-        let unchanged = History::on(&path, history.connection).unwrap();
+        let unchanged = History::from_connection(&path, history.connection).unwrap();
         assert_eq!(series(&unchanged), [[1], [2], [3], [4]]);
         let mut migrated = History::open(&path).unwrap();
         migrated.record_row(&run(5), &crash_at(0.5), &Retention::default()).unwrap();

@@ -18,10 +18,10 @@ pub(super) const VERSION: i64 = MIGRATIONS.len() as i64;
 const APPLICATION_ID: i64 = 0x6362_6879;
 
 /// The timeout for waiting on another process's write. Our own writes take milliseconds.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The delay between retries of operations for which SQLite does not wait itself.
-const RETRY_AFTER: Duration = Duration::from_millis(5);
+const RETRY_DELAY: Duration = Duration::from_millis(5);
 
 /// The tables of entries and metrics. Ids are never reused, so that a script cannot show or pin the wrong entry.
 ///
@@ -92,32 +92,32 @@ const VERSION_3: &str = "
 
 /// An index for finding the entries of one scenario. It does not change the data that any version reads or writes, so
 /// it needs no schema version.
-const BY_SCENARIO: &str =
+const CREATE_SCENARIO_INDEX: &str =
     "CREATE INDEX IF NOT EXISTS entries_by_scenario ON entries (scenario, recorded_unix_ms)";
 
 /// Opens a database and migrates it to [`VERSION`]. With `create`, a missing database is created.
 pub(super) fn connect(path: &Path, create: bool) -> Result<Connection, HistoryError> {
     let mut flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     flags.set(OpenFlags::SQLITE_OPEN_CREATE, create);
-    let failed = |source| HistoryError::of(path, source);
+    let failed = |source| HistoryError::from_sqlite(path, source);
     // SQLite treats a file of one byte as empty, because on one system it writes such a byte itself.
     if path.metadata().is_ok_and(|file| file.is_file() && file.len() == 1) {
         return Err(HistoryError::NotADatabase { path: path.into() });
     }
     let mut connection = Connection::open_with_flags(path, flags).map_err(failed)?;
-    connection.busy_timeout(PATIENCE).map_err(failed)?;
+    connection.busy_timeout(BUSY_TIMEOUT).map_err(failed)?;
     // Write nothing until the file is known to be a history.
-    check_whose(&mut connection, path)?;
+    check_identity(&mut connection, path)?;
     set_up(&connection).map_err(failed)?;
     migrate(&mut connection, &MIGRATIONS).map_err(failed)?;
-    connection.execute_batch(BY_SCENARIO).map_err(failed)?;
+    connection.execute_batch(CREATE_SCENARIO_INDEX).map_err(failed)?;
     Ok(connection)
 }
 
 /// Opens an existing database. Falls back to read-only access if the file or its folder is not writable.
 pub(super) fn connect_existing(path: &Path) -> Result<Connection, HistoryError> {
     match connect(path, false) {
-        Err(HistoryError::Database { source, .. }) if is_refused(&source) => connect_read_only(path),
+        Err(HistoryError::Database { source, .. }) if is_unwritable(&source) => connect_read_only(path),
         opened => opened,
     }
 }
@@ -128,7 +128,7 @@ pub(super) fn has_plans(connection: &Connection) -> rusqlite::Result<bool> {
 }
 
 /// Returns whether the error means that the file, or SQLite's log next to it, is not writable.
-fn is_refused(error: &rusqlite::Error) -> bool {
+fn is_unwritable(error: &rusqlite::Error) -> bool {
     matches!(
         error.sqlite_error_code(),
         Some(ErrorCode::ReadOnly | ErrorCode::CannotOpen | ErrorCode::PermissionDenied)
@@ -139,16 +139,16 @@ fn is_refused(error: &rusqlite::Error) -> bool {
 fn connect_read_only(path: &Path) -> Result<Connection, HistoryError> {
     let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let open = |name: &Path, flags| -> Result<Connection, HistoryError> {
-        let failed = |source| HistoryError::of(path, source);
+        let failed = |source| HistoryError::from_sqlite(path, source);
         let mut connection = Connection::open_with_flags(name, flags).map_err(failed)?;
-        connection.busy_timeout(PATIENCE).map_err(failed)?;
-        check_whose(&mut connection, path)?;
+        connection.busy_timeout(BUSY_TIMEOUT).map_err(failed)?;
+        check_identity(&mut connection, path)?;
         Ok(connection)
     };
     match open(path, flags) {
         // SQLite tries to create its log next to the file even for reading. There is no log, so no process is writing,
         // and the file can be opened as immutable.
-        Err(HistoryError::Database { source, .. }) if is_refused(&source) => {
+        Err(HistoryError::Database { source, .. }) if is_unwritable(&source) => {
             let escaped = path.to_string_lossy().replace('%', "%25").replace('?', "%3f").replace('#', "%23");
             let unchanging = format!("file:{escaped}?immutable=1");
             open(Path::new(&unchanging), flags | OpenFlags::SQLITE_OPEN_URI)
@@ -158,9 +158,9 @@ fn connect_read_only(path: &Path) -> Result<Connection, HistoryError> {
 }
 
 /// Refuses a database of another program or of a later version.
-fn check_whose(connection: &mut Connection, path: &Path) -> Result<(), HistoryError> {
+fn check_identity(connection: &mut Connection, path: &Path) -> Result<(), HistoryError> {
     let (application, version, objects) =
-        identity(connection).map_err(|source| HistoryError::of(path, source))?;
+        read_identity(connection).map_err(|source| HistoryError::from_sqlite(path, source))?;
     let is_new = application == 0 && version == 0 && objects == 0;
     if !is_new && application != APPLICATION_ID {
         return Err(HistoryError::NotAHistory { path: path.into() });
@@ -173,7 +173,7 @@ fn check_whose(connection: &mut Connection, path: &Path) -> Result<(), HistoryEr
 
 /// Returns the application id, the version and the number of tables and indexes. They are read in one transaction,
 /// because another process may be creating the database.
-fn identity(connection: &mut Connection) -> rusqlite::Result<(i64, i64, i64)> {
+fn read_identity(connection: &mut Connection) -> rusqlite::Result<(i64, i64, i64)> {
     let snapshot = connection.transaction()?;
     let number = |sql: &str| snapshot.query_row(sql, [], |row| row.get(0));
     Ok((
@@ -205,7 +205,7 @@ fn use_write_ahead_log(connection: &Connection) -> rusqlite::Result<()> {
         let outcome = connection.pragma_update_and_check(None, "journal_mode", "WAL", |_| Ok(()));
         let is_busy = |error: &rusqlite::Error| error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy);
         match outcome {
-            Err(error) if is_busy(&error) && started.elapsed() < PATIENCE => std::thread::sleep(RETRY_AFTER),
+            Err(error) if is_busy(&error) && started.elapsed() < BUSY_TIMEOUT => std::thread::sleep(RETRY_DELAY),
             outcome => return outcome,
         }
     }
@@ -262,7 +262,7 @@ mod tests {
         assert_eq!(text_of(&connection, "PRAGMA journal_mode").unwrap(), "wal");
         let number = |sql: &str| connection.query_row(sql, [], |row| row.get::<_, i64>(0)).unwrap();
         assert_eq!((number("PRAGMA synchronous"), number("PRAGMA foreign_keys")), (2, 1));
-        assert_eq!(number("PRAGMA busy_timeout"), PATIENCE.as_millis() as i64);
+        assert_eq!(number("PRAGMA busy_timeout"), BUSY_TIMEOUT.as_millis() as i64);
         assert_eq!(
             (number("PRAGMA user_version"), number("PRAGMA application_id")),
             (VERSION, APPLICATION_ID)
@@ -277,7 +277,7 @@ mod tests {
         let mut connection = with_an_entry(&folder.path().join("h.sqlite"));
         for _ in 0..2 {
             migrate(&mut connection, &[VERSION_1, VERSION_2, VERSION_3, NEXT]).unwrap();
-            assert_eq!(identity(&mut connection).unwrap().1, VERSION + 1);
+            assert_eq!(read_identity(&mut connection).unwrap().1, VERSION + 1);
         }
         let entry = "SELECT key || note || (SELECT value FROM metrics WHERE entry = id) FROM entries";
         assert_eq!(text_of(&connection, entry).unwrap(), "knone1.5");
@@ -289,7 +289,7 @@ mod tests {
         let mut connection = with_an_entry(&folder.path().join("h.sqlite"));
         let half = format!("{NEXT}; INSERT INTO nowhere VALUES (1)");
         assert!(migrate(&mut connection, &[VERSION_1, VERSION_2, VERSION_3, &half]).is_err());
-        assert_eq!(identity(&mut connection).unwrap().1, VERSION);
+        assert_eq!(read_identity(&mut connection).unwrap().1, VERSION);
         assert!(text_of(&connection, "SELECT note FROM entries").is_err());
         assert_eq!(text_of(&connection, "SELECT key FROM entries").unwrap(), "k");
     }
@@ -308,7 +308,7 @@ mod tests {
         let connection = connect_existing(&path).unwrap();
         assert_eq!(text_of(&connection, "SELECT key FROM entries").unwrap(), "k");
         let error =
-            HistoryError::of(&path, connection.execute("DELETE FROM entries", []).unwrap_err()).to_string();
+            HistoryError::from_sqlite(&path, connection.execute("DELETE FROM entries", []).unwrap_err()).to_string();
         assert!(
             error.ends_with("is read-only for this user: get write permission for it and its folder"),
             "{error}"

@@ -9,7 +9,7 @@ use consensus_bench_data::store::reason_not_to_compare;
 use serde::Serialize;
 use serde_json::json;
 
-use super::query::{Filter, SUMMARY, Summary, entry, filtered, stored};
+use super::query::{Filter, SUMMARY_COLUMNS, Summary, parse_entry, filter_sql, read_raw_entry};
 use super::{EntryId, History, HistoryError, metrics_of};
 
 /// Options that select series, in addition to a [`Filter`] of entries.
@@ -77,8 +77,8 @@ pub struct AllSeries {
     pub disturbed: usize,
 }
 
-/// The identity of a series: namespace, key, metric, machine, and [conditions](conditions_of).
-type Identity = (String, String, String, Option<String>, String);
+/// The identity of a series: namespace, key, metric, machine, and [conditions](serialize_conditions).
+type SeriesKey = (String, String, String, Option<String>, String);
 
 impl History {
     /// Returns the series of all entries that match `filter`. If no entry has the requested metric, the error lists the
@@ -95,14 +95,14 @@ impl History {
         options: &SeriesOptions,
         most: usize,
     ) -> Result<(AllSeries, Vec<usize>), HistoryError> {
-        let mut sorted = Sorted::new(options, most);
-        self.each_row(filter, |summary, row| sorted.add(summary, row))?;
-        if sorted.series.is_empty()
+        let mut builder = SeriesBuilder::new(options, most);
+        self.each_row(filter, |summary, row| builder.add(summary, row))?;
+        if builder.series.is_empty()
             && let Some(metric) = &options.metric
         {
             self.check_metric(metric)?;
         }
-        Ok(sorted.finish())
+        Ok(builder.finish())
     }
 
     /// Returns the series, on any machine and in any namespace, whose conditions equal those of `like`. `limit` is the
@@ -115,21 +115,21 @@ impl History {
         options: &SeriesOptions,
     ) -> Result<Vec<Series>, HistoryError> {
         let (protocol, scenario) = (Some(like.protocol.clone()), Some(like.scenario.name.clone()));
-        let (mut sorted, conditions) = (Sorted::new(options, usize::MAX), conditions_of(like, None));
+        let (mut builder, conditions) = (SeriesBuilder::new(options, usize::MAX), serialize_conditions(like, None));
         self.each_row(&Filter { protocol, scenario, limit, ..Filter::default() }, |summary, row| {
-            if conditions_of(row, Some(summary.id)) == conditions {
-                sorted.add(summary, row);
+            if serialize_conditions(row, Some(summary.id)) == conditions {
+                builder.add(summary, row);
             }
         })?;
-        Ok(sorted.finish().0.series)
+        Ok(builder.finish().0.series)
     }
 
     /// Passes the matching rows to `take`, newest first. They are loaded one at a time, because the results of
     /// thousands of runs are large.
     fn each_row(&self, filter: &Filter, mut take: impl FnMut(&Summary, &Row)) -> Result<(), HistoryError> {
-        let sql = format!("SELECT {SUMMARY}, result_schema, result FROM entries WHERE {}", filtered(filter));
+        let sql = format!("SELECT {SUMMARY_COLUMNS}, result_schema, result FROM entries WHERE {}", filter_sql(filter));
         let read = |found: &rusqlite::Row<'_>| {
-            Ok(entry(stored(found)?)
+            Ok(parse_entry(read_raw_entry(found)?)
                 .and_then(|entry| self.row_of(&entry).map(|row| take(&entry.summary, &row))))
         };
         self.select(&sql, filter, &[], read)?.into_iter().collect()
@@ -137,15 +137,15 @@ impl History {
 }
 
 /// A builder that groups entries into series. It expects the newest entry first.
-struct Sorted<'a> {
+struct SeriesBuilder<'a> {
     options: &'a SeriesOptions,
     /// The maximum number of observations kept per series.
     most: usize,
     all: AllSeries,
-    series: BTreeMap<Identity, Growing>,
+    series: BTreeMap<SeriesKey, PartialSeries>,
 }
 
-struct Growing {
+struct PartialSeries {
     series: Series,
     /// The number of older observations that were dropped.
     older: usize,
@@ -153,9 +153,9 @@ struct Growing {
     last: Option<EntryId>,
 }
 
-impl<'a> Sorted<'a> {
+impl<'a> SeriesBuilder<'a> {
     fn new(options: &'a SeriesOptions, most: usize) -> Self {
-        Sorted { options, most, all: AllSeries::default(), series: BTreeMap::new() }
+        SeriesBuilder { options, most, all: AllSeries::default(), series: BTreeMap::new() }
     }
 
     fn add(&mut self, summary: &Summary, row: &Row) {
@@ -166,7 +166,7 @@ impl<'a> Sorted<'a> {
         }
         let is_left_out = summary.disturbed && !self.options.with_disturbed;
         self.all.disturbed += usize::from(is_left_out);
-        let conditions = conditions_of(row, Some(summary.id));
+        let conditions = serialize_conditions(row, Some(summary.id));
         for metric in metrics_of(row) {
             let is_asked_for = self.options.metric.as_ref().is_none_or(|name| *name == metric.name);
             // A disturbance changes a run's times, but not its counts.
@@ -192,16 +192,16 @@ impl<'a> Sorted<'a> {
             settings: row.settings.clone(),
             observations: Vec::new(),
         };
-        let growing = || Growing { series: series(), older: 0, last: None };
-        let growing = self.series.entry(identity).or_insert_with(growing);
+        let partial = || PartialSeries { series: series(), older: 0, last: None };
+        let partial = self.series.entry(identity).or_insert_with(partial);
         // If two metrics have the same name, the first is used, as in `ScenarioResult::metric`.
-        if growing.last.replace(summary.id) == Some(summary.id) {
+        if partial.last.replace(summary.id) == Some(summary.id) {
             return;
         }
-        if growing.series.observations.len() == self.most {
-            growing.older += 1;
+        if partial.series.observations.len() == self.most {
+            partial.older += 1;
         } else {
-            growing.series.observations.push(Observation {
+            partial.series.observations.push(Observation {
                 entry: summary.id,
                 run_id: summary.run_id.clone(),
                 recorded_unix_ms: summary.recorded_unix_ms,
@@ -212,7 +212,7 @@ impl<'a> Sorted<'a> {
     }
 
     fn finish(self) -> (AllSeries, Vec<usize>) {
-        let finished = self.series.into_values().map(|Growing { mut series, older, .. }| {
+        let finished = self.series.into_values().map(|PartialSeries { mut series, older, .. }| {
             series.observations.reverse();
             (series, older)
         });
@@ -223,7 +223,7 @@ impl<'a> Sorted<'a> {
 
 /// Serializes a row's task and everything else that may change its numbers. If an entry's timeline is lost, its id is
 /// included, so that it matches no other entry.
-fn conditions_of(row: &Row, entry: Option<EntryId>) -> String {
+fn serialize_conditions(row: &Row, entry: Option<EntryId>) -> String {
     let Scenario { target, hooks, .. } = &row.scenario;
     let alone = entry.filter(|_| row.has_lost_its_timeline());
     json!([row.task(), row.work.topologies(), target, hooks, row.settings, alone]).to_string()

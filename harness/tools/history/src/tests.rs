@@ -29,13 +29,13 @@ fn keep_for(age: Duration) -> Retention {
     Retention { keep_for: Some(age), ..Retention::default() }
 }
 
-struct Place {
+struct TempStore {
     folder: tempfile::TempDir,
 }
 
-impl Place {
+impl TempStore {
     fn new() -> Self {
-        Place { folder: tempfile::tempdir().unwrap() }
+        TempStore { folder: tempfile::tempdir().unwrap() }
     }
 
     fn path(&self) -> PathBuf {
@@ -46,7 +46,7 @@ impl Place {
         History::open(&self.path()).unwrap()
     }
 
-    fn holding(&self, bytes: &[u8]) -> PathBuf {
+    fn write_file(&self, bytes: &[u8]) -> PathBuf {
         std::fs::create_dir_all(self.folder.path().join("home")).unwrap();
         std::fs::write(self.path(), bytes).unwrap();
         self.path()
@@ -56,7 +56,7 @@ impl Place {
 #[test]
 fn environment_sets_namespace_and_retention() {
     let of = |name: &'static str, value: &'static str| {
-        Retention::of_variables(move |asked| (asked == name).then(|| value.into()))
+        Retention::from_variables(move |asked| (asked == name).then(|| value.into()))
     };
     assert_eq!(of("OTHER", "x").unwrap(), keep_for(90 * DAY));
     assert_eq!(of(KEEP_FOR_VARIABLE, "365d").unwrap(), keep_for(365 * DAY));
@@ -76,8 +76,8 @@ fn ids(history: &History, filter: &Filter) -> Vec<i64> {
 
 #[test]
 fn csv_escapes_formulas_but_not_numbers() {
-    let place = Place::new();
-    let mut history = place.open();
+    let store = TempStore::new();
+    let mut history = store.open();
     history.record(&run(), &result_of("=cmd()", "-A1", -5.0), &in_namespace("-B2")).unwrap();
     let csv = history.export(&Filter::default(), ExportFormat::Csv).unwrap();
     assert!([",'-B2,", ",'-A1,", ",'=cmd(),", ",-5,"].iter().all(|cell| csv.contains(cell)), "{csv}");
@@ -87,8 +87,8 @@ fn csv_escapes_formulas_but_not_numbers() {
 
 #[test]
 fn entry_records_its_origin_and_expiry() {
-    let place = Place::new();
-    let mut history = place.open();
+    let store = TempStore::new();
+    let mut history = store.open();
     let (run, mut result) = (run(), result_of("raft-rs", "high_load", 5e6));
     result.disturbed = vec!["run delay".into()];
     let id = history.record_at(&run, &result, &in_namespace("ci"), 10 * DAY_MS).unwrap();
@@ -120,8 +120,8 @@ fn entry_records_its_origin_and_expiry() {
 /// A list must show the same p99 as the table at the end of the run.
 #[test]
 fn a_list_has_the_response_times_that_the_run_showed() {
-    let place = Place::new();
-    let mut history = place.open();
+    let store = TempStore::new();
+    let mut history = store.open();
     // If most requests fell into stalls, the remainder is not representative.
     for (left_out, expected) in [(0.1, 206e3), (0.998, 543e3)] {
         let (run, mut result) = (run(), result_of("raft-rs", "high_load", 543e3));
@@ -138,8 +138,8 @@ fn a_list_has_the_response_times_that_the_run_showed() {
 
 #[test]
 fn an_export_holds_one_entry_at_a_time() {
-    let place = Place::new();
-    let mut history = place.open();
+    let store = TempStore::new();
+    let mut history = store.open();
     let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
     let largest = |history: &History, format| {
         let (mut all, mut largest) = (String::new(), 0);
@@ -168,13 +168,13 @@ fn an_export_holds_one_entry_at_a_time() {
 
 #[test]
 fn pruning_makes_the_file_smaller() {
-    let place = Place::new();
-    let mut history = place.open();
+    let store = TempStore::new();
+    let mut history = store.open();
     let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
     for _ in 0..50 {
         history.record(&run, &result, &Retention::default()).unwrap();
     }
-    let size = || place.path().metadata().unwrap().len();
+    let size = || store.path().metadata().unwrap().len();
     history.prune_at(Prune::OlderThan(Duration::ZERO), i64::MAX).unwrap();
     history.shrink().unwrap();
     let small = size();
@@ -191,8 +191,8 @@ fn pruning_makes_the_file_smaller() {
 
 #[test]
 fn recording_removes_expired_entries_but_keeps_pinned_ones() {
-    let place = Place::new();
-    let mut history = place.open();
+    let store = TempStore::new();
+    let mut history = store.open();
     let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
     let record = |history: &mut History, retention: &Retention, now| {
         history.record_at(&run, &result, retention, now).unwrap()
@@ -227,8 +227,8 @@ fn recording_removes_expired_entries_but_keeps_pinned_ones() {
 
 #[test]
 fn pruning_by_age_ignores_expiry_but_keeps_pinned_entries() {
-    let place = Place::new();
-    let mut history = place.open();
+    let store = TempStore::new();
+    let mut history = store.open();
     let (run, result) = (run(), result_of("raft-rs", "high_load", 5e6));
     let now = now_unix_ms();
     for (age, pinned) in [(40, false), (40, true), (20, false), (0, false)] {
@@ -252,8 +252,8 @@ fn pruning_by_age_ignores_expiry_but_keeps_pinned_entries() {
 
 #[test]
 fn filters_of_a_query_combine() {
-    let place = Place::new();
-    let mut history = place.open();
+    let store = TempStore::new();
+    let mut history = store.open();
     let run = run();
     for (id, (namespace, protocol, scenario)) in (1..).zip([
         ("default", "raft-rs", "high_load"),
@@ -306,8 +306,8 @@ fn filters_of_a_query_combine() {
 
 #[test]
 fn queries_skip_withheld_numbers_and_duplicate_metrics() {
-    let place = Place::new();
-    let mut history = place.open();
+    let store = TempStore::new();
+    let mut history = store.open();
     let (run, mut result) = (run(), result_of("raft-rs", "high_load", 5e6));
     let like = result.metric("response_ns_p99").unwrap().clone();
     // If two metrics have the same name, the first is used.
@@ -332,8 +332,8 @@ fn queries_skip_withheld_numbers_and_duplicate_metrics() {
 
 #[test]
 fn failed_recording_writes_nothing() {
-    let place = Place::new();
-    let mut history = place.open();
+    let store = TempStore::new();
+    let mut history = store.open();
     let (run, good) = (run(), result_of("raft-rs", "high_load", 5e6));
     for name in ["", "a/b", ".hidden", "latest"] {
         let error = history.record(&run, &good, &in_namespace(name)).unwrap_err().to_string();
@@ -354,8 +354,8 @@ fn failed_recording_writes_nothing() {
 
 #[test]
 fn unreadable_entry_is_reported_with_its_id() {
-    let place = Place::new();
-    let mut history = place.open();
+    let store = TempStore::new();
+    let mut history = store.open();
     let id = history.record(&run(), &result_of("raft-rs", "high_load", 5e6), &Retention::default()).unwrap();
     let error_with = |sql: &str| {
         history.connection.execute_batch(sql).unwrap();
@@ -427,8 +427,8 @@ proptest! {
         run_id in any::<String>(),
         commit in proptest::option::of(any::<String>()),
     ) {
-        let place = Place::new();
-        let mut history = place.open();
+        let store = TempStore::new();
+        let mut history = store.open();
         let mut run = run();
         run.run_id = run_id;
         run.manifest.commit = commit;
@@ -438,7 +438,7 @@ proptest! {
             .collect();
         drop(history);
 
-        let history = place.open();
+        let history = store.open();
         let entries = history.entries(&Filter::default()).unwrap();
         prop_assert_eq!(entries.len(), results.len());
         for ((entry, result), id) in entries.iter().zip(&results).zip(ids) {

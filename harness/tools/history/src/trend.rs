@@ -81,7 +81,7 @@ pub struct Drift {
 pub fn drifts(Trend { series, changes, .. }: &Trend) -> Vec<Drift> {
     let values = Vec::from_iter(series.observations.iter().map(|observation| observation.value));
     let drift = |Ramp { changes, from, to, before, after }| {
-        let (direction, relative) = (direction(series.better, before, after), relative(before, after));
+        let (direction, relative) = (direction(series.better, before, after), relative_change(before, after));
         Drift { changes, from, to, direction, before, after, relative }
     };
     drift::ramps(&values, &Vec::from_iter(changes.iter().map(|change| change.index)))
@@ -138,7 +138,7 @@ impl Trends {
         let lengths: Vec<usize> = all.series.iter().map(|series| series.observations.len()).collect();
         let short = || lengths.iter().copied().filter(|&length| length < FEWEST_VALUES);
         let trends =
-            all.series.into_iter().zip(older).map(|(series, older)| Trend::of(series, older, significance));
+            all.series.into_iter().zip(older).map(|(series, older)| Trend::from_series(series, older, significance));
         // Unchanged series are sorted after improved ones.
         let mut ranked =
             Vec::from_iter(trends.map(|trend| (trend.badness().unwrap_or(f64::NEG_INFINITY), trend)));
@@ -159,7 +159,7 @@ impl Trends {
 }
 
 impl Trend {
-    fn of(mut series: Series, older: usize, significance: f64) -> Trend {
+    fn from_series(mut series: Series, older: usize, significance: f64) -> Trend {
         let too_many = series.observations.len().saturating_sub(MOST_OBSERVATIONS);
         series.observations.drain(..too_many);
         let left_out = older + too_many;
@@ -181,7 +181,7 @@ impl Trend {
                     direction: direction(series.better, before, after),
                     before,
                     after,
-                    relative: relative(before, after),
+                    relative: relative_change(before, after),
                     p: change.p,
                 })
             })
@@ -211,7 +211,7 @@ fn badness(direction: Direction, before: f64, after: f64) -> f64 {
     }
 }
 
-fn relative(before: f64, after: f64) -> Option<f64> {
+fn relative_change(before: f64, after: f64) -> Option<f64> {
     stats::ratio(before, after - before).map(|change| change * before.signum())
 }
 

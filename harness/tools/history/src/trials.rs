@@ -7,7 +7,7 @@ use rusqlite::types::Type;
 use rusqlite::{Row, named_params};
 use serde::Serialize;
 
-use super::{Filter, History, HistoryError, Prune, after, now_unix_ms, remove};
+use super::{Filter, History, HistoryError, Prune, delete_prunable, now_unix_ms, time_after};
 
 /// The time for which a trial is kept: about as long as a machine's baseline is likely to stay valid.
 pub const TRIAL_RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);
@@ -66,7 +66,7 @@ impl History {
         let settings = serde_json::to_string(settings).map_err(HistoryError::Json)?;
         let sample = found.ok().map(serde_json::to_string).transpose().map_err(HistoryError::Json)?;
         self.write(|transaction| {
-            remove(transaction, Prune::Expired, now)?;
+            delete_prunable(transaction, Prune::Expired, now)?;
             transaction.execute(
                 "INSERT INTO trials (protocol, scenario, digest, goal, settings, virtual, sample, failure,
                      fingerprint, recorded_unix_ms, expires_unix_ms)
@@ -83,7 +83,7 @@ impl History {
                     ":failure": found.err(),
                     ":fingerprint": conditions.fingerprint,
                     ":recorded": now,
-                    ":expires": after(now, TRIAL_RETENTION),
+                    ":expires": time_after(now, TRIAL_RETENTION),
                 },
             )
         })?;
@@ -97,7 +97,7 @@ impl History {
         conditions: &TrialConditions,
     ) -> Result<Vec<(SettingValues, Sample)>, HistoryError> {
         let sql = format!(
-            "SELECT {COLUMNS} FROM trials WHERE sample IS NOT NULL AND protocol = :protocol AND digest = :digest
+            "SELECT {TRIAL_COLUMNS} FROM trials WHERE sample IS NOT NULL AND protocol = :protocol AND digest = :digest
                  AND virtual = :virtual AND (virtual = 1 OR fingerprint = :fingerprint)
              ORDER BY recorded_unix_ms DESC, id DESC"
         );
@@ -108,10 +108,10 @@ impl History {
             ":fingerprint": conditions.fingerprint,
         };
         let read = || -> rusqlite::Result<Vec<TrialEntry>> {
-            self.connection.prepare(&sql)?.query_map(parameters, trial)?.collect()
+            self.connection.prepare(&sql)?.query_map(parameters, read_trial)?.collect()
         };
         let mut known: Vec<(SettingValues, Sample)> = Vec::new();
-        for entry in read().map_err(|source| self.failed(source))? {
+        for entry in read().map_err(|source| self.sqlite_error(source))? {
             let Some(sample) = entry.sample else { continue };
             if known.iter().all(|(settings, _)| *settings != entry.settings) {
                 known.push((entry.settings, sample));
@@ -123,20 +123,20 @@ impl History {
     /// Returns the matching trials, newest first. Trials have no namespace, so a filter with one matches nothing.
     pub fn trials(&self, filter: &Filter) -> Result<Vec<TrialEntry>, HistoryError> {
         let sql = format!(
-            "SELECT {COLUMNS} FROM trials WHERE :namespace IS NULL
+            "SELECT {TRIAL_COLUMNS} FROM trials WHERE :namespace IS NULL
                  AND (:protocol IS NULL OR protocol = :protocol)
                  AND (:scenario IS NULL OR scenario = :scenario)
                  AND (:since IS NULL OR recorded_unix_ms >= :since)
              ORDER BY recorded_unix_ms DESC, id DESC LIMIT :limit"
         );
-        self.select(&sql, filter, &[], trial)
+        self.select(&sql, filter, &[], read_trial)
     }
 }
 
-const COLUMNS: &str = "protocol, scenario, digest, goal, settings, virtual, sample, failure, fingerprint, \
+const TRIAL_COLUMNS: &str = "protocol, scenario, digest, goal, settings, virtual, sample, failure, fingerprint, \
     recorded_unix_ms";
 
-fn trial(row: &Row<'_>) -> rusqlite::Result<TrialEntry> {
+fn read_trial(row: &Row<'_>) -> rusqlite::Result<TrialEntry> {
     let unreadable = |column: usize, error: serde_json::Error| {
         rusqlite::Error::FromSqlConversionFailure(column, Type::Text, Box::new(error))
     };
@@ -225,7 +225,7 @@ mod tests {
         let record = |history: &mut History| {
             history.record_trial(&conditions(), Goal::MinCost, &set(16.0), Ok(&sample(5.0))).unwrap();
         };
-        let later = |age: Duration| after(now_unix_ms(), age);
+        let later = |age: Duration| time_after(now_unix_ms(), age);
         record(&mut history);
         assert_eq!(history.prune_at(Prune::Expired, later(TRIAL_RETENTION / 2)).unwrap().trials, 0);
         assert_eq!(history.prune_at(Prune::Expired, later(TRIAL_RETENTION)).unwrap().trials, 1);

@@ -158,7 +158,7 @@ fn set_timing(result: &mut ScenarioResult, [heartbeat_ms, election_min_ms, elect
 
 /// Returns a fault scenario's result in which a leader crash caused an outage of 5 s. It has the given link delay, and
 /// no record of the cluster's conduct.
-fn leader_missed(one_way_ms: f64) -> RunResults {
+fn leader_crash_results(one_way_ms: f64) -> RunResults {
     let mut results = sample();
     results.results.truncate(1);
     let result = &mut results.results[0];
@@ -176,19 +176,19 @@ fn leader_missed(one_way_ms: f64) -> RunResults {
 #[test]
 fn timeout_is_too_slow_only_relative_to_link_delay() {
     let rules = |one_way_ms| -> Vec<String> {
-        let advice = advice_on(&leader_missed(one_way_ms));
+        let advice = advice_on(&leader_crash_results(one_way_ms));
         advice.recommendations.into_iter().map(|one| one.rule).collect()
     };
     assert_eq!(rules(0.0), ["election-too-slow"]);
     assert_eq!(rules(150.0), [""; 0], "4 s are fewer than twenty round trips");
     // A server with its own timeouts, which neither a setting nor the scenario can change.
-    let mut results = leader_missed(0.0);
+    let mut results = leader_crash_results(0.0);
     results.results[0].scenario.timing = None;
     assert_eq!(advice_on(&results).recommendations, []);
 }
 
 /// Returns results for two topologies, with these ratios of messages per commit to the floor.
-fn in_two_places(over_floor: [f64; 2]) -> RunResults {
+fn two_topology_results(over_floor: [f64; 2]) -> RunResults {
     let mut results = sample();
     results.results.truncate(1);
     let result = &mut results.results[0];
@@ -216,10 +216,10 @@ fn in_two_places(over_floor: [f64; 2]) -> RunResults {
 fn advice_is_about_the_combination_in_which_it_matters_most() {
     let cell = |results: &RunResults| advice_on(results).recommendations[0].cell.clone().unwrap();
     let wan = Cell { topology: "wan3".into(), replicas: 3, load: CellLoad::Clients(16) };
-    assert_eq!(cell(&in_two_places([4.0, 9.0])), wan);
-    assert_eq!(cell(&in_two_places([9.0, 4.0])).topology, "lan");
+    assert_eq!(cell(&two_topology_results([4.0, 9.0])), wan);
+    assert_eq!(cell(&two_topology_results([9.0, 4.0])).topology, "lan");
     // For a failed run, the advice names the combination in which the timeouts become too short first.
-    let mut failed = in_two_places([1.0, 1.0]);
+    let mut failed = two_topology_results([1.0, 1.0]);
     let result = &mut failed.results[0];
     result.exact = None;
     result.outcome = Outcome::Failed { reason: format!("{} 600 s", NOT_SERVED[0]) };
@@ -315,7 +315,7 @@ fn trial_results_are_carried_over() {
 }
 
 /// Returns a recommendation whose trial confirmed 25 % less CPU time, with these shifts.
-fn confirmed(rule: &str, setting: &str, shifts: &[(&str, f64, f64)]) -> Recommendation {
+fn verified_recommendation(rule: &str, setting: &str, shifts: &[(&str, f64, f64)]) -> Recommendation {
     let mut one = recommendation(rule, 0.5, Confidence::Medium);
     (one.change, one.with) =
         (Change::Setting { name: setting.into(), from: 0.0, to: 1_000.0 }, Default::default());
@@ -334,18 +334,18 @@ fn confirmed(rule: &str, setting: &str, shifts: &[(&str, f64, f64)]) -> Recommen
 fn trade_offs_and_driver_settings_are_labelled() {
     let (cpu, p50) = (("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3));
     let told = |one: &Recommendation| measured::gain_and_price(one).unwrap();
-    let linger = confirmed(UNBATCHED, "linger_us", &[cpu, p50]);
+    let linger = verified_recommendation(UNBATCHED, "linger_us", &[cpu, p50]);
     assert_eq!(told(&linger), "a trade: CPU time -25 %, p50 20.0 µs → 550 µs");
     assert_eq!(
         measured::change_in_words(&linger),
         "set linger_us from 0 to 1000 (a setting of consensus-bench's driver, not of the library)"
     );
-    let free = confirmed("heartbeat-storm", "heartbeat_ms", &[cpu]);
+    let free = verified_recommendation("heartbeat-storm", "heartbeat_ms", &[cpu]);
     assert_eq!(told(&free), "CPU time -25 %, and no price was found");
     assert_eq!(measured::change_in_words(&free), "set heartbeat_ms from 0 to 1000");
-    assert_eq!(told(&confirmed("heartbeat-storm", "a", &[])), "CPU time -25 %; its price was not measured");
+    assert_eq!(told(&verified_recommendation("heartbeat-storm", "a", &[])), "CPU time -25 %; its price was not measured");
     assert_eq!(
-        told(&confirmed("election-too-twitchy", "a", &[cpu])),
+        told(&verified_recommendation("election-too-twitchy", "a", &[cpu])),
         "a trade: CPU time -25 %, but a crashed leader is replaced later"
     );
 

@@ -76,7 +76,7 @@ fn functions_kind_of_work_selects_the_rule() {
         assert_eq!(rules(vec![place]), [expected], "{name}");
     }
     assert_eq!(rules(vec![place("cheap", 0.049, &[])]), [""; 0], "nothing costs more than 5 %");
-    assert_eq!(rules((0..9).map(|_| place("f", 0.06, &[])).collect()).len(), MOST);
+    assert_eq!(rules((0..9).map(|_| place("f", 0.06, &[])).collect()).len(), MAX_FUNCTIONS);
 }
 
 #[test]

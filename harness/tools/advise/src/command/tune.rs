@@ -93,22 +93,22 @@ pub struct Tune {
 impl Tune {
     /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        let mut trial = self.trial(suite)?;
+        let mut trial = self.build_trial(suite)?;
         trial.target = self.target.as_deref().map(str::parse).transpose()?;
         if self.adapt {
-            return self.follow(&trial);
+            return self.run_adaptive(&trial);
         }
         let options = self.options()?;
         // Report an unusable output file before the search rather than after it.
         self.output.as_deref().map(settings::kept).transpose()?;
-        let calibration = measured_costs()?;
+        let calibration = load_calibration()?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose the search: {error}");
         }
         let fingerprint = machine::describe().fingerprint;
         let arena = simulated(&trial, &options, calibration.as_ref());
         let conditions = conditions(arena.as_ref().unwrap_or(&trial), &this_program(), &fingerprint);
-        let mut history = if self.no_history { None } else { Some(self.history()?) };
+        let mut history = if self.no_history { None } else { Some(self.open_history()?) };
         let known = match &history {
             Some(history) => history.known_trials(&conditions)?,
             None => Vec::new(),
@@ -129,15 +129,15 @@ impl Tune {
         if let Some(error) = unwritten {
             eprintln!("later tunings can't use these trials: {error}");
         }
-        self.tell(&tuning)?;
+        self.print_and_save(&tuning)?;
         Ok(EXIT_OK)
     }
 
-    fn history(&self) -> Result<History, Failure> {
+    fn open_history(&self) -> Result<History, Failure> {
         Ok(History::open(&store().history_path())?)
     }
 
-    fn trial(&self, suite: &Suite) -> Result<Trial, Failure> {
+    fn build_trial(&self, suite: &Suite) -> Result<Trial, Failure> {
         let name = std::slice::from_ref(&self.protocol);
         let suite = settings::applied(suite, name, self.settings_file.as_deref(), &self.settings)?;
         let mut plan = self.source.plans()?.take(&self.scenario)?;
@@ -174,7 +174,7 @@ impl Tune {
         Ok(())
     }
 
-    fn follow(&self, trial: &Trial) -> Result<u8, Failure> {
+    fn run_adaptive(&self, trial: &Trial) -> Result<u8, Failure> {
         let Some(target) = trial.target else {
             return Err(TuneError::NothingToCompareWith("no target".into()).into());
         };
@@ -209,7 +209,7 @@ impl Tune {
         })
     }
 
-    fn tell(&self, tuning: &Tuning) -> Result<(), Failure> {
+    fn print_and_save(&self, tuning: &Tuning) -> Result<(), Failure> {
         match self.format {
             Format::Json => say!("{}", serde_json::to_string_pretty(tuning)?),
             Format::Text => {
@@ -236,7 +236,7 @@ impl Tune {
 }
 
 /// Returns this machine's calibrated costs, or `None` if they were not measured.
-fn measured_costs() -> Result<Option<calibration::Calibration>, Failure> {
+fn load_calibration() -> Result<Option<calibration::Calibration>, Failure> {
     match calibration::of_this_machine() {
         Ok(costs) => Ok(Some(costs)),
         Err(CalibrationError::Missing { .. } | CalibrationError::OtherMachine { .. }) => Ok(None),

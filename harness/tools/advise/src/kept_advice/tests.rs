@@ -29,7 +29,7 @@ fn metric(name: &str, value: f64) -> Metric {
     }
 }
 
-fn in_two_places(over_floor: [f64; 2]) -> RunResults {
+fn two_topology_results(over_floor: [f64; 2]) -> RunResults {
     let mut results = sample();
     results.results.truncate(1);
     let result = &mut results.results[0];
@@ -58,7 +58,7 @@ fn usual_allocations_are_tracked_per_virtual_time_combination() {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: String::new() };
     let taking = |lan: f64, wan: f64| {
-        let mut results = in_two_places([1.0, 1.0]);
+        let mut results = two_topology_results([1.0, 1.0]);
         let result = &mut results.results[0];
         let cells = &mut result.exact.as_mut().unwrap().cells;
         for (cell, count) in cells.iter_mut().zip([lan, wan]) {
@@ -151,7 +151,7 @@ fn profiles_supply_code_locations_as_evidence() {
 fn advice_is_kept_with_its_version() {
     let folder = tempfile::tempdir().unwrap();
     assert_eq!(read(folder.path()).unwrap(), None);
-    let advice = advise(&in_two_places([9.0, 1.0]), |_| None, &Background::default());
+    let advice = advise(&two_topology_results([9.0, 1.0]), |_| None, &Background::default());
     assert!(!advice.recommendations.is_empty());
     write(folder.path(), &advice).unwrap();
     assert_eq!(read(folder.path()).unwrap().as_ref(), Some(&advice));
@@ -169,7 +169,7 @@ fn advice_is_kept_with_its_version() {
 #[test]
 fn stored_verdict_on_disturbed_blocks_becomes_inconclusive() {
     let folder = tempfile::tempdir().unwrap();
-    let mut advice = advise(&in_two_places([9.0, 1.0]), |_| None, &Background::default());
+    let mut advice = advise(&two_topology_results([9.0, 1.0]), |_| None, &Background::default());
     let effect = Effect {
         metric: "cpu_ns_per_commit".into(),
         ratio: 0.906,

@@ -13,7 +13,7 @@ use consensus_bench_run::job::deployed;
 use consensus_bench_run::run::{Limits, Pair};
 use consensus_bench_run::suite::Suite;
 
-use super::blocks::FEWEST_ROUNDS;
+use super::blocks::MIN_ROUNDS;
 use super::side_by_side::side_by_side_until;
 use super::{Goal, Plan, SettingValues, SideBySide, Trial, TrialError, Verdict};
 
@@ -63,15 +63,15 @@ pub fn try_out(
     let mut changed: SettingValues = recommendation.with.clone();
     changed.insert(name.clone(), *to);
     match side_by_side_until(&Trial::of(pair, goal), [&SettingValues::new(), &changed], plan, until) {
-        Ok(found) => enter(recommendation, &found, plan),
+        Ok(found) => record_outcome(recommendation, &found, plan),
         Err(TrialError::Unsuitable(_)) => return Ok(false),
         Err(error) => return Err(error),
     }
     Ok(true)
 }
 
-fn enter(recommendation: &mut Recommendation, found: &SideBySide, plan: &Plan) {
-    let status = status_of(found, plan);
+fn record_outcome(recommendation: &mut Recommendation, found: &SideBySide, plan: &Plan) {
+    let status = trial_status(found, plan);
     let shifts = match &status {
         Status::Verified { effect, .. } => {
             found.shift(&effect.metric).into_iter().chain(found.price()).collect()
@@ -81,7 +81,7 @@ fn enter(recommendation: &mut Recommendation, found: &SideBySide, plan: &Plan) {
     enter_trial(recommendation, status, &shifts, found.disturbed_blocks());
 }
 
-fn status_of(found: &SideBySide, plan: &Plan) -> Status {
+fn trial_status(found: &SideBySide, plan: &Plan) -> Status {
     let is_disturbed = found.disturbed_blocks() > 0;
     let disturbed = if is_disturbed { found.disturbed.clone() } else { BTreeMap::new() };
     match (found.verdict.clone(), found.effect.clone()) {
@@ -92,7 +92,7 @@ fn status_of(found: &SideBySide, plan: &Plan) -> Status {
         (Verdict::Undecided, Some(effect)) => Status::Inconclusive { effect, disturbed },
         // Neither a busy machine nor a lack of time is evidence against a setting.
         (_, None) if is_disturbed || found.rounds < plan.rounds => Status::Untested,
-        (_, None) if found.rounds < FEWEST_ROUNDS => {
+        (_, None) if found.rounds < MIN_ROUNDS => {
             Status::Refused { reason: format!("{} rounds are too few for an interval", found.rounds) }
         }
         (_, None) => Status::Refused {
@@ -108,7 +108,7 @@ pub fn pair_of(result: &ScenarioResult, cell: Option<&Cell>, suite: &Suite, limi
     let settings = result.settings.clone();
     let mut pair = Pair { settings, ..registration.pair(&result.scenario, limits) };
     if let (Work::Exact(mut plan), Some(cell)) = (Work::from(&pair.scenario), cell) {
-        cut(&mut plan, cell);
+        restrict_to_cell(&mut plan, cell);
         Work::Exact(plan).write_into(&mut pair.scenario);
     }
     Some(pair)
@@ -121,7 +121,7 @@ pub fn pair_of_row(row: &Row, cell: Option<&Cell>, suite: &Suite) -> Option<Pair
 }
 
 /// Reduces a plan to one combination.
-fn cut(plan: &mut ExactPlan, cell: &Cell) {
+fn restrict_to_cell(plan: &mut ExactPlan, cell: &Cell) {
     plan.topologies = vec![cell.topology.clone()];
     plan.replicas = vec![cell.replicas];
     match cell.load.into() {
@@ -139,8 +139,8 @@ mod tests {
 
     use super::*;
     use crate::trial::blocks::Blocks;
-    use crate::trial::blocks::tests::{judged, lingering, rescuing};
-    use crate::trial::tests::{offered, trial};
+    use crate::trial::blocks::tests::{judge, linger_blocks, with_failing_base};
+    use crate::trial::tests::{open_loop_scenario, trial};
 
     fn untested() -> Recommendation {
         Recommendation {
@@ -160,37 +160,37 @@ mod tests {
         }
     }
 
-    fn after(blocks: Blocks) -> Recommendation {
+    fn tested_with(blocks: Blocks) -> Recommendation {
         let mut one = untested();
-        enter(&mut one, &judged(&blocks), &Plan { rounds: 6, ..Plan::default() });
+        record_outcome(&mut one, &judge(&blocks), &Plan { rounds: 6, ..Plan::default() });
         one
     }
 
     #[test]
     fn a_verified_setting_has_its_gain_and_its_price() {
-        let one = after(lingering(6, 4));
+        let one = tested_with(linger_blocks(6, 4));
         assert!(is_measured(&one), "{one:?}");
         assert_eq!(gain_and_price(&one).unwrap(), "a trade: CPU time -25 %, p50 20.0 µs → 550 µs");
-        let mut backwards = lingering(6, 0);
+        let mut backwards = linger_blocks(6, 0);
         backwards.rounds.iter_mut().for_each(|round| round.reverse());
-        assert!(matches!(after(backwards).status, Status::Refuted { .. }));
-        assert!(matches!(after(rescuing(lingering(6, 0))).status, Status::Rescued { rounds: 6, .. }));
+        assert!(matches!(tested_with(backwards).status, Status::Refuted { .. }));
+        assert!(matches!(tested_with(with_failing_base(linger_blocks(6, 0))).status, Status::Rescued { rounds: 6, .. }));
     }
 
     #[test]
     fn disturbed_blocks_neither_verify_nor_reject() {
-        let one = after(lingering(0, 10));
+        let one = tested_with(linger_blocks(0, 10));
         let Status::Inconclusive { disturbed, .. } = &one.status else { panic!("{one:?}") };
         assert_eq!((disturbed.values().sum::<usize>(), is_measured(&one)), (10, false));
-        for (blocks, count) in [(lingering(0, 3), 3.0), (rescuing(lingering(0, 6)), 6.0)] {
-            let one = after(blocks);
+        for (blocks, count) in [(linger_blocks(0, 3), 3.0), (with_failing_base(linger_blocks(0, 6)), 6.0)] {
+            let one = tested_with(blocks);
             assert_eq!((one.status, one.evidence[0].value), (Status::Untested, count));
         }
     }
 
     #[test]
     fn a_trial_without_time_leaves_a_setting_untested() {
-        let (mut one, pair) = (untested(), trial(Order::Total, offered(), Goal::MinCost).pair);
+        let (mut one, pair) = (untested(), trial(Order::Total, open_loop_scenario(), Goal::MinCost).pair);
         assert!(try_out(&mut one, pair.clone(), &Plan::default(), Some(Instant::now())).unwrap());
         assert_eq!(one, untested());
         // Without the deadline the trial runs, and finds that this protocol cannot be launched.
@@ -209,7 +209,7 @@ mod tests {
         let one = |load| {
             let cell = Cell { topology: "planet13".into(), replicas: 13, load };
             let mut plan = whole.clone();
-            cut(&mut plan, &cell);
+            restrict_to_cell(&mut plan, &cell);
             assert_eq!((plan.topologies, plan.replicas), (vec!["planet13".to_string()], vec![13]));
             (plan.clients, plan.rates_per_s, goal_of("group-commit-off", Some(&cell)))
         };

@@ -14,24 +14,24 @@ use super::Sample;
 /// The length of the warm-up that precedes a block, as a share of the block's length.
 const WARM_UP_SHARE: f64 = 0.25;
 /// The commands per client in the pilot round that estimates the cluster's speed.
-const PILOT_PER_CLIENT: u64 = 4;
+const PILOT_COMMANDS_PER_CLIENT: u64 = 4;
 /// The minimum number of commands per client in a block. With fewer, some clients would be idle.
-const FEWEST_PER_CLIENT: u64 = 8;
+const MIN_COMMANDS_PER_CLIENT: u64 = 8;
 /// The multiple of its length after which a block counts as hung.
-const PATIENCE: u32 = 20;
+const BLOCK_TIMEOUT_FACTOR: u32 = 20;
 
 /// Measures a block of a closed loop.
-pub(super) fn closed(
+pub(super) fn sample_closed_loop(
     pair: &Pair,
     clients: usize,
     length: Duration,
     folder: &Path,
 ) -> Result<Sample, RunError> {
     let closed = launch_serving(pair, &pair.scenario, folder)?;
-    let limit = length * PATIENCE + pair.limits.grace;
-    let pilot = BlockShape { limit, ..BlockShape::round(clients, clients as u64 * PILOT_PER_CLIENT) };
-    let warm_up = pilot.sized_to(&closed, length.mul_f64(WARM_UP_SHARE), FEWEST_PER_CLIENT)?;
-    let shape = warm_up.sized_to(&closed, length, FEWEST_PER_CLIENT)?;
+    let limit = length * BLOCK_TIMEOUT_FACTOR + pair.limits.grace;
+    let pilot = BlockShape { limit, ..BlockShape::round(clients, clients as u64 * PILOT_COMMANDS_PER_CLIENT) };
+    let warm_up = pilot.sized_to(&closed, length.mul_f64(WARM_UP_SHARE), MIN_COMMANDS_PER_CLIENT)?;
+    let shape = warm_up.sized_to(&closed, length, MIN_COMMANDS_PER_CLIENT)?;
     let block = measure_closed(&closed, BlockShape { with_latencies: true, ..shape })?;
     require_safe(&closed.check()?)?;
     let at = |quantile| nearest_rank(&block.latencies_ns, quantile).map_or(f64::NAN, |ns| ns as f64);
@@ -42,11 +42,11 @@ pub(super) fn closed(
         cpu_ns_per_commit: block.cpu_ns_per_commit(),
         // A closed loop ends only when every command was acknowledged.
         success: 1.0,
-        disturbed: disturbances(&block.run_delay.map(run_delay).into_iter().collect::<Vec<_>>()),
+        disturbed: disturbances(&block.run_delay.map(run_delay_metric).into_iter().collect::<Vec<_>>()),
     })
 }
 
-fn run_delay(ratio: f64) -> Metric {
+fn run_delay_metric(ratio: f64) -> Metric {
     Metric {
         name: "run_delay_ratio".into(),
         value: ratio,
@@ -60,7 +60,7 @@ fn run_delay(ratio: f64) -> Metric {
 }
 
 /// Measures a block of an open loop.
-pub(super) fn open(
+pub(super) fn sample_open_loop(
     pair: &Pair,
     rate_per_s: f64,
     length: Duration,

@@ -9,21 +9,21 @@ use consensus_bench_stats::{hodges_lehmann, hodges_lehmann_interval, log_ratios,
 use super::{P99Target, Sample, SideBySide, Trial, Verdict};
 
 /// The minimum number of rounds for a confidence interval.
-pub(super) const FEWEST_ROUNDS: usize = 6;
+pub(super) const MIN_ROUNDS: usize = 6;
 pub(super) const BASE: usize = 0;
-pub(super) const CHANGED: usize = 1;
+pub(super) const HEAD: usize = 1;
 /// After this many rounds without a usable pair, a trial that is short of time gives up.
-const HOPELESS_ROUNDS: usize = 3;
+const GIVE_UP_ROUNDS: usize = 3;
 /// The metric that latency targets apply to.
 const P99: &str = "response_ns_p99";
 
 /// A block of each side, or `None` where the cluster did not commit.
-type Round = [Option<Sample>; 2];
+type BlockPair = [Option<Sample>; 2];
 
 /// The blocks that have been measured so far.
 #[derive(Default)]
 pub(super) struct Blocks {
-    pub(super) rounds: Vec<Round>,
+    pub(super) rounds: Vec<BlockPair>,
     pub(super) failed: [usize; 2],
     pub(super) last_failure: [Option<String>; 2],
 }
@@ -34,25 +34,25 @@ impl Blocks {
     /// disturbed.
     pub(super) fn wants_round(&self, planned: usize) -> bool {
         let (ran, undisturbed) = (self.rounds.len(), self.undisturbed().count());
-        let is_in_reach = undisturbed + (2 * planned).saturating_sub(ran) >= FEWEST_ROUNDS;
+        let is_in_reach = undisturbed + (2 * planned).saturating_sub(ran) >= MIN_ROUNDS;
         ran < planned
-            || (planned >= FEWEST_ROUNDS && (1..FEWEST_ROUNDS).contains(&undisturbed) && is_in_reach)
+            || (planned >= MIN_ROUNDS && (1..MIN_ROUNDS).contains(&undisturbed) && is_in_reach)
     }
 
     /// Returns whether the first rounds gave no undisturbed pair of values for a metric.
     pub(super) fn is_hopeless(&self, metric: &str) -> bool {
-        self.rounds.len() >= HOPELESS_ROUNDS
-            && pairs_of(metric, &Vec::from_iter(self.undisturbed())).is_empty()
+        self.rounds.len() >= GIVE_UP_ROUNDS
+            && metric_pairs(metric, &Vec::from_iter(self.undisturbed())).is_empty()
     }
 
-    fn undisturbed(&self) -> impl Iterator<Item = &Round> {
+    fn undisturbed(&self) -> impl Iterator<Item = &BlockPair> {
         self.rounds.iter().filter(|round| round.iter().flatten().all(|block| block.disturbed.is_empty()))
     }
 
     /// Judges the undisturbed rounds. If they are too few, the numbers cover all rounds but lead to no verdict.
-    pub(super) fn judged(&self, trial: &Trial, refused: Option<String>) -> SideBySide {
+    pub(super) fn judge(&self, trial: &Trial, refused: Option<String>) -> SideBySide {
         let undisturbed = Vec::from_iter(self.undisturbed());
-        let decides = undisturbed.len() >= FEWEST_ROUNDS.min(self.rounds.len());
+        let decides = undisturbed.len() >= MIN_ROUNDS.min(self.rounds.len());
         let counted = if decides { undisturbed } else { self.rounds.iter().collect() };
         let basis = |pairs: usize| {
             let time = if trial.is_virtual() { "virtual time" } else { "real time" };
@@ -69,14 +69,14 @@ impl Blocks {
             verdict: Verdict::Undecided,
             effect: effects.iter().find(|effect| effect.metric == goal).cloned(),
             effects,
-            p: signed_rank_p(&log_ratios(&pairs_of(goal, &counted))),
+            p: signed_rank_p(&log_ratios(&metric_pairs(goal, &counted))),
             rounds: self.rounds.len(),
             failed: self.failed,
             disturbed: self.disturbances(),
             base: side(BASE),
-            changed: side(CHANGED),
+            changed: side(HEAD),
         };
-        if let Some(reason) = refused.or_else(|| self.serves_less()) {
+        if let Some(reason) = refused.or_else(|| self.describe_extra_failures()) {
             found.verdict = Verdict::Refused { reason };
         } else if decides {
             found.verdict = verdict(trial, &found);
@@ -94,11 +94,11 @@ impl Blocks {
 
     /// Returns a reason to refuse the change if it failed more often than the base. The pairs do not show this, because
     /// they include only rounds in which both sides committed.
-    fn serves_less(&self) -> Option<String> {
+    fn describe_extra_failures(&self) -> Option<String> {
         let [base, changed] = self.failed;
         let rounds = self.rounds.len();
         (changed > base).then(|| {
-            let how = self.last_failure[CHANGED].as_deref().unwrap_or("no reason given");
+            let how = self.last_failure[HEAD].as_deref().unwrap_or("no reason given");
             format!(
                 "it does not commit in {changed} of {rounds} rounds, and in {base} without the change: {how}"
             )
@@ -119,15 +119,15 @@ fn without_numbers(reason: &str) -> String {
     about
 }
 
-fn pairs_of(metric: &str, rounds: &[&Round]) -> Vec<(f64, f64)> {
+fn metric_pairs(metric: &str, rounds: &[&BlockPair]) -> Vec<(f64, f64)> {
     let of = |block: &Option<Sample>| block.as_ref()?.metric(metric);
-    rounds.iter().filter_map(|round| of(&round[BASE]).zip(of(&round[CHANGED]))).collect()
+    rounds.iter().filter_map(|round| of(&round[BASE]).zip(of(&round[HEAD]))).collect()
 }
 
 /// Returns the change's effect on a metric: the Hodges-Lehmann estimate over the logarithms of the pairs' ratios, with
 /// the interval of the signed-rank test.
-fn effect_on(metric: &str, rounds: &[&Round], basis: impl Fn(usize) -> String) -> Option<Effect> {
-    let logs = log_ratios(&pairs_of(metric, rounds));
+fn effect_on(metric: &str, rounds: &[&BlockPair], basis: impl Fn(usize) -> String) -> Option<Effect> {
+    let logs = log_ratios(&metric_pairs(metric, rounds));
     let (estimate, (lower, upper)) = (hodges_lehmann(&logs)?, hodges_lehmann_interval(&logs)?);
     Some(Effect {
         metric: metric.into(),
@@ -139,14 +139,14 @@ fn effect_on(metric: &str, rounds: &[&Round], basis: impl Fn(usize) -> String) -
 }
 
 fn verdict(trial: &Trial, found: &SideBySide) -> Verdict {
-    if let Some(reason) = misses_target(trial, found) {
+    if let Some(reason) = describe_missed_target(trial, found) {
         return Verdict::Refused { reason };
     }
     let Some(effect) = &found.effect else {
         // Six failures in six rounds without the change, and none with it, are unlikely enough by chance for the
         // interval's confidence level.
         let only_changed_serves = found.failed == [found.rounds, 0];
-        let enough = found.rounds >= FEWEST_ROUNDS;
+        let enough = found.rounds >= MIN_ROUNDS;
         return if only_changed_serves && enough { Verdict::Better } else { Verdict::Undecided };
     };
     // Meeting the latency target takes precedence over the goal, provided that the p99 improved significantly.
@@ -162,9 +162,9 @@ fn verdict(trial: &Trial, found: &SideBySide) -> Verdict {
     }
 }
 
-fn misses_target(trial: &Trial, found: &SideBySide) -> Option<String> {
+fn describe_missed_target(trial: &Trial, found: &SideBySide) -> Option<String> {
     let target = trial.target?;
-    let p99 = p99_beyond(target, &found.changed)?;
+    let p99 = p99_if_missed(target, &found.changed)?;
     let without = match found.base_misses(target) {
         Some(p99) => format!(", and {:.3} ms without the change", p99 / 1e6),
         None => String::new(),
@@ -173,11 +173,11 @@ fn misses_target(trial: &Trial, found: &SideBySide) -> Option<String> {
 }
 
 /// Returns the median of the blocks' 99th percentiles, if it misses the latency target.
-pub(super) fn p99_beyond(target: P99Target, samples: &[Sample]) -> Option<f64> {
-    median_of(samples, P99).filter(|&p99| p99 >= target.below_ns)
+pub(super) fn p99_if_missed(target: P99Target, samples: &[Sample]) -> Option<f64> {
+    metric_median(samples, P99).filter(|&p99| p99 >= target.below_ns)
 }
 
-pub(super) fn median_of(samples: &[Sample], metric: &str) -> Option<f64> {
+pub(super) fn metric_median(samples: &[Sample], metric: &str) -> Option<f64> {
     median(&mut samples.iter().filter_map(|sample| sample.metric(metric)).collect::<Vec<_>>())
 }
 

@@ -168,7 +168,7 @@ impl Trial {
 
     /// Checks that the trial can run. A trial measures one cluster on one topology, under a load without faults.
     pub fn check(&self) -> Result<(), TrialError> {
-        let unsuitable = |why: &str| Err(TrialError::Unsuitable(format!("{}: {why}", self.pair.id())));
+        let unsuitable = |reason: &str| Err(TrialError::Unsuitable(format!("{}: {reason}", self.pair.id())));
         let closed = matches!(self.load, LoadKind::Closed { .. });
         match self.load {
             LoadKind::Closed { clients: 0 } => {
@@ -179,8 +179,8 @@ impl Trial {
             }
             _ => {}
         }
-        if let Some(why) = beyond_one_load(&self.work(), "a trial") {
-            return unsuitable(&why);
+        if let Some(reason) = beyond_one_load(&self.work(), "a trial") {
+            return unsuitable(&reason);
         }
         if closed && self.pair.protocol.descriptor().order == Order::Set {
             return unsuitable(
@@ -230,8 +230,8 @@ impl Trial {
         let scenario = Scenario { seed, ..pair.scenario.clone() };
         let pair = Pair { scenario, ..pair };
         let found = match self.load {
-            LoadKind::Closed { clients } => block::closed(&pair, clients, length, folder.path()),
-            LoadKind::Open { rate_per_s } => block::open(&pair, rate_per_s, length, folder.path()),
+            LoadKind::Closed { clients } => block::sample_closed_loop(&pair, clients, length, folder.path()),
+            LoadKind::Open { rate_per_s } => block::sample_open_loop(&pair, rate_per_s, length, folder.path()),
         };
         // An interrupted block is not a measurement, and its failure does not count.
         if consensus_bench_load::interrupt::requested() { Err(TrialError::Interrupted) } else { Ok(found?) }

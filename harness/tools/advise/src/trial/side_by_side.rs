@@ -10,12 +10,12 @@ use consensus_bench_run::run::{Pair, RunError};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::blocks::{BASE, Blocks, CHANGED, median_of, p99_beyond};
+use super::blocks::{BASE, Blocks, HEAD, metric_median, p99_if_missed};
 use super::{P99Target, Sample, SettingValues, Trial, TrialError};
 use consensus_bench_compare::interleave::{Round, Sides, Stage, interleave};
 
 /// The factor by which a metric must get worse to count as a price of the change.
-const NOTICEABLE: f64 = 1.05;
+const MIN_PRICE_FACTOR: f64 = 1.05;
 
 /// The number and length of the blocks in a comparison.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -89,17 +89,17 @@ pub struct SideBySide {
 impl SideBySide {
     /// Returns a metric's median with the change, or `None` if no block has the metric.
     pub fn changed_median(&self, metric: &str) -> Option<f64> {
-        median_of(&self.changed, metric)
+        metric_median(&self.changed, metric)
     }
 
     /// Returns a metric's median without the change, or `None` if no block has the metric.
     pub fn base_median(&self, metric: &str) -> Option<f64> {
-        median_of(&self.base, metric)
+        metric_median(&self.base, metric)
     }
 
     /// Returns the p99 response time without the change in nanoseconds, if it misses the latency target.
     pub fn base_misses(&self, target: P99Target) -> Option<f64> {
-        p99_beyond(target, &self.base)
+        p99_if_missed(target, &self.base)
     }
 
     /// Returns the number of disturbed blocks among those behind the numbers. If there are any, the numbers lead to no
@@ -123,8 +123,8 @@ impl SideBySide {
             .iter()
             .any(|(name, better)| *name == effect.metric && *better == Better::Higher)
         {
-            true => effect.upper < 1.0 && effect.ratio <= 1.0 / NOTICEABLE,
-            false => effect.lower > 1.0 && effect.ratio >= NOTICEABLE,
+            true => effect.upper < 1.0 && effect.ratio <= 1.0 / MIN_PRICE_FACTOR,
+            false => effect.lower > 1.0 && effect.ratio >= MIN_PRICE_FACTOR,
         };
         let others = self.effects.iter().filter(|effect| Some(*effect) != self.effect.as_ref());
         others.filter(is_price).filter_map(|effect| self.shift(&effect.metric)).collect()
@@ -157,7 +157,7 @@ pub(super) fn side_by_side_until(
     trial.check()?;
     trial.check_settings(base).map_err(TrialError::Base)?;
     let refused = trial.check_settings(changed).err().map(|error| error.to_string());
-    let mut sides = Settings { trial, values: [base, changed], plan, blocks: Blocks::default(), refused };
+    let mut sides = SettingsPair { trial, values: [base, changed], plan, blocks: Blocks::default(), refused };
     let gives_up = |blocks: &Blocks| {
         until.is_some_and(|until| Instant::now() >= until || blocks.is_hopeless(trial.goal.metric()))
     };
@@ -167,11 +167,11 @@ pub(super) fn side_by_side_until(
             return Err(TrialError::Interrupted);
         }
     }
-    Ok(sides.blocks.judged(trial, sides.refused))
+    Ok(sides.blocks.judge(trial, sides.refused))
 }
 
 /// Two settings as the sides of a comparison.
-struct Settings<'a> {
+struct SettingsPair<'a> {
     trial: &'a Trial,
     values: [&'a SettingValues; 2],
     plan: &'a Plan,
@@ -180,7 +180,7 @@ struct Settings<'a> {
     refused: Option<String>,
 }
 
-impl Sides for Settings<'_> {
+impl Sides for SettingsPair<'_> {
     /// A sample, or `None` if the cluster did not commit.
     type Block = Option<Sample>;
     type Error = TrialError;
@@ -193,7 +193,7 @@ impl Sides for Settings<'_> {
         match self.trial.block(self.values[side], self.plan.block, self.plan.seed.wrapping_add(round.number))
         {
             Ok(sample) => Ok(Some(Some(sample))),
-            Err(TrialError::Run(RunError::Unsafe(how))) if side == CHANGED => {
+            Err(TrialError::Run(RunError::Unsafe(how))) if side == HEAD => {
                 self.refused = Some(format!("SAFETY VIOLATION: {how}"));
                 Ok(None)
             }
@@ -208,8 +208,8 @@ impl Sides for Settings<'_> {
     }
 
     fn record(&mut self, _: Round, mut found: Vec<Self::Block>) {
-        self.blocks.rounds.push([found[BASE].take(), found[CHANGED].take()]);
-        if let (Some(how), 0) = (&self.blocks.last_failure[CHANGED], self.blocks.failed[BASE]) {
+        self.blocks.rounds.push([found[BASE].take(), found[HEAD].take()]);
+        if let (Some(how), 0) = (&self.blocks.last_failure[HEAD], self.blocks.failed[BASE]) {
             self.refused = Some(format!("it does not commit: {how}"));
         }
     }

@@ -8,9 +8,9 @@ use super::*;
 
 const SPEED: Tunable = Tunable::linear("speed_commands", (1.0, 9.0), 3.0).about("nothing");
 
-struct Described(Order);
+struct DescriptorOnly(Order);
 
-impl Protocol for Described {
+impl Protocol for DescriptorOnly {
     fn descriptor(&self) -> Descriptor {
         Descriptor {
             order: self.0,
@@ -22,18 +22,18 @@ impl Protocol for Described {
 }
 
 pub(super) fn trial(order: Order, scenario: Scenario, goal: Goal) -> Trial {
-    let (protocol, settings) = (Arc::new(Described(order)), SettingValues::new());
+    let (protocol, settings) = (Arc::new(DescriptorOnly(order)), SettingValues::new());
     let name = "described".into();
     Trial::of(Pair { name, protocol, scenario, settings, limits: Limits::default() }, goal)
 }
 
-pub(super) fn offered() -> Scenario {
+pub(super) fn open_loop_scenario() -> Scenario {
     let phase = |kind, rate_per_s| Phase { kind, duration_s: 1.0, requests: None, rate_per_s, ramp: None };
     let phases = vec![phase(PhaseKind::WarmUp, 10.0), phase(PhaseKind::Steady, 700.0)];
     Scenario { phases, clients: 9, ..Scenario::named("s") }
 }
 
-fn counted(rates_per_s: Vec<f64>) -> Scenario {
+fn virtual_scenario(rates_per_s: Vec<f64>) -> Scenario {
     let plan = ExactPlan { rates_per_s, clients: vec![1, 32, 8], ..ExactPlan::default() };
     Scenario { measure: Measure::Exact(plan), ..Scenario::named("s") }
 }
@@ -46,19 +46,19 @@ fn set(name: &str, value: f64) -> SettingValues {
 fn load_is_derived_from_scenario_and_goal() {
     let load = |scenario, goal| trial(Order::Total, scenario, goal).load;
     let open = |rate_per_s| LoadKind::Open { rate_per_s };
-    assert_eq!(load(offered(), Goal::MaxThroughput), LoadKind::Closed { clients: 9 });
-    assert_eq!(load(offered(), Goal::MinP99), open(700.0));
-    assert_eq!(load(offered(), Goal::MinCost), open(700.0));
-    assert_eq!(load(counted(vec![]), Goal::MinP99), LoadKind::Closed { clients: 32 });
-    assert_eq!(load(counted(vec![50.0, 60.0]), Goal::MinP99), open(50.0));
-    assert_eq!(load(counted(vec![50.0]), Goal::MaxThroughput), LoadKind::Closed { clients: 32 });
+    assert_eq!(load(open_loop_scenario(), Goal::MaxThroughput), LoadKind::Closed { clients: 9 });
+    assert_eq!(load(open_loop_scenario(), Goal::MinP99), open(700.0));
+    assert_eq!(load(open_loop_scenario(), Goal::MinCost), open(700.0));
+    assert_eq!(load(virtual_scenario(vec![]), Goal::MinP99), LoadKind::Closed { clients: 32 });
+    assert_eq!(load(virtual_scenario(vec![50.0, 60.0]), Goal::MinP99), open(50.0));
+    assert_eq!(load(virtual_scenario(vec![50.0]), Goal::MaxThroughput), LoadKind::Closed { clients: 32 });
 }
 
 #[test]
 fn unsuitable_scenarios_are_refused() {
-    let gossip = trial(Order::Set, offered(), Goal::MaxThroughput).check().unwrap_err().to_string();
+    let gossip = trial(Order::Set, open_loop_scenario(), Goal::MaxThroughput).check().unwrap_err().to_string();
     assert!(gossip.contains("a closed loop might never finish; choose the goal min-p99"), "{gossip}");
-    assert!(trial(Order::Set, offered(), Goal::MinP99).check().is_ok());
+    assert!(trial(Order::Set, open_loop_scenario(), Goal::MinP99).check().is_ok());
     let faults =
         FaultPlan { rate_per_s: 1.0, before_s: 1.0, for_s: 1.0, after_s: 1.0, cycles: 1, faults: Vec::new() };
     let faulty = Scenario { measure: Measure::FaultTolerance(faults), ..Scenario::named("f") };
@@ -119,7 +119,7 @@ fn a_sweep_is_tried_at_its_own_size_and_clients() {
 #[test]
 fn empty_or_invalid_load_is_refused() {
     let refused = |load| {
-        let mut trial = trial(Order::Total, offered(), Goal::MinP99);
+        let mut trial = trial(Order::Total, open_loop_scenario(), Goal::MinP99);
         trial.load = load;
         trial.check().unwrap_err().to_string()
     };
@@ -132,7 +132,7 @@ fn empty_or_invalid_load_is_refused() {
 
 #[test]
 fn unset_timing_tunables_take_the_scenarios_values() {
-    let trial = trial(Order::Total, offered(), Goal::MinP99);
+    let trial = trial(Order::Total, open_loop_scenario(), Goal::MinP99);
     let in_force = |settings: &SettingValues, name| trial.in_force(settings, name);
     let none = SettingValues::new();
     assert_eq!(in_force(&none, "speed_commands"), Some(3.0));
@@ -144,7 +144,7 @@ fn unset_timing_tunables_take_the_scenarios_values() {
 
 #[test]
 fn contradictory_settings_are_refused_on_either_side() {
-    let trial = trial(Order::Total, offered(), Goal::MinP99);
+    let trial = trial(Order::Total, open_loop_scenario(), Goal::MinP99);
     let (none, broken) = (SettingValues::new(), set("heartbeat_ms", 400.0));
     let found = side_by_side(&trial, &none, &broken, &Plan::default()).unwrap();
     let Verdict::Refused { reason } = &found.verdict else { panic!("{found:?}") };
@@ -157,7 +157,7 @@ fn contradictory_settings_are_refused_on_either_side() {
 
 #[test]
 fn verdict_is_undecided_if_neither_side_commits() {
-    let trial = trial(Order::Total, counted(vec![]), Goal::MaxThroughput);
+    let trial = trial(Order::Total, virtual_scenario(vec![]), Goal::MaxThroughput);
     let plan = Plan { rounds: 6, ..Plan::default() };
     let found = side_by_side(&trial, &SettingValues::new(), &set("speed_commands", 1.0), &plan).unwrap();
     assert_eq!((found.verdict, found.failed, found.rounds), (Verdict::Undecided, [6, 6], 6));

@@ -25,10 +25,10 @@ pub const NOMINAL: WorkCosts = WorkCosts {
     fsync_ns: 500_000.0,
 };
 /// The number of flush times that represent the measured distribution.
-const FLUSH_TIMES: usize = 200;
+const FLUSH_SAMPLES: usize = 200;
 /// The length of a block: commands per client, and a minimum in total.
 const COMMANDS_PER_CLIENT: usize = 20;
-const COMMANDS_AT_LEAST: usize = 4_000;
+const MIN_COMMANDS: usize = 4_000;
 const WARM_UP_COMMITS: u64 = 200;
 
 /// The costs of work that a twin uses.
@@ -58,7 +58,7 @@ pub fn twin(trial: &Trial, calibration: Option<&Calibration>) -> Option<Trial> {
         replicas: Vec::new(),
         clients: vec![clients],
         warm_up_commits: WARM_UP_COMMITS,
-        commits: (clients * COMMANDS_PER_CLIENT).max(COMMANDS_AT_LEAST) as u64,
+        commits: (clients * COMMANDS_PER_CLIENT).max(MIN_COMMANDS) as u64,
         recovery: false,
         ..ExactPlan::default()
     };
@@ -91,7 +91,7 @@ impl TwinCosts {
     }
 
     /// Returns the distribution of this machine's generator delays after a sleep, or `None` if it was not measured.
-    pub(super) fn lateness(&self) -> Option<&Spread> {
+    pub(super) fn generator_lateness(&self) -> Option<&Spread> {
         self.calibration.as_ref().map(|known| &known.machine_times.hand_over)
     }
 
@@ -113,7 +113,7 @@ impl TwinCosts {
         if let Some(calibration) = &self.calibration {
             let model = calibration.model(&pair.name)?;
             (spec.costs, spec.cores) = (model.costs, model.cores);
-            spec.flushes_ns = calibration.machine_times.flush.times(FLUSH_TIMES);
+            spec.flushes_ns = calibration.machine_times.flush.times(FLUSH_SAMPLES);
             link = calibration.machine_times.link(link);
         }
         spec.links = vec![vec![link; replicas]; replicas];

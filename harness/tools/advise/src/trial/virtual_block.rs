@@ -15,7 +15,7 @@ pub(super) fn measure(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sample, R
 }
 
 fn measure_on_this_thread(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sample, RunError> {
-    let plan = plan_of(pair)?;
+    let plan = exact_plan(pair)?;
     let spec = spec(trial, pair, seed)?;
     let mut cluster = VirtualCluster::start(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
     cluster.closed(1, plan.warm_up_commits.max(1))?;
@@ -35,7 +35,7 @@ fn measure_on_this_thread(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sampl
                 duration_s: plan.commits as f64 / rate_per_s,
                 timeout: pair.scenario.timeout(),
                 seed,
-                lateness: trial.costs.as_ref().and_then(|costs| costs.lateness()),
+                lateness: trial.costs.as_ref().and_then(|costs| costs.generator_lateness()),
             });
             let sent = record.response_ns.len() as u64;
             (record, sent)
@@ -71,11 +71,11 @@ fn measure_on_this_thread(trial: &Trial, pair: &Pair, seed: u64) -> Result<Sampl
 pub fn spec(trial: &Trial, pair: &Pair, seed: u64) -> Result<SimulationSpec, RunError> {
     match &trial.costs {
         Some(costs) => costs.spec(pair, seed),
-        None => spec_of_plan(pair, &plan_of(pair)?, seed),
+        None => spec_of_plan(pair, &exact_plan(pair)?, seed),
     }
 }
 
-fn plan_of(pair: &Pair) -> Result<ExactPlan, RunError> {
+fn exact_plan(pair: &Pair) -> Result<ExactPlan, RunError> {
     match Work::from(&pair.scenario) {
         Work::Exact(plan) => Ok(plan),
         _ => Err(RunError::Failed("this scenario has no load in virtual time".into())),

@@ -4,11 +4,11 @@
 use protocol_core::Tunable;
 
 /// The factor applied when the latency target is missed. It is CUBIC's (RFC 9438), which loses less than halving does.
-const DECREASE: f64 = 0.7;
+const DECREASE_FACTOR: f64 = 0.7;
 /// The approximate number of increases from the start to the highest value.
-const STEPS: f64 = 64.0;
+const INCREASE_STEPS: f64 = 64.0;
 /// The factor within which settled values lie: one decrease, plus the increases before the next.
-const BAND: f64 = 1.0 / DECREASE * 1.25;
+const SETTLED_BAND: f64 = 1.0 / DECREASE_FACTOR * 1.25;
 
 /// The controller of one tunable.
 #[derive(Clone, Debug)]
@@ -21,9 +21,9 @@ pub struct Aimd {
 
 impl Aimd {
     /// Creates a controller that begins at `start`. Its value stays within the tunable's range and at most `most`.
-    pub fn new(tunable: &Tunable, start: f64, most: f64) -> Aimd {
-        let (low, high) = (tunable.range.0, tunable.range.1.min(most));
-        let step = ((high - start) / STEPS).max(1.0);
+    pub fn new(tunable: &Tunable, start: f64, max_value: f64) -> Aimd {
+        let (low, high) = (tunable.range.0, tunable.range.1.min(max_value));
+        let step = ((high - start) / INCREASE_STEPS).max(1.0);
         Aimd { value: start.clamp(low, high), step, low, high }
     }
 
@@ -33,19 +33,19 @@ impl Aimd {
     }
 
     /// Returns the value for the next interval: higher if the latency target was met, and lower otherwise.
-    pub fn next(&mut self, held: bool) -> f64 {
-        let next = if held { self.value + self.step } else { self.value * DECREASE };
+    pub fn update(&mut self, held: bool) -> f64 {
+        let next = if held { self.value + self.step } else { self.value * DECREASE_FACTOR };
         self.value = next.clamp(self.low, self.high).round();
         self.value
     }
 }
 
-/// Returns whether the values have settled: those of the last third lie within the factor `BAND`.
-pub fn settled(values: &[f64]) -> bool {
+/// Returns whether the values have settled: those of the last third lie within the factor `SETTLED_BAND`.
+pub fn has_settled(values: &[f64]) -> bool {
     let last = &values[values.len() - values.len() / 3..];
     let (low, high) =
         last.iter().fold((f64::INFINITY, 0.0_f64), |(low, high), &value| (low.min(value), high.max(value)));
-    !last.is_empty() && high <= low * BAND
+    !last.is_empty() && high <= low * SETTLED_BAND
 }
 
 #[cfg(test)]
@@ -64,11 +64,11 @@ mod tests {
             let values: Vec<f64> = (0..120)
                 .map(|_| {
                     let value = controller.value();
-                    controller.next(value <= holds_up_to);
+                    controller.update(value <= holds_up_to);
                     value
                 })
                 .collect();
-            assert!(settled(&values), "{holds_up_to}: {values:?}");
+            assert!(has_settled(&values), "{holds_up_to}: {values:?}");
             let last = &values[80..];
             assert!(last.iter().all(|&value| value <= holds_up_to + controller.step), "{last:?}");
             assert!(last.iter().any(|&value| value >= 0.7 * holds_up_to), "{last:?}");
@@ -78,16 +78,16 @@ mod tests {
     #[test]
     fn controller_stays_within_its_bounds() {
         let mut controller = Aimd::new(&TUNABLE, 20_000.0, 64.0);
-        assert_eq!((controller.value(), controller.next(true)), (64.0, 64.0));
-        assert_eq!((0..60).map(|_| controller.next(false)).last(), Some(1.0));
+        assert_eq!((controller.value(), controller.update(true)), (64.0, 64.0));
+        assert_eq!((0..60).map(|_| controller.update(false)).last(), Some(1.0));
     }
 
     #[test]
     fn climbing_or_jumping_values_have_not_settled() {
-        assert!(!settled(&[]) && !settled(&[5.0]));
-        assert!(settled(&[1.0, 90.0, 4.0, 40.0, 42.0, 38.0]));
+        assert!(!has_settled(&[]) && !has_settled(&[5.0]));
+        assert!(has_settled(&[1.0, 90.0, 4.0, 40.0, 42.0, 38.0]));
         let climbing: Vec<f64> = (1..=30).map(|step| f64::from(step * step)).collect();
-        assert!(!settled(&climbing));
-        assert!(!settled(&[50.0, 50.0, 50.0, 50.0, 10.0, 50.0]));
+        assert!(!has_settled(&climbing));
+        assert!(!has_settled(&[50.0, 50.0, 50.0, 50.0, 10.0, 50.0]));
     }
 }

@@ -7,18 +7,18 @@ use std::time::{Duration, Instant};
 use crate::measured::Shift;
 use consensus_bench_data::results::{Better, Effect};
 
-use super::search::PENALTY;
+use super::search::MISSED_TARGET_PENALTY;
 use super::{Changed, Finalist, Proposal, Space, TuneError, TuneOptions, Tuning};
 use crate::trial::{Plan, SettingValues, SideBySide, Trial, Verdict, side_by_side};
 
-/// The number of rounds in which finalists are compared. `PROOF_ROUNDS` is the range for confirming the best one.
-const FIRST_ROUNDS: usize = 6;
-const PROOF_ROUNDS: (usize, usize) = (8, 24);
+/// The number of rounds in which finalists are compared. `CONFIRM_ROUNDS` is the range for confirming the best one.
+const SCREEN_ROUNDS: usize = 6;
+const CONFIRM_ROUNDS: (usize, usize) = (8, 24);
 
 /// The shares of the confirmation time by which comparing the finalists, and then testing each change, must be
 /// finished.
 const FINALISTS_SHARE: f64 = 0.5;
-const APART_SHARE: f64 = 0.75;
+const ABLATION_SHARE: f64 = 0.75;
 
 /// Confirms the best of the proposals, and records the outcome in `tuning`.
 pub(super) fn confirm(
@@ -29,16 +29,16 @@ pub(super) fn confirm(
     left: Duration,
     tuning: &mut Tuning,
 ) -> Result<(), TuneError> {
-    let mut proof = Proof { trial, space, options, left, started: Instant::now(), per_round: Duration::ZERO };
+    let mut confirmer = Confirmer { trial, space, options, left, started: Instant::now(), per_round: Duration::ZERO };
     let mut ranked: Vec<(f64, Proposal, Finalist)> = Vec::new();
     for proposal in finalists {
         // The first finalist is always compared, regardless of the time.
-        if !ranked.is_empty() && !proof.has_time(FINALISTS_SHARE) {
+        if !ranked.is_empty() && !confirmer.has_time(FINALISTS_SHARE) {
             break;
         }
-        let found = proof.compare(&SettingValues::new(), &proposal.settings, FIRST_ROUNDS, 0)?;
+        let found = confirmer.compare(&SettingValues::new(), &proposal.settings, SCREEN_ROUNDS, 0)?;
         tuning.now_p99_ns = trial.target.and_then(|target| found.base_misses(target));
-        ranked.push((gain(trial, &found), proposal.clone(), proof.finalist(proposal, &found)));
+        ranked.push((log_gain(trial, &found), proposal.clone(), confirmer.finalist(proposal, &found)));
     }
     ranked.sort_by(|a, b| b.0.total_cmp(&a.0));
     tuning.finalists = ranked.iter().map(|(_, _, finalist)| finalist.clone()).collect();
@@ -52,18 +52,18 @@ pub(super) fn confirm(
         });
         return Ok(());
     }
-    let (proposal, idle) = proof.without_idle(proposal)?;
-    tuning.dropped.extend(idle);
+    let (proposal, ineffective) = confirmer.drop_ineffective_changes(proposal)?;
+    tuning.dropped.extend(ineffective);
     // A change that the search dropped from one finalist may be part of another.
     tuning.dropped.retain(|name| !proposal.settings.contains_key(name));
     tuning.dropped.sort();
     tuning.dropped.dedup();
     // Use fresh blocks, which had no part in the choice.
-    let found = proof.compare(&SettingValues::new(), &proposal.settings, proof.rounds_left(), 1_000)?;
+    let found = confirmer.compare(&SettingValues::new(), &proposal.settings, confirmer.rounds_left(), 1_000)?;
     tuning.now_p99_ns = trial.target.and_then(|target| found.base_misses(target));
     tuning.disturbed =
         found.disturbed.iter().map(|(what, blocks)| format!("{blocks} blocks: {what}")).collect();
-    let proven = proof.finalist(&proposal, &found);
+    let proven = confirmer.finalist(&proposal, &found);
     match &found.verdict {
         Verdict::Better => tuning.best = Some(proven),
         Verdict::Refused { reason } => tuning.stands = Some(format!("the best settings: {reason}")),
@@ -84,7 +84,7 @@ pub(super) fn confirm(
 }
 
 /// A runner of side-by-side comparisons with a time budget.
-struct Proof<'a> {
+struct Confirmer<'a> {
     trial: &'a Trial,
     space: &'a Space,
     options: &'a TuneOptions,
@@ -94,16 +94,16 @@ struct Proof<'a> {
     per_round: Duration,
 }
 
-impl Proof<'_> {
+impl Confirmer<'_> {
     fn has_time(&self, share: f64) -> bool {
-        self.started.elapsed() + self.per_round * FIRST_ROUNDS as u32 <= self.left.mul_f64(share)
+        self.started.elapsed() + self.per_round * SCREEN_ROUNDS as u32 <= self.left.mul_f64(share)
     }
 
     /// Returns the number of rounds that fit into the remaining time.
     fn rounds_left(&self) -> usize {
         let left = self.left.saturating_sub(self.started.elapsed());
         let rounds = left.as_secs_f64() / self.per_round.as_secs_f64().max(1e-3);
-        (rounds as usize).clamp(PROOF_ROUNDS.0, PROOF_ROUNDS.1)
+        (rounds as usize).clamp(CONFIRM_ROUNDS.0, CONFIRM_ROUNDS.1)
     }
 
     fn compare(
@@ -111,9 +111,9 @@ impl Proof<'_> {
         base: &SettingValues,
         changed: &SettingValues,
         rounds: usize,
-        fresh: u64,
+        seed_offset: u64,
     ) -> Result<SideBySide, TuneError> {
-        let seed = self.options.seed.wrapping_add(fresh);
+        let seed = self.options.seed.wrapping_add(seed_offset);
         let begun = Instant::now();
         let found =
             side_by_side(self.trial, base, changed, &Plan { rounds, block: self.options.block, seed })?;
@@ -123,10 +123,10 @@ impl Proof<'_> {
 
     /// Removes the changes that show no significant gain on top of the others, and returns the proposal with their
     /// names. The simulator may favour a setting that has no effect on this machine.
-    fn without_idle(&mut self, proposal: Proposal) -> Result<(Proposal, Vec<String>), TuneError> {
-        let (mut kept, mut idle) = (proposal.settings.clone(), Vec::new());
+    fn drop_ineffective_changes(&mut self, proposal: Proposal) -> Result<(Proposal, Vec<String>), TuneError> {
+        let (mut kept, mut ineffective) = (proposal.settings.clone(), Vec::new());
         for (index, name) in proposal.settings.keys().enumerate() {
-            if kept.len() == 1 || !self.has_time(APART_SHARE) {
+            if kept.len() == 1 || !self.has_time(ABLATION_SHARE) {
                 break;
             }
             let mut without = kept.clone();
@@ -135,15 +135,15 @@ impl Proof<'_> {
             if self.trial.check_settings(&without).is_err() {
                 continue;
             }
-            let found = self.compare(&without, &kept, FIRST_ROUNDS, 100 + index as u64)?;
+            let found = self.compare(&without, &kept, SCREEN_ROUNDS, 100 + index as u64)?;
             // Disturbed blocks cannot show that a change is useless either.
             if found.verdict != Verdict::Better && found.disturbed_blocks() == 0 {
                 kept = without;
-                idle.push(name.clone());
+                ineffective.push(name.clone());
             }
         }
-        let expected = proposal.expected.filter(|_| idle.is_empty());
-        Ok((Proposal { settings: kept, expected }, idle))
+        let expected = proposal.expected.filter(|_| ineffective.is_empty());
+        Ok((Proposal { settings: kept, expected }, ineffective))
     }
 
     fn finalist(&self, proposal: &Proposal, found: &SideBySide) -> Finalist {
@@ -168,7 +168,7 @@ impl Proof<'_> {
 /// Returns the basis of a gain, followed by its price if it has one. [`Finalist`] is a released type and has no other
 /// field for the price.
 fn with_price(basis: &str, found: &SideBySide) -> String {
-    let price = Vec::from_iter(found.price().iter().map(Shift::in_words));
+    let price = Vec::from_iter(found.price().iter().map(Shift::describe));
     match found.verdict == Verdict::Better && !price.is_empty() {
         true => format!("{basis}; a trade: {}", price.join(", ")),
         false => basis.into(),
@@ -177,9 +177,9 @@ fn with_price(basis: &str, found: &SideBySide) -> String {
 
 /// Returns the improvement as a logarithm. It is negative infinity for a refused change, and larger than any metric's
 /// difference if the change meets a latency target that the current settings miss.
-fn gain(trial: &Trial, found: &SideBySide) -> f64 {
+fn log_gain(trial: &Trial, found: &SideBySide) -> f64 {
     let missed = trial.target.is_some_and(|target| found.base_misses(target).is_some());
-    let met = if missed { PENALTY } else { 0.0 };
+    let met = if missed { MISSED_TARGET_PENALTY } else { 0.0 };
     match (&found.verdict, &found.effect) {
         (Verdict::Refused { .. }, _) => f64::NEG_INFINITY,
         (_, Some(effect)) if trial.goal.better() == Better::Higher => met + effect.ratio.ln(),

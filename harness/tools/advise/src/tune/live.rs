@@ -8,14 +8,14 @@ use protocol_core::Tunable;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::aimd::{Aimd, settled};
+use super::aimd::{Aimd, has_settled};
 use super::{SpaceError, TuneError};
 use crate::trial::{LoadKind, P99Target, SettingValues, Trial, TrialError, simulation_of};
 
 /// The tunable's upper limit as a multiple of its initial value, if that is not zero.
-const MOST_TIMES: f64 = 64.0;
+const MAX_START_MULTIPLE: f64 = 64.0;
 /// The tunable's upper limit if its initial value is zero.
-const MOST_ABOVE_ZERO: f64 = 20_000.0;
+const MAX_VALUE_FROM_ZERO: f64 = 20_000.0;
 
 /// The options of live mode.
 #[derive(Clone, Debug)]
@@ -56,15 +56,15 @@ pub struct LiveRun {
 /// met, and downwards when it is missed.
 pub fn live(trial: &Trial, options: &LiveOptions) -> Result<LiveRun, TuneError> {
     let LoadKind::Open { rate_per_s } = trial.load else {
-        let why = "`--adapt` needs an offered rate: name one with `--rate-per-s`".to_string();
-        return Err(TrialError::Unsuitable(why).into());
+        let reason = "`--adapt` needs an offered rate: name one with `--rate-per-s`".to_string();
+        return Err(TrialError::Unsuitable(reason).into());
     };
     trial.check()?;
     trial.check_settings(&SettingValues::new()).map_err(TrialError::Base)?;
-    let tunable = tunable(trial, options.tunable.as_deref())?;
+    let tunable = find_live_tunable(trial, options.tunable.as_deref())?;
     let start = trial.in_force(&SettingValues::new(), tunable.name).unwrap_or(tunable.default);
-    let most = if start > 0.0 { start * MOST_TIMES } else { MOST_ABOVE_ZERO };
-    let mut controller = Aimd::new(&tunable, start, most);
+    let max_value = if start > 0.0 { start * MAX_START_MULTIPLE } else { MAX_VALUE_FROM_ZERO };
+    let mut controller = Aimd::new(&tunable, start, max_value);
     let limit = options.target.below_ns;
     let load = LiveLoad {
         tunable: tunable.name,
@@ -73,7 +73,7 @@ pub fn live(trial: &Trial, options: &LiveOptions) -> Result<LiveRun, TuneError> 
         intervals: options.intervals,
         interval_s: options.interval_s,
     };
-    let mut adapt = move |interval: &LiveInterval| controller.next(interval.holds(limit));
+    let mut adapt = move |interval: &LiveInterval| controller.update(interval.holds(limit));
     let intervals = if trial.is_virtual() {
         let spec = simulation_of(trial, trial.pair.scenario.seed)?;
         live_virtual(&trial.pair, &spec, &load, &mut adapt)?
@@ -90,13 +90,13 @@ pub fn live(trial: &Trial, options: &LiveOptions) -> Result<LiveRun, TuneError> 
         place: trial.place(),
         tunable: tunable.name.into(),
         target: options.target.to_string(),
-        settled: settled(&values),
+        settled: has_settled(&values),
         held: held as f64 / last.len().max(1) as f64,
         intervals,
     })
 }
 
-fn tunable(trial: &Trial, name: Option<&str>) -> Result<Tunable, TuneError> {
+fn find_live_tunable(trial: &Trial, name: Option<&str>) -> Result<Tunable, TuneError> {
     let tunables = trial.pair.protocol.descriptor().tunables;
     let mut live = tunables.iter().filter(|tunable| tunable.live);
     let found = match name {

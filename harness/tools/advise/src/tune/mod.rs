@@ -41,7 +41,7 @@ use search::{Search, SearchBudget};
 /// The share of the time budget that the search may use. The rest is for confirming its results.
 const SEARCH_SHARE: f64 = 0.4;
 /// The number of blocks per trial in real time. The median is used, and a poor first block ends the trial.
-const REAL_BLOCKS: usize = 3;
+const REAL_TIME_BLOCKS: usize = 3;
 
 /// The clock of the search.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, clap::ValueEnum)]
@@ -201,8 +201,8 @@ pub fn tune(
     mut tried: impl FnMut(&Tried),
 ) -> Result<Tuning, TuneError> {
     let started = Instant::now();
-    let simulated = prepared(trial, options, calibration)?;
-    let (space, searched) = search_in(trial, simulated.as_ref(), options, known, &mut tried)?;
+    let simulated = prepare_search(trial, options, calibration)?;
+    let (space, searched) = run_search(trial, simulated.as_ref(), options, known, &mut tried)?;
     let mut tuning = Tuning {
         protocol: trial.pair.name.clone(),
         scenario: trial.pair.scenario.name.clone(),
@@ -211,7 +211,7 @@ pub fn tune(
         load: load_kind::in_words(trial.load),
         place: trial.place(),
         settings: trial.pair.settings.clone(),
-        searched_in: clock_in_words(trial, simulated.as_ref()),
+        searched_in: describe_clock(trial, simulated.as_ref()),
         tunables: space.dimensions().iter().map(|one| one.tunable.name.to_string()).collect(),
         known: searched.known,
         trials: searched.trials,
@@ -226,7 +226,7 @@ pub fn tune(
         disturbed: Vec::new(),
     };
     if searched.finalists.is_empty() {
-        tuning.stands = Some(nothing_better(simulated.is_some()));
+        tuning.stands = Some(nothing_better_message(simulated.is_some()));
         return Ok(tuning);
     }
     let left = options.budget.saturating_sub(started.elapsed());
@@ -243,11 +243,11 @@ pub fn search(
     known: &[(SettingValues, Sample)],
     mut tried: impl FnMut(&Tried),
 ) -> Result<Searched, TuneError> {
-    let simulated = prepared(trial, options, calibration)?;
-    Ok(search_in(trial, simulated.as_ref(), options, known, &mut tried)?.1)
+    let simulated = prepare_search(trial, options, calibration)?;
+    Ok(run_search(trial, simulated.as_ref(), options, known, &mut tried)?.1)
 }
 
-fn prepared(
+fn prepare_search(
     trial: &Trial,
     options: &TuneOptions,
     calibration: Option<&Calibration>,
@@ -257,7 +257,7 @@ fn prepared(
     Ok(simulated(trial, options, calibration))
 }
 
-fn search_in(
+fn run_search(
     trial: &Trial,
     simulated: Option<&Trial>,
     options: &TuneOptions,
@@ -269,7 +269,7 @@ fn search_in(
     let budget = SearchBudget {
         blocks: options.most_blocks,
         until: Instant::now() + options.budget.mul_f64(SEARCH_SHARE),
-        per_trial: if arena.is_virtual() { 1 } else { REAL_BLOCKS },
+        per_trial: if arena.is_virtual() { 1 } else { REAL_TIME_BLOCKS },
     };
     let searched = Search::new(arena, trial, &space, options, budget)?.run(known, tried)?;
     Ok((space, searched))
@@ -286,7 +286,7 @@ pub fn simulated(trial: &Trial, options: &TuneOptions, calibration: Option<&Cali
     twin.block(&SettingValues::new(), options.block, options.seed).is_ok().then_some(twin)
 }
 
-fn nothing_better(simulated: bool) -> String {
+fn nothing_better_message(simulated: bool) -> String {
     let found = "the search found nothing better than the current settings";
     if simulated {
         format!("{found}, in virtual time; `--search own` searches with the scenario's own clock")
@@ -300,7 +300,7 @@ fn missed_p99_ns(trial: &Trial, now: &Sample) -> Option<f64> {
     now.metric("response_ns_p99").filter(|_| missed)
 }
 
-fn clock_in_words(trial: &Trial, simulated: Option<&Trial>) -> String {
+fn describe_clock(trial: &Trial, simulated: Option<&Trial>) -> String {
     match simulated.and_then(|twin| twin.costs.as_ref()) {
         Some(costs) if costs.is_calibrated() => "virtual time, with the costs of this machine".into(),
         Some(_) => {

@@ -28,13 +28,13 @@ use super::{Tried, TuneError, TuneOptions};
 use crate::trial::{Sample, SettingValues, Trial};
 
 /// The trials per tunable that are reserved for the end of the search, to find the changes that make no difference.
-const KEPT_PER_DIMENSION: usize = 1;
+const RESERVED_TRIALS_PER_DIMENSION: usize = 1;
 /// The relative differences that count as negligible, in virtual and in real time.
-const NO_MATTER: (f64, f64) = (0.005, 0.03);
+const NEGLIGIBLE_DIFFERENCES: (f64, f64) = (0.005, 0.03);
 /// The loss added for missing the latency target. It exceeds any difference in the logarithm of the goal's metric.
-pub(super) const PENALTY: f64 = 1e3;
+pub(super) const MISSED_TARGET_PENALTY: f64 = 1e3;
 /// The number of attempts to draw an untried point before another method is used.
-const PATIENCE: usize = 12;
+const MAX_DRAW_ATTEMPTS: usize = 12;
 
 /// The limits on the search's blocks and time.
 #[derive(Clone, Copy, Debug)]
@@ -68,9 +68,9 @@ pub struct Searched {
 
 pub(super) struct Search<'a> {
     /// The trial that is actually run, which may be a twin in virtual time.
-    arena: &'a Trial,
+    measured: &'a Trial,
     /// The trial that is being tuned, whose constraints apply.
-    own: &'a Trial,
+    tuned: &'a Trial,
     space: &'a Space,
     options: &'a TuneOptions,
     budget: SearchBudget,
@@ -79,7 +79,7 @@ pub(super) struct Search<'a> {
     /// The loss of every point that was tried. It is infinite if the trial failed.
     losses: BTreeMap<Point, f64>,
     /// For each tunable, whether varying it alone made a difference. If none did, all are set to true.
-    matters_at: Vec<bool>,
+    has_effect: Vec<bool>,
     found: Searched,
     last_failure: Option<String>,
     random: ChaCha8Rng,
@@ -87,8 +87,8 @@ pub(super) struct Search<'a> {
 
 impl<'a> Search<'a> {
     pub(super) fn new(
-        arena: &'a Trial,
-        own: &'a Trial,
+        measured: &'a Trial,
+        tuned: &'a Trial,
         space: &'a Space,
         options: &'a TuneOptions,
         budget: SearchBudget,
@@ -102,15 +102,15 @@ impl<'a> Search<'a> {
         let parameter = |levels: usize, name: &str| IntParam::new(0, levels as i64 - 1).name(name);
         let parameters = dimensions.iter().map(|one| parameter(one.levels.len(), one.tunable.name)).collect();
         Ok(Search {
-            arena,
-            own,
+            measured,
+            tuned,
             space,
             options,
             budget,
             study,
             parameters,
             losses: BTreeMap::new(),
-            matters_at: vec![false; space.dimensions().len()],
+            has_effect: vec![false; space.dimensions().len()],
             found: Searched::default(),
             last_failure: None,
             random: ChaCha8Rng::seed_from_u64(options.seed),
@@ -122,31 +122,31 @@ impl<'a> Search<'a> {
         known: &[(SettingValues, Sample)],
         tried: &mut dyn FnMut(&Tried),
     ) -> Result<Searched, TuneError> {
-        self.learn(known)?;
+        self.add_known_trials(known)?;
         let base = self.space.base();
         if !self.evaluate(&base, tried)?.is_finite() {
-            let why = self.last_failure.unwrap_or_else(|| "the goal's metric is not measured here".into());
-            return Err(TuneError::NothingToCompareWith(why));
+            let reason = self.last_failure.unwrap_or_else(|| "the goal's metric is not measured here".into());
+            return Err(TuneError::NothingToCompareWith(reason));
         }
-        let kept = KEPT_PER_DIMENSION * self.space.dimensions().len() * self.budget.per_trial;
-        let mut queue = self.screen(kept, tried)?;
+        let reserved = RESERVED_TRIALS_PER_DIMENSION * self.space.dimensions().len() * self.budget.per_trial;
+        let mut queue = self.screen(reserved, tried)?;
         let mut turn = 0;
-        while self.has_budget(kept) {
-            let (before, from) = (self.best_loss(), self.best());
+        while self.has_budget(reserved) {
+            let (before, from) = (self.best_loss(), self.best_point());
             turn += 1;
             let proposed = match queue.pop_front() {
                 Some(point) => Some(point),
-                None if turn % 2 == 0 => self.neighbour().or_else(|| self.anything()),
-                None => self.proposed()?.or_else(|| self.neighbour()).or_else(|| self.anything()),
+                None if turn % 2 == 0 => self.nearby_point().or_else(|| self.random_point()),
+                None => self.sampled_point()?.or_else(|| self.nearby_point()).or_else(|| self.random_point()),
             };
             let Some(point) = proposed else { break };
             if self.losses.contains_key(&point) {
                 continue;
             }
             let loss = self.evaluate(&point, tried)?;
-            if loss < before - self.matters() {
+            if loss < before - self.tolerance() {
                 // Repeat a move that helped.
-                queue.extend(self.further(&from, &point));
+                queue.extend(self.repeat_move(&from, &point));
             }
         }
         self.found.finalists = self.finalists(tried)?;
@@ -155,35 +155,35 @@ impl<'a> Search<'a> {
 
     /// Varies each tunable by itself, and returns the points to try next: all helpful moves combined, and each of them
     /// repeated. A tunable whose moves made no difference is varied only by the sampler from then on.
-    fn screen(&mut self, kept: usize, tried: &mut dyn FnMut(&Tried)) -> Result<VecDeque<Point>, TuneError> {
+    fn screen(&mut self, reserved: usize, tried: &mut dyn FnMut(&Tried)) -> Result<VecDeque<Point>, TuneError> {
         let base = self.space.base();
-        let (base_loss, matters) = (self.losses[&base], self.matters());
-        let (mut together, mut best) = (base.clone(), vec![base_loss - matters; base.len()]);
+        let (base_loss, tolerance) = (self.losses[&base], self.tolerance());
+        let (mut together, mut best) = (base.clone(), vec![base_loss - tolerance; base.len()]);
         let mut further = Vec::new();
-        for (place, point) in self.moved_apart() {
-            if !self.has_budget(kept) {
+        for (place, point) in self.single_tunable_moves() {
+            if !self.has_budget(reserved) {
                 break;
             }
             let loss = self.evaluate(&point, tried)?;
-            self.matters_at[place] |= loss.is_finite() && (loss - base_loss).abs() > matters;
+            self.has_effect[place] |= loss.is_finite() && (loss - base_loss).abs() > tolerance;
             if loss < best[place] {
                 (best[place], together[place]) = (loss, point[place]);
-                further.extend(self.further(&base, &point));
+                further.extend(self.repeat_move(&base, &point));
             }
         }
-        if !self.matters_at.contains(&true) {
-            self.matters_at.fill(true);
+        if !self.has_effect.contains(&true) {
+            self.has_effect.fill(true);
         }
         Ok(std::iter::once(together).chain(further).collect())
     }
 
     /// Returns the largest difference in loss that is negligible.
-    fn matters(&self) -> f64 {
-        if self.arena.is_virtual() { NO_MATTER.0 } else { NO_MATTER.1 }
+    fn tolerance(&self) -> f64 {
+        if self.measured.is_virtual() { NEGLIGIBLE_DIFFERENCES.0 } else { NEGLIGIBLE_DIFFERENCES.1 }
     }
 
     /// Adds the trials of earlier tunings. A trial without the goal's metric is skipped, so it may be run again.
-    fn learn(&mut self, known: &[(SettingValues, Sample)]) -> Result<(), TuneError> {
+    fn add_known_trials(&mut self, known: &[(SettingValues, Sample)]) -> Result<(), TuneError> {
         for (settings, sample) in known {
             let Some(point) = self.space.point(settings) else { continue };
             let loss = self.loss(sample);
@@ -192,13 +192,13 @@ impl<'a> Search<'a> {
             }
             let trial = self.ask(&point)?;
             self.study.complete_trial(trial, loss);
-            self.keep(point, loss, Some(sample));
+            self.record_loss(point, loss, Some(sample));
             self.found.known += 1;
         }
         Ok(())
     }
 
-    fn keep(&mut self, point: Point, loss: f64, sample: Option<&Sample>) {
+    fn record_loss(&mut self, point: Point, loss: f64, sample: Option<&Sample>) {
         if point == self.space.base() {
             self.found.base = sample.cloned();
         }
@@ -224,7 +224,7 @@ impl<'a> Search<'a> {
             return Ok(loss);
         }
         let settings = self.space.settings(point);
-        if self.own.check_settings(&settings).is_err() {
+        if self.tuned.check_settings(&settings).is_err() {
             // Invalid settings fail without a run.
             self.losses.insert(point.clone(), f64::INFINITY);
             return Ok(f64::INFINITY);
@@ -232,7 +232,7 @@ impl<'a> Search<'a> {
         let mut trial = self.ask(point)?;
         let mut outcome = Tried {
             settings: settings.clone(),
-            is_virtual: self.arena.is_virtual(),
+            is_virtual: self.measured.is_virtual(),
             blocks: 0,
             sample: None,
             failure: None,
@@ -241,7 +241,7 @@ impl<'a> Search<'a> {
         let mut samples: Vec<Sample> = Vec::new();
         for block in 0..self.budget.per_trial as u64 {
             outcome.blocks += 1;
-            match self.arena.block(&settings, self.options.block, self.options.seed.wrapping_add(block)) {
+            match self.measured.block(&settings, self.options.block, self.options.seed.wrapping_add(block)) {
                 Ok(sample) => samples.push(sample),
                 Err(error) if !error.is_the_settings_doing() => return Err(error.into()),
                 Err(error) => {
@@ -257,7 +257,7 @@ impl<'a> Search<'a> {
             }
         }
         let loss = if outcome.failure.is_some() { f64::INFINITY } else { self.median_loss(&samples) };
-        outcome.sample = self.middle(samples).filter(|_| outcome.failure.is_none());
+        outcome.sample = self.median_sample(samples).filter(|_| outcome.failure.is_none());
         match (loss.is_finite(), outcome.pruned) {
             (true, true) => self.study.prune_trial(trial),
             (true, false) => self.study.complete_trial(trial, loss),
@@ -268,21 +268,21 @@ impl<'a> Search<'a> {
         self.found.pruned += usize::from(outcome.pruned);
         self.found.failed += usize::from(!loss.is_finite());
         tried(&outcome);
-        self.keep(point.clone(), loss, outcome.sample.as_ref());
+        self.record_loss(point.clone(), loss, outcome.sample.as_ref());
         Ok(loss)
     }
 
     /// Returns the loss to minimise: the logarithm of the goal's metric, negated if higher is better, plus a large
     /// penalty if the latency target is missed.
     fn loss(&self, sample: &Sample) -> f64 {
-        let goal = self.own.goal;
+        let goal = self.tuned.goal;
         let Some(value) = sample.metric(goal.metric()).filter(|&value| value > 0.0) else {
             return f64::INFINITY;
         };
         let loss = if goal.better() == Better::Higher { -value.ln() } else { value.ln() };
-        match self.own.target {
+        match self.tuned.target {
             Some(target) if !target.holds(sample) => {
-                loss + PENALTY * (1.0 + (sample.response_ns_p99 / target.below_ns).ln().max(0.0))
+                loss + MISSED_TARGET_PENALTY * (1.0 + (sample.response_ns_p99 / target.below_ns).ln().max(0.0))
             }
             _ => loss,
         }
@@ -294,18 +294,18 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the block with the median loss.
-    fn middle(&self, mut samples: Vec<Sample>) -> Option<Sample> {
+    fn median_sample(&self, mut samples: Vec<Sample>) -> Option<Sample> {
         samples.sort_by(|a, b| self.loss(a).total_cmp(&self.loss(b)));
         let middle = samples.len() / 2;
         samples.into_iter().nth(middle)
     }
 
-    fn has_budget(&self, kept: usize) -> bool {
-        self.found.blocks + kept + self.budget.per_trial <= self.budget.blocks.max(1)
+    fn has_budget(&self, reserved: usize) -> bool {
+        self.found.blocks + reserved + self.budget.per_trial <= self.budget.blocks.max(1)
             && Instant::now() < self.budget.until
     }
 
-    fn best(&self) -> Point {
+    fn best_point(&self) -> Point {
         let best = self.losses.iter().min_by(|a, b| a.1.total_cmp(b.1));
         best.map_or_else(|| self.space.base(), |(point, _)| point.clone())
     }
@@ -315,7 +315,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the points in which one tunable is moved from the base halfway to either end of its levels.
-    fn moved_apart(&self) -> Vec<(usize, Point)> {
+    fn single_tunable_moves(&self) -> Vec<(usize, Point)> {
         let base = self.space.base();
         let mut moved = Vec::new();
         for (place, dimension) in self.space.dimensions().iter().enumerate() {
@@ -332,8 +332,8 @@ impl<'a> Search<'a> {
     }
 
     /// Returns an untried point from the sampler, or `None` if it keeps proposing known points.
-    fn proposed(&mut self) -> Result<Option<Point>, TuneError> {
-        for _ in 0..PATIENCE {
+    fn sampled_point(&mut self) -> Result<Option<Point>, TuneError> {
+        for _ in 0..MAX_DRAW_ATTEMPTS {
             let mut trial = self.study.ask();
             let mut point = Point::with_capacity(self.parameters.len());
             for parameter in &self.parameters {
@@ -353,13 +353,13 @@ impl<'a> Search<'a> {
     }
 
     /// Returns an untried point near the best one, preferring the nearest.
-    fn neighbour(&mut self) -> Option<Point> {
-        let best = self.best();
+    fn nearby_point(&mut self) -> Option<Point> {
+        let best = self.best_point();
         for step in [1i64, 2, 4] {
             let mut next = Vec::new();
-            let mattering = self.matters_at.clone();
+            let effective = self.has_effect.clone();
             let dimensions = self.space.dimensions().iter().enumerate();
-            for (place, dimension) in dimensions.filter(|(place, _)| mattering[*place]) {
+            for (place, dimension) in dimensions.filter(|(place, _)| effective[*place]) {
                 for by in [-step, step] {
                     let level = best[place] as i64 + by;
                     if (0..dimension.levels.len() as i64).contains(&level) {
@@ -379,8 +379,8 @@ impl<'a> Search<'a> {
     }
 
     /// Returns a random untried point, or `None` if several draws find none.
-    fn anything(&mut self) -> Option<Point> {
-        (0..PATIENCE).find_map(|_| {
+    fn random_point(&mut self) -> Option<Point> {
+        (0..MAX_DRAW_ATTEMPTS).find_map(|_| {
             let drawn = self.space.dimensions().iter().map(|one| one.levels.len());
             let point: Point = drawn.map(|levels| self.random.random_range(0..levels)).collect();
             (!self.losses.contains_key(&point)).then_some(point)
@@ -388,7 +388,7 @@ impl<'a> Search<'a> {
     }
 
     /// Returns the point reached by repeating the move from `from` to `to`, unless it was already tried.
-    fn further(&self, from: &Point, to: &Point) -> Option<Point> {
+    fn repeat_move(&self, from: &Point, to: &Point) -> Option<Point> {
         let moved = from.iter().zip(to).zip(self.space.dimensions());
         let point: Point = moved
             .map(|((&from, &to), dimension)| {

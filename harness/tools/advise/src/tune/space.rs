@@ -12,12 +12,12 @@ use crate::trial::{SettingValues, Trial};
 /// The number of doublings on each side of the current value, on a logarithmic scale.
 const DOUBLINGS: i32 = 8;
 /// The first non-zero level of a logarithmic scale whose current value is zero, in the tunable's unit.
-const ABOVE_ZERO: f64 = 16.0;
+const FIRST_NONZERO_LEVEL: f64 = 16.0;
 /// A linear scale this long or shorter has a level for each value.
-const MOST_UNITS: f64 = 101.0;
+const MAX_UNIT_STEPS: f64 = 101.0;
 /// The approximate number of evenly spaced levels on a longer scale. More are added at doubling distances from the
 /// current value.
-const STEPS: f64 = 10.0;
+const COARSE_STEPS: f64 = 10.0;
 
 /// A tunable with the values that are tried.
 #[derive(Clone, Debug)]
@@ -132,17 +132,17 @@ impl Dimension {
         let mut levels = if tunable.is_flag() {
             vec![0.0, 1.0]
         } else if tunable.scale == Scale::Logarithmic {
-            let middle = if in_force > 0.0 { in_force } else { ABOVE_ZERO };
+            let middle = if in_force > 0.0 { in_force } else { FIRST_NONZERO_LEVEL };
             let doublings = if in_force > 0.0 { -DOUBLINGS..=DOUBLINGS } else { 0..=DOUBLINGS + 2 };
             // Drop levels below 1: times under a millisecond belong to tunables with a smaller unit.
             let doubled =
                 doublings.map(|times| rounded(middle * 2f64.powi(times))).filter(|&level| level >= 1.0);
             doubled.chain((low == 0.0).then_some(0.0)).collect()
         } else {
-            linear(low, if counts_replicas(&tunable) { high.min(replicas as f64) } else { high }, in_force)
+            linear_levels(low, if counts_replicas(&tunable) { high.min(replicas as f64) } else { high }, in_force)
         };
         levels.push(in_force);
-        levels.retain(|level| (low..=high).contains(level) && !stands_for_the_scenarios(&tunable, *level));
+        levels.retain(|level| (low..=high).contains(level) && !means_scenario_default(&tunable, *level));
         levels.sort_by(f64::total_cmp);
         levels.dedup();
         let base = levels.iter().position(|&level| level == in_force).unwrap_or_default();
@@ -152,12 +152,12 @@ impl Dimension {
 
 /// Returns all values of a short scale. For a long one, returns steps of a tenth of its range and finer steps near the
 /// current value.
-fn linear(low: f64, high: f64, in_force: f64) -> Vec<f64> {
-    if high - low <= MOST_UNITS {
+fn linear_levels(low: f64, high: f64, in_force: f64) -> Vec<f64> {
+    if high - low <= MAX_UNIT_STEPS {
         return (0..).map(|index| low + f64::from(index)).take_while(|&level| level <= high).collect();
     }
-    let step = rounded((high - low) / STEPS);
-    let coarse = (0..=STEPS as u32).map(|index| low + f64::from(index) * step);
+    let step = rounded((high - low) / COARSE_STEPS);
+    let coarse = (0..=COARSE_STEPS as u32).map(|index| low + f64::from(index) * step);
     let distances = (0i32..).map(|times| 2f64.powi(times)).take_while(|&distance| distance < step);
     coarse.chain(distances.flat_map(|distance| [in_force - distance, in_force + distance])).collect()
 }
@@ -169,7 +169,7 @@ fn counts_replicas(tunable: &Tunable) -> bool {
 
 /// Returns whether the level is the zero of a timing tunable. That means "use the scenario's value", which already has
 /// its own level.
-fn stands_for_the_scenarios(tunable: &Tunable, level: f64) -> bool {
+fn means_scenario_default(tunable: &Tunable, level: f64) -> bool {
     level == 0.0 && protocol_core::Timing::default().in_force_ms(tunable).is_some()
 }
 

@@ -2,7 +2,7 @@
 
 use std::fmt::{Display, Formatter};
 
-use crate::measured::owner_of;
+use crate::measured::setting_owner;
 use consensus_bench_data::output::with_own_command;
 
 use super::{Changed, Finalist, Tuning};
@@ -26,7 +26,7 @@ impl Display for Tuning {
             writeln!(f, "  made no difference, unchanged: {}", self.dropped.join(", "))?;
         }
         for finalist in &self.finalists {
-            writeln!(f, "  side by side: {}", in_words(finalist))?;
+            writeln!(f, "  side by side: {}", describe_finalist(finalist))?;
         }
         let missed = self.target.as_ref().zip(self.now_p99_ns);
         if let Some((target, p99_ns)) = missed {
@@ -34,14 +34,14 @@ impl Display for Tuning {
         }
         match (&self.best, &self.stands) {
             (Some(best), _) => match missed {
-                Some((target, _)) => writeln!(f, "Meets {target}, on fresh blocks: {}", in_words(best))?,
-                None => writeln!(f, "Better, on fresh blocks: {}", in_words(best))?,
+                Some((target, _)) => writeln!(f, "Meets {target}, on fresh blocks: {}", describe_finalist(best))?,
+                None => writeln!(f, "Better, on fresh blocks: {}", describe_finalist(best))?,
             },
             (None, Some(why)) => writeln!(f, "Keeping current settings: {why}.")?,
             (None, None) => writeln!(f, "Keeping current settings.")?,
         }
         for Changed { name, .. } in self.best.iter().flat_map(|best| &best.changes) {
-            if let Some(owner) = owner_of(name) {
+            if let Some(owner) = setting_owner(name) {
                 writeln!(f, "  {name} is a setting of {owner}")?;
             }
         }
@@ -71,7 +71,7 @@ impl Tuning {
     }
 }
 
-fn in_words(finalist: &Finalist) -> String {
+fn describe_finalist(finalist: &Finalist) -> String {
     let changes: Vec<String> =
         finalist.changes.iter().map(|Changed { name, from, to }| format!("{name} {from} → {to}")).collect();
     let effect = finalist.effect.as_ref().map_or_else(String::new, |effect| {

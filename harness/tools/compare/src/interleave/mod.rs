@@ -20,7 +20,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_stats::order;
 
 pub use budget::time_per_block;
-use budget::{Deadline, Planned};
+use budget::{Deadline, PlannedRounds};
 
 /// The purpose of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -128,7 +128,7 @@ pub struct Course {
 pub fn interleave<S: Sides>(sides: &mut S, seed: u64, numbers: Range<u64>) -> Result<Course, S::Error> {
     let mut engine = Engine::new(sides, seed, &interrupt::requested);
     let count = numbers.end.saturating_sub(numbers.start) as usize;
-    engine.rounds(Stage::Screen, numbers.start, &[Planned { comparison: 0, took: Duration::ZERO, count }])?;
+    engine.run_rounds(Stage::Screen, numbers.start, &[PlannedRounds { comparison: 0, round_duration: Duration::ZERO, count }])?;
     Ok(engine.course)
 }
 
@@ -152,11 +152,11 @@ impl<'a, S: Sides> Engine<'a, S> {
     }
 
     /// Runs the planned rounds: one round of every comparison, then the next round of every comparison.
-    fn rounds(&mut self, stage: Stage, first: u64, planned: &[Planned]) -> Result<(), S::Error> {
+    fn run_rounds(&mut self, stage: Stage, first: u64, planned: &[PlannedRounds]) -> Result<(), S::Error> {
         for index in 0..planned.iter().map(|one| one.count).max().unwrap_or(0) {
-            for &Planned { comparison, count, .. } in planned.iter().filter(|one| index < one.count) {
+            for &PlannedRounds { comparison, count, .. } in planned.iter().filter(|one| index < one.count) {
                 let round = Round { comparison, stage, number: first + index as u64, index, count };
-                if !self.ended.contains(&comparison) && !self.round(round)? {
+                if !self.ended.contains(&comparison) && !self.run_round(round)? {
                     self.ended.insert(comparison);
                 }
             }
@@ -165,7 +165,7 @@ impl<'a, S: Sides> Engine<'a, S> {
     }
 
     /// Measures every side once, and returns whether the round is complete.
-    fn round(&mut self, round: Round) -> Result<bool, S::Error> {
+    fn run_round(&mut self, round: Round) -> Result<bool, S::Error> {
         self.sides.announce(round);
         let mut blocks = Vec::new();
         for side in order(self.sides.sides(round.stage), round.number, self.seed) {
@@ -191,18 +191,18 @@ impl<S: Screening> Engine<'_, S> {
         let deadline = Deadline(design.until);
         let mut all = Vec::new();
         for comparison in 0..design.comparisons {
-            let (one, started) = (Planned { comparison, took: Duration::ZERO, count: 1 }, Instant::now());
-            let mut took = Duration::ZERO;
+            let (one, started) = (PlannedRounds { comparison, round_duration: Duration::ZERO, count: 1 }, Instant::now());
+            let mut round_duration = Duration::ZERO;
             if design.warms_up {
-                self.rounds(Stage::WarmUp, 0, &[one])?;
-                took = started.elapsed();
+                self.run_rounds(Stage::WarmUp, 0, &[one])?;
+                round_duration = started.elapsed();
             }
-            all.push(Planned { took, count: design.screen_rounds, ..one });
+            all.push(PlannedRounds { round_duration, count: design.screen_rounds, ..one });
         }
-        self.course.left_out = deadline.leave_out(&mut all);
+        self.course.left_out = deadline.drop_slowest(&mut all);
         // If there is no time for two stages, every comparison is treated as a suspect.
         let of_one_suspect = design.confirm_rounds.div_ceil(all.len().max(1));
-        let screens = deadline.rounds(&all) >= design.screen_rounds + of_one_suspect;
+        let screens = deadline.rounds_that_fit(&all) >= design.screen_rounds + of_one_suspect;
         if screens {
             self.screen(all.clone(), design)?;
             all.retain(|one| self.course.suspects.contains(&one.comparison));
@@ -213,16 +213,16 @@ impl<S: Screening> Engine<'_, S> {
             one.count = self.sides.rounds_to_confirm(one.comparison, design.confirm_rounds);
         }
         self.course.shortened_to =
-            deadline.shorten(&mut all).filter(|&fewest| fewest < design.confirm_rounds);
+            deadline.reduce_rounds(&mut all).filter(|&fewest| fewest < design.confirm_rounds);
         let first = if screens { design.most_screen_rounds as u64 } else { 0 };
-        self.rounds(Stage::Confirm, first, &all)?;
+        self.run_rounds(Stage::Confirm, first, &all)?;
         Ok(self.course)
     }
 
     /// Screens in several series, because a busy machine needs more rounds to exclude a change than a quiet one.
-    fn screen(&mut self, mut open: Vec<Planned>, design: &Design) -> Result<(), S::Error> {
+    fn screen(&mut self, mut open: Vec<PlannedRounds>, design: &Design) -> Result<(), S::Error> {
         for series in 0..design.most_screen_rounds / design.screen_rounds.max(1) {
-            self.rounds(Stage::Screen, (series * design.screen_rounds) as u64, &open)?;
+            self.run_rounds(Stage::Screen, (series * design.screen_rounds) as u64, &open)?;
             open.retain(|one| !self.ended.contains(&one.comparison));
             let looks = self.sides.look(&open.iter().map(|one| one.comparison).collect::<Vec<_>>());
             for (one, look) in std::mem::take(&mut open).into_iter().zip(looks) {

@@ -10,11 +10,11 @@ use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Table, full_tables, legend};
 
 /// A minute in milliseconds.
-const MINUTE: i64 = 60_000;
+const MINUTE_MS: i64 = 60_000;
 /// An hour in milliseconds.
-const HOUR: i64 = 60 * MINUTE;
+const HOUR_MS: i64 = 60 * MINUTE_MS;
 /// A day in milliseconds.
-const DAY: i64 = 24 * HOUR;
+const DAY_MS: i64 = 24 * HOUR_MS;
 
 /// Formats entries as a table, in the given order.
 pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> String {
@@ -22,7 +22,7 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
     let mut table = Table::new(&heads).right_aligned(&[0, 5, 6]);
     let mut numbers = Vec::new();
     for entry in entries {
-        let result = result_of(history, entry);
+        let result = load_result(history, entry);
         // The summary has no value if the entry's numbers are withheld.
         let mut shown = |name, stored: Option<f64>| {
             let Some(number) = stored.and_then(|_| result.as_ref()?.number(name)) else {
@@ -34,21 +34,21 @@ pub(super) fn list(history: &History, entries: &[Summary], now_ms: i64) -> Strin
         };
         table.add_row([
             entry.id.to_string(),
-            when(entry),
+            format_recorded_time(entry),
             entry.namespace.clone(),
             marked_key(entry),
             entry.outcome.clone(),
             shown("throughput_per_s", entry.throughput_per_s),
             shown("response_ns_p99", entry.response_ns_p99),
-            kept(entry, now_ms),
+            format_lifetime(entry, now_ms),
         ]);
     }
-    table.terminal() + &notes(entries, &numbers)
+    table.terminal() + &footnotes(entries, &numbers)
 }
 
 /// Returns an entry's full result, which holds the kinds of its numbers. Returns `None` if it is unreadable, for
 /// example because a later version wrote it.
-fn result_of(history: &History, entry: &Summary) -> Option<ScenarioResult> {
+fn load_result(history: &History, entry: &Summary) -> Option<ScenarioResult> {
     history.get(entry.id).ok().map(|entry| entry.result)
 }
 
@@ -88,10 +88,10 @@ pub(super) fn points(history: &History, points: &[Point]) -> String {
     for entry in points.iter().map(|point| &point.summary) {
         let row = history.row(entry.id).ok();
         let number = row.as_ref().and_then(|row| Some(row.number_of(row.metric(name)?)));
-        let work = row.map(|row| number_among(tasks.entry(&entry.key).or_default(), row.task()));
+        let work = row.map(|row| task_number(tasks.entry(&entry.key).or_default(), row.task()));
         table.add_row([
             entry.id.to_string(),
-            when(entry),
+            format_recorded_time(entry),
             marked_key(entry)
                 + &work.filter(|&work| work > 1).map_or(String::new(), |work| format!(" ({work})")),
             number.as_ref().map_or(NOTHING.into(), Number::value_text),
@@ -104,11 +104,11 @@ pub(super) fn points(history: &History, points: &[Point]) -> String {
         true => "\n(2), (3), …: other work under the same name; compare only entries with the same mark",
         false => "",
     };
-    table.terminal() + &notes(points.iter().map(|point| &point.summary), &numbers) + other_work
+    table.terminal() + &footnotes(points.iter().map(|point| &point.summary), &numbers) + other_work
 }
 
 /// Returns the position of `task` in `known`, starting at 1. A new task is appended.
-fn number_among(known: &mut Vec<Task>, task: Task) -> usize {
+fn task_number(known: &mut Vec<Task>, task: Task) -> usize {
     1 + known.iter().position(|other| *other == task).unwrap_or_else(|| {
         known.push(task);
         known.len() - 1
@@ -122,11 +122,11 @@ pub(super) fn entry(summary: &Summary, result: &Row, now_ms: i64) -> String {
         summary.id,
         summary.key,
         summary.namespace,
-        when(summary),
+        format_recorded_time(summary),
         summary.run_id,
         summary.commit.as_deref().unwrap_or("unknown"),
         summary.fingerprint,
-        kept(summary, now_ms),
+        format_lifetime(summary, now_ms),
         full_tables(std::slice::from_ref(result))
     );
     let metrics = crate::metrics_of(result);
@@ -148,12 +148,12 @@ pub(super) fn entry(summary: &Summary, result: &Row, now_ms: i64) -> String {
 }
 
 /// Formats an entry's time to the second, as in `2026-11-21T11:45:00Z`.
-fn when(entry: &Summary) -> String {
-    seconds(entry.recorded_unix_ms)
+fn format_recorded_time(entry: &Summary) -> String {
+    format_time(entry.recorded_unix_ms)
 }
 
 /// Formats a time to the second.
-pub(super) fn seconds(unix_ms: i64) -> String {
+pub(super) fn format_time(unix_ms: i64) -> String {
     let exact = timestamp(unix_ms);
     exact.split_once('.').map_or(exact.clone(), |(seconds, _)| format!("{seconds}Z"))
 }
@@ -166,7 +166,7 @@ fn marked_key(entry: &Summary) -> String {
 }
 
 /// Returns a legend for the marks that occur.
-fn notes<'a>(entries: impl IntoIterator<Item = &'a Summary>, numbers: &[Number]) -> String {
+fn footnotes<'a>(entries: impl IntoIterator<Item = &'a Summary>, numbers: &[Number]) -> String {
     let (mut disturbed, mut interrupted) = ("", "");
     for entry in entries {
         if entry.disturbed {
@@ -181,16 +181,16 @@ fn notes<'a>(entries: impl IntoIterator<Item = &'a Summary>, numbers: &[Number])
 }
 
 /// Formats an entry's remaining lifetime. It is rounded down, so the entry is kept at least that long.
-fn kept(entry: &Summary, now_ms: i64) -> String {
+fn format_lifetime(entry: &Summary, now_ms: i64) -> String {
     let Some(expires) = entry.expires_unix_ms else {
         return if entry.pinned { "pinned" } else { "until removed" }.into();
     };
     match expires.saturating_sub(now_ms) {
         left if left <= 0 => "expired".into(),
-        left if left < MINUTE => "<1 min".into(),
-        left if left < 2 * HOUR => format!("{} min", left / MINUTE),
-        left if left < 2 * DAY => format!("{} h", left / HOUR),
-        left => format!("{} d", left / DAY),
+        left if left < MINUTE_MS => "<1 min".into(),
+        left if left < 2 * HOUR_MS => format!("{} min", left / MINUTE_MS),
+        left if left < 2 * DAY_MS => format!("{} h", left / HOUR_MS),
+        left => format!("{} d", left / DAY_MS),
     }
 }
 
@@ -205,7 +205,7 @@ mod tests {
     use super::*;
 
     /// 2026-11-21 11:46:00 UTC.
-    const RECORDED: i64 = 1_795_261_560_000;
+    const RECORDED_UNIX_MS: i64 = 1_795_261_560_000;
 
     /// Returns a history with an entry of every kind, recorded a minute apart.
     fn history(folder: &tempfile::TempDir) -> History {
@@ -236,7 +236,7 @@ mod tests {
             (failed, days(1)),
             (broken, days(0)),
         ]) {
-            history.record_at(&run, &result, &retention, RECORDED + minute * MINUTE).unwrap();
+            history.record_at(&run, &result, &retention, RECORDED_UNIX_MS + minute * MINUTE_MS).unwrap();
             run.manifest.commit = None;
         }
         history
@@ -246,7 +246,7 @@ mod tests {
     fn every_kind_of_entry_is_listed() {
         let folder = tempfile::tempdir().unwrap();
         let history = history(&folder);
-        let shown = list(&history, &history.list(&Filter::default()).unwrap(), RECORDED + 5 * MINUTE);
+        let shown = list(&history, &history.list(&Filter::default()).unwrap(), RECORDED_UNIX_MS + 5 * MINUTE_MS);
         assert!(shown.lines().all(|line| line.chars().count() <= 140), "{shown}");
         insta::assert_snapshot!(shown);
     }
@@ -267,7 +267,7 @@ mod tests {
         let history = history(&folder);
         let show = |id: &str| {
             let id: EntryId = id.parse().unwrap();
-            entry(&history.get(id).unwrap().summary, &history.row(id).unwrap(), RECORDED + 5 * MINUTE)
+            entry(&history.get(id).unwrap().summary, &history.row(id).unwrap(), RECORDED_UNIX_MS + 5 * MINUTE_MS)
         };
         insta::assert_snapshot!(show("1"));
         let withheld = show("5");
@@ -301,13 +301,13 @@ mod tests {
             (-1, "expired"),
             (0, "expired"),
             (1, "<1 min"),
-            (2 * MINUTE - 1, "1 min"),
-            (2 * HOUR - 1, "119 min"),
-            (2 * DAY - 1, "47 h"),
-            (7 * DAY - 1, "6 d"),
+            (2 * MINUTE_MS - 1, "1 min"),
+            (2 * HOUR_MS - 1, "119 min"),
+            (2 * DAY_MS - 1, "47 h"),
+            (7 * DAY_MS - 1, "6 d"),
         ] {
-            entry.expires_unix_ms = Some(RECORDED + left);
-            assert_eq!(kept(&entry, RECORDED), expected);
+            entry.expires_unix_ms = Some(RECORDED_UNIX_MS + left);
+            assert_eq!(format_lifetime(&entry, RECORDED_UNIX_MS), expected);
         }
     }
 }

@@ -10,16 +10,16 @@ use consensus_bench_stats::median;
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
 
-use super::{Failure, Filters, Format, no_match, recorded, text};
+use super::{Failure, Filters, Format, no_match_message, open_history, text};
 
 /// The target width of a sparkline, in characters.
-const WIDTH: usize = 60;
+const SPARKLINE_WIDTH: usize = 60;
 
 /// The sparkline's bars, from low to high.
-const LEVELS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+const SPARKLINE_BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
 /// The allowed range of `--significance`. The permutation test cannot resolve smaller values.
-const SIGNIFICANCES: std::ops::RangeInclusive<f64> = 0.001..=0.1;
+const SIGNIFICANCE_RANGE: std::ops::RangeInclusive<f64> = 0.001..=0.1;
 
 /// The arguments of `history trend`.
 #[derive(clap::Args)]
@@ -41,22 +41,22 @@ pub struct TrendArguments {
 }
 
 pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
-    if !SIGNIFICANCES.contains(&arguments.significance) {
+    if !SIGNIFICANCE_RANGE.contains(&arguments.significance) {
         let asked = arguments.significance;
         return Err(Failure::usage(format!("`--significance {asked}` is outside 0.001 to 0.1")));
     }
     let filter = arguments.filters.filter(None)?;
-    let history = recorded()?;
+    let history = open_history()?;
     let (metric, with_disturbed) = (arguments.metric.clone(), arguments.with_disturbed);
     let options = SeriesOptions { metric, with_disturbed };
     let newest = history.newest_of_series(&filter, &options, MOST_OBSERVATIONS)?;
     if newest.0.entries == 0 {
-        return Err(Failure::usage(no_match(&history)?));
+        return Err(Failure::usage(no_match_message(&history)?));
     }
     let mut trends = Trends::of_newest(newest, arguments.significance);
     let is_shown = |trend: &Trend| arguments.metric.is_some() || !trend.changes.is_empty();
     match arguments.format {
-        Format::Text => say!("{}", all_of(&history, &trends, is_shown)),
+        Format::Text => say!("{}", format_trends(&history, &trends, is_shown)),
         Format::Json => {
             trends.trends.retain(is_shown);
             let mut json = serde_json::to_value(&trends)?;
@@ -70,20 +70,20 @@ pub(super) fn run(arguments: &TrendArguments) -> Result<(), Failure> {
 }
 
 /// Formats the selected trends, followed by a summary of the analysed series.
-fn all_of(history: &History, trends: &Trends, is_shown: impl Fn(&Trend) -> bool) -> String {
+fn format_trends(history: &History, trends: &Trends, is_shown: impl Fn(&Trend) -> bool) -> String {
     let shown = trends.trends.iter().filter(|trend| is_shown(trend));
     let mut paragraphs: Vec<String> =
-        shown.map(|trend| one(history, trend, &trends.trends, trends.fewest_observations)).collect();
-    paragraphs.push(looked_at(trends));
+        shown.map(|trend| format_trend(history, trend, &trends.trends, trends.fewest_observations)).collect();
+    paragraphs.push(format_summary(trends));
     paragraphs.join("\n\n")
 }
 
 /// Formats a trend with its name, its sparkline and its changes.
-fn one(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String {
+fn format_trend(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String {
     let (series, count) = (&trend.series, trend.series.observations.len());
     let place = series.fingerprint.as_ref().map_or("any machine".into(), |print| format!("machine {print}"));
     let mut lines = format!("{} of {}, namespace {}, {place}\n", series.metric, series.key, series.namespace);
-    if let Some(conditions) = conditions(history, series, all) {
+    if let Some(conditions) = describe_conditions(history, series, all) {
         lines += &format!("{conditions}\n");
     }
     if count < fewest {
@@ -91,7 +91,7 @@ fn one(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String
         return lines + &format!("{count} {runs}; {fewest} are needed to find a change");
     }
     let drifts = drifts(trend);
-    lines += &format!("{} {count} runs", drawing(trend, &drifts));
+    lines += &format!("{} {count} runs", sparkline(trend, &drifts));
     if trend.left_out > 0 {
         lines += &format!(", the newest of {}", count + trend.left_out);
     }
@@ -102,7 +102,7 @@ fn one(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String
     let mut table = Table::new(&heads).right_aligned(&[1, 2, 3, 4, 8]);
     for (number, change) in trend.changes.iter().enumerate() {
         match drifts.iter().find(|drift| drift.changes.contains(&number)) {
-            None => table.add_row(row(series, "step", change, &change.first)),
+            None => table.add_row(change_row(series, "step", change, &change.first)),
             Some(drift) if drift.changes.start == number => {
                 let &Drift { from, to, direction, before, after, relative, .. } = drift;
                 let [start, first, last] = [from, from + 1, to].map(|index| &series.observations[index]);
@@ -110,7 +110,7 @@ fn one(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String
                 let (first, commit_before) = (first.clone(), start.commit.clone());
                 let whole =
                     Change { first, index: from + 1, commit_before, direction, before, after, relative, p };
-                table.add_row(row(series, &format!("drift over {} runs", to - from), &whole, last));
+                table.add_row(change_row(series, &format!("drift over {} runs", to - from), &whole, last));
             }
             Some(_) => {}
         }
@@ -119,7 +119,7 @@ fn one(history: &History, trend: &Trend, all: &[Trend], fewest: usize) -> String
 }
 
 /// Returns the table row for a step or a drift. `last` is the observation at which the change was complete.
-fn row(series: &Series, shape: &str, change: &Change, last: &Observation) -> [String; 9] {
+fn change_row(series: &Series, shape: &str, change: &Change, last: &Observation) -> [String; 9] {
     let shown = |value| quantity::of_metric(&series.metric, value, &series.unit);
     let direction = match change.direction {
         Direction::Worse => "worse",
@@ -133,7 +133,7 @@ fn row(series: &Series, shape: &str, change: &Change, last: &Observation) -> [St
         shown(change.before),
         shown(change.after),
         format!("{:.3}", change.p),
-        text::seconds(change.first.recorded_unix_ms),
+        text::format_time(change.first.recorded_unix_ms),
         format!("{}..{}", commit(&change.commit_before), commit(&last.commit)),
         change.first.run_id.clone(),
         change.first.entry.to_string(),
@@ -142,7 +142,7 @@ fn row(series: &Series, shape: &str, change: &Change, last: &Observation) -> [St
 
 /// Describes what distinguishes a series from others of the same name: its settings, and how its work differs from that
 /// of the newest series.
-fn conditions(history: &History, series: &Series, all: &[Trend]) -> Option<String> {
+fn describe_conditions(history: &History, series: &Series, all: &[Trend]) -> Option<String> {
     let newest = |series: &Series| series.observations.last().map(|last| (last.recorded_unix_ms, last.entry));
     let reference = all
         .iter()
@@ -164,13 +164,13 @@ fn conditions(history: &History, series: &Series, all: &[Trend]) -> Option<Strin
 }
 
 /// Draws the values as a sparkline scaled from their minimum to their maximum, with a vertical line at each step.
-fn drawing(trend: &Trend, drifts: &[Drift]) -> String {
+fn sparkline(trend: &Trend, drifts: &[Drift]) -> String {
     let values: Vec<f64> = trend.series.observations.iter().map(|Observation { value, .. }| *value).collect();
     let is_step = |number: &usize| !drifts.iter().any(|drift| drift.changes.contains(number));
     let mut ends =
         Vec::from_iter((0..trend.changes.len()).filter(is_step).map(|number| trend.changes[number].index));
     ends.push(values.len());
-    let per_bar = values.len().div_ceil(WIDTH);
+    let per_bar = values.len().div_ceil(SPARKLINE_WIDTH);
     let mut start = 0;
     let segments: Vec<Vec<f64>> = ends
         .into_iter()
@@ -186,7 +186,7 @@ fn drawing(trend: &Trend, drifts: &[Drift]) -> String {
         let share = (value - least) / (most - least);
         // If all values are equal, draw them at mid-height.
         let share = if share.is_finite() { share } else { 0.5 };
-        LEVELS[((share * LEVELS.len() as f64) as usize).min(LEVELS.len() - 1)]
+        SPARKLINE_BARS[((share * SPARKLINE_BARS.len() as f64) as usize).min(SPARKLINE_BARS.len() - 1)]
     };
     let drawn: Vec<String> =
         segments.iter().map(|bars| bars.iter().map(|bar| level(*bar)).collect()).collect();
@@ -194,7 +194,7 @@ fn drawing(trend: &Trend, drifts: &[Drift]) -> String {
 }
 
 /// Summarises how many series were analysed and which entries were left out.
-fn looked_at(trends: &Trends) -> String {
+fn format_summary(trends: &Trends) -> String {
     let Trends { judged, too_few, fewest_observations: fewest, most_of_too_few: most, .. } = trends;
     let changed = trends.trends.iter().filter(|trend| !trend.changes.is_empty()).count();
     let mut lines = Vec::new();
@@ -213,19 +213,19 @@ fn looked_at(trends: &Trends) -> String {
         lines.push("no entry has numbers".into());
     }
     if trends.disturbed_entries > 0 {
-        let entries = entries(trends.disturbed_entries);
+        let entries = format_entry_count(trends.disturbed_entries);
         lines.push(format!(
             "{entries} disturbed: left out of all metrics except exact ones; `--with-disturbed` includes them"
         ));
     }
     if trends.incomplete_entries > 0 {
-        let entries = entries(trends.incomplete_entries);
+        let entries = format_entry_count(trends.incomplete_entries);
         lines.push(format!("{entries} left out: interrupted, failed or not safe"));
     }
     lines.join("\n")
 }
 
-fn entries(count: usize) -> String {
+fn format_entry_count(count: usize) -> String {
     format!("{count} {}", if count == 1 { "entry" } else { "entries" })
 }
 

@@ -7,9 +7,9 @@ use std::ops::Range;
 use consensus_bench_stats::{FEWEST_BETWEEN, median};
 
 /// The margin by which a ramp's criterion has to be lower. A difference of 6 is strong evidence on the usual scale.
-const EVIDENCE: f64 = 6.0;
+const MIN_BIC_MARGIN: f64 = 6.0;
 /// The maximum number of evenly spaced positions that are tried as a ramp's start and end.
-const MOST_KNOTS: usize = 60;
+const MAX_KNOTS: usize = 60;
 
 /// A straight slope between two levels.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,7 +30,7 @@ pub(super) fn ramps(values: &[f64], changes: &[usize]) -> Vec<Ramp> {
     let (mut ramps, mut first) = (Vec::new(), 0);
     while first < changes.len() {
         let ramp =
-            (first + 1..=changes.len()).rev().find_map(|end| instead_of_steps(&values, &ends, first..end));
+            (first + 1..=changes.len()).rev().find_map(|end| fit_ramp(&values, &ends, first..end));
         first = ramp.as_ref().map_or(first + 1, |ramp| ramp.changes.end);
         ramps.extend(ramp);
     }
@@ -51,11 +51,11 @@ fn without_outliers(values: &[f64]) -> Vec<f64> {
     values.iter().enumerate().map(kept).collect()
 }
 
-fn instead_of_steps(values: &[f64], ends: &[usize], changes: Range<usize>) -> Option<Ramp> {
+fn fit_ramp(values: &[f64], ends: &[usize], changes: Range<usize>) -> Option<Ramp> {
     let ends = &ends[changes.start..changes.end + 2];
     let (start, span) = (ends[0], &values[ends[0]..ends[ends.len() - 1]]);
-    let fit = Fit::of(span);
-    let stride = span.len().div_ceil(MOST_KNOTS);
+    let fit = RampFitter::new(span);
+    let stride = span.len().div_ceil(MAX_KNOTS);
     let knots = || (0..span.len()).rev().step_by(stride).chain([0]);
     let pairs = knots().flat_map(|from| knots().filter(move |to| from < *to).map(move |to| (from, to)));
     let count = span.len() as f64;
@@ -68,15 +68,15 @@ fn instead_of_steps(values: &[f64], ends: &[usize], changes: Range<usize>) -> Op
     let (ramp, from, to) = pairs.map(of_ramp).min_by(|a, b| a.0.total_cmp(&b.0))?;
     // A change point may be off by a few observations, so compare with the best single step too.
     let of_step = (1..span.len()).map(|to| fit.ramp(to - 1, to).0).fold(f64::INFINITY, f64::min);
-    let of_steps: f64 = ends.windows(2).map(|level| Fit::of(&values[level[0]..level[1]]).squares).sum();
+    let of_steps: f64 = ends.windows(2).map(|level| RampFitter::new(&values[level[0]..level[1]]).squares).sum();
     let steps = criterion(of_steps, 2.0 * changes.len() as f64 + 1.0).min(criterion(of_step, 3.0));
-    let is_drift = to - from >= FEWEST_BETWEEN && ramp + EVIDENCE < steps;
+    let is_drift = to - from >= FEWEST_BETWEEN && ramp + MIN_BIC_MARGIN < steps;
     let (_, before, after) = fit.ramp(from, to);
     is_drift.then_some(Ramp { changes, from: start + from, to: start + to, before, after })
 }
 
 /// Prefix sums from which any ramp is fitted to the values by least squares in constant time.
-struct Fit {
+struct RampFitter {
     mean: f64,
     /// The sum of the squared deviations from the mean.
     squares: f64,
@@ -84,8 +84,8 @@ struct Fit {
     sums: Vec<(f64, f64)>,
 }
 
-impl Fit {
-    fn of(values: &[f64]) -> Fit {
+impl RampFitter {
+    fn new(values: &[f64]) -> RampFitter {
         let mean = values.iter().sum::<f64>() / values.len() as f64;
         let (mut sums, mut squares) = (vec![(0.0, 0.0)], 0.0);
         for (index, deviation) in values.iter().map(|value| value - mean).enumerate() {
@@ -93,7 +93,7 @@ impl Fit {
             sums.push((plain + deviation, weighted + index as f64 * deviation));
             squares += deviation * deviation;
         }
-        Fit { mean, squares, sums }
+        RampFitter { mean, squares, sums }
     }
 
     /// Returns the sum of the squared errors and both levels, by regression on x(t) = clamp((t − from) / (to − from),

@@ -29,17 +29,17 @@ fn result(p99_ns: f64, count: f64) -> ScenarioResult {
     result
 }
 
-struct Place {
+struct Recorder {
     _folder: tempfile::TempDir,
     history: History,
     recorded: i64,
 }
 
-impl Place {
+impl Recorder {
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         let history = History::open(&folder.path().join("history.sqlite")).unwrap();
-        Place { _folder: folder, history, recorded: 0 }
+        Recorder { _folder: folder, history, recorded: 0 }
     }
 
     /// Records a result from the given machine, a minute after the previous one. The commit is named after its sequence
@@ -63,7 +63,7 @@ impl Place {
     }
 }
 
-fn of<'a>(trends: &'a Trends, metric: &str) -> &'a Trend {
+fn find_trend<'a>(trends: &'a Trends, metric: &str) -> &'a Trend {
     trends.trends.iter().find(|trend| trend.series.metric == metric).unwrap()
 }
 
@@ -74,10 +74,10 @@ fn noise(index: usize) -> f64 {
 
 #[test]
 fn older_observations_are_counted_and_not_held() {
-    let mut place = Place::new();
-    (0..5).for_each(|index| place.record("m", &result(1_000.0 + noise(index), 24.0)));
+    let mut recorder = Recorder::new();
+    (0..5).for_each(|index| recorder.record("m", &result(1_000.0 + noise(index), 24.0)));
     let options = SeriesOptions::default();
-    let newest = place.history.newest_of_series(&Filter::default(), &options, 3).unwrap();
+    let newest = recorder.history.newest_of_series(&Filter::default(), &options, 3).unwrap();
     assert_eq!(newest.1, [2, 2]);
     let first = &newest.0.series[0];
     let runs: Vec<&str> = first.observations.iter().map(|one| one.run_id.as_str()).collect();
@@ -88,13 +88,13 @@ fn older_observations_are_counted_and_not_held() {
 
 #[test]
 fn change_reports_its_time_and_size() {
-    let mut place = Place::new();
+    let mut recorder = Recorder::new();
     for index in 0..20 {
         let level = if index < 12 { 1_000.0 } else { 1_500.0 };
-        place.record("m", &result(level + noise(index), 24.0));
+        recorder.record("m", &result(level + noise(index), 24.0));
     }
-    let trends = place.trends();
-    let trend = of(&trends, P99);
+    let trends = recorder.trends();
+    let trend = find_trend(&trends, P99);
     let [change] = &trend.changes[..] else { panic!("{:?}", trend.changes) };
     assert_eq!(
         (change.index, change.first.run_id.as_str(), change.direction),
@@ -109,32 +109,32 @@ fn change_reports_its_time_and_size() {
     assert_eq!((change.before, change.after), (before, after));
     assert!((change.relative.unwrap() - (after / before - 1.0)).abs() < 1e-12);
     assert!(change.p <= DEFAULT_SIGNIFICANCE);
-    assert!(of(&trends, COUNT).changes.is_empty());
+    assert!(find_trend(&trends, COUNT).changes.is_empty());
     assert_eq!((trends.judged, trends.too_few, trends.entries), (2, 0, 20));
 }
 
 #[test]
 fn times_are_kept_apart_by_machine_and_counts_are_not() {
-    let mut place = Place::new();
+    let mut recorder = Recorder::new();
     for index in 0..24 {
         // One machine is twice as fast as the other, which must not count as a change.
         let (machine, level) = if index % 2 == 0 { ("slow", 2_000.0) } else { ("fast", 1_000.0) };
-        place.record(machine, &result(level + noise(index), if index < 10 { 24.0 } else { 26.0 }));
+        recorder.record(machine, &result(level + noise(index), if index < 10 { 24.0 } else { 26.0 }));
     }
-    let trends = place.trends();
+    let trends = recorder.trends();
     let machines: Vec<_> = trends
         .trends
         .iter()
         .map(|trend| (trend.series.metric.as_str(), trend.series.fingerprint.as_deref()))
         .collect();
     assert_eq!(machines, [(COUNT, None), (P99, Some("fast")), (P99, Some("slow"))]);
-    assert_eq!(of(&trends, COUNT).changes.iter().map(|change| change.index).collect::<Vec<_>>(), [10]);
+    assert_eq!(find_trend(&trends, COUNT).changes.iter().map(|change| change.index).collect::<Vec<_>>(), [10]);
     assert!(trends.trends[1..].iter().all(|trend| trend.changes.is_empty()));
 }
 
 #[test]
 fn runs_of_another_load_are_another_series() {
-    let mut place = Place::new();
+    let mut recorder = Recorder::new();
     for index in 0..24 {
         let mut result = result(1_000.0 + noise(index), 24.0);
         if index >= 12 {
@@ -143,12 +143,12 @@ fn runs_of_another_load_are_another_series() {
         }
         // The description does not affect which series an entry belongs to.
         result.scenario.about = format!("text {index}");
-        place.record("m", &result);
+        recorder.record("m", &result);
     }
     let mut tuned = result(9_000.0, 24.0);
     tuned.settings = [("max_batch".to_string(), 1.0)].into();
-    place.record("m", &tuned);
-    let trends = place.trends();
+    recorder.record("m", &tuned);
+    let trends = recorder.trends();
     assert!(trends.trends.iter().all(|trend| trend.changes.is_empty()));
     let mut lengths: Vec<usize> = trends.trends.iter().map(|trend| trend.series.observations.len()).collect();
     lengths.sort_unstable();
@@ -158,18 +158,18 @@ fn runs_of_another_load_are_another_series() {
 
 #[test]
 fn disturbed_and_incomplete_runs_are_left_out_and_counted() {
-    let mut place = Place::new();
+    let mut recorder = Recorder::new();
     for index in 0..12 {
-        place.record("m", &result(1_000.0 + noise(index), 24.0));
+        recorder.record("m", &result(1_000.0 + noise(index), 24.0));
     }
     let mut disturbed = result(9e9, 24.0);
     disturbed.disturbed = vec!["run delay".into()];
-    place.record("m", &disturbed);
+    recorder.record("m", &disturbed);
     for outcome in [Outcome::Interrupted, Outcome::Failed { reason: "no leader".into() }, Outcome::Unsafe] {
-        place.record("m", &ScenarioResult { outcome, ..result(9e9, 99.0) });
+        recorder.record("m", &ScenarioResult { outcome, ..result(9e9, 99.0) });
     }
     let lengths = |with_disturbed| {
-        let all = place.series(&SeriesOptions { with_disturbed, metric: None });
+        let all = recorder.series(&SeriesOptions { with_disturbed, metric: None });
         let lengths: Vec<_> =
             all.series.iter().map(|series| (series.metric.clone(), series.observations.len())).collect();
         (all.entries, all.incomplete, all.disturbed, lengths)
@@ -180,11 +180,11 @@ fn disturbed_and_incomplete_runs_are_left_out_and_counted() {
 
 #[test]
 fn metric_filter_works_and_suggests_similar_names() {
-    let mut place = Place::new();
-    place.record("m", &result(1_000.0, 24.0));
+    let mut recorder = Recorder::new();
+    recorder.record("m", &result(1_000.0, 24.0));
     let ask = |metric: &str| {
         let options = SeriesOptions { metric: Some(metric.into()), ..SeriesOptions::default() };
-        place.history.series(&Filter::default(), &options)
+        recorder.history.series(&Filter::default(), &options)
     };
     assert_eq!(ask(P99).unwrap().series.len(), 1);
     let error = ask("response_ms_p99").unwrap_err().to_string();
@@ -192,14 +192,14 @@ fn metric_filter_works_and_suggests_similar_names() {
     // The metric exists, but no entry matches the filter.
     let none = Filter { protocol: Some("none".into()), ..Filter::default() };
     let options = SeriesOptions { metric: Some(P99.into()), ..SeriesOptions::default() };
-    assert_eq!(place.history.series(&none, &options).unwrap(), AllSeries::default());
+    assert_eq!(recorder.history.series(&none, &options).unwrap(), AllSeries::default());
 }
 
 /// Returns a series that steps from one level to another.
-fn stepping(name: &str, better: Better, before: f64, after: f64) -> Series {
-    let mut place = Place::new();
-    place.record("m", &result(1.0, 1.0));
-    let series = place.series(&SeriesOptions::default()).series.remove(1);
+fn step_series(name: &str, better: Better, before: f64, after: f64) -> Series {
+    let mut recorder = Recorder::new();
+    recorder.record("m", &result(1.0, 1.0));
+    let series = recorder.series(&SeriesOptions::default()).series.remove(1);
     let observation = &series.observations[0];
     let at = |value: f64| Observation { value, ..observation.clone() };
     Series {
@@ -214,14 +214,14 @@ fn stepping(name: &str, better: Better, before: f64, after: f64) -> Series {
 fn trends_are_sorted_worst_first() {
     let all = AllSeries {
         series: vec![
-            stepping("still", Better::Lower, 5.0, 5.0),
-            stepping("latency doubled", Better::Lower, 1.0, 2.0),
-            stepping("latency halved", Better::Lower, 2.0, 1.0),
-            stepping("commits a third", Better::Higher, 3.0, 1.0),
-            stepping("commits twice", Better::Higher, 1.0, 2.1),
-            stepping("replicas", Better::Neither, 3.0, 99.0),
-            stepping("lost some", Better::Lower, 0.0, 1.0),
-            stepping("a little", Better::Lower, 100.0, 100.1),
+            step_series("still", Better::Lower, 5.0, 5.0),
+            step_series("latency doubled", Better::Lower, 1.0, 2.0),
+            step_series("latency halved", Better::Lower, 2.0, 1.0),
+            step_series("commits a third", Better::Higher, 3.0, 1.0),
+            step_series("commits twice", Better::Higher, 1.0, 2.1),
+            step_series("replicas", Better::Neither, 3.0, 99.0),
+            step_series("lost some", Better::Lower, 0.0, 1.0),
+            step_series("a little", Better::Lower, 100.0, 100.1),
         ],
         ..AllSeries::default()
     };
@@ -238,15 +238,15 @@ fn trends_are_sorted_worst_first() {
         "still",
     ];
     assert_eq!(names, expected);
-    let relative = |name: &str| of(&trends, name).changes[0].relative;
+    let relative = |name: &str| find_trend(&trends, name).changes[0].relative;
     assert_eq!((relative("lost some"), relative("latency doubled")), (None, Some(1.0)));
-    assert_eq!(of(&trends, "commits a third").changes[0].direction, Direction::Worse);
-    assert_eq!(of(&trends, "replicas").changes[0].direction, Direction::Neither);
+    assert_eq!(find_trend(&trends, "commits a third").changes[0].direction, Direction::Worse);
+    assert_eq!(find_trend(&trends, "replicas").changes[0].direction, Direction::Neither);
 }
 
 #[test]
 fn rise_of_a_negative_value_is_a_positive_change() {
-    let all = AllSeries { series: vec![stepping("x", Better::Higher, -2.0, -1.0)], ..AllSeries::default() };
+    let all = AllSeries { series: vec![step_series("x", Better::Higher, -2.0, -1.0)], ..AllSeries::default() };
     let trends = Trends::of(all, DEFAULT_SIGNIFICANCE);
     let change = &trends.trends[0].changes[0];
     assert_eq!((change.relative, change.direction), (Some(0.5), Direction::Better));
@@ -254,7 +254,7 @@ fn rise_of_a_negative_value_is_a_positive_change() {
 
 #[test]
 fn long_series_is_truncated_to_its_newest_observations() {
-    let mut long = stepping("long", Better::Lower, 1.0, 2.0);
+    let mut long = step_series("long", Better::Lower, 1.0, 2.0);
     let (first, last) = (long.observations[0].clone(), long.observations[19].clone());
     long.observations = [vec![first; 5], vec![last; MOST_OBSERVATIONS]].concat();
     let trends = Trends::of(AllSeries { series: vec![long], ..AllSeries::default() }, DEFAULT_SIGNIFICANCE);

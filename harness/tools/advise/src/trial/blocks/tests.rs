@@ -4,11 +4,11 @@ use protocol_core::Order;
 
 use super::*;
 use crate::trial::Goal;
-use crate::trial::tests::{offered, trial};
+use crate::trial::tests::{open_loop_scenario, trial};
 
 /// Returns rounds in which a change saves 25 % of the CPU time and raises p50 from 20 to 550 µs. In the disturbed
 /// rounds, which come last, it saves 90 %.
-pub(in crate::trial) fn lingering(undisturbed: usize, disturbed: usize) -> Blocks {
+pub(in crate::trial) fn linger_blocks(undisturbed: usize, disturbed: usize) -> Blocks {
     let round = |index: usize| {
         let is_disturbed = index >= undisturbed;
         let base = Sample {
@@ -33,19 +33,19 @@ pub(in crate::trial) fn lingering(undisturbed: usize, disturbed: usize) -> Block
     Blocks { rounds: (0..undisturbed + disturbed).map(round).collect(), ..Blocks::default() }
 }
 
-pub(in crate::trial) fn judged(blocks: &Blocks) -> SideBySide {
-    blocks.judged(&trial(Order::Total, offered(), Goal::MinCost), None)
+pub(in crate::trial) fn judge(blocks: &Blocks) -> SideBySide {
+    blocks.judge(&trial(Order::Total, open_loop_scenario(), Goal::MinCost), None)
 }
 
 /// Changes the rounds so that the cluster commits only with the change.
-pub(in crate::trial) fn rescuing(mut blocks: Blocks) -> Blocks {
+pub(in crate::trial) fn with_failing_base(mut blocks: Blocks) -> Blocks {
     blocks.rounds.iter_mut().for_each(|round| round[BASE] = None);
     Blocks { failed: [blocks.rounds.len(), 0], ..blocks }
 }
 
 #[test]
 fn disturbed_rounds_are_left_out_of_the_effect() {
-    let found = judged(&lingering(6, 7));
+    let found = judge(&linger_blocks(6, 7));
     let effect = found.effect.unwrap();
     assert_eq!(found.verdict, Verdict::Better);
     assert!((effect.lower - 0.75).abs() < 1e-9 && (effect.upper - 0.75).abs() < 1e-9, "{effect:?}");
@@ -55,14 +55,14 @@ fn disturbed_rounds_are_left_out_of_the_effect() {
 
 #[test]
 fn too_few_undisturbed_rounds_decide_nothing() {
-    for blocks in [lingering(0, 10), lingering(5, 5), rescuing(lingering(5, 5))] {
-        assert_eq!(judged(&blocks).verdict, Verdict::Undecided);
+    for blocks in [linger_blocks(0, 10), linger_blocks(5, 5), with_failing_base(linger_blocks(5, 5))] {
+        assert_eq!(judge(&blocks).verdict, Verdict::Undecided);
     }
-    assert_eq!(judged(&rescuing(lingering(6, 4))).verdict, Verdict::Better);
-    let of_p99 = Trial { target: "p99<1ms".parse().ok(), ..trial(Order::Total, offered(), Goal::MinP99) };
-    assert!(matches!(lingering(6, 0).judged(&of_p99, None).verdict, Verdict::Refused { .. }));
-    assert_eq!(lingering(0, 6).judged(&of_p99, None).verdict, Verdict::Undecided);
-    let violation = lingering(0, 6).judged(&of_p99, Some("unsafe".into()));
+    assert_eq!(judge(&with_failing_base(linger_blocks(6, 4))).verdict, Verdict::Better);
+    let of_p99 = Trial { target: "p99<1ms".parse().ok(), ..trial(Order::Total, open_loop_scenario(), Goal::MinP99) };
+    assert!(matches!(linger_blocks(6, 0).judge(&of_p99, None).verdict, Verdict::Refused { .. }));
+    assert_eq!(linger_blocks(0, 6).judge(&of_p99, None).verdict, Verdict::Undecided);
+    let violation = linger_blocks(0, 6).judge(&of_p99, Some("unsafe".into()));
     assert_eq!(violation.verdict, Verdict::Refused { reason: "unsafe".into() });
 }
 
@@ -77,18 +77,18 @@ fn disturbed_rounds_are_replaced_while_an_interval_is_in_reach() {
         (4, 11, false),
         (0, 8, false),
     ] {
-        assert_eq!(lingering(undisturbed, disturbed).wants_round(8), is_wanted, "{undisturbed} {disturbed}");
+        assert_eq!(linger_blocks(undisturbed, disturbed).wants_round(8), is_wanted, "{undisturbed} {disturbed}");
     }
-    assert!(!lingering(4, 0).wants_round(4), "nobody asked for an interval");
+    assert!(!linger_blocks(4, 0).wants_round(4), "nobody asked for an interval");
     let is_hopeless = |blocks: Blocks| blocks.is_hopeless("cpu_ns_per_commit");
-    assert_eq!([lingering(0, 2), lingering(0, 3), lingering(1, 3)].map(is_hopeless), [false, true, false]);
+    assert_eq!([linger_blocks(0, 2), linger_blocks(0, 3), linger_blocks(1, 3)].map(is_hopeless), [false, true, false]);
 }
 
 #[test]
 fn change_that_fails_more_often_is_refused() {
     let verdict = |failed| {
         let last_failure = [None, Some("no leader".into())];
-        judged(&Blocks { failed, last_failure, ..lingering(10, 0) }).verdict
+        judge(&Blocks { failed, last_failure, ..linger_blocks(10, 0) }).verdict
     };
     let reason = "it does not commit in 3 of 10 rounds, and in 1 without the change: no leader".into();
     assert_eq!(verdict([1, 3]), Verdict::Refused { reason });

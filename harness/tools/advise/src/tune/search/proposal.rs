@@ -2,14 +2,14 @@
 
 use consensus_bench_data::results::Better;
 
-use super::{PENALTY, Search};
+use super::{MISSED_TARGET_PENALTY, Search};
 use crate::trial::SettingValues;
 use crate::tune::space::Point;
 use crate::tune::{Tried, TuneError};
 
 /// The minimum relative gain that a finalist must show in the search.
-const WORTH_A_PROOF: f64 = 0.01;
-const MOST_FINALISTS: usize = 3;
+const MIN_FINALIST_GAIN: f64 = 0.01;
+const MAX_FINALISTS: usize = 3;
 
 /// Settings that the search proposes.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,10 +30,10 @@ impl Search<'_> {
         ranked.sort_by(|a, b| a.0.total_cmp(&b.0));
         let mut finalists: Vec<Point> = Vec::new();
         for (loss, point) in ranked {
-            if loss > base - WORTH_A_PROOF || finalists.len() == MOST_FINALISTS {
+            if loss > base - MIN_FINALIST_GAIN || finalists.len() == MAX_FINALISTS {
                 break;
             }
-            let needed = self.needed(point.clone(), loss, tried)?;
+            let needed = self.drop_needless_changes(point.clone(), loss, tried)?;
             if finalists.is_empty() {
                 let differs = |place: &usize| point[*place] != needed[*place];
                 let names = self.space.dimensions().iter().map(|one| one.tunable.name.to_string());
@@ -50,13 +50,13 @@ impl Search<'_> {
 
     fn proposal(&self, point: &Point) -> Proposal {
         let (base, loss) = (self.losses[&self.space.base()], self.losses[point]);
-        let gain = if self.own.goal.better() == Better::Higher { base - loss } else { loss - base };
-        let expected = (gain.abs() < PENALTY / 2.0).then(|| gain.exp());
+        let gain = if self.tuned.goal.better() == Better::Higher { base - loss } else { loss - base };
+        let expected = (gain.abs() < MISSED_TARGET_PENALTY / 2.0).then(|| gain.exp());
         Proposal { settings: self.space.settings(point), expected }
     }
 
     /// Returns the point without the changes that make no difference, removing the least useful one first.
-    fn needed(
+    fn drop_needless_changes(
         &mut self,
         mut point: Point,
         mut loss: f64,
@@ -64,7 +64,7 @@ impl Search<'_> {
     ) -> Result<Point, TuneError> {
         let base = self.space.base();
         // Compare with the original loss rather than with the previous step, so that small losses cannot add up.
-        let bound = loss + self.matters();
+        let bound = loss + self.tolerance();
         loop {
             let mut least: Option<(f64, Point)> = None;
             for place in (0..point.len()).filter(|&place| point[place] != base[place]) {

@@ -7,7 +7,7 @@ use consensus_bench_data::results::{Outcome, RunResults};
 use super::*;
 
 /// 2026-11-21 11:46:00 UTC.
-const RECORDED: i64 = 1_795_261_560_000;
+const RECORDED_UNIX_MS: i64 = 1_795_261_560_000;
 
 /// Returns a history of hourly `high_load` runs. Response times double after run 15, one run is disturbed and one is
 /// interrupted. The last few runs use another payload.
@@ -36,7 +36,7 @@ fn history(folder: &tempfile::TempDir) -> History {
         }
         run.manifest.commit = (hour > 3).then(|| format!("4da0db{}", hour / 4));
         run.run_id = format!("202611{:02}T{:02}0000.000Z-quick", 21 + hour / 24, hour % 24);
-        history.record_at(&run, &result, &pinned, RECORDED + i64::from(hour) * 3_600_000).unwrap();
+        history.record_at(&run, &result, &pinned, RECORDED_UNIX_MS + i64::from(hour) * 3_600_000).unwrap();
     }
     history
 }
@@ -50,7 +50,7 @@ fn trends(history: &History, metric: Option<&str>) -> Trends {
 fn a_trend_is_drawn_with_its_changes() {
     let folder = tempfile::tempdir().unwrap();
     let history = history(&folder);
-    let shown = all_of(&history, &trends(&history, None), |_| true);
+    let shown = format_trends(&history, &trends(&history, None), |_| true);
     assert!(shown.lines().all(|line| line.chars().count() <= 140), "{shown}");
     insta::assert_snapshot!(shown);
 }
@@ -61,7 +61,7 @@ fn short_series_reports_the_number_of_runs_needed() {
     let history = history(&folder);
     let mut all = history.series(&Filter::default(), &SeriesOptions::default()).unwrap();
     all.series.retain(|series| series.observations.len() == 5);
-    let shown = all_of(&history, &Trends::of(all, DEFAULT_SIGNIFICANCE), |_| true);
+    let shown = format_trends(&history, &Trends::of(all, DEFAULT_SIGNIFICANCE), |_| true);
     assert!(shown.contains("\n5 runs; 12 are needed to find a change\n"), "{shown}");
     let last = "2 series with fewer than the 12 runs that are needed; the longest has 5";
     assert!(shown.contains(last), "{shown}");
@@ -87,13 +87,13 @@ fn a_long_series_is_drawn_within_its_width() {
     let observations = trend.series.observations.clone();
     trend.series.observations = observations.iter().cycle().take(777).cloned().collect();
     assert!(
-        drawing(&trend, &[]).chars().count() <= WIDTH + 2 * trend.changes.len(),
+        sparkline(&trend, &[]).chars().count() <= SPARKLINE_WIDTH + 2 * trend.changes.len(),
         "{}",
-        drawing(&trend, &[])
+        sparkline(&trend, &[])
     );
     trend.series.observations.truncate(1);
     trend.changes.clear();
-    assert_eq!(drawing(&trend, &[]), "▅");
+    assert_eq!(sparkline(&trend, &[]), "▅");
 }
 
 #[test]
@@ -106,7 +106,7 @@ fn steady_drift_is_reported_once_with_its_full_size() {
     for (run, observation) in all.series[0].observations.iter_mut().enumerate() {
         observation.value = 1e6 * (1.0 + 0.092 * run as f64 / 24.0);
     }
-    let shown = all_of(&history, &Trends::of(all, DEFAULT_SIGNIFICANCE), |_| true);
+    let shown = format_trends(&history, &Trends::of(all, DEFAULT_SIGNIFICANCE), |_| true);
     assert!(shown.contains("worse, drift over 24 runs") && shown.contains("+9.2 %"), "{shown}");
     assert!(!shown.contains("step") && !shown.contains('│'), "{shown}");
 }
