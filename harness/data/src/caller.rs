@@ -16,7 +16,7 @@ pub fn variable(name: &str) -> Option<String> {
 /// `None`.
 pub fn calling_cargo() -> Option<(u32, u64)> {
     let cargo = parent(ProcessRefreshKind::nothing())?;
-    cargo.is_called(|name| name == CARGO).then_some((cargo.id.as_u32(), cargo.started_unix_s))
+    cargo.name_matches(|name| name == CARGO).then_some((cargo.id.as_u32(), cargo.started_unix_s))
 }
 
 /// Returns the folder from which the user called cargo, or called this program directly. Paths in the environment are
@@ -28,7 +28,7 @@ pub fn folder_of_caller() -> PathBuf {
     let here = || std::env::current_dir().unwrap_or_else(|_| PathBuf::from("."));
     let cargo = parent(ProcessRefreshKind::nothing().with_cwd(UpdateKind::Always));
     // Subcommands such as cargo-nextest behave like cargo.
-    let cargo = cargo.filter(|parent| parent.is_called(|name| name.starts_with(CARGO)));
+    let cargo = cargo.filter(|parent| parent.name_matches(|name| name.starts_with(CARGO)));
     cargo.and_then(|cargo| cargo.folder).unwrap_or_else(here)
 }
 
@@ -42,7 +42,7 @@ struct Parent {
 }
 
 impl Parent {
-    fn is_called(&self, expected: impl Fn(&str) -> bool) -> bool {
+    fn name_matches(&self, expected: impl Fn(&str) -> bool) -> bool {
         Path::new(&self.name).file_stem().and_then(|stem| stem.to_str()).is_some_and(expected)
     }
 }

@@ -29,9 +29,9 @@ pub const VARIABLE: &str = "CONSENSUS_BENCH_PART";
 /// The timeout for requests that only query a child, which it answers immediately.
 pub const QUICK: Duration = Duration::from_secs(20);
 /// The interval at which a wait checks for an interrupt.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-static ANSWERS: AtomicBool = AtomicBool::new(false);
+static CAN_ANSWER: AtomicBool = AtomicBool::new(false);
 
 /// The reason why a child process gave no answer.
 #[derive(Debug, Error)]
@@ -66,18 +66,18 @@ impl PartError {
 
 /// Records that this program can answer requests. A suite's command-line program can, and a test cannot.
 pub fn note_that_this_program_answers() {
-    ANSWERS.store(true, Relaxed);
+    CAN_ANSWER.store(true, Relaxed);
 }
 
 /// Returns this program, if it can be started as a child.
 pub fn own_program() -> Option<PathBuf> {
-    let program = std::env::current_exe().ok().filter(|_| ANSWERS.load(Relaxed))?;
+    let program = std::env::current_exe().ok().filter(|_| CAN_ANSWER.load(Relaxed))?;
     // A build may have replaced the file since the start. Linux keeps the original accessible under `/proc`.
     Some(if program.exists() { program } else { format!("/proc/{}/exe", std::process::id()).into() })
 }
 
 /// Returns the protocols that a program supports. A program that answers this request can also measure.
-pub(crate) fn protocols_of(program: &Path) -> Result<Vec<String>, PartError> {
+pub(crate) fn query_protocols(program: &Path) -> Result<Vec<String>, PartError> {
     ask(program, &json!({ "part": "protocols" }), QUICK)
 }
 
@@ -171,15 +171,15 @@ pub fn run_to_end(
     for pipe in [output, errors] {
         let Some(pipe) = pipe else { continue };
         loop {
-            match pipe.recv_timeout(LOOK_EVERY) {
+            match pipe.recv_timeout(POLL_INTERVAL) {
                 Ok(bytes) => break read.push(bytes),
                 Err(RecvTimeoutError::Disconnected) => break read.push(Vec::new()),
                 Err(RecvTimeoutError::Timeout) if interrupt::requested() => {
-                    end(&mut child);
+                    kill_and_wait(&mut child);
                     return Err(PartError::Interrupted);
                 }
                 Err(RecvTimeoutError::Timeout) if Instant::now() > deadline => {
-                    end(&mut child);
+                    kill_and_wait(&mut child);
                     return Err(failed(format!("no answer within {} s", limit.as_secs())));
                 }
                 Err(RecvTimeoutError::Timeout) => {}
@@ -206,7 +206,7 @@ fn read_all(mut pipe: impl Read + Send + 'static) -> Receiver<Vec<u8>> {
     receiver
 }
 
-fn end(child: &mut Child) {
+fn kill_and_wait(child: &mut Child) {
     // The child may already have exited.
     child.kill().ok();
     child.wait().ok();

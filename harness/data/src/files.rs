@@ -19,7 +19,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::output::printable;
 use crate::results::{RunResults, SCHEMA_VERSION};
-use crate::text::in_utf_8;
+use crate::text::to_utf_8;
 
 pub use leftovers::{hold, hold_until_the_end, remove_leftovers};
 pub use name::file_name;
@@ -114,14 +114,14 @@ pub struct Document {
 }
 
 /// A run's `results.json`.
-pub(crate) const RESULTS: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
+pub(crate) const RESULTS_DOCUMENT: Document = Document { what: "results of a run", version: SCHEMA_VERSION };
 /// The file that the command `receipt` writes.
 pub const RECEIPT: Document = Document { what: "receipt", version: 2 };
 
 /// The kinds of file that users pass to the wrong command, each with the fields that identify it and a remedy.
-const MISTAKEN: [(Document, [&str; 2], &str); 2] = [
+const CONFUSABLE_KINDS: [(Document, [&str; 2], &str); 2] = [
     (
-        RESULTS,
+        RESULTS_DOCUMENT,
         ["run_id", "results"],
         "it holds the results of a run; `cargo consensus-bench report FILE` shows them, and \
          `cargo consensus-bench receipt FILE` makes a receipt of them",
@@ -132,7 +132,7 @@ const MISTAKEN: [(Document, [&str; 2], &str); 2] = [
 impl Document {
     /// Reads a file of this kind.
     pub fn read<T: DeserializeOwned>(self, path: &Path) -> Result<T, FileError> {
-        self.parse(path, &text_in(path)?)
+        self.parse(path, &read_bytes(path)?)
     }
 
     /// Parses the content of such a file. `path` is used in error messages.
@@ -152,7 +152,7 @@ impl Document {
             #[serde(default)]
             schema_version: u64,
         }
-        self.parse_versioned(path, &text_in(path)?, |version: Version| version.schema_version)
+        self.parse_versioned(path, &read_bytes(path)?, |version: Version| version.schema_version)
     }
 
     fn parse_versioned<V: DeserializeOwned, T: DeserializeOwned>(
@@ -161,8 +161,8 @@ impl Document {
         text: &[u8],
         version_in: impl Fn(V) -> u64,
     ) -> Result<T, FileError> {
-        let text = &*in_utf_8(text).map_err(|reason| FileError::NotJson { path: path.into(), reason })?;
-        let unread = |error| self.wrong_kind(path, text).unwrap_or_else(|| self.unread(path, text, &error));
+        let text = &*to_utf_8(text).map_err(|reason| FileError::NotJson { path: path.into(), reason })?;
+        let unread = |error| self.wrong_kind(path, text).unwrap_or_else(|| self.parse_error(path, text, &error));
         let found = version_in(serde_json::from_slice(text).map_err(unread)?);
         if found > u64::from(self.version) {
             // Each kind of file has its own version numbers, so check the kind first.
@@ -196,11 +196,11 @@ impl Document {
     pub fn wrong_kind(self, path: &Path, text: &[u8]) -> Option<FileError> {
         let fields: BTreeMap<String, IgnoredAny> = serde_json::from_slice(text).ok()?;
         let (kind, _, remedy) =
-            MISTAKEN.iter().find(|(_, own, _)| own.iter().all(|name| fields.contains_key(*name)))?;
+            CONFUSABLE_KINDS.iter().find(|(_, own, _)| own.iter().all(|name| fields.contains_key(*name)))?;
         (kind.what != self.what).then(|| self.wrong(path, *remedy))
     }
 
-    fn unread(self, path: &Path, text: &[u8], error: &serde_json::Error) -> FileError {
+    fn parse_error(self, path: &Path, text: &[u8], error: &serde_json::Error) -> FileError {
         // The message may quote the file, control characters included.
         let reason = printable(&error.to_string());
         // The parser reports a number that ends in a point or sign as a syntax error, even if the text is truncated
@@ -222,7 +222,7 @@ fn is_at_end(text: &[u8], error: &serde_json::Error) -> bool {
     error.line() == lines && error.column() >= last_line.len()
 }
 
-fn text_in(path: &Path) -> Result<Vec<u8>, FileError> {
+fn read_bytes(path: &Path) -> Result<Vec<u8>, FileError> {
     std::fs::read(path).map_err(|source| match source.kind() {
         ErrorKind::NotFound => FileError::Missing { path: path.into() },
         _ => FileError::Unreadable { path: path.into(), source },
@@ -231,12 +231,12 @@ fn text_in(path: &Path) -> Result<Vec<u8>, FileError> {
 
 /// Reads the results of a run.
 pub fn read_results(path: &Path) -> Result<RunResults, FileError> {
-    RESULTS.read(path)
+    RESULTS_DOCUMENT.read(path)
 }
 
 /// Parses the results of a run. `path` is used in error messages.
 pub fn parse_results(path: &Path, text: &[u8]) -> Result<RunResults, FileError> {
-    RESULTS.parse(path, text)
+    RESULTS_DOCUMENT.parse(path, text)
 }
 
 /// The stored run that tests start from, and that later versions must still read.

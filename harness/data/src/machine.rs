@@ -20,7 +20,7 @@ use crate::results::{FsyncCalibration, Machine};
 /// The number of flushes in one calibration.
 const CALIBRATION_FLUSHES: u64 = 40;
 /// Longer flushes are recorded as this duration.
-const LONGEST_FLUSH_NS: u64 = 60_000_000_000;
+const MAX_FLUSH_NS: u64 = 60_000_000_000;
 
 /// Describes this machine.
 pub fn describe() -> Machine {
@@ -39,7 +39,7 @@ pub fn describe() -> Machine {
         rustc: env!("CONSENSUS_BENCH_RUSTC").to_string(),
     };
     if let Some(cores) = CpuQuota::of_this_process().cores() {
-        limit(&mut machine, cores);
+        apply_cpu_quota(&mut machine, cores);
     }
     machine.fingerprint = fingerprint(&machine);
     machine
@@ -53,18 +53,18 @@ pub fn free_memory_bytes() -> u64 {
     // A cgroup's usage includes the page cache, which can be reclaimed, so only its resident memory is subtracted.
     let of_group =
         system.cgroup_limits().map_or(u64::MAX, |limits| limits.total_memory.saturating_sub(limits.rss));
-    system.available_memory().min(of_group).min(left_by_limits())
+    system.available_memory().min(of_group).min(memory_under_rlimits())
 }
 
 /// Returns the memory that this process can still reserve without using it. Only its own limits (`ulimit -v` and `-d`)
 /// apply.
 pub fn reservable_memory_bytes() -> u64 {
-    left_by_limits()
+    memory_under_rlimits()
 }
 
 /// Returns the memory that remains under this process's limits on address space and data.
 #[cfg(target_os = "linux")]
-fn left_by_limits() -> u64 {
+fn memory_under_rlimits() -> u64 {
     use rustix::process::{Resource, getrlimit};
     // In pages: the whole size first, data and stack sixth (proc_pid_statm(5)).
     let sizes = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
@@ -78,13 +78,13 @@ fn left_by_limits() -> u64 {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn left_by_limits() -> u64 {
+fn memory_under_rlimits() -> u64 {
     u64::MAX
 }
 
 /// Adjusts a machine's description for a CPU quota. A different quota counts as a different machine, with its own
 /// numbers.
-fn limit(machine: &mut Machine, quota_cores: f64) {
+fn apply_cpu_quota(machine: &mut Machine, quota_cores: f64) {
     if quota_cores < machine.cores as f64 {
         machine.cpu_model += &format!(", limited to {} cores", (quota_cores * 1e3).round() / 1e3);
         machine.cores = quota_cores.ceil().max(1.0) as usize;
@@ -109,7 +109,7 @@ pub fn calibrate_fsync(folder: &Path) -> std::io::Result<FsyncCalibration> {
     let path = folder.join("fsync-calibration");
     let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
     let mut times =
-        Histogram::<u64>::new_with_bounds(1, LONGEST_FLUSH_NS, 3).map_err(std::io::Error::other)?;
+        Histogram::<u64>::new_with_bounds(1, MAX_FLUSH_NS, 3).map_err(std::io::Error::other)?;
     for _ in 0..CALIBRATION_FLUSHES {
         let started = Instant::now();
         file.write_all(&[0; 256])?;
@@ -141,7 +141,7 @@ mod tests {
         let whole = Machine { cores: 64, cpu_model: "EPYC".into(), ..describe() };
         let limited = |quota| {
             let mut machine = whole.clone();
-            limit(&mut machine, quota);
+            apply_cpu_quota(&mut machine, quota);
             machine
         };
         assert_eq!(limited(64.0), whole);

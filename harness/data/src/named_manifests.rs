@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 pub const VARIABLE: &str = "CONSENSUS_BENCH_PROGRAM_MANIFESTS";
 
 /// Commands that need a manifest, although their hints name no protocol.
-const OF_ALL_PROTOCOLS: [&str; 3] = ["baseline exact", "calibrate noise", "recommend"];
+const ALL_PROTOCOL_COMMANDS: [&str; 3] = ["baseline exact", "calibrate noise", "recommend"];
 
 /// A manifest whose program is built.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,7 +70,7 @@ pub fn file_beside(program: &Path) -> PathBuf {
 
 /// Replaces protocol names with the paths of their manifests in the commands of a hint, so that the commands work as
 /// printed.
-pub(crate) fn in_commands(hint: &str, program: &str, manifests: &[NamedManifest]) -> String {
+pub(crate) fn substitute_paths(hint: &str, program: &str, manifests: &[NamedManifest]) -> String {
     let typed = |word: &str| {
         let (name, rest) = word.split_at(word.find([' ', ',', ':', '+']).unwrap_or(word.len()));
         manifests
@@ -81,7 +81,7 @@ pub(crate) fn in_commands(hint: &str, program: &str, manifests: &[NamedManifest]
     let rewritten = |text: &str| {
         let (command, after) = text.split_at(text.find(['`', '\n']).unwrap_or(text.len()));
         let lacks_them = !manifests.is_empty() && !command.contains("--protocol");
-        match OF_ALL_PROTOCOLS.iter().find(|start| lacks_them && command.starts_with(**start)) {
+        match ALL_PROTOCOL_COMMANDS.iter().find(|start| lacks_them && command.starts_with(**start)) {
             Some(start) => {
                 let flags = String::from_iter(manifests.iter().flat_map(|one| [" --protocol ", &one.typed]));
                 format!("{start}{flags}{}", &text[start.len()..])
@@ -139,9 +139,9 @@ mod tests {
             ("cb my --base my --tier a,my --protocol my", "cb my --base my --tier a,my --protocol ./my.toml"),
             ("cb history list --protocol my", "cb history list --protocol my"),
         ] {
-            assert_eq!(in_commands(hint, "cb ", &named), expected);
-            assert_eq!(in_commands(expected, "cb ", &named), expected);
-            assert_eq!(in_commands(hint, "cb ", &[]), hint);
+            assert_eq!(substitute_paths(hint, "cb ", &named), expected);
+            assert_eq!(substitute_paths(expected, "cb ", &named), expected);
+            assert_eq!(substitute_paths(hint, "cb ", &[]), hint);
         }
         assert!(VARIABLE.starts_with(crate::child::PROGRAMS));
     }

@@ -12,37 +12,37 @@ use serde::{Deserialize, Deserializer};
 use crate::named_manifests;
 
 /// Whether a command was asked to write a file to standard output.
-static HOLDS_A_FILE: AtomicBool = AtomicBool::new(false);
+static STDOUT_RESERVED: AtomicBool = AtomicBool::new(false);
 
 /// Writes a line to standard output, or to standard error if standard output is used for a file. The line is dropped if
 /// the reader has closed the pipe.
 pub fn line(text: Arguments<'_>) {
     let write = |output: &mut dyn Write| output.write_fmt(text).and_then(|()| output.write_all(b"\n"));
-    let written = match HOLDS_A_FILE.load(Relaxed) {
+    let written = match STDOUT_RESERVED.load(Relaxed) {
         true => write(&mut std::io::stderr().lock()),
         false => write(&mut std::io::stdout().lock()),
     };
     if let Some(error) = written.err().filter(|error| error.kind() != std::io::ErrorKind::BrokenPipe) {
-        LOST.get_or_init(|| error.to_string());
+        WRITE_ERROR.get_or_init(|| error.to_string());
     }
 }
 
-static LOST: OnceLock<String> = OnceLock::new();
+static WRITE_ERROR: OnceLock<String> = OnceLock::new();
 
 /// Returns the reason why a line could not be written although it had a reader, such as a full disk.
 pub fn why_lost() -> Option<&'static str> {
-    LOST.get().map(String::as_str)
+    WRITE_ERROR.get().map(String::as_str)
 }
 
 /// Reserves standard output for a file, so that all later messages go to standard error.
-pub(crate) fn for_a_file() -> Stdout {
-    HOLDS_A_FILE.store(true, Relaxed);
+pub(crate) fn reserve_stdout() -> Stdout {
+    STDOUT_RESERVED.store(true, Relaxed);
     std::io::stdout()
 }
 
 /// The command that starts this suite, if it differs from the default.
 static COMMAND: OnceLock<&str> = OnceLock::new();
-const USUAL_COMMAND: &str = "cargo consensus-bench ";
+const DEFAULT_COMMAND: &str = "cargo consensus-bench ";
 
 /// Sets the command that hints show instead of `cargo consensus-bench`. Call this at the start of `main`.
 pub fn use_command(command: &'static str) {
@@ -52,20 +52,20 @@ pub fn use_command(command: &'static str) {
 /// Rewrites a hint to use the command that starts this suite.
 pub fn with_own_command(hint: impl Into<String>) -> String {
     let hint = hint.into();
-    if !hint.contains(USUAL_COMMAND) {
+    if !hint.contains(DEFAULT_COMMAND) {
         return hint;
     }
     let called = std::env::args().next().unwrap_or_default();
-    let own = COMMAND.get().copied().unwrap_or(USUAL_COMMAND.trim_end());
+    let own = COMMAND.get().copied().unwrap_or(DEFAULT_COMMAND.trim_end());
     let here = std::env::current_dir().unwrap_or_default();
-    let hint = named_manifests::in_commands(&hint, USUAL_COMMAND, &named_manifests::all());
-    hint_for(&called, own, knows(&here, own), hint)
+    let hint = named_manifests::substitute_paths(&hint, DEFAULT_COMMAND, &named_manifests::all());
+    substitute_command(&called, own, is_known_command(&here, own), hint)
 }
 
 /// Chooses the command for a hint. A program that was called by its bare name is installed, so that name is used.
 /// Otherwise the cargo command `own` is used if cargo knows it, and the program's path if not. Bench targets always use
 /// `own`.
-fn hint_for(called: &str, own: &str, cargo_knows_it: bool, hint: String) -> String {
+fn substitute_command(called: &str, own: &str, cargo_knows_it: bool, hint: String) -> String {
     let is_installed = !called.contains(std::path::is_separator);
     let is_target = Path::new(called).parent().is_some_and(|folder| folder.ends_with("deps"));
     let command = match called {
@@ -73,12 +73,12 @@ fn hint_for(called: &str, own: &str, cargo_knows_it: bool, hint: String) -> Stri
         _ if is_installed || !(cargo_knows_it || is_target) => called,
         _ => own,
     };
-    hint.replace(USUAL_COMMAND, &format!("{command} "))
+    hint.replace(DEFAULT_COMMAND, &format!("{command} "))
 }
 
 /// Returns whether a command such as `cargo consensus-bench` has a cargo alias in the folder `here`. Commands that do
 /// not use cargo always count as known.
-fn knows(here: &Path, command: &str) -> bool {
+fn is_known_command(here: &Path, command: &str) -> bool {
     let Some(alias) = command.strip_prefix("cargo ") else { return true };
     let is_in = |folder: &Path| {
         let settings = std::fs::read_to_string(folder.join(".cargo/config.toml")).ok()?;
@@ -88,9 +88,9 @@ fn knows(here: &Path, command: &str) -> bool {
 }
 
 /// The maximum number of characters of a value that an error message shows.
-const SHOWN_CHARACTERS: usize = 40;
+const MAX_VALUE_CHARACTERS: usize = 40;
 /// The maximum number of characters of a quotation.
-const QUOTED_CHARACTERS: usize = 120;
+const MAX_QUOTED_CHARACTERS: usize = 120;
 
 /// Replaces unprintable characters with spaces, so that the text fits on one line. Parser messages need this, because
 /// they quote keys from the file.
@@ -113,9 +113,9 @@ pub fn is_unseen(c: char) -> bool {
 }
 
 /// Escapes and truncates a value from a file for a one-line error message.
-pub(crate) fn shown(value: &str) -> String {
-    let mut shown: String = value.chars().take(SHOWN_CHARACTERS).flat_map(char::escape_debug).collect();
-    if value.chars().nth(SHOWN_CHARACTERS).is_some() {
+pub(crate) fn escape_value(value: &str) -> String {
+    let mut shown: String = value.chars().take(MAX_VALUE_CHARACTERS).flat_map(char::escape_debug).collect();
+    if value.chars().nth(MAX_VALUE_CHARACTERS).is_some() {
         shown.push('…');
     }
     shown
@@ -125,8 +125,8 @@ pub(crate) fn shown(value: &str) -> String {
 /// commands, and is truncated to one line.
 pub fn quoted(text: &str) -> String {
     let harmless = |c: char| if matches!(c, '"' | '`' | '“' | '”') { '\'' } else { c };
-    let kept: String = printable(text).chars().take(QUOTED_CHARACTERS).map(harmless).collect();
-    format!("\"{kept}{}\"", if text.chars().nth(QUOTED_CHARACTERS).is_some() { "…" } else { "" })
+    let kept: String = printable(text).chars().take(MAX_QUOTED_CHARACTERS).map(harmless).collect();
+    format!("\"{kept}{}\"", if text.chars().nth(MAX_QUOTED_CHARACTERS).is_some() { "…" } else { "" })
 }
 
 /// Quotes a command argument for the shell, if necessary.
@@ -164,7 +164,7 @@ mod tests {
     fn hints_have_the_command_that_was_called() {
         let usual = "cargo consensus-bench";
         let hint =
-            |called, own, known| hint_for(called, own, known, "`cargo consensus-bench run` makes one".into());
+            |called, own, known| substitute_command(called, own, known, "`cargo consensus-bench run` makes one".into());
         assert_eq!(
             hint("target/release/consensus-bench", usual, true),
             "`cargo consensus-bench run` makes one"
@@ -181,10 +181,10 @@ mod tests {
         let inner = folder.path().join("package");
         std::fs::create_dir_all(folder.path().join(".cargo")).unwrap();
         std::fs::create_dir(&inner).unwrap();
-        assert!(!knows(&inner, "cargo my-suite"));
+        assert!(!is_known_command(&inner, "cargo my-suite"));
         std::fs::write(folder.path().join(".cargo/config.toml"), "[alias] # ours\nmy-suite = \"run --\"\n")
             .unwrap();
-        assert!(knows(&inner, "cargo my-suite") && !knows(&inner, "cargo other-suite"));
+        assert!(is_known_command(&inner, "cargo my-suite") && !is_known_command(&inner, "cargo other-suite"));
     }
 
     #[test]
@@ -198,8 +198,8 @@ mod tests {
     #[test]
     fn text_from_files_is_sanitised_to_one_line() {
         assert_eq!(printable("a\nb\u{1b}[2Jc\u{202e}d"), "a b [2Jc d");
-        assert_eq!(shown("a\nb"), "a\\nb");
-        assert_eq!(shown(&"x".repeat(SHOWN_CHARACTERS)), "x".repeat(SHOWN_CHARACTERS));
-        assert_eq!(shown(&"ä".repeat(1_000)), format!("{}…", "ä".repeat(SHOWN_CHARACTERS)));
+        assert_eq!(escape_value("a\nb"), "a\\nb");
+        assert_eq!(escape_value(&"x".repeat(MAX_VALUE_CHARACTERS)), "x".repeat(MAX_VALUE_CHARACTERS));
+        assert_eq!(escape_value(&"ä".repeat(1_000)), format!("{}…", "ä".repeat(MAX_VALUE_CHARACTERS)));
     }
 }

@@ -64,15 +64,15 @@ pub fn young_rate(result: &ScenarioResult) -> Option<Number> {
 
 /// Returns the metric for the median CPU time per commit of the probes at one rate.
 pub fn cpu_of_rung(rate_per_s: f64, cpu_ns: f64, probes: usize) -> Metric {
-    Metric::measured(&name_of_rung(rate_per_s), cpu_ns, None, probes as u64)
+    Metric::measured(&rung_metric_name(rate_per_s), cpu_ns, None, probes as u64)
 }
 
 /// Returns the CPU time per commit at a point of a result's curve, in nanoseconds.
 pub fn cpu_at(result: &ScenarioResult, point: &CurvePoint) -> Option<f64> {
-    result.metric(&name_of_rung(point.offered_per_s)).map(|metric| metric.value)
+    result.metric(&rung_metric_name(point.offered_per_s)).map(|metric| metric.value)
 }
 
-fn name_of_rung(rate_per_s: f64) -> String {
+fn rung_metric_name(rate_per_s: f64) -> String {
     Part::Rung(rate_per_s).name_of(RUNG_CPU)
 }
 
@@ -81,5 +81,5 @@ fn name_of_rung(rate_per_s: f64) -> String {
 pub fn resident_memory(result: &ScenarioResult) -> Option<Number> {
     // The messages of servers are not counted.
     let is_server = result.metric("messages_per_commit").is_none();
-    result.number("rss_bytes_max").filter(|_| is_server || result.is_placed())
+    result.number("rss_bytes_max").filter(|_| is_server || result.has_replica_processes())
 }

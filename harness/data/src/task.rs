@@ -75,13 +75,13 @@ impl Row {
         if sets_keys && !has_registers && read_percent == 0.0 {
             workload.entry(Operation::KEYS.name).or_insert(Operation::KEYS.default);
         }
-        let mut scenario = load_of(&self.scenario, &self.work);
+        let mut scenario = canonical_scenario(&self.scenario, &self.work);
         if let Some(deployment) = &self.deployment {
             scenario["deployment"] = json!(deployment);
         }
         Task {
             scenario,
-            events: events_of(&self.work),
+            events: canonical_events(&self.work),
             read_percent,
             workload,
             has_unrecorded_timeline: self.has_unrecorded_timeline(),
@@ -117,7 +117,7 @@ impl Row {
                     .chain(timeline)
                     .for_each(|event| (event.replicas, event.cycles) = (None, None));
             }
-            events_of(&work)
+            canonical_events(&work)
         };
         let (ours, theirs) = (events(self), events(other));
         let mut faults = ours["fault"].as_object().into_iter().flatten();
@@ -156,7 +156,7 @@ pub fn links_of(topology: &Topology) -> Topology {
     Topology { name: String::new(), about: String::new(), source: String::new(), ..topology.clone() }
 }
 
-fn load_of(scenario: &Scenario, work: &Work) -> Value {
+fn canonical_scenario(scenario: &Scenario, work: &Work) -> Value {
     let mut scenario = Scenario { target: Target::default(), hooks: Hooks::default(), ..scenario.clone() };
     match work {
         Work::Events { load, .. } => Work::apart(load.clone(), []).write_into(&mut scenario),
@@ -165,7 +165,7 @@ fn load_of(scenario: &Scenario, work: &Work) -> Value {
     json!(scenario.as_measured())
 }
 
-fn events_of(work: &Work) -> Value {
+fn canonical_events(work: &Work) -> Value {
     match work {
         Work::Groups { counts } => json!({ "groups": counts }),
         Work::LongLife(span) => json!({ "long_life": span }),
@@ -193,27 +193,27 @@ fn events_of(work: &Work) -> Value {
 /// Returns the first key whose values differ, with both values, as in `phase[1].rate_per_s 10 ≠ 20`. Returns `None` if
 /// all values are equal.
 pub fn difference<T: Serialize>(a: &T, b: &T) -> Option<String> {
-    difference_below("", &json!(a), &json!(b))
+    difference_at("", &json!(a), &json!(b))
 }
 
-fn difference_below(key: &str, a: &Value, b: &Value) -> Option<String> {
+fn difference_at(key: &str, a: &Value, b: &Value) -> Option<String> {
     match (a, b) {
         (Value::Object(a), Value::Object(b)) => a.keys().chain(b.keys()).find_map(|name| {
             let below = if key.is_empty() { name.clone() } else { format!("{key}.{name}") };
             let [a, b] = [a, b].map(|side: &Map<String, Value>| side.get(name).unwrap_or(&Value::Null));
-            difference_below(&below, a, b)
+            difference_at(&below, a, b)
         }),
         (Value::Array(a), Value::Array(b)) if a.len() == b.len() => {
             let mut entries = a.iter().zip(b).enumerate();
-            entries.find_map(|(index, (a, b))| difference_below(&format!("{key}[{index}]"), a, b))
+            entries.find_map(|(index, (a, b))| difference_at(&format!("{key}[{index}]"), a, b))
         }
         (a, b) if a == b => None,
-        (a, b) if key.is_empty() => Some(format!("{} ≠ {}", shown(a), shown(b))),
-        (a, b) => Some(format!("{key} {} ≠ {}", shown(a), shown(b))),
+        (a, b) if key.is_empty() => Some(format!("{} ≠ {}", format_value(a), format_value(b))),
+        (a, b) => Some(format!("{key} {} ≠ {}", format_value(a), format_value(b))),
     }
 }
 
-fn shown(value: &Value) -> String {
+fn format_value(value: &Value) -> String {
     match value {
         Value::Null => "none".into(),
         Value::String(text) => text.clone(),
@@ -245,7 +245,7 @@ pub(crate) mod tests {
         Row { work: plan.work, ..Row::from(result) }
     }
 
-    fn between(a: &Row, b: &Row) -> Option<String> {
+    fn task_difference(a: &Row, b: &Row) -> Option<String> {
         let found = a.task().difference(&b.task());
         assert_eq!(found.is_none(), a.task() == b.task());
         assert_eq!(found.is_none(), a.task_digest(|_| None) == b.task_digest(|_| None));
@@ -266,7 +266,7 @@ pub(crate) mod tests {
                     .into(),
             ),
         ] {
-            assert_eq!(between(&row(&a), &row(&b)), None, "{a}");
+            assert_eq!(task_difference(&row(&a), &row(&b)), None, "{a}");
         }
     }
 
@@ -282,11 +282,11 @@ pub(crate) mod tests {
             (format!("event = [{CRASH}, {PAUSE}]"), "events or sizes differ: event 1 entries ≠ 2 entries"),
             (format!("seeds = 2\nevent = [{CRASH}]"), "scenario differs: measure.seeds 5 ≠ 2"),
         ] {
-            let found = between(&usual, &row(&keys)).unwrap();
+            let found = task_difference(&usual, &row(&keys)).unwrap();
             assert!(found.ends_with(expected), "{found}");
         }
         let groups = |count| Row { work: Work::Groups { counts: vec![count] }, ..usual.clone() };
-        assert_eq!(between(&groups(1), &groups(2)).unwrap(), "its events or sizes differ: groups[0] 1 ≠ 2");
+        assert_eq!(task_difference(&groups(1), &groups(2)).unwrap(), "its events or sizes differ: groups[0] 1 ≠ 2");
     }
 
     #[test]
@@ -297,9 +297,9 @@ pub(crate) mod tests {
             row.settings.extend(percent.map(|percent| ("read_percent".to_string(), percent)));
             row
         };
-        assert_eq!(between(&reading(Family::Raft, None), &reading(Family::Raft, Some(0.0))), None);
-        assert_eq!(between(&reading(Family::Quorum, None), &reading(Family::Quorum, Some(50.0))), None);
-        let found = between(&reading(Family::Raft, None), &reading(Family::Raft, Some(50.0)));
+        assert_eq!(task_difference(&reading(Family::Raft, None), &reading(Family::Raft, Some(0.0))), None);
+        assert_eq!(task_difference(&reading(Family::Quorum, None), &reading(Family::Quorum, Some(50.0))), None);
+        let found = task_difference(&reading(Family::Raft, None), &reading(Family::Raft, Some(50.0)));
         assert_eq!(found.unwrap(), "its share of reads differs: read_percent 0 ≠ 50");
     }
 

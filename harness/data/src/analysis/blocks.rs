@@ -4,7 +4,7 @@ use crate::results::{Interval, ScenarioResult};
 
 /// The maximum share of blocks that may be dropped for a zero or missing value. Beyond it the rest no longer represents
 /// the phase: a row that stalled for a while would be judged only by the time in which it ran.
-const LEFT_OUT_AT_MOST: f64 = 0.1;
+const MAX_DROPPED_SHARE: f64 = 0.1;
 
 /// Returns the metric's values in the blocks of the measured phase, pairing the blocks of both rows by offset. Returns
 /// `None` if blocks don't have the metric, or if the rows did not run under the same load, for example because an
@@ -14,7 +14,7 @@ pub(super) fn pairs(
     second: &ScenarioResult,
     metric: &str,
 ) -> Option<Vec<(f64, f64)>> {
-    let value = value_of(metric)?;
+    let value = block_metric(metric)?;
     let (first, second) = (measured_blocks(first)?, measured_blocks(second)?);
     let same_load = |(a, b): (&Interval, &Interval)| {
         (a.offered_per_s - b.offered_per_s).abs() <= 1e-9 * a.offered_per_s.abs()
@@ -26,7 +26,7 @@ pub(super) fn pairs(
     let both = |(a, b)| Some(value(a).filter(usable)?).zip(value(b).filter(usable));
     let pairs: Vec<(f64, f64)> = first.iter().zip(second).filter_map(both).collect();
     let left_out = first.len() - pairs.len();
-    (left_out as f64 <= LEFT_OUT_AT_MOST * first.len() as f64).then_some(pairs)
+    (left_out as f64 <= MAX_DROPPED_SHARE * first.len() as f64).then_some(pairs)
 }
 
 fn measured_blocks(row: &ScenarioResult) -> Option<&[Interval]> {
@@ -35,7 +35,7 @@ fn measured_blocks(row: &ScenarioResult) -> Option<&[Interval]> {
 }
 
 /// Returns the function that computes a metric from a block, or `None` if blocks don't have the metric.
-fn value_of(metric: &str) -> Option<fn(&Interval) -> Option<f64>> {
+fn block_metric(metric: &str) -> Option<fn(&Interval) -> Option<f64>> {
     Some(match metric {
         "throughput_per_s" => |block| Some(block.succeeded as f64 / block.duration_s),
         "response_ns_p50" => |block| Some(block.p50_ns as f64),

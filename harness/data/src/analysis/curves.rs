@@ -6,13 +6,13 @@ use crate::results::{Crossing, CurveComparison, CurveOutcome, CurvePoint, Scenar
 
 /// Curves that differ by less than this share count as equal. A single probe's percentile is hardly more precise, and
 /// nearly equal curves would otherwise cross at every probe.
-const ALIKE_WITHIN: f64 = 0.05;
+const TIE_TOLERANCE: f64 = 0.05;
 
 /// A function that extracts a latency from a probe, in nanoseconds.
-type Latency = fn(&CurvePoint) -> u64;
+type LatencyFn = fn(&CurvePoint) -> u64;
 
 /// The latencies that are compared.
-const LATENCIES: [(&str, Latency); 2] =
+const LATENCIES: [(&str, LatencyFn); 2] =
     [("response_ns_p50", |point| point.p50_ns), ("response_ns_p99", |point| point.p99_ns)];
 
 /// Compares every pair of the group's rows that have curves, for each latency.
@@ -28,7 +28,7 @@ pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
         for (b, curve_b) in &rows[index + 1..] {
             for (metric, latency) in LATENCIES {
                 let (name_a, name_b) = (a.row_name(), b.row_name());
-                let (curve_a, curve_b) = (Curve::of(curve_a, latency), Curve::of(curve_b, latency));
+                let (curve_a, curve_b) = (Curve::from_probes(curve_a, latency), Curve::from_probes(curve_b, latency));
                 let (from_per_s, to_per_s, outcome) = compare(&curve_a, &curve_b, [&name_a, &name_b]);
                 comparisons.push(CurveComparison {
                     scenario: group.scenario().name.clone(),
@@ -58,7 +58,7 @@ struct Curve {
 impl Curve {
     /// Builds a curve from probes. Probes in which the generator fell behind are skipped, because they measure the
     /// generator. Probes of the same rate are combined by the mean of their logarithms.
-    fn of(probes: &[CurvePoint], latency: Latency) -> Self {
+    fn from_probes(probes: &[CurvePoint], latency: LatencyFn) -> Self {
         let mut points: Vec<(f64, f64)> = probes
             .iter()
             .filter(|probe| probe.generator_kept_up && latency(probe) > 0 && probe.offered_per_s.is_finite())
@@ -78,7 +78,7 @@ impl Curve {
     }
 
     /// Returns ln latency at a rate within the range.
-    fn at(&self, rate: f64) -> f64 {
+    fn ln_latency_at(&self, rate: f64) -> f64 {
         let after = self.points.partition_point(|point| point.0 < rate).clamp(1, self.points.len() - 1);
         let ((low, below), (high, above)) = (self.points[after - 1], self.points[after]);
         below + (above - below) * (rate - low) / (high - low)
@@ -99,13 +99,13 @@ fn compare(a: &Curve, b: &Curve, names: [&str; 2]) -> (f64, f64, CurveOutcome) {
     let mut rates: Vec<f64> = a.points.iter().chain(&b.points).filter_map(within).chain([from, to]).collect();
     rates.sort_by(f64::total_cmp);
     rates.dedup();
-    let difference: Vec<(f64, f64)> = rates.iter().map(|&rate| (rate, a.at(rate) - b.at(rate))).collect();
+    let difference: Vec<(f64, f64)> = rates.iter().map(|&rate| (rate, a.ln_latency_at(rate) - b.ln_latency_at(rate))).collect();
     (from, to, outcome(&difference, names))
 }
 
 /// Derives the outcome from ln(a / b) as a function of rate.
 fn outcome(difference: &[(f64, f64)], names: [&str; 2]) -> CurveOutcome {
-    let clear = ALIKE_WITHIN.ln_1p();
+    let clear = TIE_TOLERANCE.ln_1p();
     // Above zero a's latency is higher, so b is the lower one.
     let lower = |difference: f64| names[usize::from(difference > 0.0)].to_string();
     let mut crossings = Vec::new();
@@ -155,7 +155,7 @@ mod tests {
 
     fn curve(points: &[(f64, u64)]) -> Curve {
         let probes: Vec<CurvePoint> = points.iter().map(|(rate, latency)| probe(*rate, *latency)).collect();
-        Curve::of(&probes, |point| point.p50_ns)
+        Curve::from_probes(&probes, |point| point.p50_ns)
     }
 
     fn compared(a: &[(f64, u64)], b: &[(f64, u64)]) -> (f64, f64, CurveOutcome) {
@@ -203,15 +203,15 @@ mod tests {
             assert_eq!(compared(&flat, other).2, CurveOutcome::NotComparable, "{other:?}");
         }
         let behind = [probe(1.0, 1), CurvePoint { generator_kept_up: false, ..probe(9.0, 1) }];
-        assert_eq!(Curve::of(&behind, |point| point.p50_ns).range(), None);
+        assert_eq!(Curve::from_probes(&behind, |point| point.p50_ns).range(), None);
     }
 
     #[test]
     fn probes_of_one_rate_count_together() {
         let twice = curve(&[(1.0, 100), (1.0, 400), (2.0, 100)]);
         assert_eq!(twice.points.len(), 2);
-        assert!((twice.at(1.0).exp() - 200.0).abs() < 1e-9);
-        assert!((twice.at(2.0).exp() - 100.0).abs() < 1e-9);
+        assert!((twice.ln_latency_at(1.0).exp() - 200.0).abs() < 1e-9);
+        assert!((twice.ln_latency_at(2.0).exp() - 100.0).abs() < 1e-9);
     }
 
     proptest::proptest! {

@@ -7,28 +7,28 @@ use crate::scenario::StorageConfig;
 
 /// The extra work that a row does besides reaching agreement.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Effort {
+pub(super) struct ExtraWork {
     /// Whether every replica checks a signature on every command.
     clients_sign: bool,
     /// The compaction interval, or `None` without a log on disk.
     compaction_mib: Option<f64>,
 }
 
-impl Effort {
-    pub(super) fn of(row: &ScenarioResult) -> Effort {
+impl ExtraWork {
+    pub(super) fn from_result(row: &ScenarioResult) -> ExtraWork {
         let set = |name: &str| row.settings.get(name).copied();
         // Results hold only the settings that were given. By default clients sign where replicas do.
         let replicas_sign = row.family == Family::Byzantine.name()
             && ["Ed25519", "signatures"].iter().any(|word| row.implementation.contains(word));
         let compaction = set(StorageSpec::COMPACTION.name).unwrap_or(StorageSpec::COMPACTION.default);
-        Effort {
+        ExtraWork {
             clients_sign: set(Seal::CLIENT_SIGNATURES.name).map_or(replicas_sign, |flag| flag != 0.0),
             compaction_mib: (row.scenario.storage != StorageConfig::Memory).then_some(compaction),
         }
     }
 
     /// Returns a sentence that describes how this row's extra work differs from `other`, or `None` if it is the same.
-    pub(super) fn beside(self, other: Effort) -> Option<String> {
+    pub(super) fn describe_difference(self, other: ExtraWork) -> Option<String> {
         let clients = (self.clients_sign != other.clients_sign).then(|| {
             let (own, others) = if self.clients_sign { ("sign", "do not") } else { ("do not sign", "do") };
             format!("its clients {own} their commands, whereas clients of the ranked rows {others}")

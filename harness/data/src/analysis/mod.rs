@@ -14,13 +14,13 @@ mod ranking;
 mod released;
 mod scalability;
 
-use effort::Effort;
+use effort::ExtraWork;
 
 pub use released::{are_peers, compare_protocols, is_same_scenario, rankings};
 pub use scalability::{Rounds, scalability};
 
 /// The names of the metrics for costs per commit.
-const COSTS: [&str; 5] = [
+const COST_METRICS: [&str; 5] = [
     "cpu_ns_per_commit",
     "messages_per_commit",
     "bytes_per_commit",
@@ -31,7 +31,7 @@ const COSTS: [&str; 5] = [
 /// Compares the protocols of a run, scenario by scenario. Scenarios with only one row are skipped.
 pub fn analysis_of(rows: &[Row]) -> Analysis {
     let mut analysis = Analysis::default();
-    for group in groups(rows) {
+    for group in group_peers(rows) {
         analysis.rankings.extend(ranking::rankings(&group));
         analysis.costs.extend(costs(&group));
         analysis.crossings.extend(curves::comparisons(&group));
@@ -41,16 +41,16 @@ pub fn analysis_of(rows: &[Row]) -> Analysis {
 
 /// Returns only the rankings. The rows may come from one or several runs.
 pub fn rankings_of<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ranking> {
-    groups(rows).iter().flat_map(ranking::rankings).collect()
+    group_peers(rows).iter().flat_map(ranking::rankings).collect()
 }
 
 /// Returns whether two rows are comparable: they have the same work, latency target, guarantee, client authentication
 /// and log compaction.
 pub fn are_peer_rows(a: &Row, b: &Row) -> bool {
-    have_one_aim(a, b) && Effort::of(a) == Effort::of(b) && a.task() == b.task()
+    have_same_requirements(a, b) && ExtraWork::from_result(a) == ExtraWork::from_result(b) && a.task() == b.task()
 }
 
-fn have_one_aim(a: &Row, b: &Row) -> bool {
+fn have_same_requirements(a: &Row, b: &Row) -> bool {
     a.scenario.name == b.scenario.name && a.promise == b.promise && a.scenario.target == b.scenario.target
 }
 
@@ -83,7 +83,7 @@ impl Group<'_> {
 }
 
 /// Returns the groups of at least two rows, in the order in which their scenarios first appear.
-fn groups<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Group<'a>> {
+fn group_peers<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Group<'a>> {
     let mut groups: Vec<Group> = Vec::new();
     for row in rows {
         let index = groups.iter().position(|group| are_peer_rows(group.first, row)).unwrap_or_else(|| {
@@ -95,28 +95,28 @@ fn groups<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Group<'a>> {
             None => groups[index].rows.push(row),
         }
     }
-    name_unequal_work(&mut groups);
+    report_unequal_work(&mut groups);
     groups.retain(|group| group.size() > 1);
     groups
 }
 
 /// Reports rows that have no peers only because their work differs. Each such row is listed as not ranked, with the
 /// reason, in the largest group with its cluster and load (the first one, if there is a tie).
-fn name_unequal_work(groups: &mut [Group]) {
+fn report_unequal_work(groups: &mut [Group]) {
     let rows: Vec<usize> = groups.iter().map(|group| group.rows.len()).collect();
     let alone: Vec<usize> = (0..groups.len()).filter(|&index| groups[index].size() == 1).collect();
     for index in alone {
         let row = groups[index].first;
         let task = row.task();
         let is_alike = |other: &Row| {
-            have_one_aim(other, row)
+            have_same_requirements(other, row)
                 && !matches!(task.difference(&other.task()), Some(Difference::Scenario(_)))
         };
         let alike = (0..groups.len()).filter(|&other| is_alike(groups[other].first));
         let Some(largest) = alike.rev().max_by_key(|&other| rows[other]) else { continue };
         let ranked = groups[largest].first;
         let other_task = task.difference(&ranked.task()).map(|difference| difference.to_string());
-        if let Some(unequal) = other_task.or_else(|| Effort::of(row).beside(Effort::of(ranked))) {
+        if let Some(unequal) = other_task.or_else(|| ExtraWork::from_result(row).describe_difference(ExtraWork::from_result(ranked))) {
             let reason = reason_not_to_compare(row).unwrap_or(unequal);
             groups[largest].not_ranked.push(NotRanked { protocol: row.row_name(), reason });
         }
@@ -145,7 +145,7 @@ fn costs(group: &Group) -> Vec<Costs> {
         network: group.network(),
         storage: group.storage(),
         protocol: row.row_name(),
-        costs: COSTS.iter().filter_map(|name| cost(row, name)).collect(),
+        costs: COST_METRICS.iter().filter_map(|name| cost(row, name)).collect(),
     };
     group.rows.iter().map(of_row).filter(|row| !row.costs.is_empty()).collect()
 }

@@ -11,9 +11,9 @@ use crate::results::{
 };
 
 /// The ranked metrics, in order.
-const RANKED: [&str; 10] = [
+const RANKED_METRICS: [&str; 10] = [
     "throughput_per_s",
-    SUSTAINABLE,
+    SUSTAINABLE_RATE,
     "response_ns_p50",
     "response_ns_p99",
     "success_ratio",
@@ -25,13 +25,13 @@ const RANKED: [&str; 10] = [
 ];
 
 /// The metric of the highest rate that met the latency target. Its bounds are the brackets of the searches.
-const SUSTAINABLE: &str = "sustainable_per_s";
+const SUSTAINABLE_RATE: &str = "sustainable_per_s";
 
 const RESAMPLES: usize = 1_000;
 
 /// Ranges of fewer observations are widened, because two ranges of three observations from the same distribution are
 /// disjoint in one case out of ten.
-const ENOUGH_FOR_A_RANGE: u64 = 4;
+const MIN_RANGE_OBSERVATIONS: u64 = 4;
 
 /// Returns the rankings of one scenario.
 pub(super) fn rankings(group: &Group) -> Vec<Ranking> {
@@ -42,7 +42,7 @@ pub(super) fn rankings(group: &Group) -> Vec<Ranking> {
 fn ranked_names(group: &Group) -> Vec<String> {
     let has = |name: &&str| group.rows.iter().any(|row| entry(row, name).is_ok());
     let mut names: Vec<String> =
-        RANKED.iter().filter(|name| has(name)).map(|name| name.to_string()).collect();
+        RANKED_METRICS.iter().filter(|name| has(name)).map(|name| name.to_string()).collect();
     for metric in group.rows.iter().flat_map(|row| &row.metrics) {
         let key = Key::of(&metric.name);
         let is_ranked = key.quantity.is_ranked_in_parts && key.is(key.quantity.name);
@@ -65,7 +65,7 @@ struct Entry<'a> {
 
 impl Entry<'_> {
     /// Returns the widened ends of the interval, or `None` if it has no lower end. A missing upper end is infinite.
-    fn ends(&self) -> Option<(f64, f64)> {
+    fn widened_bounds(&self) -> Option<(f64, f64)> {
         Some((self.metric.lower? - self.margin, self.metric.upper.unwrap_or(f64::INFINITY) + self.margin))
     }
 }
@@ -80,7 +80,7 @@ fn entry<'a>(row: &'a ScenarioResult, name: &str) -> Result<Entry<'a>, String> {
             None => "not measured".into(),
         }
     };
-    let knee = row.throughput.as_ref().map(|throughput| throughput.knee).filter(|_| name == SUSTAINABLE);
+    let knee = row.throughput.as_ref().map(|throughput| throughput.knee).filter(|_| name == SUSTAINABLE_RATE);
     if knee.is_some_and(|knee| knee.sustainable_per_s.is_none()) {
         return Err("no rate met the target".into());
     }
@@ -94,13 +94,13 @@ fn entry<'a>(row: &'a ScenarioResult, name: &str) -> Result<Entry<'a>, String> {
     if is_sampled && metric.n < 2 {
         return Err("it was observed once".into());
     }
-    let is_narrow = is_sampled && metric.n < ENOUGH_FOR_A_RANGE && upper.is_finite();
+    let is_narrow = is_sampled && metric.n < MIN_RANGE_OBSERVATIONS && upper.is_finite();
     Ok(Entry { row, metric, bracket: knee.is_some(), margin: if is_narrow { upper - lower } else { 0.0 } })
 }
 
 /// Excludes the outages of rows whose election timeouts differ from those of most rows, because the timeout determines
 /// the outage.
-fn keep_equal_time_outs(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRanked>) {
+fn exclude_differing_timeouts(entries: &mut Vec<Entry>, not_ranked: &mut Vec<NotRanked>) {
     let timings = Vec::from_iter(entries.iter().map(|entry| entry.row.timing));
     let usual = timings.iter().rev().max_by_key(|one| timings.iter().filter(|other| other == one).count());
     for other in entries.extract_if(.., |entry| Some(&entry.row.timing) != usual) {
@@ -124,7 +124,7 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
         }
     }
     if Key::of(name).quantity.kind == Kind::Outage {
-        keep_equal_time_outs(&mut entries, &mut not_ranked);
+        exclude_differing_timeouts(&mut entries, &mut not_ranked);
     }
     not_ranked.extend(group.not_ranked.iter().cloned());
     let (better, unit) = entries.first().map(|first| (first.metric.better, first.metric.unit.clone()))?;
@@ -135,7 +135,7 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
         Better::Higher => b.metric.value.total_cmp(&a.metric.value),
         _ => a.metric.value.total_cmp(&b.metric.value),
     });
-    let (places, basis) = places(&entries, group.scenario().seed);
+    let (places, basis) = assign_places(&entries, group.scenario().seed);
     Some(Ranking {
         scenario: group.scenario().name.clone(),
         network: group.network(),
@@ -147,13 +147,13 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
         promise: group.first.promise.clone(),
         places,
         not_ranked,
-        note: note(&entries),
+        note: uncertainty_note(&entries),
     })
 }
 
 /// Assigns places to sorted entries. A new place begins only where every earlier row differs from every later row, so
 /// overlapping rows are never ordered.
-fn places(entries: &[Entry], seed: u64) -> (Vec<Place>, Basis) {
+fn assign_places(entries: &[Entry], seed: u64) -> (Vec<Place>, Basis) {
     let mut basis = Basis::Paired;
     let mut compared = |a: &Entry, b: &Entry| {
         let compared = compare(a, b, seed);
@@ -185,14 +185,14 @@ fn places(entries: &[Entry], seed: u64) -> (Vec<Place>, Basis) {
 }
 
 /// The result of comparing a row with a better or equal one.
-struct Compared {
+struct Comparison {
     tied: bool,
     ratio: Option<Ratio>,
     basis: Basis,
 }
 
-fn compare(better: &Entry, other: &Entry, seed: u64) -> Compared {
-    by_blocks(better, other, seed).or_else(|| by_intervals(better, other)).unwrap_or_else(|| Compared {
+fn compare(better: &Entry, other: &Entry, seed: u64) -> Comparison {
+    compare_by_blocks(better, other, seed).or_else(|| compare_by_intervals(better, other)).unwrap_or_else(|| Comparison {
         tied: better.metric.value == other.metric.value,
         ratio: stats::ratio(better.metric.value, other.metric.value).map(|value| Ratio {
             value,
@@ -204,7 +204,7 @@ fn compare(better: &Entry, other: &Entry, seed: u64) -> Compared {
     })
 }
 
-fn by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Compared> {
+fn compare_by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Comparison> {
     // Blocks include the machine's stalls. A latency outside stalls has a different name, so it is never paired.
     let pairs = blocks::pairs(better.row, other.row, &better.metric.name)?;
     let found = stats::paired_ratio(&pairs, RESAMPLES, seed)?;
@@ -213,7 +213,7 @@ fn by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Compared> {
         Better::Higher => found.lower > 1.0,
         _ => found.upper < 1.0,
     };
-    Some(Compared {
+    Some(Comparison {
         tied: found.tie || opposite,
         ratio: Some(Ratio {
             value: found.ratio,
@@ -225,8 +225,8 @@ fn by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Compared> {
     })
 }
 
-fn by_intervals(better: &Entry, other: &Entry) -> Option<Compared> {
-    let ((lower, upper), (other_lower, other_upper)) = (better.ends()?, other.ends()?);
+fn compare_by_intervals(better: &Entry, other: &Entry) -> Option<Comparison> {
+    let ((lower, upper), (other_lower, other_upper)) = (better.widened_bounds()?, other.widened_bounds()?);
     let tied = if better.bracket || other.bracket {
         // The rows differ if some rate was sustained by one and not by the other.
         lower < other_upper && other_lower < upper
@@ -243,11 +243,11 @@ fn by_intervals(better: &Entry, other: &Entry) -> Option<Compared> {
         upper: end(other_upper, lower),
         p: None,
     });
-    Some(Compared { tied, ratio, basis: Basis::Intervals })
+    Some(Comparison { tied, ratio, basis: Basis::Intervals })
 }
 
 /// Returns a note on anything that makes the order uncertain.
-fn note(entries: &[Entry]) -> Option<String> {
+fn uncertainty_note(entries: &[Entry]) -> Option<String> {
     let mut notes = Vec::new();
     // Sorted by name, so that all metrics of a scenario get the same note.
     let disturbed: BTreeSet<String> = entries

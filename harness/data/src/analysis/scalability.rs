@@ -45,7 +45,7 @@ pub fn scalability(measured: &[Rounds], seed: u64) -> (Scalability, Vec<Metric>)
     sizes.dedup();
     let (mut fits, mut not_fitted) = (Vec::new(), Vec::new());
     for replicas in sizes {
-        match fit(replicas, &rates, seed) {
+        match fit_size(replicas, &rates, seed) {
             Ok(fit) => fits.push(fit),
             Err(reason) => not_fitted.push(NotFitted { replicas, reason }),
         }
@@ -113,7 +113,7 @@ fn cell((replicas, clients): (usize, usize), rates: &Rates, seed: u64) -> Scalab
     }
 }
 
-fn fit(replicas: usize, rates: &Rates, seed: u64) -> Result<UslFit, String> {
+fn fit_size(replicas: usize, rates: &Rates, seed: u64) -> Result<UslFit, String> {
     let points: Vec<LoadPoint> = rates
         .iter()
         .filter(|((size, _), _)| *size == replicas)
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
     use crate::results::{Better, Class};
 
-    fn cell_of(replicas: usize, clients: usize, rounds: &[f64]) -> Rounds {
+    fn cell_rounds(replicas: usize, clients: usize, rounds: &[f64]) -> Rounds {
         Rounds { replicas, clients, rounds_per_s: rounds.into() }
     }
 
@@ -163,7 +163,7 @@ mod tests {
             for clients in [1usize, 4, 16, 64] {
                 let c = clients as f64;
                 let rate = share * 1_000.0 * c / (1.0 + 0.05 * (c - 1.0) + 0.001 * c * (c - 1.0));
-                cells.push(cell_of(replicas, clients, &[0.98, 0.99, 1.0, 1.01, 1.02].map(|by| by * rate)));
+                cells.push(cell_rounds(replicas, clients, &[0.98, 0.99, 1.0, 1.01, 1.02].map(|by| by * rate)));
             }
         }
         cells
@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn throughput_is_all_commits_over_all_time() {
         // A round of 100 commits at 100/s takes 1 s, one at 25/s takes 4 s: 200 commits in 5 s.
-        let (found, _) = scalability(&[cell_of(3, 1, &[100.0]), cell_of(3, 1, &[25.0])], 1);
+        let (found, _) = scalability(&[cell_rounds(3, 1, &[100.0]), cell_rounds(3, 1, &[25.0])], 1);
         assert_eq!((found.cells.len(), found.cells[0].throughput_per_s), (1, 40.0));
         assert_eq!(found.cells[0].rounds_per_s, [100.0, 25.0]);
     }
@@ -221,12 +221,12 @@ mod tests {
     #[test]
     fn undefined_values_are_none_and_missing_fits_are_explained() {
         let cells = [
-            cell_of(3, 1, &[0.0]),
-            cell_of(3, 4, &[40.0]),
-            cell_of(3, 8, &[]),
-            cell_of(3, 16, &[80.0]),
-            cell_of(5, 1, &[10.0]),
-            cell_of(5, 4, &[40.0]),
+            cell_rounds(3, 1, &[0.0]),
+            cell_rounds(3, 4, &[40.0]),
+            cell_rounds(3, 8, &[]),
+            cell_rounds(3, 16, &[80.0]),
+            cell_rounds(5, 1, &[10.0]),
+            cell_rounds(5, 4, &[40.0]),
         ];
         let (found, _) = scalability(&cells, 1);
         assert_eq!(found.cells.len(), 5);
@@ -242,7 +242,7 @@ mod tests {
     #[test]
     fn throughput_that_keeps_rising_has_no_peak() {
         let cells: Vec<Rounds> = [1usize, 2, 4, 8]
-            .map(|clients| cell_of(3, clients, &[10.0, 10.0].map(|rate| rate * clients as f64)))
+            .map(|clients| cell_rounds(3, clients, &[10.0, 10.0].map(|rate| rate * clients as f64)))
             .into();
         let (found, metrics) = scalability(&cells, 1);
         assert_eq!((found.fits[0].peak_clients, found.fits[0].peak_per_s), (None, None));
@@ -280,7 +280,7 @@ mod tests {
             cells in vec((1usize..4, 1usize..9, vec(any_rate(), 0..3)), 0..6),
         ) {
             let cells: Vec<Rounds> =
-                cells.iter().map(|(replicas, clients, rounds)| cell_of(*replicas, *clients, rounds)).collect();
+                cells.iter().map(|(replicas, clients, rounds)| cell_rounds(*replicas, *clients, rounds)).collect();
             let (found, _) = scalability(&cells, 1);
             let read: Scalability = serde_json::from_str(&serde_json::to_string(&found).unwrap()).unwrap();
             prop_assert_eq!(read, found);

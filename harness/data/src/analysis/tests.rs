@@ -16,7 +16,7 @@ fn row(protocol: &str) -> ScenarioResult {
     result
 }
 
-fn with(mut result: ScenarioResult, name: &str, value: f64, ends: Option<(f64, f64)>) -> ScenarioResult {
+fn with_metric(mut result: ScenarioResult, name: &str, value: f64, ends: Option<(f64, f64)>) -> ScenarioResult {
     let better =
         if name.ends_with("per_s") || name == "success_ratio" { Better::Higher } else { Better::Lower };
     result.metrics.push(Metric {
@@ -63,7 +63,7 @@ fn blocks(factor: f64) -> Vec<u64> {
 }
 
 fn latency(protocol: &str, value: f64, ends: (f64, f64)) -> ScenarioResult {
-    with(row(protocol), "response_ns_p50", value, Some(ends))
+    with_metric(row(protocol), "response_ns_p50", value, Some(ends))
 }
 
 /// Returns the ranking of `rows`, and asserts that there is exactly one.
@@ -164,10 +164,10 @@ fn every_block_metric_is_read_from_the_blocks() {
     let side = |name: &str, factor: f64| {
         let mut result = fill(with_blocks(row(name), &blocks(factor)), factor);
         for metric in lower {
-            result = with(result, metric, factor, None);
+            result = with_metric(result, metric, factor, None);
         }
         for metric in higher {
-            result = with(result, metric, 0.9 / factor, None);
+            result = with_metric(result, metric, 0.9 / factor, None);
         }
         result
     };
@@ -201,7 +201,7 @@ fn rows_that_overlap_never_have_different_places() {
 
 #[test]
 fn without_intervals_only_equal_values_tie() {
-    let of = |name: &str, value: f64| with(row(name), "throughput_per_s", value, None);
+    let of = |name: &str, value: f64| with_metric(row(name), "throughput_per_s", value, None);
     let found = ranking(&[of("a", 10.0), of("b", 12.0), of("c", 10.0)]);
     let expected = vec![("b", 1, false), ("a", 2, false), ("c", 2, true)];
     assert_eq!((order(&found), found.basis), (expected, Basis::Values));
@@ -209,8 +209,8 @@ fn without_intervals_only_equal_values_tie() {
     assert_eq!((ratio.value, ratio.lower, ratio.upper), (10.0 / 12.0, None, None));
 
     // The ranking reports the weakest basis of any comparison.
-    let sure = with(row("d"), "throughput_per_s", 11.0, Some((10.5, 11.5)));
-    let other = with(row("e"), "throughput_per_s", 13.0, Some((12.5, 13.5)));
+    let sure = with_metric(row("d"), "throughput_per_s", 11.0, Some((10.5, 11.5)));
+    let other = with_metric(row("e"), "throughput_per_s", 13.0, Some((12.5, 13.5)));
     assert_eq!(ranking(&[sure.clone(), other.clone()]).basis, Basis::Intervals);
     assert_eq!(ranking(&[sure, other, of("a", 10.0)]).basis, Basis::Values);
 }
@@ -266,7 +266,7 @@ fn only_rows_of_the_same_scenario_are_compared() {
 
 #[test]
 fn disturbed_rows_are_noted_and_other_timeouts_excluded() {
-    let of = |name: &str, value| with(row(name), "crash_leader_unavailability_ns", value, None);
+    let of = |name: &str, value| with_metric(row(name), "crash_leader_unavailability_ns", value, None);
     let a = of("a", 10.0);
     let mut b = of("b", 20.0);
     assert_eq!(ranking(&[a.clone(), b.clone()]).note, None);
@@ -281,7 +281,7 @@ fn disturbed_rows_are_noted_and_other_timeouts_excluded() {
 #[test]
 fn rows_with_different_guarantees_are_ranked_separately() {
     let of = |name: &str, promise: &str| {
-        let row = with(row(name), "crash_leader_unavailability_ns", 10.0, None);
+        let row = with_metric(row(name), "crash_leader_unavailability_ns", 10.0, None);
         ScenarioResult { promise: promise.into(), ..row }
     };
     let found = compare_protocols(&[of("a", "much"), of("b", "little"), of("c", "much"), of("d", "none")]);
@@ -295,7 +295,7 @@ fn rows_with_different_guarantees_are_ranked_separately() {
 #[test]
 fn rows_that_do_other_work_are_not_ranked_against_each_other() {
     let of = |name: &str, implementation: &str, settings: &[(&str, f64)]| {
-        let mut row = with(row(name), "crash_leader_unavailability_ns", 10.0, None);
+        let mut row = with_metric(row(name), "crash_leader_unavailability_ns", 10.0, None);
         row.scenario.storage = crate::scenario::StorageConfig::Wal;
         ScenarioResult {
             family: protocol_core::Family::Byzantine.name().into(),
@@ -332,8 +332,8 @@ fn rows_that_do_other_work_are_not_ranked_against_each_other() {
 #[test]
 fn all_zero_and_directionless_metrics_are_not_ranked() {
     let of = |name: &str, syncs: f64| {
-        let mut result = with(row(name), "syncs_per_commit", syncs, Some((syncs, syncs)));
-        result = with(result, "replicas_3_best_per_s", 10.0, None);
+        let mut result = with_metric(row(name), "syncs_per_commit", syncs, Some((syncs, syncs)));
+        result = with_metric(result, "replicas_3_best_per_s", 10.0, None);
         result.metrics[1].better = Better::Neither;
         result
     };
@@ -346,7 +346,7 @@ fn all_zero_and_directionless_metrics_are_not_ranked() {
 fn with_knee(protocol: &str, held: Option<f64>, broke: Option<f64>, limit: KneeLimit) -> ScenarioResult {
     let mut result = row(protocol);
     if let Some(held) = held {
-        result = with(result, "sustainable_per_s", held, None);
+        result = with_metric(result, "sustainable_per_s", held, None);
     }
     result.throughput = Some(ThroughputSummary {
         average_per_s: 1.0,
@@ -408,9 +408,9 @@ fn outages_and_best_rates_are_ranked_per_part() {
         ("replicas_3_best_per_s", 1e5),
         ("replicas_3_peak_clients", 64.0),
     ] {
-        a = with(a, name, value, Some((0.9 * value, 1.1 * value)));
+        a = with_metric(a, name, value, Some((0.9 * value, 1.1 * value)));
     }
-    let mut b = with(row("b"), "crash_unavailability_ns", 2e6, Some((1.9e6, 2.1e6)));
+    let mut b = with_metric(row("b"), "crash_unavailability_ns", 2e6, Some((1.9e6, 2.1e6)));
     b.faults = vec![fault("crash", None), fault("crash_leader", Some("it has no leader"))];
     let found = compare_protocols(&[a, b]).rankings;
     let names: Vec<&str> = found.iter().map(|ranking| ranking.metric.as_str()).collect();
@@ -423,8 +423,8 @@ fn outages_and_best_rates_are_ranked_per_part() {
 #[test]
 fn costs_are_absolute_and_relative_to_the_cheapest() {
     let of = |name: &str, cpu: f64, syncs: f64| {
-        let result = with(row(name), "syncs_per_commit", syncs, None);
-        with(result, "cpu_ns_per_commit", cpu, Some((cpu - 1.0, cpu + 1.0)))
+        let result = with_metric(row(name), "syncs_per_commit", syncs, None);
+        with_metric(result, "cpu_ns_per_commit", cpu, Some((cpu - 1.0, cpu + 1.0)))
     };
     let found = compare_protocols(&[of("a", 9_000.0, 0.5), of("b", 6_000.0, 0.0), row("c")]).costs;
     assert_eq!(found.len(), 2, "a row without costs has no line: {found:?}");

@@ -13,24 +13,24 @@ use std::time::Duration;
 use protocol_core::locked;
 
 /// The prefixes of temporary files and folders. `tempfile` appends random letters and digits.
-const PREFIXES: [&str; 2] = [".tmp", ".side-by-side-"];
-const RANDOM_CHARACTERS: usize = 6;
+const TEMPORARY_PREFIXES: [&str; 2] = [".tmp", ".side-by-side-"];
+const RANDOM_SUFFIX_LENGTH: usize = 6;
 
 /// The number of attempts to get the shared lock, which is briefly unavailable while another process cleans up.
-const ATTEMPTS: u32 = 20;
-const PAUSE: Duration = Duration::from_millis(10);
+const MAX_LOCK_ATTEMPTS: u32 = 20;
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The folders that this process holds until it ends.
-static HELD: Mutex<BTreeMap<PathBuf, File>> = Mutex::new(BTreeMap::new());
+static HELD_FOLDERS: Mutex<BTreeMap<PathBuf, File>> = Mutex::new(BTreeMap::new());
 
 /// Protects a folder from cleanup until the returned file is dropped. Returns `None` if the folder can't be locked. On
 /// systems without folder locks, no process cleans up either.
 pub fn hold(folder: &Path) -> Option<File> {
     let opened = File::open(folder).ok()?;
-    for _ in 0..ATTEMPTS {
+    for _ in 0..MAX_LOCK_ATTEMPTS {
         match opened.try_lock_shared() {
             Ok(()) => return Some(opened),
-            Err(TryLockError::WouldBlock) => std::thread::sleep(PAUSE),
+            Err(TryLockError::WouldBlock) => std::thread::sleep(LOCK_RETRY_DELAY),
             Err(TryLockError::Error(_)) => return None,
         }
     }
@@ -39,7 +39,7 @@ pub fn hold(folder: &Path) -> Option<File> {
 
 /// Holds a folder until this process exits, and cleans it up first if no other process holds it.
 pub fn hold_until_the_end(folder: &Path) {
-    let mut held = locked(&HELD);
+    let mut held = locked(&HELD_FOLDERS);
     if !held.contains_key(folder) {
         remove_leftovers(folder);
         held.extend(hold(folder).map(|lock| (folder.to_path_buf(), lock)));
@@ -65,9 +65,9 @@ pub fn remove_leftovers(folder: &Path) {
 }
 
 fn is_temporary(name: &str) -> bool {
-    let random = PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix));
+    let random = TEMPORARY_PREFIXES.iter().find_map(|prefix| name.strip_prefix(prefix));
     random.is_some_and(|random| {
-        random.len() == RANDOM_CHARACTERS && random.chars().all(|c| c.is_ascii_alphanumeric())
+        random.len() == RANDOM_SUFFIX_LENGTH && random.chars().all(|c| c.is_ascii_alphanumeric())
     })
 }
 

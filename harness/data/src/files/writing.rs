@@ -8,7 +8,7 @@ use tempfile::NamedTempFile;
 
 use super::FileError;
 use super::leftovers::hold;
-use crate::output::for_a_file;
+use crate::output::reserve_stdout;
 
 /// The paths that mean standard output. `/dev/stdout` would otherwise be replaced if it points to a regular file.
 const STANDARD_OUTPUT: [&str; 2] = ["-", "/dev/stdout"];
@@ -48,34 +48,34 @@ pub fn has_no_reader(error: &FileError) -> bool {
 /// [`write_atomically`]. Dropping it before `finish` leaves no file behind.
 pub struct Writing {
     path: PathBuf,
-    to: Target,
+    to: Destination,
 }
 
-enum Target {
+enum Destination {
     /// A temporary file that is renamed at the end. Its folder is held until then.
-    Aside {
+    Temporary {
         file: NamedTempFile,
         name: PathBuf,
         _held: Option<File>,
     },
     /// An existing special file that is written directly.
-    There(File),
-    Standard(Stdout),
+    Special(File),
+    Stdout(Stdout),
 }
 
 impl Writing {
     /// Starts writing to `path`.
     pub fn start(path: &Path) -> Result<Writing, FileError> {
-        let to = Target::of(path).map_err(|source| FileError::Unwritable { path: path.into(), source })?;
+        let to = Destination::open(path).map_err(|source| FileError::Unwritable { path: path.into(), source })?;
         Ok(Writing { path: path.into(), to })
     }
 
     /// Appends bytes.
     pub fn add(&mut self, bytes: &[u8]) -> Result<(), FileError> {
         let written = match &mut self.to {
-            Target::Aside { file, .. } => file.write_all(bytes),
-            Target::There(file) => file.write_all(bytes),
-            Target::Standard(output) => output.write_all(bytes),
+            Destination::Temporary { file, .. } => file.write_all(bytes),
+            Destination::Special(file) => file.write_all(bytes),
+            Destination::Stdout(output) => output.write_all(bytes),
         };
         written.map_err(|source| FileError::Unwritable { path: self.path.clone(), source })
     }
@@ -87,40 +87,40 @@ impl Writing {
     }
 }
 
-impl Target {
-    fn of(path: &Path) -> IoResult<Target> {
+impl Destination {
+    fn open(path: &Path) -> IoResult<Destination> {
         if is_standard_output(path) {
-            return Ok(Target::Standard(for_a_file()));
+            return Ok(Destination::Stdout(reserve_stdout()));
         }
         if is_written_into(path) {
-            return OpenOptions::new().write(true).open(path).map(Target::There);
+            return OpenOptions::new().write(true).open(path).map(Destination::Special);
         }
         // A dangling link has no target to write, so the link itself is replaced.
         let name =
             if path.is_symlink() { path.canonicalize().unwrap_or_else(|_| path.into()) } else { path.into() };
-        let folder = folder_of(&name);
+        let folder = parent_folder(&name);
         let held = hold(folder);
         let mut builder = tempfile::Builder::new();
-        if let Some(permissions) = permissions_of_a_plain_file() {
+        if let Some(permissions) = default_permissions() {
             builder.permissions(permissions);
         }
-        Ok(Target::Aside { file: builder.tempfile_in(folder)?, name, _held: held })
+        Ok(Destination::Temporary { file: builder.tempfile_in(folder)?, name, _held: held })
     }
 
     fn finish(self) -> IoResult<()> {
         match self {
-            Target::Aside { file, name, _held } => {
+            Destination::Temporary { file, name, _held } => {
                 file.as_file().sync_all()?;
                 file.persist(&name).map_err(|failure| failure.error)?;
-                sync_folder(folder_of(&name))
+                sync_folder(parent_folder(&name))
             }
-            Target::There(mut file) => file.flush(),
-            Target::Standard(mut output) => output.flush(),
+            Destination::Special(mut file) => file.flush(),
+            Destination::Stdout(mut output) => output.flush(),
         }
     }
 }
 
-fn folder_of(path: &Path) -> &Path {
+fn parent_folder(path: &Path) -> &Path {
     match path.parent() {
         Some(folder) if !folder.as_os_str().is_empty() => folder,
         _ => Path::new("."),
@@ -130,12 +130,12 @@ fn folder_of(path: &Path) -> &Path {
 /// Returns the permissions of an ordinary new file, which the umask restricts. Temporary files are private by default,
 /// but results are meant to be shared.
 #[cfg(unix)]
-fn permissions_of_a_plain_file() -> Option<Permissions> {
+fn default_permissions() -> Option<Permissions> {
     Some(std::os::unix::fs::PermissionsExt::from_mode(0o666))
 }
 
 #[cfg(not(unix))]
-fn permissions_of_a_plain_file() -> Option<Permissions> {
+fn default_permissions() -> Option<Permissions> {
     None
 }
 

@@ -140,20 +140,20 @@ impl Facts {
         descriptor: Option<&Descriptor>,
         background: &Background,
     ) -> Vec<Facts> {
-        Facts::of_row(&result.clone().into(), descriptor, background)
+        Facts::from_row(&result.clone().into(), descriptor, background)
     }
 
-    pub(super) fn of_row(row: &Row, descriptor: Option<&Descriptor>, background: &Background) -> Vec<Facts> {
+    pub(super) fn from_row(row: &Row, descriptor: Option<&Descriptor>, background: &Background) -> Vec<Facts> {
         let key = (row.protocol.clone(), row.scenario.name.clone());
         let known = Facts {
             work_shares: background.work_shares.get(&key).cloned().unwrap_or_default(),
             places: background.places.get(&key).cloned().unwrap_or_default(),
-            ..Facts::of_scenario(row, descriptor)
+            ..Facts::from_scenario(row, descriptor)
         };
         let usual = background.usual.get(&key);
         if let Outcome::Failed { reason } = &row.outcome {
             let not_served = row.served_nothing.then(|| reason.clone());
-            return vec![Facts { not_served, cell: slowest_cell(&row.work), ..known.with_links_of(row) }];
+            return vec![Facts { not_served, cell: slowest_cell(&row.work), ..known.with_planned_links(row) }];
         }
         match row.exact.as_ref().filter(|_| row.work.event_load().is_none()) {
             Some(exact) => exact
@@ -166,7 +166,7 @@ impl Facts {
     }
 
     /// Returns the facts that all cells share.
-    fn of_scenario(row: &Row, descriptor: Option<&Descriptor>) -> Facts {
+    fn from_scenario(row: &Row, descriptor: Option<&Descriptor>) -> Facts {
         let (result, scenario) = (&row.result, &row.scenario);
         Facts {
             source: "the run".into(),
@@ -185,7 +185,7 @@ impl Facts {
     }
 
     /// Adds the link delays from the scenario, for a run that does not report its cluster's behaviour.
-    fn with_links_of(self, row: &Row) -> Facts {
+    fn with_planned_links(self, row: &Row) -> Facts {
         let scenario = &row.scenario;
         let round_trip_ns_max = match &row.work {
             Work::Exact(_) => {
@@ -212,10 +212,10 @@ impl Facts {
     }
 
     fn with_cell(self, cell: &ExactCell, part: &Part, usual: Option<&BTreeMap<String, f64>>) -> Facts {
-        let value = value_in(&cell.metrics);
+        let value = metric_lookup(&cell.metrics);
         let (rate, p50) = (value("throughput_per_s"), value("client_latency_ns_p50"));
         let in_flight = match cell.offered_per_s {
-            Some(_) => little(rate, p50),
+            Some(_) => requests_in_flight(rate, p50),
             None => Some(cell.clients as f64),
         };
         let usual = usual.and_then(|usual| usual.get(&part.name_of("allocations_per_commit")));
@@ -243,19 +243,19 @@ impl Facts {
 
     fn with_phase(self, row: &Row, usual: Option<&BTreeMap<String, f64>>) -> Facts {
         let result = &row.result;
-        let value = value_in(&result.metrics);
+        let value = metric_lookup(&result.metrics);
         let measured = result.scenario.measured_phase().and_then(|index| result.phases.get(index));
         let latency = |name: &str| result.headline(name).map(|metric| metric.value);
         let (rate, p50) = (value("throughput_per_s"), latency("response_ns_p50"));
         let throughput = result.throughput.as_ref();
         let known = match &result.conduct {
             Some(conduct) => self.with_conduct(conduct),
-            None => self.with_links_of(row),
+            None => self.with_planned_links(row),
         };
         Facts {
             source: measured.map_or("the run".into(), |phase| format!("{} phase", phase.phase.name())),
             commits_per_s: rate,
-            in_flight: little(rate, p50),
+            in_flight: requests_in_flight(rate, p50),
             is_open_loop: true,
             measured_s: measured.map(|phase| phase.duration_s),
             response_ns_p50: p50,
@@ -278,7 +278,7 @@ impl Facts {
             },
             achieved_over_offered: value("achieved_over_offered"),
             maximum_per_s: throughput.map(|summary| summary.maximum_per_s),
-            optimal_per_s: throughput.and_then(best_that_held),
+            optimal_per_s: throughput.and_then(best_sustained_rate),
             allocations_usual: usual.and_then(|usual| usual.get("allocations_per_commit")).copied(),
             ..known.with_costs(&result.metrics)
         }
@@ -286,7 +286,7 @@ impl Facts {
 
     /// Adds the costs that real and virtual time both count.
     fn with_costs(self, metrics: &[Metric]) -> Facts {
-        let value = value_in(metrics);
+        let value = metric_lookup(metrics);
         Facts {
             commands_per_proposal: value("commands_per_proposal"),
             messages_per_commit: value("messages_per_commit"),
@@ -321,19 +321,19 @@ impl Facts {
 }
 
 /// Returns a function that looks up metrics by name. Values that are not finite count as absent.
-fn value_in(metrics: &[Metric]) -> impl Fn(&str) -> Option<f64> {
+fn metric_lookup(metrics: &[Metric]) -> impl Fn(&str) -> Option<f64> {
     move |name| {
         let found = metrics.iter().find(|metric| metric.name == name)?;
         Some(found.value).filter(|value| value.is_finite())
     }
 }
 
-fn little(rate_per_s: Option<f64>, response_ns: Option<f64>) -> Option<f64> {
+fn requests_in_flight(rate_per_s: Option<f64>, response_ns: Option<f64>) -> Option<f64> {
     Some(rate_per_s? * response_ns? / 1e9)
 }
 
 /// Returns the highest rate that met the latency target, in the ramp or in the search for the knee.
-fn best_that_held(summary: &ThroughputSummary) -> Option<f64> {
+fn best_sustained_rate(summary: &ThroughputSummary) -> Option<f64> {
     let rates = summary.optimal_per_s.into_iter().chain(summary.knee.sustainable_per_s);
     rates.max_by(f64::total_cmp)
 }

@@ -9,14 +9,14 @@ use crate::scenario::{FaultKind, FaultTarget};
 pub(super) struct LeaderFault<'a> {
     /// The results of its episode.
     pub(super) episode: &'a FaultResult,
-    pub(super) lasted_ns: Option<f64>,
+    pub(super) duration_ns: Option<f64>,
     pub(super) outage_ns: f64,
     /// For a disk fault, whether another replica became leader before the fault ended.
     pub(super) is_replaced: Option<bool>,
 }
 
 /// Returns the episodes of a row, each with its results.
-pub(super) fn measured(row: &Row) -> impl Iterator<Item = (Episode, &FaultResult)> {
+pub(super) fn measured_episodes(row: &Row) -> impl Iterator<Item = (Episode, &FaultResult)> {
     let with_results = |episode: Episode| {
         let found = row.faults.iter().find(|fault| fault.fault == episode.name)?;
         Some((episode, found))
@@ -25,28 +25,28 @@ pub(super) fn measured(row: &Row) -> impl Iterator<Item = (Episode, &FaultResult
 }
 
 /// Returns a metric of an episode. A value that is not finite counts as absent.
-pub(super) fn metric(fault: &FaultResult, name: &str) -> Option<f64> {
+pub(super) fn episode_metric(fault: &FaultResult, name: &str) -> Option<f64> {
     let found = fault.metrics.iter().find(|metric| metric.name == name)?;
     Some(found.value).filter(|value| value.is_finite())
 }
 
 /// Returns the outage after the first crash of the leader, in the median cycle.
 pub(super) fn outage_after_crash(row: &Row) -> Option<f64> {
-    Some(at_leader(row, EventKind::Fault(FaultKind::Crash)).first()?.outage_ns)
+    Some(leader_faults(row, EventKind::Fault(FaultKind::Crash)).first()?.outage_ns)
 }
 
 /// Returns the faults of one kind that hit the leader and were the only event of their episode.
-pub(super) fn at_leader(row: &Row, kind: EventKind) -> Vec<LeaderFault<'_>> {
+pub(super) fn leader_faults(row: &Row, kind: EventKind) -> Vec<LeaderFault<'_>> {
     let mut all = Vec::new();
-    for (episode, found) in measured(row) {
-        let Some(outage_ns) = metric(found, "unavailability_ns") else { continue };
+    for (episode, found) in measured_episodes(row) {
+        let Some(outage_ns) = episode_metric(found, "unavailability_ns") else { continue };
         if matches!(episode.events[..], [one] if one.kind == kind && one.target == Some(FaultTarget::Leader))
         {
             all.push(LeaderFault {
                 episode: found,
-                lasted_ns: found.cycles.iter().map(|cycle| cycle.fault_ns as f64).reduce(f64::min),
+                duration_ns: found.cycles.iter().map(|cycle| cycle.fault_ns as f64).reduce(f64::min),
                 outage_ns,
-                is_replaced: metric(found, "replaced_share").map(|share| share > 0.0),
+                is_replaced: episode_metric(found, "replaced_share").map(|share| share > 0.0),
             });
         }
     }

@@ -117,12 +117,12 @@ pub fn by_arithmetic(metric: &str, (lower, upper): (f64, f64), basis: &str) -> O
 }
 
 /// Returns the best possible effect of a change. Only a trial can show how much of it is achieved.
-pub fn at_best(metric: &str, ratio: f64, condition: &str) -> Option<Effect> {
+pub fn best_case_effect(metric: &str, ratio: f64, condition: &str) -> Option<Effect> {
     by_arithmetic(metric, (ratio, ratio), &format!("the best case, in which {condition}"))
 }
 
 /// Formats a time given in nanoseconds for display.
-pub fn time(ns: f64) -> String {
+pub fn format_duration(ns: f64) -> String {
     match ns {
         ns if ns >= 1e9 => format!("{:.2} s", ns / 1e9),
         ns if ns >= 1e6 => format!("{:.2} ms", ns / 1e6),

@@ -23,7 +23,7 @@ pub use rules::{
 };
 pub use tunables::Knob;
 
-use rules::{idle_after_failure, is_affordable_linger, long_life, quota, stalled_leader, unbatched};
+use rules::{idle_after_failure, is_affordable_linger, long_life, quota_exhausted, stalled_leader, unbatched};
 
 use crate::results::{Bottleneck, Change, Confidence, ScenarioResult};
 use crate::row::Row;
@@ -43,12 +43,12 @@ pub fn bottlenecks(result: &ScenarioResult, descriptor: Option<&Descriptor>) -> 
 /// impact is kept.
 pub fn findings(row: &Row, descriptor: Option<&Descriptor>, background: &Background) -> Vec<Finding> {
     let mut kept: Vec<Finding> = Vec::new();
-    let facts = Facts::of_row(row, descriptor, background);
-    let of_row = [quota(row), stalled_leader(row), idle_after_failure(row)].into_iter().flatten();
+    let facts = Facts::from_row(row, descriptor, background);
+    let of_row = [quota_exhausted(row), stalled_leader(row), idle_after_failure(row)].into_iter().flatten();
     let of_cost = facts.iter().filter_map(|facts| unbatched(facts, row));
     let all = facts.iter().flat_map(find).chain(of_row).chain(of_cost).chain(long_life(row));
     for found in all.filter(|found| !is_affordable_linger(found, row)) {
-        match kept.iter_mut().find(|other| is_same(other, &found)) {
+        match kept.iter_mut().find(|other| is_duplicate(other, &found)) {
             Some(other) if other.impact < found.impact => *other = found,
             Some(_) => {}
             None => kept.push(found),
@@ -65,7 +65,7 @@ pub fn findings(row: &Row, descriptor: Option<&Descriptor>, background: &Backgro
 }
 
 /// Returns whether two findings have the same rule, resource and tunable.
-fn is_same(a: &Finding, b: &Finding) -> bool {
+fn is_duplicate(a: &Finding, b: &Finding) -> bool {
     let tunable = |found: &Finding| match &found.change {
         Some(Change::Setting { name, .. }) => Some(name.clone()),
         _ => None,

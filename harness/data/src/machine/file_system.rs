@@ -12,10 +12,10 @@ pub fn in_memory(folder: &Path) -> Option<&'static str> {
     #[cfg(target_os = "linux")]
     {
         // linux/magic.h.
-        const KNOWN: [(u64, &str); 2] = [(0x0102_1994, "tmpfs"), (0x8584_58f6, "ramfs")];
+        const MAGIC_NUMBERS: [(u64, &str); 2] = [(0x0102_1994, "tmpfs"), (0x8584_58f6, "ramfs")];
         // The width of the number depends on the processor, and the upper half is never used.
         let magic = rustix::fs::statfs(folder).ok()?.f_type as u64 & 0xffff_ffff;
-        KNOWN.iter().find(|(known, _)| *known == magic).map(|(_, name)| *name)
+        MAGIC_NUMBERS.iter().find(|(known, _)| *known == magic).map(|(_, name)| *name)
     }
     #[cfg(not(target_os = "linux"))]
     {
@@ -32,9 +32,9 @@ pub fn free_bytes(folder: &Path) -> Option<u64> {
 
 /// Returns a temporary folder whose flushes cost nothing, or `None` where no such file system has room for logs.
 pub fn folder_in_memory() -> Option<TempDir> {
-    const ROOM: u64 = 512 << 20;
+    const MIN_FREE_BYTES: u64 = 512 << 20;
     let shared = Path::new("/dev/shm");
-    (in_memory(shared).is_some() && free_bytes(shared)? >= ROOM).then(|| tempfile::tempdir_in(shared).ok())?
+    (in_memory(shared).is_some() && free_bytes(shared)? >= MIN_FREE_BYTES).then(|| tempfile::tempdir_in(shared).ok())?
 }
 
 /// Creates a temporary folder for logs. If the default temporary folder is in memory, it is created next to this

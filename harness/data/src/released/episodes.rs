@@ -12,7 +12,7 @@ const TARGETS: [FaultTarget; 4] =
 
 /// Returns the scenario's work, unless the result shows that something else ran. The events of a timeline can't be
 /// recovered.
-pub(super) fn work_that_ran(result: &ScenarioResult) -> Work {
+pub(super) fn reconstruct_work(result: &ScenarioResult) -> Work {
     match Work::from(&result.scenario) {
         Work::Resources if result.metric(LIFE_COMMANDS).is_some() => Work::LongLife(Default::default()),
         Work::Resources if result.scenario.phases.is_empty() => Work::Groups { counts: groups_in(result) },
@@ -24,7 +24,7 @@ pub(super) fn work_that_ran(result: &ScenarioResult) -> Work {
             let ran = result
                 .faults
                 .iter()
-                .filter_map(|fault| find(&fault.fault).or_else(|| event_named(&fault.fault)));
+                .filter_map(|fault| find(&fault.fault).or_else(|| event_from_name(&fault.fault)));
             Work::apart(load, ran)
         }
         work => work,
@@ -32,7 +32,7 @@ pub(super) fn work_that_ran(result: &ScenarioResult) -> Work {
 }
 
 /// Returns the event with this name, with default values.
-fn event_named(name: &str) -> Option<Event> {
+fn event_from_name(name: &str) -> Option<Event> {
     let state_mb = name.strip_suffix("mb").and_then(|rest| rest.rsplit_once('_')?.1.parse().ok());
     let targets = || [None].into_iter().chain(TARGETS.map(Some));
     let events = EventKind::all().flat_map(|kind| targets().map(move |target| Event::new(kind, target)));

@@ -17,7 +17,7 @@ impl Key {
         if let Some(quantity) = Quantity::named(name) {
             return quantity.into();
         }
-        parsed(name).filter(|key| key.name() == name).unwrap_or_else(|| unknown(name))
+        parse_key(name).filter(|key| key.name() == name).unwrap_or_else(|| undeclared_key(name))
     }
 
     /// Returns the name of the [shown](Key::shown) key, as a slice of the stored name.
@@ -29,16 +29,16 @@ impl Key {
 impl Knob {
     /// Splits a name created by [`name_of`](Knob::name_of) into the metric's name and the knob.
     pub fn in_name(name: &str) -> Option<(&str, Knob)> {
-        let (metric, _) = name.rsplit_once(Knob::WITH_DOUBLE)?;
+        let (metric, _) = name.rsplit_once(Knob::SEPARATOR)?;
         Some((metric, Knob::ALL.into_iter().find(|knob| knob.name_of(metric) == name)?))
     }
 }
 
-fn parsed(name: &str) -> Option<Key> {
+fn parse_key(name: &str) -> Option<Key> {
     let (name, doubled) = Knob::in_name(name).map_or((name, None), |(name, knob)| (name, Some(knob)));
     let (name, whose) = name.split_once(OF).map_or((name, None), |(name, whose)| (name, Some(whose)));
-    let of_variant = |variant: Variant| Some(declared(name.strip_suffix(variant.ending())?)?.with(variant));
-    let key = VARIANTS.into_iter().find_map(of_variant).unwrap_or_else(|| unknown(name));
+    let of_variant = |variant: Variant| Some(parse_declared(name.strip_suffix(variant.suffix())?)?.with(variant));
+    let key = VARIANTS.into_iter().find_map(of_variant).unwrap_or_else(|| undeclared_key(name));
     let part = match whose {
         Some(rate) if key.quantity.name == RUNG_CPU => Part::Rung(rate.parse().ok()?),
         Some(host) => Part::Host(host.into()),
@@ -48,13 +48,13 @@ fn parsed(name: &str) -> Option<Key> {
 }
 
 /// Finds the longest declared quantity at the end of `name`, and parses the prefix before it.
-fn declared(name: &str) -> Option<Key> {
+fn parse_declared(name: &str) -> Option<Key> {
     let cuts = name.match_indices('_').map(|(at, _)| (&name[..at], &name[at + 1..]));
     let mut cuts = [("", name)].into_iter().chain(cuts);
     let (before, quantity) = cuts.find_map(|(before, end)| Some((before, Quantity::named(end)?)))?;
     let key = Key::from(quantity);
     if before.is_empty() || !quantity.is_split {
-        return Some(key.at(part(before)));
+        return Some(key.at(parse_part(before)));
     }
     if quantity.name == "growth_exponent" {
         let (place, rest) = before.rsplit_once("_clients_")?;
@@ -64,24 +64,24 @@ fn declared(name: &str) -> Option<Key> {
         );
     }
     let (before, subject) = before.rsplit_once('_').unwrap_or(("", before));
-    Some(key.about(subject).at(part(before)))
+    Some(key.about(subject).at(parse_part(before)))
 }
 
-fn part(prefix: &str) -> Part {
-    let cell = |before, load| match ending_in(before, "replicas")? {
+fn parse_part(prefix: &str) -> Part {
+    let cell = |before, load| match split_numbered_suffix(before, "replicas")? {
         (place, replicas) if !place.is_empty() => Some(Part::Cell { place: place.into(), replicas, load }),
         _ => None,
     };
-    let numbered = if let Some((before, clients)) = ending_in(prefix, "clients") {
-        match ending_in(before, "replicas") {
+    let numbered = if let Some((before, clients)) = split_numbered_suffix(prefix, "clients") {
+        match split_numbered_suffix(before, "replicas") {
             Some(("", replicas)) => Some(Part::Loop { replicas, clients }),
             _ => cell(before, CellLoad::Clients(clients)),
         }
-    } else if let Some((before, rate)) = ending_in(prefix, "rate") {
+    } else if let Some((before, rate)) = split_numbered_suffix(prefix, "rate") {
         cell(before, CellLoad::RatePerS(rate))
-    } else if let Some(("", replicas)) = ending_in(prefix, "replicas") {
+    } else if let Some(("", replicas)) = split_numbered_suffix(prefix, "replicas") {
         Some(Part::Size(replicas))
-    } else if let Some(("", count)) = ending_in(prefix, "groups") {
+    } else if let Some(("", count)) = split_numbered_suffix(prefix, "groups") {
         Some(Part::Groups(count))
     } else {
         prefix.is_empty().then_some(Part::Whole)
@@ -90,7 +90,7 @@ fn part(prefix: &str) -> Part {
 }
 
 /// Splits a text that ends in `WORD_NUMBER` into the preceding text and the number.
-fn ending_in<'a, T: FromStr>(text: &'a str, word: &str) -> Option<(&'a str, T)> {
+fn split_numbered_suffix<'a, T: FromStr>(text: &'a str, word: &str) -> Option<(&'a str, T)> {
     let (before, number) = text.rsplit_once('_')?;
     let (before, last) = before.rsplit_once('_').unwrap_or(("", before));
     Some((before, number.parse().ok().filter(|_| last == word)?))
@@ -98,7 +98,7 @@ fn ending_in<'a, T: FromStr>(text: &'a str, word: &str) -> Option<(&'a str, T)> 
 
 /// Returns the key of an undeclared metric. Advice and external programs have their own metrics, and those that end in
 /// `_share` are shown in per cent.
-fn unknown(name: &str) -> Key {
+fn undeclared_key(name: &str) -> Key {
     Key::from(if name.ends_with("_share") { &Quantity::UNKNOWN_SHARE } else { &Quantity::UNKNOWN })
         .about(name)
 }

@@ -1,6 +1,6 @@
 //! Converts results without plans to rows. Such results come from old files and from released functions.
 
-use super::episodes::work_that_ran;
+use super::episodes::reconstruct_work;
 use super::failure::served_nothing;
 use crate::results::ScenarioResult;
 use crate::row::{Record, Row};
@@ -10,14 +10,14 @@ impl From<ScenarioResult> for Row {
     fn from(result: ScenarioResult) -> Row {
         let placement = Where { place: Place::in_name(&result.protocol), ..Where::default() };
         let served_nothing = served_nothing(&result.outcome);
-        let work = work_that_ran(&result);
+        let work = reconstruct_work(&result);
         Row { work, deployment: None, placement, record: Record::default(), served_nothing, result }
     }
 }
 
 impl ScenarioResult {
     /// Returns whether each replica ran in its own process.
-    pub(crate) fn is_placed(&self) -> bool {
+    pub(crate) fn has_replica_processes(&self) -> bool {
         Place::in_name(&self.protocol).is_some()
     }
 }

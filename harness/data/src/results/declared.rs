@@ -69,22 +69,22 @@ pub enum Form {
 }
 
 pub(super) const fn lower(name: &'static str, unit: &'static str) -> Quantity {
-    Quantity { better: Better::Lower, ..describes(name, unit) }
+    Quantity { better: Better::Lower, ..descriptive(name, unit) }
 }
 
 pub(super) const fn higher(name: &'static str, unit: &'static str) -> Quantity {
-    Quantity { better: Better::Higher, ..describes(name, unit) }
+    Quantity { better: Better::Higher, ..descriptive(name, unit) }
 }
 
 /// Declares a descriptive quantity, for which neither direction is better.
-pub(super) const fn describes(name: &'static str, unit: &'static str) -> Quantity {
+pub(super) const fn descriptive(name: &'static str, unit: &'static str) -> Quantity {
     let (better, class, kind, form) = (Better::Neither, Class::Wall, Kind::Other, Form::Value);
     Quantity { name, unit, better, class, head: "", kind, form, is_ranked_in_parts: false, is_split: false }
 }
 
 impl Quantity {
     /// The quantity of a name that is not declared.
-    pub const UNKNOWN: Quantity = describes("", "1");
+    pub const UNKNOWN: Quantity = descriptive("", "1");
     /// The quantity of an undeclared name that denotes a share.
     pub const UNKNOWN_SHARE: Quantity = Quantity::UNKNOWN.form(Form::Share);
 
@@ -93,7 +93,7 @@ impl Quantity {
         if self.form == Form::Share { share(value) } else { in_unit(value, unit) }
     }
 
-    pub(super) const fn of_cpu(self) -> Self {
+    pub(super) const fn cpu_class(self) -> Self {
         Quantity { class: Class::Cpu, ..self }
     }
 

@@ -72,7 +72,7 @@ impl ExactCell {
     /// Returns the prefix of the cell's metric names in the result's list, assuming a built-in topology.
     /// [`ScenarioResult::prefix_of`] works for all topologies.
     pub fn prefix(&self) -> String {
-        self.part_at(&plain(&self.topology)).prefix()
+        self.part_at(&sanitize_name(&self.topology)).prefix()
     }
 
     /// Returns the cell's `Part`, given the name of its topology in metrics.
@@ -110,7 +110,7 @@ pub fn part_of(result: &ScenarioResult, cell: &ExactCell) -> Part {
         let part = cell.part_at(&place);
         (part.listed(cell.metrics.first()?).name == first.name).then_some(part)
     };
-    listed().unwrap_or_else(|| cell.part_at(&plain(&cell.topology)))
+    listed().unwrap_or_else(|| cell.part_at(&sanitize_name(&cell.topology)))
 }
 
 /// The names of topologies in metrics. They derive from each topology's name rather than its file, whose path may vary.
@@ -145,7 +145,7 @@ impl Places {
 impl GrowthFit {
     /// Returns the name of the fit's metric, assuming a built-in topology.
     pub fn name(&self) -> String {
-        self.name_at(&plain(&self.topology))
+        self.name_at(&sanitize_name(&self.topology))
     }
 
     fn name_at(&self, place: &str) -> String {
@@ -160,7 +160,7 @@ impl GrowthFit {
 }
 
 /// Replaces all but ASCII letters and digits with `_`, because a custom topology may be referred to by its path.
-fn plain(topology: &str) -> String {
+fn sanitize_name(topology: &str) -> String {
     topology.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect()
 }
 

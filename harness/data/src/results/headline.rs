@@ -13,11 +13,11 @@ pub const THROTTLED_SHARE: &str = "throttled_share";
 
 /// The maximum share of requests that a latency may exclude. On a busy machine almost every slow request overlaps a
 /// stall. If most requests were excluded, only the fastest would remain, and they would not represent the system.
-const LEFT_OUT_AT_MOST: f64 = 0.5;
+const MAX_EXCLUDED_SHARE: f64 = 0.5;
 
 /// Returns whether a latency may exclude this share of the requests.
 pub fn may_leave_out(share: f64) -> bool {
-    share <= LEFT_OUT_AT_MOST
+    share <= MAX_EXCLUDED_SHARE
 }
 
 /// Chooses the headline value of a response time: `outside` (without stalled requests) if it exists and the share

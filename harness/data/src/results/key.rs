@@ -79,7 +79,7 @@ pub enum Variant {
 
 impl Variant {
     /// Returns the suffix that the variant adds to a name.
-    pub(crate) fn ending(self) -> &'static str {
+    pub(crate) fn suffix(self) -> &'static str {
         match self {
             Variant::Plain => "",
             Variant::OutsideStalls => OUTSIDE_STALLS,
@@ -159,7 +159,7 @@ impl fmt::Display for Key {
         let prefix = self.part.prefix();
         let words = [prefix.as_str(), self.subject.as_deref().unwrap_or_default(), self.quantity.name];
         let mut name = Vec::from_iter(words.into_iter().filter(|word| !word.is_empty())).join("_");
-        name += self.variant.ending();
+        name += self.variant.suffix();
         match &self.part {
             Part::Host(host) => name += &format!("{OF}{host}"),
             Part::Rung(rate) => name += &format!("{OF}{rate}"),

@@ -24,7 +24,7 @@ pub enum Knob {
 
 impl Knob {
     /// The separator between a metric's name and the knob's name.
-    pub(crate) const WITH_DOUBLE: &str = "_with_double_";
+    pub(crate) const SEPARATOR: &str = "_with_double_";
 
     /// All knobs.
     pub const ALL: [Knob; 5] =
@@ -51,6 +51,6 @@ impl Knob {
             Knob::Duration => "duration",
             Knob::Compaction => "compaction",
         };
-        format!("{metric}{}{knob}", Knob::WITH_DOUBLE)
+        format!("{metric}{}{knob}", Knob::SEPARATOR)
     }
 }

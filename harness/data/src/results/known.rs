@@ -21,27 +21,27 @@ pub struct KnownMetric {
 }
 
 /// The variants of phase metrics that occur in real time.
-const VARIANTS_OF_PHASES: &[Quantity] = &[
+const PHASE_VARIANTS: &[Quantity] = &[
     lower("response_ns_p50_outside_stalls", "ns"),
     lower("response_ns_p95_outside_stalls", "ns"),
     lower("response_ns_p99_outside_stalls", "ns"),
     lower("response_ns_p999_outside_stalls", "ns"),
     lower("messages_per_commit_over_floor", "1"),
 ];
-const VARIANTS_OF_FAULTS: &[Quantity] = &[lower("unavailability_ns_max", "ns")];
+const FAULT_VARIANTS: &[Quantity] = &[lower("unavailability_ns_max", "ns")];
 
 /// The metrics of phases in real time. A run has a subset, which depends on its scenario and on the machine.
 pub const OF_PHASES: &[KnownMetric] =
-    &listed::<{ PHASES.len() + VARIANTS_OF_PHASES.len() }>(PHASES, VARIANTS_OF_PHASES);
+    &concat_metrics::<{ PHASES.len() + PHASE_VARIANTS.len() }>(PHASES, PHASE_VARIANTS);
 /// The metrics of a fault in real time. In results they are prefixed with the fault's name.
 pub const OF_FAULTS: &[KnownMetric] =
-    &listed::<{ FAULTS.len() + VARIANTS_OF_FAULTS.len() }>(FAULTS, VARIANTS_OF_FAULTS);
+    &concat_metrics::<{ FAULTS.len() + FAULT_VARIANTS.len() }>(FAULTS, FAULT_VARIANTS);
 /// The metrics of many groups in one process. In results they are prefixed with the number of groups.
-pub const OF_GROUPS: &[KnownMetric] = &listed::<{ GROUPS.len() }>(GROUPS, &[]);
+pub const OF_GROUPS: &[KnownMetric] = &concat_metrics::<{ GROUPS.len() }>(GROUPS, &[]);
 /// The metrics of one cluster size. In results they are prefixed with the size.
-pub const OF_SIZES: &[KnownMetric] = &listed::<{ SIZES.len() }>(SIZES, &[]);
+pub const OF_SIZES: &[KnownMetric] = &concat_metrics::<{ SIZES.len() }>(SIZES, &[]);
 
-const fn listed<const N: usize>(first: &[Quantity], then: &[Quantity]) -> [KnownMetric; N] {
+const fn concat_metrics<const N: usize>(first: &[Quantity], then: &[Quantity]) -> [KnownMetric; N] {
     let mut all =
         [KnownMetric { name: "", unit: "", better: Better::Neither, class: Class::Wall, head: "" }; N];
     let mut at = 0;
@@ -58,7 +58,7 @@ const fn listed<const N: usize>(first: &[Quantity], then: &[Quantity]) -> [Known
 ///
 /// # Panics
 /// If the quantity is not declared, which is a bug in this program.
-fn known(name: &str) -> Key {
+fn declared_key(name: &str) -> Key {
     let key = Key::of(name);
     assert!(!key.quantity.name.is_empty(), "{name} is missing in results/metrics.rs");
     key
@@ -66,17 +66,17 @@ fn known(name: &str) -> Key {
 
 /// Returns the heading of a metric's column, which is the same in terminal tables and on HTML pages.
 pub fn head_of(name: &str) -> &'static str {
-    known(name).quantity.head
+    declared_key(name).quantity.head
 }
 
 impl Metric {
     /// Creates a metric for a real-time value. The bounds of its interval are kept only if both are finite.
     pub fn measured(name: &str, value: f64, bounds: Option<(f64, f64)>, n: u64) -> Self {
-        known(name).measured(value, bounds, n)
+        declared_key(name).measured(value, bounds, n)
     }
 
     /// Creates a metric for a count or duration in virtual time. Nothing is sampled, so there is no interval.
     pub fn exact(name: &str, value: f64) -> Self {
-        known(name).exact(value)
+        declared_key(name).exact(value)
     }
 }

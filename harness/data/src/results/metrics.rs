@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use super::declared::Form::{Bracket, CyclePercentile, Floor, Percentile, Share};
 use super::declared::Kind::{Outage, Recovery, Requests, Resource, Response, Service, Stage, Traffic};
-use super::declared::{Quantity, describes, higher, lower};
+use super::declared::{Quantity, descriptive, higher, lower};
 
 /// The metric that marks a real-time row whose replicas are another program.
 pub const THROUGH_PIPE: &str = "through_pipe";
@@ -60,7 +60,7 @@ pub(super) const PHASES: &[Quantity] = &[
     lower("answer_ns_p50", "ns").kind(Stage).form(Percentile(5_000)),
     lower("answer_ns_p99", "ns").kind(Stage).form(Percentile(9_900)),
     // Costs per commit.
-    lower("cpu_ns_per_commit", "ns").kind(Resource).of_cpu().head("CPU/commit"),
+    lower("cpu_ns_per_commit", "ns").kind(Resource).cpu_class().head("CPU/commit"),
     lower("messages_per_commit", "1").kind(Traffic).head("messages/commit"),
     lower("control_messages_per_commit", "1").kind(Traffic),
     lower("bytes_per_commit", "bytes").kind(Traffic).head("bytes/commit"),
@@ -68,76 +68,76 @@ pub(super) const PHASES: &[Quantity] = &[
     lower("log_bytes_per_commit", "bytes").kind(Traffic),
     lower("allocations_per_commit", "1").head("allocations/commit"),
     lower("allocated_bytes_per_commit", "bytes"),
-    describes("commands_per_proposal", "1").kind(Traffic),
-    describes("messages_per_wake_up", "1"),
-    describes("heartbeats_per_s", "1/s"),
+    descriptive("commands_per_proposal", "1").kind(Traffic),
+    descriptive("messages_per_wake_up", "1"),
+    descriptive("heartbeats_per_s", "1/s"),
     // Sustainable rates and breaking points.
     higher("sustainable_per_s", "1/s").head("sustained"),
-    lower("saturated_cpu_ns_per_commit", "ns").kind(Resource).form(Bracket).of_cpu().head("CPU/commit"),
-    describes(RUNG_CPU, "ns").of_cpu(),
-    describes("young_sustainable_per_s", "1/s"),
-    describes("aged_by_commands", "1"),
-    describes("harness_cpu_ns_per_commit", "ns").kind(Resource).of_cpu(),
-    describes("fixed_computation_ns", "ns").form(Bracket),
+    lower("saturated_cpu_ns_per_commit", "ns").kind(Resource).form(Bracket).cpu_class().head("CPU/commit"),
+    descriptive(RUNG_CPU, "ns").cpu_class(),
+    descriptive("young_sustainable_per_s", "1/s"),
+    descriptive("aged_by_commands", "1"),
+    descriptive("harness_cpu_ns_per_commit", "ns").kind(Resource).cpu_class(),
+    descriptive("fixed_computation_ns", "ns").form(Bracket),
     higher("maximum_per_s", "1/s"),
     higher("optimal_per_s", "1/s"),
     higher("breaking_point_per_s", "1/s").form(Bracket),
     lower("recovery_ns", "ns").form(Bracket).head("recovery"),
     // A long life.
-    describes("life_commands", "1").head("commands"),
-    describes("life_age_ns", "ns").head("age"),
+    descriptive("life_commands", "1").head("commands"),
+    descriptive("life_age_ns", "ns").head("age"),
     lower("longest_pause_ns", "ns").head("longest pause"),
-    describes("longest_pause_after_commands", "1"),
+    descriptive("longest_pause_after_commands", "1"),
     lower("young_ns_per_commit", "ns"),
     lower("aged_ns_per_commit", "ns"),
     lower("ageing_factor", "1").head("ageing"),
     lower("settled_heap_bytes", "bytes").kind(Resource).head("settled memory"),
-    describes("unsettled_bytes_per_commit", "bytes").kind(Resource),
+    descriptive("unsettled_bytes_per_commit", "bytes").kind(Resource),
     // The accuracy of the generator, and disturbances of the run.
-    describes("achieved_over_offered", "1").form(Share),
-    describes("lateness_ns_p99", "ns").form(Percentile(9_900)),
-    describes("generator_cpu_ns_per_request", "ns").kind(Resource).of_cpu(),
-    describes("spin_cpu_ns_per_request", "ns").kind(Resource).of_cpu(),
-    describes("run_delay_ratio", "1").form(Share),
-    describes("stalled_share", "1").form(Share),
-    describes("throttled_share", "1").form(Share),
-    describes("wake_up_delay_ns_p50", "ns").form(Percentile(5_000)),
-    describes("election_window_ns_min", "ns"),
-    describes("election_window_ns_max", "ns"),
+    descriptive("achieved_over_offered", "1").form(Share),
+    descriptive("lateness_ns_p99", "ns").form(Percentile(9_900)),
+    descriptive("generator_cpu_ns_per_request", "ns").kind(Resource).cpu_class(),
+    descriptive("spin_cpu_ns_per_request", "ns").kind(Resource).cpu_class(),
+    descriptive("run_delay_ratio", "1").form(Share),
+    descriptive("stalled_share", "1").form(Share),
+    descriptive("throttled_share", "1").form(Share),
+    descriptive("wake_up_delay_ns_p50", "ns").form(Percentile(5_000)),
+    descriptive("election_window_ns_min", "ns"),
+    descriptive("election_window_ns_max", "ns"),
     // The machine.
-    describes("cpu_process_cores", "cores").kind(Resource).of_cpu(),
-    describes("cpu_machine_share", "1").kind(Resource).form(Share).of_cpu(),
-    describes("cpu_cluster_share", "1").kind(Resource).form(Share).of_cpu(),
-    describes("cluster_thread_cores", "cores").kind(Resource).of_cpu(),
-    describes("generator_thread_cores", "cores").kind(Resource).of_cpu(),
-    describes("sampler_thread_cores", "cores").kind(Resource).of_cpu(),
-    describes("busy_cores", "cores").kind(Resource).of_cpu(),
-    describes("run_delay_share", "1").form(Share),
-    describes("load_average", "1"),
-    describes("cpu_pressure_share", "1").kind(Resource).form(Share),
-    describes("io_pressure_share", "1").kind(Resource).form(Share),
-    describes("memory_pressure_share", "1").kind(Resource).form(Share),
+    descriptive("cpu_process_cores", "cores").kind(Resource).cpu_class(),
+    descriptive("cpu_machine_share", "1").kind(Resource).form(Share).cpu_class(),
+    descriptive("cpu_cluster_share", "1").kind(Resource).form(Share).cpu_class(),
+    descriptive("cluster_thread_cores", "cores").kind(Resource).cpu_class(),
+    descriptive("generator_thread_cores", "cores").kind(Resource).cpu_class(),
+    descriptive("sampler_thread_cores", "cores").kind(Resource).cpu_class(),
+    descriptive("busy_cores", "cores").kind(Resource).cpu_class(),
+    descriptive("run_delay_share", "1").form(Share),
+    descriptive("load_average", "1"),
+    descriptive("cpu_pressure_share", "1").kind(Resource).form(Share),
+    descriptive("io_pressure_share", "1").kind(Resource).form(Share),
+    descriptive("memory_pressure_share", "1").kind(Resource).form(Share),
     lower("own_heap_bytes", "bytes").kind(Resource).head("memory"),
     lower("rss_bytes_max", "bytes").kind(Resource).head("resident memory"),
     lower("heap_live_bytes_max", "bytes").kind(Resource),
     lower("memory_used_bytes_max", "bytes").kind(Resource),
     lower("memory_growth_bytes_per_s", "bytes/s").kind(Resource),
-    describes("os_network_bytes_per_s", "bytes/s"),
-    describes("transport_bytes_per_s", "bytes/s"),
-    describes("transport_messages_per_s", "1/s"),
-    describes("log_bytes_per_s", "bytes/s"),
-    describes("syncs_per_s", "1/s"),
-    describes("storage_write_bytes_per_s", "bytes/s"),
+    descriptive("os_network_bytes_per_s", "bytes/s"),
+    descriptive("transport_bytes_per_s", "bytes/s"),
+    descriptive("transport_messages_per_s", "1/s"),
+    descriptive("log_bytes_per_s", "bytes/s"),
+    descriptive("syncs_per_s", "1/s"),
+    descriptive("storage_write_bytes_per_s", "bytes/s"),
     // Several hosts.
-    describes("cores", "cores").kind(Resource),
-    describes("host_round_trip_ns", "ns").form(Bracket),
-    describes("host_bandwidth_per_s", "bytes/s").form(Bracket),
-    describes("host_flush_ns", "ns").form(Bracket),
-    describes("links_by_kernel", "1"),
-    describes("generators", "1"),
-    describes("generator_clock_error_ns", "ns"),
+    descriptive("cores", "cores").kind(Resource),
+    descriptive("host_round_trip_ns", "ns").form(Bracket),
+    descriptive("host_bandwidth_per_s", "bytes/s").form(Bracket),
+    descriptive("host_flush_ns", "ns").form(Bracket),
+    descriptive("links_by_kernel", "1"),
+    descriptive("generators", "1"),
+    descriptive("generator_clock_error_ns", "ns"),
     // Replica programs.
-    describes(THROUGH_PIPE, "1"),
+    descriptive(THROUGH_PIPE, "1"),
 ];
 
 /// The metrics of a fault in real time. In results they are prefixed with the fault's name.
@@ -145,8 +145,8 @@ pub(super) const FAULTS: &[Quantity] = &[
     lower("unavailability_ns", "ns").kind(Outage).ranked_in_parts(),
     lower("unavailability_ns_p90", "ns").kind(Outage).form(Percentile(9_000)),
     higher("availability_ratio", "1").form(Share).head("available"),
-    describes("gap_before_ns", "ns"),
-    describes("unrecovered_ns", "ns"),
+    descriptive("gap_before_ns", "ns"),
+    descriptive("unrecovered_ns", "ns"),
     lower("first_commit_ns", "ns").kind(Recovery),
     lower("recovered_ns", "ns").kind(Recovery),
     lower("restart_ns", "ns"),
@@ -161,25 +161,25 @@ pub(super) const FAULTS: &[Quantity] = &[
     lower("reads_unavailability_ns", "ns").kind(Outage).ranked_in_parts(),
     lower("reads_failed_requests", "1").kind(Requests),
     // Disk faults: shares of the cycles, and counts of the affected flushes.
-    describes("replaced_share", "1").form(Share),
-    describes("leader_rotates_share", "1").form(Share),
-    describes("stopped_share", "1").form(Share),
+    descriptive("replaced_share", "1").form(Share),
+    descriptive("leader_rotates_share", "1").form(Share),
+    descriptive("stopped_share", "1").form(Share),
     lower("restart_needed_share", "1").form(Share),
-    describes("reads_answered_share", "1").form(Share),
-    describes("flushes_held", "1"),
-    describes("flushes_failed", "1"),
+    descriptive("reads_answered_share", "1").form(Share),
+    descriptive("flushes_held", "1"),
+    descriptive("flushes_failed", "1"),
     // Changes of members, and replicas that need a snapshot.
     lower("changed_ns", "ns"),
-    describes("changed_ns_floor", "ns").form(Floor),
+    descriptive("changed_ns_floor", "ns").form(Floor),
     lower("snapshot_bytes_sent", "bytes"),
-    lower("leader_cpu_ns", "ns").kind(Resource).of_cpu(),
+    lower("leader_cpu_ns", "ns").kind(Resource).cpu_class(),
 ];
 
 /// The metrics of many groups in one process. In results they are prefixed with the number of groups.
 pub(super) const GROUPS: &[Quantity] = &[
     lower("heap_bytes_per_group", "bytes").kind(Resource),
     lower("resident_bytes_per_group", "bytes").kind(Resource),
-    lower("idle_cpu_ns_per_group_and_s", "ns").kind(Resource).of_cpu(),
+    lower("idle_cpu_ns_per_group_and_s", "ns").kind(Resource).cpu_class(),
     lower("busy_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)),
     lower("busy_response_ns_p99", "ns").kind(Response).form(Percentile(9_900)),
     lower("idle_response_ns_p50", "ns").kind(Response).form(Percentile(5_000)),
@@ -189,12 +189,12 @@ pub(super) const GROUPS: &[Quantity] = &[
 /// The metrics of one cluster size. In results they are prefixed with the size.
 pub(super) const SIZES: &[Quantity] = &[
     higher("best_per_s", "1/s").ranked_in_parts(),
-    describes("peak_clients", "1"),
+    descriptive("peak_clients", "1"),
     higher("peak_per_s", "1/s"),
 ];
 
 /// The metrics that exist only in virtual time. Virtual time also reports some of the metrics above.
-const COUNTED: &[Quantity] = &[
+const VIRTUAL_ONLY: &[Quantity] = &[
     lower("client_latency_ns_p50", "ns").form(Percentile(5_000)).head("p50"),
     lower("client_latency_ns_p99", "ns").form(Percentile(9_900)),
     lower("leader_latency_ns_p50", "ns").form(Percentile(5_000)),
@@ -215,10 +215,10 @@ const COUNTED: &[Quantity] = &[
     // A cluster without load.
     lower("idle_messages_per_s", "1/s"),
     lower("messages_per_change", "1"),
-    describes("messages_per_change_floor", "1").form(Floor),
+    descriptive("messages_per_change_floor", "1").form(Floor),
     lower("busiest_card_in_bytes_per_commit", "bytes"),
     lower("busiest_card_out_bytes_per_commit", "bytes"),
-    describes("leader_bytes_share", "1").form(Share),
+    descriptive("leader_bytes_share", "1").form(Share),
     lower("growth_exponent", "1").split(),
     // Faults.
     lower("caught_up_ns", "ns"),
@@ -257,7 +257,7 @@ const WORKLOADS: &[Quantity] = &[
 impl Quantity {
     /// Returns all declared quantities.
     pub fn all() -> impl Iterator<Item = &'static Quantity> {
-        [PHASES, FAULTS, GROUPS, SIZES, COUNTED, WORKLOADS].into_iter().flatten()
+        [PHASES, FAULTS, GROUPS, SIZES, VIRTUAL_ONLY, WORKLOADS].into_iter().flatten()
     }
 
     /// Returns the declared quantity with exactly this name.

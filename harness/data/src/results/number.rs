@@ -23,10 +23,10 @@ use crate::scenario::plan::{Clock, Work};
 /// A percentile above the median needs this many samples beyond it.
 pub const FEWEST_BEYOND: f64 = 15.0;
 /// An open loop with at least this success ratio counts as having committed the whole offered load.
-const ALL_OFFERED: f64 = 0.99;
+const MIN_KEPT_UP_RATIO: f64 = 0.99;
 /// At this utilisation, a request spends twice its service time in a single queue with random arrivals and constant
 /// service time (M/D/1).
-const SATURATED: f64 = 0.7;
+const SATURATED_UTILISATION: f64 = 0.7;
 /// The mark after a number that changed when a benchmark setting was doubled.
 pub const FOLLOWS_MARK: &str = "‡";
 
@@ -85,33 +85,33 @@ pub struct Number {
 impl Number {
     /// Classifies a metric without its row, so the limits of the run are not taken into account.
     pub fn of(metric: &Metric) -> Number {
-        let number = Number::plain(metric);
+        let number = Number::unqualified(metric);
         let Key { part, quantity, .. } = Key::of(&metric.name);
         // A cell's recovery is one observation.
         let is_bracket = quantity.form == Form::Bracket && !matches!(part, Part::Cell { .. });
         match samples_beyond(quantity.form, metric.n as f64) {
-            _ if !metric.value.is_finite() => number.absent("it is not a finite number"),
+            _ if !metric.value.is_finite() => number.into_absent("it is not a finite number"),
             _ if metric.class == Class::Exact => number,
             // Other tools do not always report their number of samples.
-            Some(beyond) if metric.n > 1 && beyond < FEWEST_BEYOND => number.absent(TOO_FEW),
+            Some(beyond) if metric.n > 1 && beyond < FEWEST_BEYOND => number.into_absent(TOO_FEW_SAMPLES),
             _ if is_bracket => Number { kind: NumberKind::Range, ..number },
             _ => number,
         }
     }
 
-    fn plain(metric: &Metric) -> Number {
+    fn unqualified(metric: &Metric) -> Number {
         let kind = if metric.class == Class::Exact { NumberKind::Exact } else { NumberKind::Measured };
         Number { kind, metric: metric.clone(), reason: None, follows: Vec::new() }
     }
 
-    fn bound(self, kind: NumberKind, value: f64, reason: &'static str) -> Number {
+    fn into_bound(self, kind: NumberKind, value: f64, reason: &'static str) -> Number {
         let metric = Metric { value, lower: None, upper: None, ..self.metric };
         Number { kind, metric, reason: Some(reason), ..self }
     }
 
-    fn absent(self, reason: &'static str) -> Number {
+    fn into_absent(self, reason: &'static str) -> Number {
         let value = self.metric.value;
-        self.bound(NumberKind::Absent, value, reason)
+        self.into_bound(NumberKind::Absent, value, reason)
     }
 
     /// Returns the 95 % confidence interval, if there is one.
@@ -211,7 +211,7 @@ impl Qualified {
     }
 }
 
-const TOO_FEW: &str = "fewer than 15 samples lie beyond this percentile";
+const TOO_FEW_SAMPLES: &str = "fewer than 15 samples lie beyond this percentile";
 
 /// Returns the number of samples beyond a percentile, or `None` if the quantity is not a percentile above the median.
 fn samples_beyond(form: Form, samples: f64) -> Option<f64> {
@@ -233,7 +233,7 @@ impl ScenarioResult {
             _ => None,
         };
         let of_fault = of_fault.and_then(|fault| fault.number(&key.name_in_part()));
-        let mut number = of_fault.unwrap_or_else(|| self.limited_by_load(metric));
+        let mut number = of_fault.unwrap_or_else(|| self.classify_by_load(metric));
         number.metric.name.clone_from(&metric.name);
         let timeout_ns = self.scenario.timeout_ms * 1e6;
         let is_percentile = matches!(key.quantity.form, Form::Percentile(_) | Form::CyclePercentile);
@@ -241,12 +241,12 @@ impl ScenarioResult {
         let timed_out =
             key.quantity.kind == Kind::Response && is_percentile && metric.value >= 0.999 * timeout_ns;
         if timed_out && number.kind.is_value() && !matches!(Work::from(&self.scenario), Work::Exact(_)) {
-            number = number.bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
+            number = number.into_bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
         }
         if let Some(load) = Work::from(&self.scenario).event_load().filter(|load| load.clock == Clock::Real) {
             let samples = load.rate_per_s * load.before_s * metric.n as f64;
             if key.is("response_ns_p99_before") && samples / 100.0 < FEWEST_BEYOND {
-                number = number.absent(TOO_FEW);
+                number = number.into_absent(TOO_FEW_SAMPLES);
             }
         }
         if number.kind.is_value() {
@@ -266,7 +266,7 @@ impl ScenarioResult {
 
     /// Classifies a metric that the offered load, the search for the highest rate or the end of a long life may have
     /// limited.
-    fn limited_by_load(&self, metric: &Metric) -> Number {
+    fn classify_by_load(&self, metric: &Metric) -> Number {
         let mut number = Number::of(metric);
         let knee = self.throughput.as_ref().map(|throughput| throughput.knee);
         let success = || self.metric("success_ratio").map_or(0.0, |success| success.value);
@@ -290,7 +290,7 @@ impl ScenarioResult {
             }
             _ => return number,
         };
-        number.bound(NumberKind::AtLeast, metric.value, reason)
+        number.into_bound(NumberKind::AtLeast, metric.value, reason)
     }
 
     /// Returns whether the measured phase of an open loop ended without a backlog or failures.
@@ -299,7 +299,7 @@ impl ScenarioResult {
         let intervals = phase.map_or(&[][..], |phase| &phase.intervals);
         let (sent, succeeded) =
             intervals.iter().fold((0, 0), |sum, one| (sum.0 + one.sent, sum.1 + one.succeeded));
-        sent > 0 && success >= ALL_OFFERED && succeeded as f64 >= ALL_OFFERED * sent as f64
+        sent > 0 && success >= MIN_KEPT_UP_RATIO && succeeded as f64 >= MIN_KEPT_UP_RATIO * sent as f64
     }
 
     /// Returns the evidence that response times are mostly queueing time and therefore depend on the offered rate, or
@@ -312,11 +312,11 @@ impl ScenarioResult {
     /// Returns the share of the median response time that requests waited before the protocol accepted them, if that
     /// share exceeds half and they waited behind other requests.
     fn waiting_share(&self) -> Option<f64> {
-        let response = self.value_of("response_ns_p50")?;
-        let before_service = (response - self.value_of("service_ns_p50")?).max(0.0);
-        let waiting = before_service + self.value_of("submission_ns_p50")?;
+        let response = self.metric_value("response_ns_p50")?;
+        let before_service = (response - self.metric_value("service_ns_p50")?).max(0.0);
+        let waiting = before_service + self.metric_value("submission_ns_p50")?;
         let share = (waiting / response).min(1.0);
-        (share > 0.5 && self.requests_during(waiting)? >= 1.0).then_some(share)
+        (share > 0.5 && self.requests_in_stage(waiting)? >= 1.0).then_some(share)
     }
 
     /// Returns the utilisation of the thread that all replicas share, if it is so high that requests queue inside the
@@ -324,18 +324,18 @@ impl ScenarioResult {
     fn saturation(&self) -> Option<f64> {
         // The messages of servers are not counted.
         let is_library = self.metric("messages_per_commit").is_some();
-        let shares_a_thread = is_library && !self.is_placed();
-        let busy = self.requests_during(self.value_of("cpu_ns_per_commit")?)?.min(1.0);
-        let in_protocol = self.requests_during(self.value_of("response_ns_p50")?)?;
-        (shares_a_thread && busy >= SATURATED && in_protocol >= 1.0).then_some(busy)
+        let shares_a_thread = is_library && !self.has_replica_processes();
+        let busy = self.requests_in_stage(self.metric_value("cpu_ns_per_commit")?)?.min(1.0);
+        let in_protocol = self.requests_in_stage(self.metric_value("response_ns_p50")?)?;
+        (shares_a_thread && busy >= SATURATED_UTILISATION && in_protocol >= 1.0).then_some(busy)
     }
 
     /// Returns the average number of requests in a stage that takes `stage_ns` per request, by Little's law.
-    fn requests_during(&self, stage_ns: f64) -> Option<f64> {
-        Some(self.value_of("throughput_per_s")? * stage_ns / 1e9)
+    fn requests_in_stage(&self, stage_ns: f64) -> Option<f64> {
+        Some(self.metric_value("throughput_per_s")? * stage_ns / 1e9)
     }
 
-    fn value_of(&self, name: &str) -> Option<f64> {
+    fn metric_value(&self, name: &str) -> Option<f64> {
         Some(self.metric(name)?.value)
     }
 }

@@ -34,11 +34,11 @@ impl Topic {
 
     /// Returns the topic of events that each run on their own cluster.
     pub fn of_events(events: &[Event]) -> Topic {
-        let mut all = events.iter().map(|event| Topic::of_kind(event.kind));
+        let mut all = events.iter().map(|event| Topic::from_kind(event.kind));
         all.next().filter(|first| all.all(|other| other == *first)).unwrap_or(Topic::Events)
     }
 
-    fn of_kind(kind: EventKind) -> Topic {
+    fn from_kind(kind: EventKind) -> Topic {
         match kind {
             EventKind::Disk(_) => Topic::Disks,
             EventKind::Change(_) => Topic::Members,

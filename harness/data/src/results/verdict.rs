@@ -8,22 +8,22 @@ use std::time::Duration;
 use super::{Outcome, Safety, ScenarioResult};
 use crate::scenario::DiskTrouble;
 
-const REDIS: &str = "https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/";
-const VALKEY: &str = "https://valkey.io/topics/sentinel/";
-const MANIFEST: &str = "its manifest states `acknowledged = \"one-node\"`";
+const REDIS_DOCS: &str = "https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel/";
+const VALKEY_DOCS: &str = "https://valkey.io/topics/sentinel/";
+const MANIFEST_SOURCE: &str = "its manifest states `acknowledged = \"one-node\"`";
 /// The guarantees that results store for the durability `one-node`: the first for a log, the second for registers.
-const ON_ONE_NODE: [&str; 2] =
+const ONE_NODE_GUARANTEES: [&str; 2] =
     ["acknowledged commands are on one node", "registers whose latest write is on one node"];
 /// Pages that guarantee the durability of acknowledged writes, keyed by the first word of the implementation's name.
 /// They are only cited and do not affect the verdict.
-const PROMISES: [(&str, &str); 4] = [
+const GUARANTEE_DOCS: [(&str, &str); 4] = [
     ("etcd", "https://etcd.io/docs/v3.5/learning/api_guarantees/"),
     ("zookeeper", "https://zookeeper.apache.org/doc/current/zookeeperProgrammers.html"),
     ("rabbitmq", "https://www.rabbitmq.com/docs/quorum-queues#data-safety"),
     ("nats", "https://docs.nats.io/nats-concepts/jetstream"),
 ];
 /// The text that follows `replica 2` when the safety check reports a loss.
-const LACKS: &str = " did not apply acknowledged ";
+const LOSS_MARKER: &str = " did not apply acknowledged ";
 
 /// The judgement of whether a system kept its guarantees in one row.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,18 +91,18 @@ pub fn verdict_of(result: &ScenarioResult) -> Verdict {
         timeout: Duration::try_from_secs_f64(result.scenario.timeout_ms / 1e3).unwrap_or_default(),
     };
     let documented =
-        ON_ONE_NODE.contains(&result.promise.as_str()).then(|| match product(&result.implementation) {
+        ONE_NODE_GUARANTEES.contains(&result.promise.as_str()).then(|| match product_name(&result.implementation) {
             // Valkey uses the Redis adapter, under a name that the user chooses.
-            "redis" if result.protocol.to_lowercase().contains("valkey") => VALKEY,
-            "redis" => REDIS,
-            _ => MANIFEST,
+            "redis" if result.protocol.to_lowercase().contains("valkey") => VALKEY_DOCS,
+            "redis" => REDIS_DOCS,
+            _ => MANIFEST_SOURCE,
         });
     let is_flagged = result.outcome == Outcome::Unsafe || !safety.violations.is_empty();
-    if let Some(source) = documented.filter(|_| faults_explain_all(result)) {
+    if let Some(source) = documented.filter(|_| is_allowed_loss(result)) {
         return Verdict::LostAsDocumented { writes, source };
     }
     if is_flagged {
-        let promise = PROMISES.iter().find(|(name, _)| *name == product(&result.implementation));
+        let promise = GUARANTEE_DOCS.iter().find(|(name, _)| *name == product_name(&result.implementation));
         return Verdict::BrokePromise { writes, source: promise.map(|&(_, page)| page) };
     }
     match safety.registers {
@@ -120,20 +120,20 @@ pub fn verdict_of(result: &ScenarioResult) -> Verdict {
 /// acknowledges before it replicates may do so. Writes in the memory of a majority are lost only if operating systems
 /// fail, and such faults are not injected into servers.
 pub fn allows_loss(promise: &str, fault: &str) -> bool {
-    ON_ONE_NODE.contains(&promise) && !fault.starts_with(DiskTrouble::Control.name())
+    ONE_NODE_GUARANTEES.contains(&promise) && !fault.starts_with(DiskTrouble::Control.name())
 }
 
 /// Returns whether the documentation of a built-in server, named as in results, allows this fault to lose acknowledged
 /// writes. Verdicts do not use this function, because a server defined by a manifest may have any name.
 pub fn may_lose_writes(implementation: &str, fault: &str) -> bool {
-    product(implementation) == "redis" && allows_loss(ON_ONE_NODE[0], fault)
+    product_name(implementation) == "redis" && allows_loss(ONE_NODE_GUARANTEES[0], fault)
 }
 
 /// Returns whether the check found only that all replicas lack the same acknowledged commands. Diverging replicas and
 /// commands applied twice are worse than a loss.
 pub fn is_only_loss(safety: &Safety) -> bool {
     let without_replica = |violation: &'_ String| {
-        let (who, commands) = violation.split_once(LACKS)?;
+        let (who, commands) = violation.split_once(LOSS_MARKER)?;
         Some((who.rsplit_once("replica ")?.0.to_string(), commands.to_string()))
     };
     let Some(losses) = safety.violations.iter().map(without_replica).collect::<Option<Vec<_>>>() else {
@@ -145,12 +145,12 @@ pub fn is_only_loss(safety: &Safety) -> bool {
 
 /// Returns whether writes were lost, all losses occurred under faults that allow them, and the check found nothing
 /// else.
-fn faults_explain_all(result: &ScenarioResult) -> bool {
+fn is_allowed_loss(result: &ScenarioResult) -> bool {
     let allowed = result.faults.iter().filter(|fault| allows_loss(&result.promise, &fault.fault));
     is_only_loss(&result.safety) && allowed.map(|fault| fault.lost).sum::<u64>() == result.safety.lost
 }
 
-fn product(implementation: &str) -> &str {
+fn product_name(implementation: &str) -> &str {
     implementation.split([' ', ',']).next().unwrap_or_default()
 }
 
@@ -190,16 +190,16 @@ impl fmt::Display for Verdict {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let page = self.source().map(|source| format!(": {source}")).unwrap_or_default();
         let of = |writes: &Writes| {
-            format!("{} of {} acknowledged writes", grouped(writes.lost), grouped(writes.acknowledged))
+            format!("{} of {} acknowledged writes", format_count(writes.lost), format_count(writes.acknowledged))
         };
-        let sent = |writes: &Writes| format!("{} submitted", grouped(writes.submitted));
+        let sent = |writes: &Writes| format!("{} submitted", format_count(writes.submitted));
         match self {
             Verdict::Unchecked => write!(out, "safety was not checked"),
             Verdict::Kept { writes } => {
                 write!(
                     out,
                     "kept its promise ({} acknowledged, {})",
-                    grouped(writes.acknowledged),
+                    format_count(writes.acknowledged),
                     sent(writes)
                 )
             }
@@ -213,8 +213,8 @@ impl fmt::Display for Verdict {
             Verdict::StaleReads { stale_reads, operations, .. } => write!(
                 out,
                 "at least {} of {} operations were stale reads, which it allows{page}",
-                grouped(*stale_reads),
-                grouped(*operations)
+                format_count(*stale_reads),
+                format_count(*operations)
             ),
             Verdict::BrokePromise { writes, .. } if writes.lost > 0 => write!(
                 out,
@@ -229,10 +229,10 @@ impl fmt::Display for Verdict {
 }
 
 /// Formats a count with thousands separators: `2,400`.
-fn grouped(count: u64) -> String {
+fn format_count(count: u64) -> String {
     match count / 1_000 {
         0 => count.to_string(),
-        thousands => format!("{},{:03}", grouped(thousands), count % 1_000),
+        thousands => format!("{},{:03}", format_count(thousands), count % 1_000),
     }
 }
 
@@ -245,12 +245,12 @@ mod tests {
     use crate::results::{FaultResult, RegisterCheck};
 
     /// Returns a row with a loss as older versions stored it: unsafe, with a violation for each of these replicas.
-    fn lost(implementation: &str, fault: &str, replicas: &[u32]) -> ScenarioResult {
+    fn row_with_loss(implementation: &str, fault: &str, replicas: &[u32]) -> ScenarioResult {
         let mut row = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap().results.remove(0);
-        let violation = |id| format!("{fault}: replica {id}{LACKS}command 1, 2, 3, 4, 5 and 543 more");
+        let violation = |id| format!("{fault}: replica {id}{LOSS_MARKER}command 1, 2, 3, 4, 5 and 543 more");
         row.implementation = implementation.into();
         if implementation.starts_with("redis 7") {
-            row.promise = ON_ONE_NODE[0].into();
+            row.promise = ONE_NODE_GUARANTEES[0].into();
         }
         row.scenario.timeout_ms = 20_000.0;
         row.outcome = Outcome::Unsafe;
@@ -269,30 +269,30 @@ mod tests {
 
     #[test]
     fn a_documented_loss_has_its_source_its_counts_and_the_time_out() {
-        let old = lost("redis 7.0.15", "pause_leader", &[0, 1, 2]);
+        let old = row_with_loss("redis 7.0.15", "pause_leader", &[0, 1, 2]);
         assert_eq!(
             verdict_of(&old).to_string(),
             format!(
-                "lost 548 of 2,400 acknowledged writes, as documented: {REDIS} (1,002,450 submitted; the count \
+                "lost 548 of 2,400 acknowledged writes, as documented: {REDIS_DOCS} (1,002,450 submitted; the count \
                  depends on the clients' time-out of 20 s)"
             )
         );
-        let new = ScenarioResult { outcome: Outcome::Completed, ..lost("redis 7.0.15", "pause_leader", &[]) };
+        let new = ScenarioResult { outcome: Outcome::Completed, ..row_with_loss("redis 7.0.15", "pause_leader", &[]) };
         assert_eq!(verdict_of(&new), verdict_of(&old));
         let valkey = ScenarioResult { protocol: "redis-valkey".into(), ..old };
-        assert_eq!(verdict_of(&valkey).source(), Some(VALKEY));
+        assert_eq!(verdict_of(&valkey).source(), Some(VALKEY_DOCS));
     }
 
     #[test]
     fn anything_beyond_the_documented_loss_is_a_violation() {
-        let mut without_fault = lost("redis 7.0.15", "pause_leader", &[0, 1, 2]);
+        let mut without_fault = row_with_loss("redis 7.0.15", "pause_leader", &[0, 1, 2]);
         let (mut diverged, mut twice) = (without_fault.clone(), without_fault.clone());
         without_fault.faults.clear();
         diverged.safety.violations.push("pause_leader: replicas 0 and 1 diverge".into());
         twice.safety.applied_twice = 1;
-        let on_one = lost("redis 7.0.15", "pause_leader", &[1]);
-        let control = lost("redis 7.0.15", "control_leader", &[0, 1, 2]);
-        let others = ["nats 2.10.27", "raft 0.7"].map(|name| lost(name, "pause_leader", &[0, 1, 2]));
+        let on_one = row_with_loss("redis 7.0.15", "pause_leader", &[1]);
+        let control = row_with_loss("redis 7.0.15", "control_leader", &[0, 1, 2]);
+        let others = ["nats 2.10.27", "raft 0.7"].map(|name| row_with_loss(name, "pause_leader", &[0, 1, 2]));
         for row in [without_fault, diverged, twice, on_one, control].iter().chain(&others) {
             assert!(verdict_of(row).broke_promise(), "{}: {:?}", row.implementation, row.safety);
         }
@@ -300,19 +300,19 @@ mod tests {
 
     #[test]
     fn verdict_depends_on_the_guarantee_not_the_name() {
-        let mut row = lost("redis with a Raft module", "pause_leader", &[0, 1, 2]);
+        let mut row = row_with_loss("redis with a Raft module", "pause_leader", &[0, 1, 2]);
         assert!(verdict_of(&row).broke_promise());
-        (row.implementation, row.promise) = ("my store".into(), ON_ONE_NODE[0].into());
+        (row.implementation, row.promise) = ("my store".into(), ONE_NODE_GUARANTEES[0].into());
         assert_eq!(
             (verdict_of(&row).is_documented_loss(), verdict_of(&row).source()),
-            (true, Some(MANIFEST))
+            (true, Some(MANIFEST_SOURCE))
         );
     }
 
     #[test]
     fn violation_cites_the_page_with_the_guarantee() {
         assert_eq!(
-            verdict_of(&lost("etcd 3.5.0", "cut_leader", &[1])).to_string(),
+            verdict_of(&row_with_loss("etcd 3.5.0", "cut_leader", &[1])).to_string(),
             "broke its promise: https://etcd.io/docs/v3.5/learning/api_guarantees/ (a replica lacks 548 of 2,400 \
              acknowledged writes; 1,002,450 submitted, with a time-out of 20 s)"
         );
@@ -321,7 +321,7 @@ mod tests {
     #[test]
     fn a_row_without_findings_is_kept_only_if_it_was_checked() {
         let mut row =
-            ScenarioResult { outcome: Outcome::Completed, ..lost("redis 7.0.15", "cut_leader", &[]) };
+            ScenarioResult { outcome: Outcome::Completed, ..row_with_loss("redis 7.0.15", "cut_leader", &[]) };
         (row.safety.lost, row.faults[0].lost) = (0, 0);
         assert_eq!(
             verdict_of(&row).to_string(),
@@ -331,7 +331,7 @@ mod tests {
         row.safety.registers = Some(stale);
         assert_eq!(
             verdict_of(&row).to_string(),
-            format!("at least 5 of 90 operations were stale reads, which it allows: {REDIS}")
+            format!("at least 5 of 90 operations were stale reads, which it allows: {REDIS_DOCS}")
         );
         row.safety.checked = false;
         assert_eq!(verdict_of(&row), Verdict::Unchecked);

@@ -4,10 +4,10 @@ use super::plan::{Clock, Plan, Work};
 use super::{KneeSearch, Scenario};
 
 /// The maximum duration of a phase, which is long enough to send some requests.
-const PHASE_S: f64 = 0.2;
-const RATE_PER_S: f64 = 1_000.0;
+const MAX_PHASE_S: f64 = 0.2;
+const MAX_RATE_PER_S: f64 = 1_000.0;
 /// The megabytes of state, or the number of groups.
-const SIZE: u64 = 2;
+const BRIEF_SIZE: u64 = 2;
 
 impl Scenario {
     /// Returns a copy of the scenario in which each part takes a fraction of a second.
@@ -19,14 +19,14 @@ impl Scenario {
 impl Plan {
     /// Returns a copy of the plan in which each part takes a fraction of a second.
     pub fn brief(&self) -> Plan {
-        let mut plan = self.resized(SIZE).unwrap_or_else(|| self.clone());
+        let mut plan = self.resized(BRIEF_SIZE).unwrap_or_else(|| self.clone());
         for phase in &mut plan.scenario.phases {
             phase.requests = None;
-            phase.duration_s = phase.duration_s.min(PHASE_S);
-            phase.rate_per_s = phase.rate_per_s.min(RATE_PER_S);
+            phase.duration_s = phase.duration_s.min(MAX_PHASE_S);
+            phase.rate_per_s = phase.rate_per_s.min(MAX_RATE_PER_S);
             if let Some(ramp) = &mut phase.ramp {
-                ramp.interval_s = ramp.interval_s.min(PHASE_S / 2.0);
-                ramp.increment_per_s = ramp.increment_per_s.min(RATE_PER_S);
+                ramp.interval_s = ramp.interval_s.min(MAX_PHASE_S / 2.0);
+                ramp.increment_per_s = ramp.increment_per_s.min(MAX_RATE_PER_S);
             }
         }
         plan.change_work(shorten);
@@ -40,7 +40,7 @@ fn shorten(work: &mut Work) {
     let all_run = work.events().all(|event| event.disk_trouble().is_some() || event.procedure().is_some());
     match work {
         Work::Throughput(search) => {
-            let (start_per_s, highest_per_s) = (RATE_PER_S, 2.0 * RATE_PER_S);
+            let (start_per_s, highest_per_s) = (MAX_RATE_PER_S, 2.0 * MAX_RATE_PER_S);
             *search = KneeSearch { start_per_s, highest_per_s, probe_s: 0.1, confirm_s: 0.1, precision: 1.0 };
         }
         Work::Scalability(sweep) => {
@@ -61,7 +61,7 @@ fn shorten(work: &mut Work) {
             load.repeats = 1;
             if load.clock == Clock::Real {
                 (load.before_s, load.after_s) = (0.1, 0.1);
-                load.for_s = if all_run { load.for_s.min(PHASE_S) } else { load.for_s };
+                load.for_s = if all_run { load.for_s.min(MAX_PHASE_S) } else { load.for_s };
             }
         }
         Work::LongLife(span) => (span.commands, span.limit_s) = (Some(10_000), 1.0),

@@ -6,18 +6,18 @@ use super::{
     TimingConfig,
 };
 
-use crate::output::{printable, shown};
+use crate::output::{printable, escape_value};
 use crate::topology::{self, Topology};
 
 /// The maximum number of intervals in one phase.
-const MOST_INTERVALS: f64 = 500.0;
+const MAX_INTERVALS: f64 = 500.0;
 /// The maximum number of closed-loop clients in virtual time. Each client has one command in flight, for which every
-/// replica keeps one or two kilobytes. Together with `MOST_COPIES`, this limits memory to a few gigabytes.
-const MOST_VIRTUAL_CLIENTS: usize = 100_000;
+/// replica keeps one or two kilobytes. Together with `MAX_COMMAND_COPIES`, this limits memory to a few gigabytes.
+const MAX_VIRTUAL_CLIENTS: usize = 100_000;
 /// The maximum product of commands in flight and replicas.
-const MOST_COPIES: usize = 2_000_000;
+const MAX_COMMAND_COPIES: usize = 2_000_000;
 /// The maximum total payload of the commands in flight.
-const MOST_PAYLOAD_BYTES: usize = 1 << 30;
+const MAX_PAYLOAD_BYTES: usize = 1 << 30;
 
 /// Checks the values of one scenario.
 pub(super) struct Checker<'a> {
@@ -29,7 +29,7 @@ pub(super) struct Checker<'a> {
 impl Checker<'_> {
     /// The maximum number of requests submitted to a simulation at once. Each takes a few hundred bytes until it is
     /// answered.
-    pub(super) const MOST_VIRTUAL_REQUESTS: f64 = 1e7;
+    pub(super) const MAX_VIRTUAL_REQUESTS: f64 = 1e7;
 
     /// Checks all values except the lists of events.
     pub(super) fn check(&self, scenario: &Scenario, work: &Work) -> Result<(), ScenarioError> {
@@ -37,11 +37,11 @@ impl Checker<'_> {
         let safe_name = !scenario.name.is_empty()
             && scenario.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-');
         self.require(safe_name, "name", &scenario.name, "letters, digits, `_` and `-`")?;
-        self.within("replicas", whole(scenario.replicas), 1.0, 1_000.0, "1 to 1000")?;
-        self.within("payload_bytes", whole(scenario.payload_bytes), 0.0, 16.0 * 1048576.0, "0 to 16 MiB")?;
-        self.within("clients", whole(scenario.clients), 1.0, 1e6, "1 to 1000000")?;
-        self.within("timeout_ms", scenario.timeout_ms, 1.0, 3.6e6, "1 to 3600000")?;
-        self.within("max_in_flight", whole(scenario.max_in_flight), 1.0, 1e8, "1 to 100000000")?;
+        self.check_range("replicas", whole(scenario.replicas), 1.0, 1_000.0, "1 to 1000")?;
+        self.check_range("payload_bytes", whole(scenario.payload_bytes), 0.0, 16.0 * 1048576.0, "0 to 16 MiB")?;
+        self.check_range("clients", whole(scenario.clients), 1.0, 1e6, "1 to 1000000")?;
+        self.check_range("timeout_ms", scenario.timeout_ms, 1.0, 3.6e6, "1 to 3600000")?;
+        self.check_range("max_in_flight", whole(scenario.max_in_flight), 1.0, 1e8, "1 to 100000000")?;
         self.check_network(&scenario.network)?;
         if let Some(timing) = &scenario.timing {
             self.check_timing(timing)?;
@@ -51,14 +51,14 @@ impl Checker<'_> {
         match work {
             Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } => {}
             Work::LongLife(span) => {
-                self.within(
+                self.check_range(
                     "measure.commands",
                     span.commands.unwrap_or(10_000) as f64,
                     1e4,
                     1e9,
                     "10000 to 1000000000",
                 )?;
-                self.within("measure.limit_s", span.limit_s, 0.1, 86_400.0, "0.1 to 86400")?;
+                self.check_range("measure.limit_s", span.limit_s, 0.1, 86_400.0, "0.1 to 86400")?;
             }
             Work::Throughput(search) => self.check_knee_search(search)?,
             Work::Scalability(sweep) => self.check_sweep(sweep)?,
@@ -77,18 +77,18 @@ impl Checker<'_> {
     }
 
     fn check_network(&self, network: &NetworkConfig) -> Result<(), ScenarioError> {
-        self.within("network.delay_ms", network.delay_ms, 0.0, 60_000.0, "0 to 60000")?;
-        self.within("network.jitter_ms", network.jitter_ms, 0.0, 60_000.0, "0 to 60000")?;
-        self.within("network.loss", network.loss, 0.0, 1.0, "0 to 1")?;
-        self.within("network.duplication", network.duplication, 0.0, 1.0, "0 to 1")?;
+        self.check_range("network.delay_ms", network.delay_ms, 0.0, 60_000.0, "0 to 60000")?;
+        self.check_range("network.jitter_ms", network.jitter_ms, 0.0, 60_000.0, "0 to 60000")?;
+        self.check_range("network.loss", network.loss, 0.0, 1.0, "0 to 1")?;
+        self.check_range("network.duplication", network.duplication, 0.0, 1.0, "0 to 1")?;
         match network.bandwidth_bytes_per_s {
-            Some(rate) => self.within("network.bandwidth_bytes_per_s", rate, 1.0, 1e15, "1 to 1e15"),
+            Some(rate) => self.check_range("network.bandwidth_bytes_per_s", rate, 1.0, 1e15, "1 to 1e15"),
             None => Ok(()),
         }
     }
 
     fn check_timing(&self, timing: &TimingConfig) -> Result<(), ScenarioError> {
-        self.within("timing.heartbeat_ms", timing.heartbeat_ms, 1.0, 60_000.0, "1 to 60000")?;
+        self.check_range("timing.heartbeat_ms", timing.heartbeat_ms, 1.0, 60_000.0, "1 to 60000")?;
         let above = timing.election_min_ms > timing.heartbeat_ms && timing.election_min_ms <= 600_000.0;
         self.require(
             above,
@@ -106,27 +106,27 @@ impl Checker<'_> {
     }
 
     fn check_target(&self, target: &Target) -> Result<(), ScenarioError> {
-        self.within("target.response_p99_ms", target.response_p99_ms, 0.001, 3.6e6, "0.001 to 3600000")?;
-        self.within("target.success", target.success, 0.01, 1.0, "0.01 to 1")
+        self.check_range("target.response_p99_ms", target.response_p99_ms, 0.001, 3.6e6, "0.001 to 3600000")?;
+        self.check_range("target.success", target.success, 0.01, 1.0, "0.01 to 1")
     }
 
     fn check_hooks(&self, hooks: &Hooks) -> Result<(), ScenarioError> {
-        self.within("hooks.timeout_s", hooks.timeout_s, 0.1, 86_400.0, "0.1 to 86400")
+        self.check_range("hooks.timeout_s", hooks.timeout_s, 0.1, 86_400.0, "0.1 to 86400")
     }
 
     fn check_knee_search(&self, search: &KneeSearch) -> Result<(), ScenarioError> {
         let (low, high) = (search.start_per_s, search.highest_per_s);
-        self.within("measure.start_per_s", low, 1.0, 1e7, "1 to 10000000")?;
+        self.check_range("measure.start_per_s", low, 1.0, 1e7, "1 to 10000000")?;
         self.require(high >= low && high <= 1e7, "measure.highest_per_s", high, "start_per_s to 10000000")?;
-        self.within("measure.probe_s", search.probe_s, 0.05, 3_600.0, "0.05 to 3600")?;
-        self.within("measure.confirm_s", search.confirm_s, 0.05, 3_600.0, "0.05 to 3600")?;
-        self.within("measure.precision", search.precision, 0.005, 1.0, "0.005 to 1")
+        self.check_range("measure.probe_s", search.probe_s, 0.05, 3_600.0, "0.05 to 3600")?;
+        self.check_range("measure.confirm_s", search.confirm_s, 0.05, 3_600.0, "0.05 to 3600")?;
+        self.check_range("measure.precision", search.precision, 0.005, 1.0, "0.005 to 1")
     }
 
     fn check_sweep(&self, sweep: &Sweep) -> Result<(), ScenarioError> {
         self.check_sizes(&sweep.replicas, &sweep.clients)?;
-        self.within("measure.rounds", sweep.rounds as f64, 2.0, 10_000.0, "2 to 10000")?;
-        self.within("measure.round_s", sweep.round_s, 0.001, 3_600.0, "0.001 to 3600")
+        self.check_range("measure.rounds", sweep.rounds as f64, 2.0, 10_000.0, "2 to 10000")?;
+        self.check_range("measure.round_s", sweep.round_s, 0.001, 3_600.0, "0.001 to 3600")
     }
 
     fn check_sizes(&self, replicas: &[usize], clients: &[usize]) -> Result<(), ScenarioError> {
@@ -143,8 +143,8 @@ impl Checker<'_> {
     fn check_exact(&self, scenario: &Scenario, plan: &ExactPlan) -> Result<(), ScenarioError> {
         self.check_no_network(scenario)?;
         self.check_sizes(&plan.replicas, &plan.clients)?;
-        self.within("measure.commits", plan.commits as f64, 1.0, 1e9, "1 to 1000000000")?;
-        self.within("measure.warm_up_commits", plan.warm_up_commits as f64, 0.0, 1e9, "0 to 1000000000")?;
+        self.check_range("measure.commits", plan.commits as f64, 1.0, 1e9, "1 to 1000000000")?;
+        self.check_range("measure.warm_up_commits", plan.warm_up_commits as f64, 0.0, 1e9, "0 to 1000000000")?;
         self.check_memory(scenario, plan)?;
         // Requests that are in flight when counting begins have already sent their messages. If there were more of them
         // than counted commits, a commit would appear to cost nothing.
@@ -168,17 +168,17 @@ impl Checker<'_> {
     /// Limits the data that a simulation must hold at once. All other memory grows only with the work done.
     fn check_memory(&self, scenario: &Scenario, plan: &ExactPlan) -> Result<(), ScenarioError> {
         let (key, most) = ("measure.clients", plan.clients.last().copied().unwrap_or(1));
-        self.within(key, most as f64, 1.0, MOST_VIRTUAL_CLIENTS as f64, "1 to 100000 in virtual time")?;
+        self.check_range(key, most as f64, 1.0, MAX_VIRTUAL_CLIENTS as f64, "1 to 100000 in virtual time")?;
         let replicas = plan.replicas.last().copied().unwrap_or(1);
         let given = format!("{most} with {replicas} replicas");
         let allowed = "2000000 clients times replicas, which fit in memory";
-        self.require(most * replicas <= MOST_COPIES, key, given, allowed)?;
+        self.require(most * replicas <= MAX_COMMAND_COPIES, key, given, allowed)?;
         let given = format!("{most} with payload_bytes = {}", scenario.payload_bytes);
         let allowed = "1 GiB of payloads in flight, which fits in memory";
-        self.require(most * scenario.payload_bytes <= MOST_PAYLOAD_BYTES, key, given, allowed)?;
+        self.require(most * scenario.payload_bytes <= MAX_PAYLOAD_BYTES, key, given, allowed)?;
         let at_once = if plan.rates_per_s.is_empty() { 0.0 } else { plan.commits as f64 };
         let allowed = "1 to 10000000 with `rates_per_s`, because all requests are submitted at once";
-        self.require(at_once <= Self::MOST_VIRTUAL_REQUESTS, "measure.commits", plan.commits, allowed)
+        self.require(at_once <= Self::MAX_VIRTUAL_REQUESTS, "measure.commits", plan.commits, allowed)
     }
 
     fn check_no_network(&self, scenario: &Scenario) -> Result<(), ScenarioError> {
@@ -206,29 +206,29 @@ impl Checker<'_> {
     fn check_costs(&self, plan: &ExactPlan) -> Result<(), ScenarioError> {
         if let CostsConfig::Table(costs) = &plan.costs {
             for (name, cost) in costs.named() {
-                self.within(&format!("measure.costs.{name}"), cost, 0.0, 1e12, "0 to 1e12")?;
+                self.check_range(&format!("measure.costs.{name}"), cost, 0.0, 1e12, "0 to 1e12")?;
             }
         }
-        self.within("measure.cores", plan.cores as f64, 0.0, 1_000.0, "0 to 1000")?;
+        self.check_range("measure.cores", plan.cores as f64, 0.0, 1_000.0, "0 to 1000")?;
         plan.rates_per_s
             .iter()
-            .try_for_each(|&rate| self.within("measure.rates_per_s", rate, 1.0, 1e7, "1 to 10000000"))
+            .try_for_each(|&rate| self.check_range("measure.rates_per_s", rate, 1.0, 1e7, "1 to 10000000"))
     }
 
     fn check_event_load(&self, scenario: &Scenario, load: &EventLoad) -> Result<(), ScenarioError> {
         let EventLoad { rate_per_s, before_s, for_s, after_s, repeats, .. } = *load;
         match load.clock {
-            Clock::Real => self.within("measure.cycles", repeats as f64, 1.0, 100_000.0, "1 to 100000")?,
+            Clock::Real => self.check_range("measure.cycles", repeats as f64, 1.0, 100_000.0, "1 to 100000")?,
             Clock::Virtual { clients, .. } => {
                 self.check_no_network(scenario)?;
-                self.within("measure.clients", clients as f64, 1.0, 100_000.0, "1 to 100000")?;
-                self.within("measure.seeds", repeats as f64, 1.0, 100_000.0, "1 to 100000")?;
+                self.check_range("measure.clients", clients as f64, 1.0, 100_000.0, "1 to 100000")?;
+                self.check_range("measure.seeds", repeats as f64, 1.0, 100_000.0, "1 to 100000")?;
             }
         }
-        self.within("measure.rate_per_s", rate_per_s, 10.0, 1e6, "10 to 1000000")?;
-        self.within("measure.before_s", before_s, 0.1, 3_600.0, "0.1 to 3600")?;
-        self.within("measure.for_s", for_s, 0.05, 3_600.0, "0.05 to 3600")?;
-        self.within("measure.after_s", after_s, 0.1, 3_600.0, "0.1 to 3600")
+        self.check_range("measure.rate_per_s", rate_per_s, 10.0, 1e6, "10 to 1000000")?;
+        self.check_range("measure.before_s", before_s, 0.1, 3_600.0, "0.1 to 3600")?;
+        self.check_range("measure.for_s", for_s, 0.05, 3_600.0, "0.05 to 3600")?;
+        self.check_range("measure.after_s", after_s, 0.1, 3_600.0, "0.1 to 3600")
     }
 
     fn check_phase(&self, index: usize, phase: &Phase) -> Result<(), ScenarioError> {
@@ -237,14 +237,14 @@ impl Checker<'_> {
             let same = (phase.duration_s * phase.rate_per_s / requests as f64 - 1.0).abs() < 1e-6;
             self.require(same, &key("requests"), requests, "either `requests` or `duration_s`")?;
         }
-        self.within(&key("duration_s"), phase.duration_s, 0.01, 86_400.0, "0.01 to 86400")?;
-        self.within(&key("rate_per_s"), phase.rate_per_s, 1.0, 1e7, "1 to 10000000")?;
+        self.check_range(&key("duration_s"), phase.duration_s, 0.01, 86_400.0, "0.01 to 86400")?;
+        self.check_range(&key("rate_per_s"), phase.rate_per_s, 1.0, 1e7, "1 to 10000000")?;
         match &phase.ramp {
             Some(ramp) => {
-                self.within(&key("ramp.increment_per_s"), ramp.increment_per_s, 0.0, 1e7, "0 to 10000000")?;
+                self.check_range(&key("ramp.increment_per_s"), ramp.increment_per_s, 0.0, 1e7, "0 to 10000000")?;
                 // Every interval keeps its histograms (about half a mebibyte) until the phase ends.
                 let interval = ramp.interval_s;
-                let fits = interval <= phase.duration_s && phase.duration_s / interval <= MOST_INTERVALS;
+                let fits = interval <= phase.duration_s && phase.duration_s / interval <= MAX_INTERVALS;
                 let allowed = "duration_s / 500 to duration_s";
                 self.require(fits, &key("ramp.interval_s"), interval, allowed)
             }
@@ -252,7 +252,7 @@ impl Checker<'_> {
         }
     }
 
-    pub(super) fn within(
+    pub(super) fn check_range(
         &self,
         key: &str,
         value: f64,
@@ -279,7 +279,7 @@ impl Checker<'_> {
             file: self.file.into(),
             scenario: self.scenario.into(),
             key: key.into(),
-            value: shown(&value.to_string()),
+            value: escape_value(&value.to_string()),
             allowed,
         })
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use protocol_core::DiskFault;
 
 /// The extra time that each flush of a slow disk takes.
-const SLOWER: Duration = Duration::from_millis(100);
+const SLOW_FLUSH_DELAY: Duration = Duration::from_millis(100);
 
 /// A fault of a replica's disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl DiskTrouble {
         match self {
             DiskTrouble::Control => DiskFault::Slow(Duration::ZERO),
             DiskTrouble::Stall => DiskFault::Stall,
-            DiskTrouble::Slow => DiskFault::Slow(SLOWER),
+            DiskTrouble::Slow => DiskFault::Slow(SLOW_FLUSH_DELAY),
             DiskTrouble::FailOnce => DiskFault::FailOnce,
             DiskTrouble::Fail => DiskFault::Fail,
             DiskTrouble::Full => DiskFault::Full,

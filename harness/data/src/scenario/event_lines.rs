@@ -16,7 +16,7 @@ pub(super) struct EventLines<'a> {
 
 impl<'a> EventLines<'a> {
     /// Parses `text`. If it is not valid TOML, the result has no events.
-    pub(super) fn of(text: &'a str) -> Self {
+    pub(super) fn parse(text: &'a str) -> Self {
         let file = DeTable::parse(text).map(Spanned::into_inner).unwrap_or_default();
         let scenarios = file.get("scenario").and_then(|all| all.get_ref().as_array());
         EventLines { text, scenarios: scenarios.into_iter().flatten().cloned().collect() }
@@ -30,7 +30,7 @@ impl<'a> EventLines<'a> {
     }
 
     /// Stores line numbers in the timeline and the deployment of `plan`, which is the scenario with the given index.
-    pub(super) fn number(&self, scenario: usize, plan: &mut Plan) {
+    pub(super) fn assign_lines(&self, scenario: usize, plan: &mut Plan) {
         if let (Some(deployment), Some(table)) = (&mut plan.deployment, self.scenarios.get(scenario)) {
             let regions =
                 table.get_ref().get("deployment").and_then(|one| one.get_ref().get("client_regions"));

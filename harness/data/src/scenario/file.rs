@@ -28,16 +28,16 @@ const BUILT_IN: [(&str, &str); 4] = [
 ];
 
 /// The default profile for this program's protocols.
-static USUAL: OnceLock<&str> = OnceLock::new();
+static DEFAULT_PROFILE: OnceLock<&str> = OnceLock::new();
 
 /// Sets the profile that is used when none is named. Call this at the start of `main`.
 pub fn use_profile(name: &'static str) {
-    USUAL.set(name).ok();
+    DEFAULT_PROFILE.set(name).ok();
 }
 
 /// Returns the default profile: the one set by [`use_profile`], or else `quick`.
 pub fn usual_profile() -> &'static str {
-    USUAL.get().copied().unwrap_or("quick")
+    DEFAULT_PROFILE.get().copied().unwrap_or("quick")
 }
 
 #[derive(Deserialize, JsonSchema)]
@@ -85,24 +85,24 @@ impl Plans {
     /// Returns the plan of the scenario with this name, and prints its hint.
     pub fn take(&self, name: &str) -> Result<Plan, ScenarioError> {
         let plan = self.all.iter().find(|plan| plan.scenario.name == name);
-        let plan = plan.ok_or_else(|| unknown(name, self.all.iter().map(|plan| &plan.scenario)))?;
-        self.hints.iter().filter(|(known, _)| known == name).for_each(|hint| self.print(hint));
+        let plan = plan.ok_or_else(|| unknown_scenario(name, self.all.iter().map(|plan| &plan.scenario)))?;
+        self.hints.iter().filter(|(known, _)| known == name).for_each(|hint| self.print_hint(hint));
         Ok(plan.clone())
     }
 
     /// Returns all plans, and prints their hints.
     pub fn take_all(&self) -> Vec<Plan> {
-        self.hints.iter().for_each(|hint| self.print(hint));
+        self.hints.iter().for_each(|hint| self.print_hint(hint));
         self.all.clone()
     }
 
-    fn print(&self, (name, hint): &(String, String)) {
+    fn print_hint(&self, (name, hint): &(String, String)) {
         eprintln!("{}: scenario `{name}` {hint}", printable(&self.source));
     }
 
     /// Converts the plans to scenarios, and fails if a `Scenario` cannot represent a plan. Plans that were added to the
     /// presets later are skipped instead, because programs that read a preset's file must keep working.
-    fn scenarios(mut self) -> Result<Vec<Scenario>, ScenarioError> {
+    fn into_scenarios(mut self) -> Result<Vec<Scenario>, ScenarioError> {
         if self.all.len() > 1 {
             let is_addition =
                 |plan: &Plan| ["long_life", "virtual_absence"].contains(&plan.scenario.name.as_str());
@@ -118,7 +118,7 @@ pub(super) fn known_profiles() -> String {
 
 /// Returns the scenarios of a built-in profile.
 pub fn profile(name: &str) -> Result<Vec<Scenario>, ScenarioError> {
-    Plans::of_profile(name)?.scenarios()
+    Plans::of_profile(name)?.into_scenarios()
 }
 
 /// Reads the scenarios of a file. Paths in the file are relative to the file.
@@ -134,15 +134,15 @@ pub fn read(path: &Path) -> Result<Vec<Scenario>, ScenarioError> {
 pub fn read_with_place(path: &Path) -> Result<(Vec<Scenario>, Where), ScenarioError> {
     let plans = Plans::read(path)?;
     let placement = plans.all.first().map(|plan| plan.placement.clone()).unwrap_or_default();
-    Ok((plans.scenarios()?, placement))
+    Ok((plans.into_scenarios()?, placement))
 }
 
 /// Returns the scenario with this name.
 pub fn find<'a>(scenarios: &'a [Scenario], name: &str) -> Result<&'a Scenario, ScenarioError> {
-    scenarios.iter().find(|scenario| scenario.name == name).ok_or_else(|| unknown(name, scenarios.iter()))
+    scenarios.iter().find(|scenario| scenario.name == name).ok_or_else(|| unknown_scenario(name, scenarios.iter()))
 }
 
-fn unknown<'a>(name: &str, scenarios: impl Iterator<Item = &'a Scenario>) -> ScenarioError {
+fn unknown_scenario<'a>(name: &str, scenarios: impl Iterator<Item = &'a Scenario>) -> ScenarioError {
     let mut known = scenarios.map(|scenario| scenario.name.as_str()).collect::<Vec<_>>().join(", ");
     // Users easily pass a file name in place of a scenario's name.
     if name.ends_with(".toml") {
@@ -153,15 +153,15 @@ fn unknown<'a>(name: &str, scenarios: impl Iterator<Item = &'a Scenario>) -> Sce
 
 /// Parses and checks scenarios. `file` is the name of their source in error messages.
 pub fn parse(file: &str, text: &str) -> Result<Vec<Scenario>, ScenarioError> {
-    Plans::parse(file, text)?.scenarios()
+    Plans::parse(file, text)?.into_scenarios()
 }
 
 fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, ScenarioError> {
     let refused = |reason| ScenarioError::Syntax { file: file.into(), reason };
-    let lines = EventLines::of(text);
+    let lines = EventLines::parse(text);
     let ScenarioFile { scenario: tables, place, hosts, generators } =
         text::parse(text).map_err(|reason| {
-            refused(lines.first_error().map_or(reason, |error| text::explained::<ScenarioFile>(&error, text)))
+            refused(lines.first_error().map_or(reason, |error| text::explain_error::<ScenarioFile>(&error, text)))
         })?;
     if let Some(count) = generators.filter(|count| !(1..=MOST_GENERATORS).contains(count)) {
         return Err(refused(format!("generators = {count}; expected 1 to {MOST_GENERATORS}")));
@@ -175,10 +175,10 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
     for (index, table) in tables.into_iter().enumerate() {
         let (mut plan, hint) = table.into_plan(placement.clone()).map_err(refused)?;
         if let Some(folder) = folder {
-            let beside = |reference: &mut String| *reference = topology::beside(folder, reference);
+            let beside = |reference: &mut String| *reference = topology::rebase_reference(folder, reference);
             plan.change_work(|work| work.topologies_mut().into_iter().for_each(beside));
         }
-        lines.number(index, &mut plan);
+        lines.assign_lines(index, &mut plan);
         plan.check(file)?;
         let name = plan.scenario.name.clone();
         // Results, logs and baselines are keyed by name, so one of two scenarios with the same name would be lost.
@@ -195,7 +195,7 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
 mod tests {
     use super::*;
 
-    const SMALLEST: &str = "[[scenario]]\nname = \"a\"\n[[scenario.phase]]\nkind = \"steady\"\nduration_s = 1\nrate_per_s = 10\n";
+    const MINIMAL_FILE: &str = "[[scenario]]\nname = \"a\"\n[[scenario.phase]]\nkind = \"steady\"\nduration_s = 1\nrate_per_s = 10\n";
 
     #[test]
     fn the_built_in_profiles_hold_the_same_scenarios() {
@@ -208,19 +208,19 @@ mod tests {
 
     #[test]
     fn a_scenario_needs_only_a_name_and_a_phase() {
-        let scenario = &parse("s.toml", SMALLEST).unwrap()[0];
+        let scenario = &parse("s.toml", MINIMAL_FILE).unwrap()[0];
         assert_eq!((scenario.replicas, scenario.payload_bytes, scenario.clients), (3, 128, 64));
     }
 
     #[test]
     fn file_specifies_the_placement_of_its_scenarios() {
-        let text = format!("place = \"ssh\"\nhosts = \"a,b\"\ngenerators = 2\n{SMALLEST}");
+        let text = format!("place = \"ssh\"\nhosts = \"a,b\"\ngenerators = 2\n{MINIMAL_FILE}");
         let at = parse_in(None, "s.toml", &text).unwrap().all.remove(0).placement;
         assert_eq!(at, Where { place: Some(Place::Ssh), hosts: Some("a,b".into()), generators: Some(2) });
-        assert_eq!(parse_in(None, "s.toml", SMALLEST).unwrap().all[0].placement, Where::default());
-        let error = error_of(&format!("generators = 0\n{SMALLEST}"));
+        assert_eq!(parse_in(None, "s.toml", MINIMAL_FILE).unwrap().all[0].placement, Where::default());
+        let error = error_of(&format!("generators = 0\n{MINIMAL_FILE}"));
         assert_eq!(error, "s.toml: generators = 0; expected 1 to 256");
-        assert!(error_of(&format!("place = \"moon\"\n{SMALLEST}")).contains("expected one of `processes`"));
+        assert!(error_of(&format!("place = \"moon\"\n{MINIMAL_FILE}")).contains("expected one of `processes`"));
     }
 
     #[test]
@@ -251,7 +251,7 @@ mod tests {
             ("steady", "ramp_up", "at least one `steady` or `stress` phase"),
             ("[[scenario]]", "[[scenario", "s.toml: line 1"),
         ] {
-            let error = parse("s.toml", &SMALLEST.replace(from, to)).unwrap_err().to_string();
+            let error = parse("s.toml", &MINIMAL_FILE.replace(from, to)).unwrap_err().to_string();
             assert!(error.contains(expected), "{error}");
             assert_eq!(error.lines().count(), 1, "{error}");
         }
@@ -260,7 +260,7 @@ mod tests {
     /// Returns a scenario whose `measure` table has this kind and these lines.
     fn measuring(kind: &str, lines: &str) -> String {
         let measure = format!("[scenario.measure]\nkind = \"{kind}\"\n{lines}\n[[scenario.phase]]");
-        SMALLEST.replace("[[scenario.phase]]", &measure)
+        MINIMAL_FILE.replace("[[scenario.phase]]", &measure)
     }
 
     fn error_of(text: &str) -> String {
@@ -281,7 +281,7 @@ mod tests {
             ),
             (measuring("resources", "replicas = 5"), "it belongs in `[[scenario]]`"),
             (
-                SMALLEST.replace("name = \"a\"", "name = \"a\"\ndelay_ms = 3"),
+                MINIMAL_FILE.replace("name = \"a\"", "name = \"a\"\ndelay_ms = 3"),
                 "; it belongs in `[scenario.network]`",
             ),
         ] {
@@ -292,9 +292,9 @@ mod tests {
 
     #[test]
     fn two_scenarios_of_one_name_are_refused() {
-        let error = error_of(&SMALLEST.repeat(2));
+        let error = error_of(&MINIMAL_FILE.repeat(2));
         assert_eq!(error, "s.toml: two scenarios are called `a`: rename one of them");
-        parse("s.toml", &(SMALLEST.to_string() + &SMALLEST.replace("\"a\"", "\"b\""))).unwrap();
+        parse("s.toml", &(MINIMAL_FILE.to_string() + &MINIMAL_FILE.replace("\"a\"", "\"b\""))).unwrap();
     }
 
     #[test]
@@ -309,7 +309,7 @@ mod tests {
 
     #[test]
     fn control_characters_are_removed_from_descriptions() {
-        let text = SMALLEST
+        let text = MINIMAL_FILE
             .replace("name = \"a\"", "name = \"a\"\nabout = \"red \\u001B[31m\\n\\u202Eabc \\u0007\"");
         assert_eq!(parse("s.toml", &text).unwrap()[0].about, "red  [31m  abc  ");
     }
@@ -318,9 +318,9 @@ mod tests {
     fn a_file_reads_the_same_however_it_was_saved() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("s.toml");
-        for (how, bytes) in text::as_saved(SMALLEST) {
+        for (how, bytes) in text::as_saved(MINIMAL_FILE) {
             std::fs::write(&path, bytes).unwrap();
-            assert_eq!(read(&path).unwrap(), parse("s.toml", SMALLEST).unwrap(), "{how}");
+            assert_eq!(read(&path).unwrap(), parse("s.toml", MINIMAL_FILE).unwrap(), "{how}");
         }
     }
 
@@ -354,7 +354,7 @@ mod tests {
         #[test]
         fn no_text_makes_the_parser_panic(text in ".{0,300}", cut in 0usize..200) {
             parse("s.toml", &text).ok();
-            parse("s.toml", SMALLEST.get(..cut).unwrap_or(SMALLEST)).ok();
+            parse("s.toml", MINIMAL_FILE.get(..cut).unwrap_or(MINIMAL_FILE)).ok();
         }
     }
 }

@@ -273,16 +273,16 @@ fn named_target<'de, D: Deserializer<'de>>(deserializer: D) -> Result<FaultTarge
 }
 
 /// The share of messages that `loss` loses by default.
-pub(crate) const LOSS: f64 = 0.1;
+pub(crate) const DEFAULT_LOSS: f64 = 0.1;
 /// The delay that `slow` adds by default.
-pub(crate) const SLOW_BY_MS: f64 = 20.0;
+pub(crate) const DEFAULT_EXTRA_DELAY_MS: f64 = 20.0;
 
 fn default_loss() -> f64 {
-    LOSS
+    DEFAULT_LOSS
 }
 
 fn default_extra_delay() -> f64 {
-    SLOW_BY_MS
+    DEFAULT_EXTRA_DELAY_MS
 }
 
 /// What happens to a replica.

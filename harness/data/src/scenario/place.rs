@@ -5,7 +5,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 /// The separator between the name of a protocol and its place.
-pub(crate) const AT: char = '@';
+pub(crate) const PLACE_SEPARATOR: char = '@';
 
 /// Where replicas run, when not all in this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, JsonSchema)]
@@ -37,6 +37,6 @@ impl Place {
     /// Returns the name of `protocol` when it runs at this place.
     pub fn name_of(self, protocol: &str) -> String {
         // A name that already includes a place keeps it.
-        if protocol.contains(AT) { protocol.into() } else { format!("{protocol}{AT}{}", self.name()) }
+        if protocol.contains(PLACE_SEPARATOR) { protocol.into() } else { format!("{protocol}{PLACE_SEPARATOR}{}", self.name()) }
     }
 }

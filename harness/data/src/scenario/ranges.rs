@@ -3,28 +3,28 @@
 use super::check::Checker;
 use super::plan::{Clock, Deployment, Episode, Event, EventKind, EventLoad, Named, Plan, Work};
 use super::{FaultKind, FaultTarget, Procedure, Scenario, ScenarioError, StorageConfig};
-use crate::output::shown;
+use crate::output::escape_value;
 use crate::topology;
 
 /// The maximum number of requests in one real-time episode. The completion of each request is stored in 24 bytes.
-const MOST_TRACED_REQUESTS: f64 = 2e8;
+const MAX_TRACED_REQUESTS: f64 = 2e8;
 /// The maximum number of events in one list.
-const MOST_EVENTS: usize = 1_000;
+const MAX_EVENTS: usize = 1_000;
 
-type Checked = Result<(), ScenarioError>;
+type CheckResult = Result<(), ScenarioError>;
 
 impl Plan {
     /// Checks every value against its range. `source` is the name of the plan's origin in error messages.
     pub fn check(&self, source: &str) -> Result<(), ScenarioError> {
-        let (scenario, name) = (&self.scenario, shown(&self.scenario.name));
+        let (scenario, name) = (&self.scenario, escape_value(&self.scenario.name));
         let checker = Checker { file: source, scenario: &name };
         checker.check(scenario, &self.work)?;
-        checker.within("read_percent", self.read_percent.unwrap_or(0.0), 0.0, 100.0, "0 to 100")?;
-        self.deployment.iter().try_for_each(|machines| deployment(&checker, machines, &self.work))?;
+        checker.check_range("read_percent", self.read_percent.unwrap_or(0.0), 0.0, 100.0, "0 to 100")?;
+        self.deployment.iter().try_for_each(|machines| check_deployment(&checker, machines, &self.work))?;
         match &self.work {
-            Work::Groups { counts } => groups(&checker, counts),
+            Work::Groups { counts } => check_groups(&checker, counts),
             Work::Events { load, faults, timeline } => {
-                let lists = Lists { checker: &checker, scenario, load: load.clone() };
+                let lists = EventChecker { checker: &checker, scenario, load: load.clone() };
                 lists.check(faults, timeline)?;
                 self.work.episodes(scenario).iter().try_for_each(|episode| lists.check_episode(episode))
             }
@@ -33,10 +33,10 @@ impl Plan {
     }
 }
 
-fn deployment(checker: &Checker, deployment: &Deployment, work: &Work) -> Checked {
+fn check_deployment(checker: &Checker, deployment: &Deployment, work: &Work) -> CheckResult {
     let allowed = "none, or a scenario in virtual time: in real time `place` and `hosts` choose the machines";
     checker.require(work.is_virtual(), "deployment", "given", allowed)?;
-    checker.within("deployment.cores", deployment.cores as f64, 1.0, 1_000.0, "1 to 1000")?;
+    checker.check_range("deployment.cores", deployment.cores as f64, 1.0, 1_000.0, "1 to 1000")?;
     if let Work::Exact(plan) = work {
         let allowed = "no value, because a deployment gives each replica its own cores";
         checker.require(plan.cores == 0, "measure.cores", plan.cores, allowed)?;
@@ -45,7 +45,7 @@ fn deployment(checker: &Checker, deployment: &Deployment, work: &Work) -> Checke
         let key = "deployment.card_bytes_per_s";
         [card.incoming, card.outgoing]
             .iter()
-            .try_for_each(|&rate| checker.within(key, rate, 1e3, 1e15, "1000 to 1e15"))?;
+            .try_for_each(|&rate| checker.check_range(key, rate, 1e3, 1e15, "1000 to 1e15"))?;
         let moves_state =
             work.events().any(|event| matches!(event.kind, EventKind::Join | EventKind::Return));
         let allowed = "none with `join` and `return`, whose time-outs follow the `bandwidth_bytes_per_s` of the topology";
@@ -58,7 +58,7 @@ fn deployment(checker: &Checker, deployment: &Deployment, work: &Work) -> Checke
         // A topology that can't be read is reported by its own check.
         let Ok(topology) = topology::resolve(topologies[0]) else { continue };
         if !topology.regions.contains(region) {
-            let (region, name, known) = (shown(region), &topology.name, topology.regions.join(", "));
+            let (region, name, known) = (escape_value(region), &topology.name, topology.regions.join(", "));
             return Err(ScenarioError::Topology {
                 file: checker.file.into(),
                 scenario: checker.scenario.into(),
@@ -72,24 +72,24 @@ fn deployment(checker: &Checker, deployment: &Deployment, work: &Work) -> Checke
     Ok(())
 }
 
-fn groups(checker: &Checker, counts: &[u64]) -> Checked {
-    counts.iter().try_for_each(|&count| checker.within("groups", count as f64, 1.0, 1e6, "1 to 1000000"))?;
+fn check_groups(checker: &Checker, counts: &[u64]) -> CheckResult {
+    counts.iter().try_for_each(|&count| checker.check_range("groups", count as f64, 1.0, 1e6, "1 to 1000000"))?;
     let ascending = !counts.is_empty() && counts.windows(2).all(|pair| pair[0] < pair[1]);
     checker.require(ascending, "measure.groups", format!("{counts:?}"), "ascending numbers from 1")
 }
 
-struct Lists<'a> {
+struct EventChecker<'a> {
     checker: &'a Checker<'a>,
     scenario: &'a Scenario,
     load: EventLoad,
 }
 
-impl Lists<'_> {
-    fn check(&self, faults: &[Event], timeline: &[Event]) -> Checked {
+impl EventChecker<'_> {
+    fn check(&self, faults: &[Event], timeline: &[Event]) -> CheckResult {
         let checker = self.checker;
         let count = faults.len().max(timeline.len());
         checker.require(
-            (1..=MOST_EVENTS).contains(&count),
+            (1..=MAX_EVENTS).contains(&count),
             "measure: events",
             count,
             "1 to 1000 in a list",
@@ -123,13 +123,13 @@ impl Lists<'_> {
             let is_two = matches!(event.procedure(), Some(Procedure::AddWithCrash | Procedure::AddWithCut));
             let allowed = "`add_member` and the fault as two events";
             checker.require(!is_two, &key("kind"), event.kind.name(), allowed)?;
-            checker.within(&key("at_s"), event.at_s.unwrap_or(0.0), 0.0, 3_600.0, "0 to 3600")?;
+            checker.check_range(&key("at_s"), event.at_s.unwrap_or(0.0), 0.0, 3_600.0, "0 to 3600")?;
             self.check_event(&key, event)?;
         }
         Ok(())
     }
 
-    fn check_event(&self, key: &dyn Fn(&str) -> String, event: &Event) -> Checked {
+    fn check_event(&self, key: &dyn Fn(&str) -> String, event: &Event) -> CheckResult {
         let (checker, kind) = (self.checker, event.kind.name());
         let is_virtual = self.load.clock != Clock::Real;
         let has_log = !event.kind.needs_log() || self.scenario.storage == StorageConfig::Wal;
@@ -144,21 +144,21 @@ impl Lists<'_> {
             Some(_) => self.check_named(key, event)?,
             None => self.check_target(&key("target"), event)?,
         }
-        for (name, value, (low, high, allowed), belongs) in event.own_keys() {
+        for (name, value, (low, high, allowed), belongs) in event.kind_specific_keys() {
             let Some(value) = value else { continue };
-            checker.within(&key(name), value, low, high, allowed)?;
+            checker.check_range(&key(name), value, low, high, allowed)?;
             checker.require(belongs, &key(name), value, "none: this kind of event has no such key")?;
         }
         let replicas = event.replicas.unwrap_or(self.scenario.replicas);
         let allowed = "3 to 1000: with fewer, one absent member leaves no quorum";
-        checker.within(&key("replicas"), replicas as f64, 3.0, 1_000.0, allowed)?;
+        checker.check_range(&key("replicas"), replicas as f64, 3.0, 1_000.0, allowed)?;
         let cycles = event.cycles.unwrap_or(1);
         let allowed = "none: the fault is injected once per seed";
         checker.require(!is_virtual || event.cycles.is_none(), &key("cycles"), cycles, allowed)?;
-        checker.within(&key("cycles"), cycles as f64, 1.0, 100_000.0, "1 to 100000")
+        checker.check_range(&key("cycles"), cycles as f64, 1.0, 100_000.0, "1 to 100000")
     }
 
-    fn check_named(&self, key: &dyn Fn(&str) -> String, event: &Event) -> Checked {
+    fn check_named(&self, key: &dyn Fn(&str) -> String, event: &Event) -> CheckResult {
         use FaultKind::{Cut, CutIncoming, CutOutgoing, Loss, PartialConnectivity, Slow};
         let (checker, own_key) = (self.checker, key(if event.link.is_some() { "link" } else { "replica" }));
         let written = Vec::from_iter(event.named().map(|named| named.to_string())).join(" to ");
@@ -188,7 +188,7 @@ impl Lists<'_> {
         checker.require(false, &own_key, format!("{missing} with {members} replicas"), allowed)
     }
 
-    fn check_target(&self, key: &str, event: &Event) -> Checked {
+    fn check_target(&self, key: &str, event: &Event) -> CheckResult {
         let refused = match (event.procedure(), event.target) {
             (Some(_), None) => None,
             (Some(_), Some(_)) => Some("none: the operator chooses the replica"),
@@ -206,19 +206,19 @@ impl Lists<'_> {
         refused.map_or(Ok(()), |allowed| self.checker.require(false, key, target, allowed))
     }
 
-    fn check_episode(&self, episode: &Episode) -> Checked {
+    fn check_episode(&self, episode: &Episode) -> CheckResult {
         let (checker, rate_per_s) = (self.checker, self.load.rate_per_s);
         let requests = rate_per_s * episode.cycle_s();
         match &self.load.clock {
             Clock::Real => {
-                let fit = requests * episode.repeats as f64 <= MOST_TRACED_REQUESTS;
+                let fit = requests * episode.repeats as f64 <= MAX_TRACED_REQUESTS;
                 let allowed = "at most 200000000 requests in all cycles of a fault together";
                 checker.require(fit, "measure.cycles", episode.repeats, allowed)?;
             }
             Clock::Virtual { topology, .. } => {
                 let allowed = "at most 10000000 requests in the time before, during and after a fault";
                 checker.require(
-                    requests <= Checker::MOST_VIRTUAL_REQUESTS,
+                    requests <= Checker::MAX_VIRTUAL_REQUESTS,
                     "measure.rate_per_s",
                     rate_per_s,
                     allowed,
@@ -230,7 +230,7 @@ impl Lists<'_> {
     }
 
     /// Checks that the procedures on one cluster agree on the state's size and leave a quorum.
-    fn check_procedures(&self, episode: &Episode) -> Checked {
+    fn check_procedures(&self, episode: &Episode) -> CheckResult {
         let checker = self.checker;
         let is_down = |one: &Procedure| matches!(one, Procedure::Return(_) | Procedure::ReplaceDead);
         let (mut members, mut down) = (episode.members, episode.procedures().filter(is_down).count());

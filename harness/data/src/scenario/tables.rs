@@ -8,15 +8,15 @@ use super::measure::{
     default_topology, default_virtual_clients, default_virtual_fault_rate, no_more_keys,
 };
 use super::plan::{
-    Clock, Deployment, Event, EventLoad, Plan, Where, Work, disk_faults, joinings, member_changes,
+    Clock, Deployment, Event, EventLoad, Plan, Where, Work, disk_faults, joining_events, member_changes,
 };
 use super::{
     Arrivals, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, Scenario, StorageConfig, Sweep, Target,
     TimingConfig,
 };
-use crate::output::{read_printable, shown};
-use crate::scenario::released::series::hint_for;
-use crate::scenario::released::work::without_idle_keys;
+use crate::output::{read_printable, escape_value};
+use crate::scenario::released::series::implied_series_hint;
+use crate::scenario::released::work::without_redundant_keys;
 
 /// `[[scenario]]`. [`Scenario`] explains the keys and has their defaults.
 #[derive(Deserialize, JsonSchema)]
@@ -98,7 +98,7 @@ struct EventsTable {
 
 /// The built-in list of events that a kind includes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum BuiltIn {
+enum BuiltInEvents {
     Nothing,
     Disks,
     Members,
@@ -110,7 +110,7 @@ impl ScenarioTable {
     /// without the file's name.
     pub(super) fn into_plan(self, placement: Where) -> Result<(Plan, Option<String>), String> {
         let lists_sizes = matches!(self.measure, MeasureTable::Joining(_) | MeasureTable::VirtualJoining(_));
-        let work = self.measure.stated().map_err(|why| format!("scenario `{}`: {why}", shown(&self.name)))?;
+        let work = self.measure.into_work().map_err(|reason| format!("scenario `{}`: {reason}", escape_value(&self.name)))?;
         let usual = Scenario::named(&self.name);
         let mut scenario = Scenario {
             about: if self.about.is_empty() { work.description() } else { self.about },
@@ -134,7 +134,7 @@ impl ScenarioTable {
         // A scenario that lists neither events nor groups may imply them.
         let is_stated =
             work.events().next().is_some() || matches!(work, Work::Groups { .. } | Work::LongLife(_));
-        let hint = hint_for(&scenario).filter(|_| !is_stated && !lists_sizes);
+        let hint = implied_series_hint(&scenario).filter(|_| !is_stated && !lists_sizes);
         let work = if hint.is_some() { Work::from(&scenario) } else { work };
         let (read_percent, deployment) = (self.read_percent, self.deployment);
         Ok((Plan { scenario, work, read_percent, deployment, placement }, hint))
@@ -142,7 +142,7 @@ impl ScenarioTable {
 }
 
 impl MeasureTable {
-    fn stated(self) -> Result<Work, String> {
+    fn into_work(self) -> Result<Work, String> {
         match self {
             MeasureTable::Load => Ok(Work::Load),
             MeasureTable::Throughput(search) => Ok(Work::Throughput(search)),
@@ -154,20 +154,20 @@ impl MeasureTable {
             MeasureTable::Groups(GroupsTable { groups }) => {
                 Ok(Work::Groups { counts: groups.unwrap_or(Work::GROUPS.into()) })
             }
-            MeasureTable::FaultTolerance(table) => table.in_real_time(BuiltIn::Nothing),
-            MeasureTable::Disks(table) => table.in_real_time(BuiltIn::Disks),
-            MeasureTable::Members(table) => table.in_real_time(BuiltIn::Members),
-            MeasureTable::Joining(table) => table.in_real_time(BuiltIn::Joining),
-            MeasureTable::VirtualFaultTolerance(table) => table.in_virtual_time(BuiltIn::Nothing),
-            MeasureTable::VirtualDisks(table) => table.in_virtual_time(BuiltIn::Disks),
-            MeasureTable::VirtualMembers(table) => table.in_virtual_time(BuiltIn::Members),
-            MeasureTable::VirtualJoining(table) => table.in_virtual_time(BuiltIn::Joining),
+            MeasureTable::FaultTolerance(table) => table.into_real_work(BuiltInEvents::Nothing),
+            MeasureTable::Disks(table) => table.into_real_work(BuiltInEvents::Disks),
+            MeasureTable::Members(table) => table.into_real_work(BuiltInEvents::Members),
+            MeasureTable::Joining(table) => table.into_real_work(BuiltInEvents::Joining),
+            MeasureTable::VirtualFaultTolerance(table) => table.into_virtual_work(BuiltInEvents::Nothing),
+            MeasureTable::VirtualDisks(table) => table.into_virtual_work(BuiltInEvents::Disks),
+            MeasureTable::VirtualMembers(table) => table.into_virtual_work(BuiltInEvents::Members),
+            MeasureTable::VirtualJoining(table) => table.into_virtual_work(BuiltInEvents::Joining),
         }
     }
 }
 
 impl EventsTable {
-    fn in_real_time(self, built_in: BuiltIn) -> Result<Work, String> {
+    fn into_real_work(self, built_in: BuiltInEvents) -> Result<Work, String> {
         let given = [
             ("topology", self.topology.is_some()),
             ("clients", self.clients.is_some()),
@@ -180,10 +180,10 @@ impl EventsTable {
         }
         let rate_per_s = self.rate_per_s.unwrap_or_else(default_fault_rate);
         let load = self.load(Clock::Real, rate_per_s, self.cycles.unwrap_or_else(default_cycles));
-        self.work(load, built_in)
+        self.into_work(load, built_in)
     }
 
-    fn in_virtual_time(mut self, built_in: BuiltIn) -> Result<Work, String> {
+    fn into_virtual_work(mut self, built_in: BuiltInEvents) -> Result<Work, String> {
         if self.cycles.is_some() {
             return Err("measure.cycles is a key of real time: write `seeds` instead".into());
         }
@@ -192,7 +192,7 @@ impl EventsTable {
             Clock::Virtual { topology, clients: self.clients.unwrap_or_else(default_virtual_clients) };
         let rate_per_s = self.rate_per_s.unwrap_or_else(default_virtual_fault_rate);
         let load = self.load(clock, rate_per_s, self.seeds.unwrap_or_else(default_seeds));
-        self.work(load, built_in)
+        self.into_work(load, built_in)
     }
 
     fn load(&self, clock: Clock, rate_per_s: f64, repeats: usize) -> EventLoad {
@@ -206,24 +206,24 @@ impl EventsTable {
         }
     }
 
-    fn work(self, load: EventLoad, built_in: BuiltIn) -> Result<Work, String> {
-        if self.state_mb.is_some() && built_in != BuiltIn::Joining {
+    fn into_work(self, load: EventLoad, built_in: BuiltInEvents) -> Result<Work, String> {
+        if self.state_mb.is_some() && built_in != BuiltInEvents::Joining {
             return Err("measure.state_mb is a key of the kinds `joining` and `virtual_joining`, and of the events `join` and `return`".into());
         }
         let has_list = !self.fault.is_empty() || !self.event.is_empty();
         Ok(match built_in {
-            BuiltIn::Nothing | BuiltIn::Disks if has_list => Work::Events {
+            BuiltInEvents::Nothing | BuiltInEvents::Disks if has_list => Work::Events {
                 load,
-                faults: self.fault.into_iter().map(without_idle_keys).collect(),
+                faults: self.fault.into_iter().map(without_redundant_keys).collect(),
                 timeline: self.event,
             },
-            BuiltIn::Members | BuiltIn::Joining if has_list => {
+            BuiltInEvents::Members | BuiltInEvents::Joining if has_list => {
                 return Err("this kind has its own events: list yours under the kind `fault_tolerance` or `virtual_fault_tolerance`".into());
             }
-            BuiltIn::Nothing => Work::apart(load, []),
-            BuiltIn::Disks => Work::apart(load, disk_faults()),
-            BuiltIn::Members => Work::apart(load, member_changes()),
-            BuiltIn::Joining => Work::apart(load, joinings(&self.state_mb.unwrap_or(Work::STATES_MB.into()))),
+            BuiltInEvents::Nothing => Work::apart(load, []),
+            BuiltInEvents::Disks => Work::apart(load, disk_faults()),
+            BuiltInEvents::Members => Work::apart(load, member_changes()),
+            BuiltInEvents::Joining => Work::apart(load, joining_events(&self.state_mb.unwrap_or(Work::DEFAULT_STATES_MB.into()))),
         })
     }
 }
@@ -257,7 +257,7 @@ mod tests {
         for (name, measure, expected) in [
             ("disks_5_members", "kind = 'virtual_disks'", disk_faults()),
             ("joining_1gb", "kind = 'members'", member_changes()),
-            ("joining_7mb", "kind = 'virtual_joining', state_mb = [5]", joinings(&[5])),
+            ("joining_7mb", "kind = 'virtual_joining', state_mb = [5]", joining_events(&[5])),
         ] {
             let plans = plans(name, measure).unwrap();
             assert_eq!((events(&plans), plans.hints.len()), (expected, 0), "{name}");
@@ -270,7 +270,7 @@ mod tests {
     fn an_old_file_keeps_its_meaning_and_gets_a_hint() {
         for (name, expected, keys) in [
             ("crashes", disk_faults(), "`kind = \"virtual_disks\"`"),
-            ("joining_5MiB", joinings(&[10, 100]), "`kind = \"virtual_joining\", state_mb = [10, 100]`"),
+            ("joining_5MiB", joining_events(&[10, 100]), "`kind = \"virtual_joining\", state_mb = [10, 100]`"),
         ] {
             let plans = plans(name, "kind = 'virtual_fault_tolerance'").unwrap();
             assert_eq!(events(&plans), expected);

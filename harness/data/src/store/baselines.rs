@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use super::plans::{PlannedRun, RunPlans};
-use super::{EXACT_BASELINE, Recorded, Store, StoreError, folder_error, is_plain, names_in};
+use super::{EXACT_BASELINE, Recorded, Store, StoreError, folder_error, is_safe_name, list_names};
 use crate::files::{self, remove_leftovers};
 use crate::results::{Outcome, RunResults, ScenarioResult, verdict_of};
 
@@ -90,7 +90,7 @@ impl Store {
                     report.not_saved.push(NotSaved { row, reason });
                 }
                 None => {
-                    write_row(&path, &alone(run, result), &plans.of(result))?;
+                    write_row(&path, &single_result_run(run, result), &plans.for_result(result))?;
                     known.insert(path.clone());
                     report.saved.push(path);
                 }
@@ -103,7 +103,7 @@ impl Store {
     pub fn load_baseline(&self, name: &str) -> Result<Recorded, StoreError> {
         check_name(name)?;
         let folder = self.baseline_folder(name).ok_or_else(|| self.unknown_baseline(name))?;
-        let runs = rows_in(&folder)?.iter().map(|path| read_row(path)).collect::<Result<_, _>>()?;
+        let runs = row_files(&folder)?.iter().map(|path| read_row(path)).collect::<Result<_, _>>()?;
         Ok(Recorded { name: name.into(), runs })
     }
 
@@ -112,7 +112,7 @@ impl Store {
     pub fn plans_of_baseline(&self, name: &str) -> Result<RunPlans, StoreError> {
         let folder = self.baseline_folder(name).ok_or_else(|| self.unknown_baseline(name))?;
         let mut all = RunPlans::default();
-        for path in rows_in(&folder)? {
+        for path in row_files(&folder)? {
             all.extend(RunPlans::read(&path)?);
         }
         Ok(all)
@@ -125,10 +125,10 @@ impl Store {
             [(Place::Local, Some(self.local_baselines())), (Place::Committed, self.committed_baselines())];
         for (place, folder) in places {
             let Some(folder) = folder else { continue };
-            for name in names_in(&folder)? {
+            for name in list_names(&folder)? {
                 let path = folder.join(&name);
                 // Neither a stray file nor a folder without rows is a baseline.
-                let rows = if path.is_dir() { rows_in(&path)?.len() } else { 0 };
+                let rows = if path.is_dir() { row_files(&path)?.len() } else { 0 };
                 if rows > 0 && check_name(&name).is_ok() {
                     found.push(BaselineEntry { name, place, path, rows });
                 }
@@ -142,7 +142,7 @@ impl Store {
     pub fn promote(&self, name: &str) -> Result<Vec<PathBuf>, StoreError> {
         check_name(name)?;
         let committed = self.committed_baselines().ok_or(StoreError::NoWorkspace)?.join(name);
-        let paths = rows_in(&self.local_baselines().join(name))?;
+        let paths = row_files(&self.local_baselines().join(name))?;
         if paths.is_empty() {
             return Err(self.unknown_baseline(name));
         }
@@ -174,10 +174,10 @@ impl Store {
         check_name(name)?;
         let folder = self.local_baselines().join(name);
         if folder.is_dir() {
-            let programs = self.programs_of(name);
+            let programs = self.kept_programs(name);
             std::fs::remove_dir_all(&folder).map_err(|source| folder_error("remove", &folder, source))?;
             // A program that cannot be removed now is removed when it expires.
-            self.free_programs(&programs).ok();
+            self.remove_unused_programs(&programs).ok();
             return Ok(());
         }
         match self.baseline_folder(name) {
@@ -190,7 +190,7 @@ impl Store {
     pub(super) fn baseline_folder(&self, name: &str) -> Option<PathBuf> {
         check_name(name).ok()?;
         let folders = [Some(self.local_baselines()), self.committed_baselines()];
-        let has_rows = |folder: &PathBuf| rows_in(folder).is_ok_and(|rows| !rows.is_empty());
+        let has_rows = |folder: &PathBuf| row_files(folder).is_ok_and(|rows| !rows.is_empty());
         folders.into_iter().flatten().map(|folder| folder.join(name)).find(has_rows)
     }
 
@@ -215,14 +215,14 @@ impl Store {
 
     pub(super) fn committed_baselines(&self) -> Option<PathBuf> {
         let folder = self.committed.as_ref()?;
-        is_plain(&self.fingerprint).then(|| folder.join(&self.fingerprint))
+        is_safe_name(&self.fingerprint).then(|| folder.join(&self.fingerprint))
     }
 }
 
 /// Checks that `name` is a valid name for a baseline.
 pub fn check_name(name: &str) -> Result<(), StoreError> {
     // `latest` always means the newest run, and `exact` the committed counts.
-    if is_plain(name) && name != "latest" && name != EXACT_BASELINE {
+    if is_safe_name(name) && name != "latest" && name != EXACT_BASELINE {
         return Ok(());
     }
     Err(StoreError::BadName { name: name.into() })
@@ -236,7 +236,7 @@ pub fn file_name(result: &ScenarioResult) -> String {
 }
 
 /// Returns a copy of `run` with only one result. It avoids cloning the other results, because a run may have thousands.
-fn alone(run: &RunResults, result: &ScenarioResult) -> RunResults {
+fn single_result_run(run: &RunResults, result: &ScenarioResult) -> RunResults {
     let mut result = result.clone();
     // Comparisons use only metrics, so the resource samples are not saved in baselines.
     if let Some(resources) = &mut result.resources {
@@ -255,8 +255,8 @@ fn alone(run: &RunResults, result: &ScenarioResult) -> RunResults {
 
 /// Returns the reason why a result cannot be compared or saved in a baseline, or `None` if it can.
 pub fn reason_not_to_compare(result: &ScenarioResult) -> Option<String> {
-    if let Some(why) = result.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
-        return Some(format!("it was not measured: {why}"));
+    if let Some(reason) = result.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
+        return Some(format!("it was not measured: {reason}"));
     }
     match &result.outcome {
         Outcome::Completed if !result.safety.checked => Some("its safety was not checked".into()),
@@ -272,8 +272,8 @@ pub fn reason_not_to_compare(result: &ScenarioResult) -> Option<String> {
 }
 
 /// Returns the row files of a baseline, sorted. Temporary files have other extensions.
-fn rows_in(folder: &Path) -> Result<Vec<PathBuf>, StoreError> {
-    let names = names_in(folder)?;
+fn row_files(folder: &Path) -> Result<Vec<PathBuf>, StoreError> {
+    let names = list_names(folder)?;
     Ok(names.iter().filter(|name| name.ends_with(".json")).map(|name| folder.join(name)).collect())
 }
 

@@ -12,8 +12,8 @@ use crate::scenario::USUAL_SEED;
 
 /// The schema version of [`ExactValues`]. A file without `tasks` stays at version 1, which older programs can read.
 const EXACT_SCHEMA_VERSION: u32 = 2;
-const WITHOUT_TASKS: u32 = 1;
-const EXACT: Document = Document { what: "exact counts", version: EXACT_SCHEMA_VERSION };
+const VERSION_WITHOUT_TASKS: u32 = 1;
+const EXACT_DOCUMENT: Document = Document { what: "exact counts", version: EXACT_SCHEMA_VERSION };
 
 /// The values of exact metrics by row and name. A row is named `scenario/protocol`, followed by `/seed=N` if the seed
 /// is not the default. The file has one metric per line, so that diffs are readable.
@@ -35,7 +35,7 @@ impl Default for ExactValues {
 
 impl From<BTreeMap<String, BTreeMap<String, f64>>> for ExactValues {
     fn from(rows: BTreeMap<String, BTreeMap<String, f64>>) -> Self {
-        ExactValues { schema_version: WITHOUT_TASKS, rows, tasks: BTreeMap::new() }
+        ExactValues { schema_version: VERSION_WITHOUT_TASKS, rows, tasks: BTreeMap::new() }
     }
 }
 
@@ -71,12 +71,12 @@ impl ExactValues {
 
     /// Reads the values from a file.
     pub fn read(path: &Path) -> Result<Self, FileError> {
-        EXACT.read(path)
+        EXACT_DOCUMENT.read(path)
     }
 
     /// Parses the content of a file. `path` is used in error messages.
     pub fn parse(path: &Path, text: &[u8]) -> Result<Self, FileError> {
-        EXACT.parse(path, text)
+        EXACT_DOCUMENT.parse(path, text)
     }
 
     /// Writes the values to a file atomically.
@@ -110,7 +110,7 @@ impl ExactValues {
     pub fn with_tasks(mut self, tasks: impl IntoIterator<Item = (String, String)>) -> Self {
         self.tasks.extend(tasks);
         self.tasks.retain(|row, _| self.rows.contains_key(row));
-        self.schema_version = if self.tasks.is_empty() { WITHOUT_TASKS } else { EXACT_SCHEMA_VERSION };
+        self.schema_version = if self.tasks.is_empty() { VERSION_WITHOUT_TASKS } else { EXACT_SCHEMA_VERSION };
         self
     }
 
@@ -166,7 +166,7 @@ pub fn row_of(result: &ScenarioResult) -> String {
 mod tests {
     use super::*;
 
-    fn of_row(row: &str) -> ExactValues {
+    fn values_for_row(row: &str) -> ExactValues {
         ExactValues::from_iter([(row.to_string(), "messages".to_string(), 8.0)])
     }
 
@@ -174,12 +174,12 @@ mod tests {
     fn a_file_has_the_second_version_only_while_it_has_tasks() {
         let first = br#"{ "schema_version": 1, "rows": { "own/a": { "messages": 8.0 } } }"#;
         let read = |text: &[u8]| ExactValues::parse(Path::new("exact.json"), text).unwrap();
-        assert_eq!(read(first), of_row("own/a"));
-        let both = read(first).with(of_row("own/b").with_tasks([("own/b".into(), "1f".into())]));
+        assert_eq!(read(first), values_for_row("own/a"));
+        let both = read(first).with(values_for_row("own/b").with_tasks([("own/b".into(), "1f".into())]));
         let text = both.to_text().unwrap();
         assert!(text.contains("\"schema_version\": 2"), "{text}");
         assert_eq!((read(text.as_bytes()).task("own/b"), both.task("own/a")), (Some("1f"), None));
-        assert_eq!(both.clone().with(of_row("own/b")).task("own/b"), None);
+        assert_eq!(both.clone().with(values_for_row("own/b")).task("own/b"), None);
         assert_eq!(both.only(|row| row == "own/a"), read(first));
     }
 }

@@ -12,11 +12,11 @@ use crate::files::{Document, write_atomically};
 use crate::results::RunResults;
 
 /// The name of the note's file in a run's folder.
-const FILE: &str = "made-by.json";
-const NOTES: Document = Document { what: "note on a run's program", version: 1 };
+const NOTE_FILE: &str = "made-by.json";
+const NOTE_DOCUMENT: Document = Document { what: "note on a run's program", version: 1 };
 
 #[derive(Debug, Serialize, Deserialize)]
-struct MadeBy {
+struct ProgramNote {
     schema_version: u32,
     program: PathBuf,
     size_bytes: u64,
@@ -30,9 +30,9 @@ pub fn note_program(folder: &Path) {
     let note = || {
         let program = std::env::current_exe().ok()?;
         let there = program.metadata().ok()?;
-        let (schema_version, size_bytes) = (NOTES.version, there.len());
-        let note = MadeBy { schema_version, program, size_bytes, modified: there.modified().ok()? };
-        write_atomically(&folder.join(FILE), &serde_json::to_vec_pretty(&note).ok()?).ok()
+        let (schema_version, size_bytes) = (NOTE_DOCUMENT.version, there.len());
+        let note = ProgramNote { schema_version, program, size_bytes, modified: there.modified().ok()? };
+        write_atomically(&folder.join(NOTE_FILE), &serde_json::to_vec_pretty(&note).ok()?).ok()
     };
     note();
 }
@@ -41,7 +41,7 @@ impl Store {
     /// Returns the path of the program that produced a run, if the program is unchanged.
     pub fn program_of_run(&self, run: &RunResults) -> Result<PathBuf, ProgramError> {
         let folder = self.folder_of(run).ok_or(ProgramError::NoNote)?;
-        let note: MadeBy = NOTES.read(&folder.join(FILE)).map_err(|_| ProgramError::NoNote)?;
+        let note: ProgramNote = NOTE_DOCUMENT.read(&folder.join(NOTE_FILE)).map_err(|_| ProgramError::NoNote)?;
         let unchanged = |there: std::fs::Metadata| {
             there.len() == note.size_bytes && there.modified().is_ok_and(|time| time == note.modified)
         };

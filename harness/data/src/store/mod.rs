@@ -40,7 +40,7 @@ const INSTRUCTIONS_FILE: &str = "instructions.json";
 pub const EXACT_BASELINE: &str = "exact";
 
 /// The maximum number of runs that an error message lists.
-const RUNS_LISTED: usize = 5;
+const MAX_LISTED_RUNS: usize = 5;
 /// The folder for the results of test runs.
 const TESTS_FOLDER: &str = "tests";
 
@@ -133,13 +133,13 @@ impl Store {
     pub fn from_environment(fingerprint: &str) -> Store {
         let executable = std::env::current_exe().ok();
         let here = folder_of_caller();
-        let store = Store::located(|name| std::env::var_os(name), executable.as_deref(), &here, fingerprint);
+        let store = Store::from_inputs(|name| std::env::var_os(name), executable.as_deref(), &here, fingerprint);
         hold_until_the_end(&store.home);
         store
     }
 
     /// Locates the store from explicit inputs instead of the process's environment.
-    fn located(
+    fn from_inputs(
         variable: impl Fn(&str) -> Option<OsString>,
         executable: Option<&Path>,
         here: &Path,
@@ -147,8 +147,8 @@ impl Store {
     ) -> Store {
         let path_in = |name| variable(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let workspace = path_in("CARGO_MANIFEST_DIR")
-            .and_then(|package| workspace_above(&package))
-            .or_else(|| workspace_above(here));
+            .and_then(|package| find_workspace(&package))
+            .or_else(|| find_workspace(here));
         let home = match path_in("CONSENSUS_BENCH_HOME") {
             Some(home) => here.join(home),
             None => target_folder(path_in("CARGO_TARGET_DIR"), executable, here).join("consensus-bench"),
@@ -216,21 +216,21 @@ impl Store {
 
     /// Returns the folders of all runs, oldest first. The list is empty if they can't be listed.
     pub fn run_folders(&self) -> Vec<PathBuf> {
-        let ids = run_folder::ids_in(&self.home).unwrap_or_default();
+        let ids = run_folder::list_ids(&self.home).unwrap_or_default();
         ids.iter().map(|id| self.home.join(id)).collect()
     }
 
     /// Returns the newest run with readable results. Runs that were killed before they wrote any are skipped.
     pub fn latest(&self) -> Result<RunResults, StoreError> {
-        Ok(self.newest()?.0)
+        Ok(self.latest_with_folder()?.0)
     }
 
-    fn newest(&self) -> Result<(RunResults, PathBuf), StoreError> {
+    fn latest_with_folder(&self) -> Result<(RunResults, PathBuf), StoreError> {
         let readable = |id: &String| {
             let folder = self.home.join(id);
             Some((files::read_results(&folder.join(RESULTS_FILE)).ok()?, folder))
         };
-        let runs = run_folder::ids_in(&self.home)?;
+        let runs = run_folder::list_ids(&self.home)?;
         runs.iter().rev().find_map(readable).ok_or_else(|| StoreError::NoRuns { home: self.home.clone() })
     }
 
@@ -241,7 +241,7 @@ impl Store {
 
     /// Returns the file at this relative path for every run that has it, newest first.
     pub fn files_of_runs(&self, file: &Path) -> Vec<PathBuf> {
-        let runs = run_folder::ids_in(&self.home).unwrap_or_default();
+        let runs = run_folder::list_ids(&self.home).unwrap_or_default();
         let paths = runs.iter().rev().map(|id| self.home.join(id).join(file));
         paths.filter(|path| path.is_file()).collect()
     }
@@ -263,21 +263,21 @@ impl Store {
         };
         let in_folder = |folder: &Path| one(&folder.join(RESULTS_FILE), Some(folder));
         if reference.is_empty() {
-            Err(self.unknown(reference))
+            Err(self.unknown_reference(reference))
         } else if path.is_file() {
             let is_results = path.file_name().is_some_and(|name| name == RESULTS_FILE);
             one(path, path.parent().filter(|_| is_results))
         } else if path.join(RESULTS_FILE).is_file() {
             in_folder(path)
         } else if reference == "latest" {
-            let (run, folder) = self.newest()?;
+            let (run, folder) = self.latest_with_folder()?;
             Ok((Recorded { name: run.run_id.clone(), runs: vec![run] }, Some(folder)))
         } else if self.baseline_folder(reference).is_some() {
             Ok((self.load_baseline(reference)?, None))
         } else if run_folder::is_id(reference) && in_home.join(RESULTS_FILE).is_file() {
             in_folder(&in_home)
         } else {
-            Err(self.unknown(reference))
+            Err(self.unknown_reference(reference))
         }
     }
 
@@ -287,9 +287,9 @@ impl Store {
         (run_folder::is_id(&run.run_id) && folder.join(RESULTS_FILE).is_file()).then_some(folder)
     }
 
-    fn unknown(&self, reference: &str) -> StoreError {
-        let ids = run_folder::ids_in(&self.home).unwrap_or_default();
-        let last: Vec<&str> = ids.iter().rev().take(RUNS_LISTED).map(String::as_str).collect();
+    fn unknown_reference(&self, reference: &str) -> StoreError {
+        let ids = run_folder::list_ids(&self.home).unwrap_or_default();
+        let last: Vec<&str> = ids.iter().rev().take(MAX_LISTED_RUNS).map(String::as_str).collect();
         let runs = if last.is_empty() {
             "there are no runs yet".to_string()
         } else {
@@ -317,7 +317,7 @@ fn target_folder(from_cargo: Option<PathBuf>, executable: Option<&Path>, here: &
 }
 
 /// Returns the nearest enclosing workspace that has a `baselines` folder.
-fn workspace_above(start: &Path) -> Option<PathBuf> {
+fn find_workspace(start: &Path) -> Option<PathBuf> {
     let is_workspace = |folder: &&Path| {
         let manifest = std::fs::read_to_string(folder.join("Cargo.toml")).unwrap_or_default();
         let has_one = |manifest: toml::Table| manifest.contains_key("workspace");
@@ -327,7 +327,7 @@ fn workspace_above(start: &Path) -> Option<PathBuf> {
 }
 
 /// Returns whether `name` is safe to use as the name of a file or folder.
-fn is_plain(name: &str) -> bool {
+fn is_safe_name(name: &str) -> bool {
     let allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-');
     !name.is_empty() && name.len() <= 100 && !name.starts_with('.') && name.chars().all(allowed)
 }
@@ -337,7 +337,7 @@ fn folder_error(doing: &'static str, path: &Path, source: std::io::Error) -> Sto
 }
 
 /// Returns the sorted names in a folder. A missing folder counts as empty.
-fn names_in(folder: &Path) -> Result<Vec<String>, StoreError> {
+fn list_names(folder: &Path) -> Result<Vec<String>, StoreError> {
     let failed = |source| folder_error("list", folder, source);
     let entries = match std::fs::read_dir(folder) {
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),

@@ -6,7 +6,7 @@ use std::path::Path;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::files::{self, FileError, RESULTS};
+use crate::files::{self, FileError, RESULTS_DOCUMENT};
 use crate::released::stored_work::StoredWork;
 use crate::results::{Knob, Metric, Qualified, RunResults, ScenarioResult};
 use crate::row::{Record, Row};
@@ -68,47 +68,47 @@ impl PlannedRun<'_> {
 impl RunPlans {
     /// Reads the plans from a results file.
     pub fn read(path: &Path) -> Result<RunPlans, FileError> {
-        RESULTS.read(path)
+        RESULTS_DOCUMENT.read(path)
     }
 
     /// Stores a row's work, its record and the classification of its numbers.
     pub fn enter(&mut self, row: &Row) {
         let result = &row.result;
-        self.plans.insert(row_of(result), StoredWork::from(row));
+        self.plans.insert(row_key(result), StoredWork::from(row));
         if !row.record.is_empty() {
-            self.records.insert(row_of(result), row.record.clone());
+            self.records.insert(row_key(result), row.record.clone());
         }
-        self.served_nothing.extend(row.served_nothing.then(|| row_of(result)));
+        self.served_nothing.extend(row.served_nothing.then(|| row_key(result)));
         let qualified =
             |metric: &Metric| Some((metric.name.clone(), Qualified::of(result.number_of(metric))?));
         let numbers: BTreeMap<_, _> = result.metrics.iter().filter_map(qualified).collect();
         if !numbers.is_empty() {
-            self.numbers.insert(row_of(result), numbers);
+            self.numbers.insert(row_key(result), numbers);
         }
     }
 
     /// Stores the knobs that were doubled for a row.
     pub fn note_doubled(&mut self, result: &ScenarioResult, knobs: Vec<Knob>) {
-        self.doubled.insert(row_of(result), knobs);
+        self.doubled.insert(row_key(result), knobs);
     }
 
     /// Returns the knobs that were doubled for a row, or `None` if the row was not checked with all requested knobs.
     pub fn doubled_in(&self, result: &ScenarioResult) -> Option<&[Knob]> {
-        self.doubled.get(&row_of(result)).map(Vec::as_slice)
+        self.doubled.get(&row_key(result)).map(Vec::as_slice)
     }
 
     /// Returns the work of a row.
     pub fn work(&self, result: &ScenarioResult) -> Work {
-        let stored = self.plans.get(&row_of(result)).and_then(|work| work.under(&result.scenario));
+        let stored = self.plans.get(&row_key(result)).and_then(|work| work.under(&result.scenario));
         stored.unwrap_or_else(|| Work::from(&result.scenario))
     }
 
     /// Combines a result from the same file with its plan and record into a row.
     pub fn row(&self, result: &ScenarioResult) -> Row {
-        let record = self.records.get(&row_of(result)).cloned().unwrap_or_default();
-        let deployment = self.plans.get(&row_of(result)).and_then(StoredWork::deployment);
+        let record = self.records.get(&row_key(result)).cloned().unwrap_or_default();
+        let deployment = self.plans.get(&row_key(result)).and_then(StoredWork::deployment);
         let mut row = Row { work: self.work(result), deployment, record, ..Row::from(result.clone()) };
-        row.served_nothing |= self.served_nothing.contains(&row_of(result));
+        row.served_nothing |= self.served_nothing.contains(&row_key(result));
         row
     }
 
@@ -125,15 +125,15 @@ impl RunPlans {
     }
 
     /// Returns the plan of a single row.
-    pub(super) fn of(&self, result: &ScenarioResult) -> RunPlans {
+    pub(super) fn for_result(&self, result: &ScenarioResult) -> RunPlans {
         let mut plans = RunPlans::default();
-        if self.plans.contains_key(&row_of(result)) {
+        if self.plans.contains_key(&row_key(result)) {
             plans.enter(&self.row(result));
         }
         plans
     }
 }
 
-fn row_of(result: &ScenarioResult) -> String {
+fn row_key(result: &ScenarioResult) -> String {
     format!("{} {}", result.scenario.name, result.row_name())
 }

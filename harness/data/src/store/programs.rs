@@ -15,8 +15,8 @@ use thiserror::Error;
 
 use super::baselines::file_name;
 use super::strip::{Symbols, stripped};
-use super::{BaselineEntry, Place, SaveReport, Store, names_in};
-use crate::child::{PartError, protocols_of};
+use super::{BaselineEntry, Place, SaveReport, Store, list_names};
+use crate::child::{PartError, query_protocols};
 use crate::files::{self, Document, FileError, hold, remove_leftovers, write_atomically};
 use crate::results::{RunResults, ScenarioResult};
 use crate::scenario::plan::Work;
@@ -25,13 +25,13 @@ use crate::text::parse_age;
 /// The environment variable that sets how long a program is kept after its last use, such as `30d`. The default is 90
 /// days.
 const KEEP_PROGRAMS_VARIABLE: &str = "CONSENSUS_BENCH_KEEP_PROGRAMS_FOR";
-const USUAL_AGE: Duration = Duration::from_secs(90 * 24 * 60 * 60);
+const DEFAULT_MAX_AGE: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
 /// The folder of the programs, within the home folder.
-const FOLDER: &str = "programs";
+const PROGRAMS_FOLDER: &str = "programs";
 /// The name of the record in a baseline's folder. It lacks the extension that row files have.
-const RECORD: &str = "kept-programs";
-const RECORDS: Document = Document { what: "record of kept programs", version: 1 };
+const RECORD_FILE: &str = "kept-programs";
+const RECORD_DOCUMENT: Document = Document { what: "record of kept programs", version: 1 };
 
 /// A stored copy of a program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,16 +48,16 @@ pub(crate) struct KeptProgram {
 
 /// The list of a baseline's programs.
 #[derive(Debug, Serialize, Deserialize)]
-struct Record {
+struct ProgramRecord {
     schema_version: u32,
     programs: Vec<KeptProgram>,
     /// The digest of each row's program, by the name of the row's file.
     rows: BTreeMap<String, String>,
 }
 
-impl Default for Record {
+impl Default for ProgramRecord {
     fn default() -> Self {
-        Record { schema_version: RECORDS.version, programs: Vec::new(), rows: BTreeMap::new() }
+        ProgramRecord { schema_version: RECORD_DOCUMENT.version, programs: Vec::new(), rows: BTreeMap::new() }
     }
 }
 
@@ -140,10 +140,10 @@ impl Store {
         }
         let age = age_limit(crate::caller::variable(KEEP_PROGRAMS_VARIABLE))?;
         let folder = self.local_baselines().join(baseline);
-        let mut record = Record::read(&folder)?;
+        let mut record = ProgramRecord::read(&folder)?;
         let (digest, size_bytes) = self.add_program(program)?;
         // Run the stored copy, so that any damage from stripping the debug sections is noticed now.
-        protocols_of(&self.program_path(&digest))?;
+        query_protocols(&self.program_path(&digest))?;
         let kept_unix_s = unix_s(SystemTime::now());
         let commit = run.manifest.commit.clone();
         let kept = KeptProgram { digest, size_bytes, commit, kept_unix_s };
@@ -157,34 +157,34 @@ impl Store {
             .partition(|known| in_use.contains(&known.digest));
         record.programs = used;
         record.write(&folder)?;
-        self.free_programs(&unused)?;
+        self.remove_unused_programs(&unused)?;
         self.expire_programs(age)
     }
 
     /// Returns the program that measured a row of a local baseline. `row` is the name of the row's file.
     fn program_of_row(&self, baseline: &str, row: &str) -> Result<PathBuf, ProgramError> {
-        let record = Record::read(&self.local_baselines().join(baseline))?;
+        let record = ProgramRecord::read(&self.local_baselines().join(baseline))?;
         let digest = record.rows.get(row).ok_or(ProgramError::NeverKept)?;
         let path = self.program_path(digest);
-        check_once(&path, digest)?;
+        verify_digest(&path, digest)?;
         Ok(path)
     }
 
     /// Returns the total size of a baseline's programs in bytes. Other baselines may share these programs.
     pub fn size_of_programs(&self, baseline: &BaselineEntry) -> u64 {
-        let record = Record::read(&baseline.path).unwrap_or_default();
+        let record = ProgramRecord::read(&baseline.path).unwrap_or_default();
         let there = record.programs.iter().filter(|kept| self.program_path(&kept.digest).is_file());
         there.map(|kept| kept.size_bytes).sum()
     }
 
     /// Returns the programs of a local baseline that is about to be removed.
-    pub(super) fn programs_of(&self, baseline: &str) -> Vec<KeptProgram> {
+    pub(super) fn kept_programs(&self, baseline: &str) -> Vec<KeptProgram> {
         // An unreadable record must not prevent the removal of its baseline.
-        Record::read(&self.local_baselines().join(baseline)).unwrap_or_default().programs
+        ProgramRecord::read(&self.local_baselines().join(baseline)).unwrap_or_default().programs
     }
 
     /// Removes the candidates that no baseline refers to.
-    pub(super) fn free_programs(&self, candidates: &[KeptProgram]) -> Result<(), ProgramError> {
+    pub(super) fn remove_unused_programs(&self, candidates: &[KeptProgram]) -> Result<(), ProgramError> {
         if candidates.is_empty() {
             return Ok(());
         }
@@ -192,7 +192,7 @@ impl Store {
         for baseline in self.list_baselines().unwrap_or_default() {
             if baseline.place == Place::Local {
                 // An unreadable record might refer to any candidate, so the error stops the removal.
-                in_use.extend(Record::read(&baseline.path)?.rows.into_values());
+                in_use.extend(ProgramRecord::read(&baseline.path)?.rows.into_values());
             }
         }
         let unused = candidates.iter().filter(|kept| !in_use.contains(&kept.digest));
@@ -201,8 +201,8 @@ impl Store {
 
     /// Removes the programs that have been unused for longer than `age`.
     fn expire_programs(&self, age: Duration) -> Result<(), ProgramError> {
-        let folder = self.home.join(FOLDER);
-        for name in names_in(&folder).unwrap_or_default() {
+        let folder = self.home.join(PROGRAMS_FOLDER);
+        for name in list_names(&folder).unwrap_or_default() {
             let path = folder.join(name);
             let unused_for =
                 |path: &Path| path.metadata()?.modified()?.elapsed().map_err(std::io::Error::other);
@@ -216,7 +216,7 @@ impl Store {
 
     /// Stores a program atomically, and returns its digest and size.
     fn add_program(&self, program: &Path) -> Result<(String, u64), ProgramError> {
-        let folder = self.home.join(FOLDER);
+        let folder = self.home.join(PROGRAMS_FOLDER);
         let io = |source| ProgramError::Io { path: folder.clone(), source };
         fs::create_dir_all(&folder).map_err(io)?;
         remove_leftovers(&folder);
@@ -235,21 +235,21 @@ impl Store {
     fn program_path(&self, digest: &str) -> PathBuf {
         // The record may have been edited, so the digest must not be able to point outside the folder.
         let name = Path::new(digest).file_name().unwrap_or(OsStr::new("none"));
-        self.home.join(FOLDER).join(name).with_extension(std::env::consts::EXE_EXTENSION)
+        self.home.join(PROGRAMS_FOLDER).join(name).with_extension(std::env::consts::EXE_EXTENSION)
     }
 }
 
-impl Record {
+impl ProgramRecord {
     /// Reads the record in a baseline's folder. Baselines of earlier versions have none, and yield an empty record.
-    fn read(folder: &Path) -> Result<Record, FileError> {
-        match RECORDS.read(&folder.join(RECORD)) {
-            Err(FileError::Missing { .. }) => Ok(Record::default()),
+    fn read(folder: &Path) -> Result<ProgramRecord, FileError> {
+        match RECORD_DOCUMENT.read(&folder.join(RECORD_FILE)) {
+            Err(FileError::Missing { .. }) => Ok(ProgramRecord::default()),
             read => read,
         }
     }
 
     fn write(&self, folder: &Path) -> Result<(), FileError> {
-        let path = folder.join(RECORD);
+        let path = folder.join(RECORD_FILE);
         let bytes = serde_json::to_vec_pretty(self)
             .map_err(|error| FileError::NotReadableBack { path: path.clone(), reason: error.to_string() })?;
         write_atomically(&path, &bytes)
@@ -258,7 +258,7 @@ impl Record {
 
 /// Checks a stored program against its digest. Many rows share a program, so it is read again only after it has
 /// changed.
-fn check_once(path: &Path, digest: &str) -> Result<(), ProgramError> {
+fn verify_digest(path: &Path, digest: &str) -> Result<(), ProgramError> {
     static CHECKED: Mutex<BTreeMap<PathBuf, SystemTime>> = Mutex::new(BTreeMap::new());
     let mut checked = CHECKED.lock().unwrap_or_else(PoisonError::into_inner);
     let modified = || path.metadata().and_then(|there| there.modified()).ok();
@@ -284,15 +284,15 @@ fn check_once(path: &Path, digest: &str) -> Result<(), ProgramError> {
 /// Copies a program without its debug sections and symbols, or unchanged if it can't be stripped. Returns the copy's
 /// digest and size.
 pub fn write_stripped(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
-    write_smaller(program, to, Symbols::Removed)
+    copy_stripped(program, to, Symbols::Removed)
 }
 
 /// Copies a program like [`write_stripped`], but keeps the symbols.
 pub fn write_with_symbols(program: &Path, to: &Path) -> Result<(String, u64), ProgramError> {
-    write_smaller(program, to, Symbols::Kept)
+    copy_stripped(program, to, Symbols::Kept)
 }
 
-fn write_smaller(program: &Path, to: &Path, symbols: Symbols) -> Result<(String, u64), ProgramError> {
+fn copy_stripped(program: &Path, to: &Path, symbols: Symbols) -> Result<(String, u64), ProgramError> {
     let whole = fs::read(program).map_err(|source| ProgramError::Io { path: program.into(), source })?;
     let less = stripped(&whole, symbols);
     let written = match &less {
@@ -308,7 +308,7 @@ fn write_smaller(program: &Path, to: &Path, symbols: Symbols) -> Result<(String,
 }
 
 fn age_limit(variable: Option<String>) -> Result<Duration, ProgramError> {
-    let Some(text) = variable.filter(|text| !text.is_empty()) else { return Ok(USUAL_AGE) };
+    let Some(text) = variable.filter(|text| !text.is_empty()) else { return Ok(DEFAULT_MAX_AGE) };
     parse_age(&text).ok_or(ProgramError::BadAge { text })
 }
 

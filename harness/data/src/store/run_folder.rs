@@ -4,15 +4,15 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use super::{RESULTS_FILE, StoreError, folder_error, names_in};
+use super::{RESULTS_FILE, StoreError, folder_error, list_names};
 use crate::files::{self, hold_until_the_end, remove_leftovers};
 use crate::results::RunResults;
 
 /// Length of `20261121T114500.123Z`.
-const TIME_LENGTH: usize = 20;
+const TIMESTAMP_LENGTH: usize = 20;
 
 /// The maximum number of attempts to find a free name for runs with the same label and millisecond.
-const MOST_AT_ONCE: u32 = 1_000;
+const MAX_NAME_ATTEMPTS: u32 = 1_000;
 
 /// The folder of one run, with its results, histograms and reports.
 #[derive(Clone, Debug)]
@@ -34,20 +34,20 @@ impl RunFolder {
         let folder = RunFolder::create_at(home, label, now)?;
         hold_until_the_end(home);
         hold_until_the_end(&folder.path);
-        ids_in(home)?.iter().for_each(|id| remove_leftovers(&home.join(id)));
+        list_ids(home)?.iter().for_each(|id| remove_leftovers(&home.join(id)));
         Ok(folder)
     }
 
     fn create_at(home: &Path, label: &str, now: Duration) -> Result<RunFolder, StoreError> {
         std::fs::create_dir_all(home).map_err(|source| folder_error("make", home, source))?;
-        let first = format!("{}-{}", utc(now), plain_label(label));
+        let first = format!("{}-{}", format_utc(now), sanitize_label(label));
         let mut attempt = 1;
         loop {
             let id = if attempt == 1 { first.clone() } else { format!("{first}-{attempt}") };
             let path = home.join(&id);
             match std::fs::create_dir(&path) {
                 Ok(()) => return Ok(RunFolder { id, path, started_unix_s: now.as_secs() }),
-                Err(error) if error.kind() == ErrorKind::AlreadyExists && attempt < MOST_AT_ONCE => {
+                Err(error) if error.kind() == ErrorKind::AlreadyExists && attempt < MAX_NAME_ATTEMPTS => {
                     attempt += 1
                 }
                 Err(source) => return Err(folder_error("make", &path, source)),
@@ -78,29 +78,29 @@ impl RunFolder {
 }
 
 /// Returns the ids of the runs in a folder, oldest first. Entries with other names are ignored.
-pub(super) fn ids_in(home: &Path) -> Result<Vec<String>, StoreError> {
-    let mut names = names_in(home)?;
+pub(super) fn list_ids(home: &Path) -> Result<Vec<String>, StoreError> {
+    let mut names = list_names(home)?;
     names.retain(|name| is_id(name));
     Ok(names)
 }
 
 /// Returns whether `name` has the form that [`RunFolder::create`] produces.
 pub(super) fn is_id(name: &str) -> bool {
-    let Some((time, label)) = name.split_at_checked(TIME_LENGTH) else { return false };
+    let Some((time, label)) = name.split_at_checked(TIMESTAMP_LENGTH) else { return false };
     let fits = |(expected, c): (char, char)| if expected == '0' { c.is_ascii_digit() } else { c == expected };
     "00000000T000000.000Z".chars().zip(time.chars()).all(fits)
-        && label.strip_prefix('-').is_some_and(super::is_plain)
+        && label.strip_prefix('-').is_some_and(super::is_safe_name)
 }
 
 /// Makes a label safe for a folder's name by replacing special characters with `-`.
-fn plain_label(label: &str) -> String {
+fn sanitize_label(label: &str) -> String {
     let plain = |c: char| if c.is_ascii_alphanumeric() || c == '_' { c } else { '-' };
     let label: String = label.chars().take(60).map(plain).collect();
     if label.is_empty() { "run".into() } else { label }
 }
 
 /// Formats a time in the basic ISO 8601 format with milliseconds: `20261121T114500.123Z`.
-fn utc(since_1970: Duration) -> String {
+fn format_utc(since_1970: Duration) -> String {
     let seconds = since_1970.as_secs();
     let (year, month, day) = civil_date(seconds / 86_400);
     let (hour, minute, second) = (seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
@@ -144,7 +144,7 @@ mod tests {
             (1_795_261_500, 123, "20261121T114500.123Z"),
             (4_107_542_400, 0, "21000301T000000.000Z"),
         ] {
-            assert_eq!(utc(Duration::new(seconds, millis * 1_000_000)), expected);
+            assert_eq!(format_utc(Duration::new(seconds, millis * 1_000_000)), expected);
         }
     }
 
@@ -157,7 +157,7 @@ mod tests {
         assert_eq!(first.id, "20261121T114500.123Z-low-load----x");
         assert_eq!(second.id, "20261121T114500.123Z-low-load----x-2");
         assert_eq!(third.started_unix_s, 1_795_261_500);
-        assert_eq!(ids_in(&home.path().join("new")).unwrap(), [first.id, second.id, third.id]);
+        assert_eq!(list_ids(&home.path().join("new")).unwrap(), [first.id, second.id, third.id]);
     }
 
     #[cfg(unix)]
@@ -204,7 +204,7 @@ mod tests {
 
         #[test]
         fn every_label_yields_a_valid_run_id(label in any::<String>()) {
-            let id = format!("{}-{}", utc(Duration::ZERO), plain_label(&label));
+            let id = format!("{}-{}", format_utc(Duration::ZERO), sanitize_label(&label));
             prop_assert!(is_id(&id));
         }
 

@@ -27,7 +27,7 @@ fn located(variables: &[(&str, &Path)], executable: &Path, here: &Path) -> Store
     let variable = |name: &str| {
         variables.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_os_str().to_os_string())
     };
-    Store::located(variable, Some(executable), here, "f")
+    Store::from_inputs(variable, Some(executable), here, "f")
 }
 
 #[test]

@@ -9,12 +9,12 @@ use std::time::Duration;
 mod toml_file;
 
 pub use toml_file::{at_key, one_line, parse, remedy};
-pub(crate) use toml_file::{explained, line_at};
+pub(crate) use toml_file::{explain_error, line_at};
 
 /// The byte order mark that some editors write first.
-pub const UTF_8_MARK: &[u8] = &[0xEF, 0xBB, 0xBF];
-const UTF_16_LITTLE_MARK: &[u8] = &[0xFF, 0xFE];
-const UTF_16_BIG_MARK: &[u8] = &[0xFE, 0xFF];
+pub const UTF_8_BOM: &[u8] = &[0xEF, 0xBB, 0xBF];
+const UTF_16_LE_BOM: &[u8] = &[0xFF, 0xFE];
+const UTF_16_BE_BOM: &[u8] = &[0xFE, 0xFF];
 
 /// Reads a text file written by a user, and normalises its line endings to `\n`.
 pub fn read(path: &Path) -> std::io::Result<String> {
@@ -23,7 +23,7 @@ pub fn read(path: &Path) -> std::io::Result<String> {
 
 /// Decodes the content of such a file. Some files are large, so the text is copied only if it has to change.
 pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
-    let changed = match in_utf_8(&bytes)? {
+    let changed = match to_utf_8(&bytes)? {
         Cow::Borrowed(text) if text.len() == bytes.len() => None,
         changed => Some(changed.into_owned()),
     };
@@ -37,13 +37,13 @@ pub fn decode(bytes: Vec<u8>) -> Result<String, String> {
 
 /// Converts text to UTF-8 without a byte order mark. UTF-16 is recognised by its mark, or by a zero byte in the first
 /// character, because all supported formats begin with an ASCII character. Other input is returned unchanged.
-pub(crate) fn in_utf_8(bytes: &[u8]) -> Result<Cow<'_, [u8]>, String> {
-    if let Some(text) = bytes.strip_prefix(UTF_8_MARK) {
+pub(crate) fn to_utf_8(bytes: &[u8]) -> Result<Cow<'_, [u8]>, String> {
+    if let Some(text) = bytes.strip_prefix(UTF_8_BOM) {
         return Ok(text.into());
     }
-    let (text, unit): (_, fn([u8; 2]) -> u16) = if let Some(text) = bytes.strip_prefix(UTF_16_LITTLE_MARK) {
+    let (text, unit): (_, fn([u8; 2]) -> u16) = if let Some(text) = bytes.strip_prefix(UTF_16_LE_BOM) {
         (text, u16::from_le_bytes)
-    } else if let Some(text) = bytes.strip_prefix(UTF_16_BIG_MARK) {
+    } else if let Some(text) = bytes.strip_prefix(UTF_16_BE_BOM) {
         (text, u16::from_be_bytes)
     } else {
         match bytes {
@@ -73,14 +73,14 @@ pub fn as_saved(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let utf_16 =
         |text: &str, bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect::<Vec<u8>>();
     vec![
-        ("UTF-8 with a mark", [UTF_8_MARK, text.as_bytes()].concat()),
+        ("UTF-8 with a mark", [UTF_8_BOM, text.as_bytes()].concat()),
         ("little-endian UTF-16 with a mark", utf_16(&format!("\u{feff}{text}"), u16::to_le_bytes)),
         ("big-endian UTF-16 with a mark", utf_16(&format!("\u{feff}{text}"), u16::to_be_bytes)),
         ("little-endian UTF-16", utf_16(text, u16::to_le_bytes)),
         ("big-endian UTF-16", utf_16(text, u16::to_be_bytes)),
         ("line ends of Windows", text.replace('\n', "\r\n").into_bytes()),
         ("line ends of old Macs", text.replace('\n', "\r").into_bytes()),
-        ("a mark and line ends of Windows", [UTF_8_MARK, text.replace('\n', "\r\n").as_bytes()].concat()),
+        ("a mark and line ends of Windows", [UTF_8_BOM, text.replace('\n', "\r\n").as_bytes()].concat()),
     ]
 }
 

@@ -11,15 +11,15 @@ use toml::de::{DeTable, DeValue, Error};
 use crate::output::printable;
 
 /// The maximum number of characters of a file's line that an error message shows.
-const SHOWN_CHARACTERS: usize = 60;
+const MAX_LINE_CHARACTERS: usize = 60;
 
 /// Parses the text of a file. An error is one line without the file's name.
 pub fn parse<T: DeserializeOwned + JsonSchema>(text: &str) -> Result<T, String> {
-    toml::from_str(text).map_err(|error| explained::<T>(&error, text))
+    toml::from_str(text).map_err(|error| explain_error::<T>(&error, text))
 }
 
 /// Formats a parse error for a file of type `T`, with its line and a suggested fix.
-pub(crate) fn explained<T: JsonSchema>(error: &Error, text: &str) -> String {
+pub(crate) fn explain_error<T: JsonSchema>(error: &Error, text: &str) -> String {
     one_line(error, text) + &remedy::<T>(error, text)
 }
 
@@ -31,27 +31,27 @@ pub(crate) fn line_at(text: &str, offset: usize) -> usize {
 /// Formats the parser's message with the line's number and text, but without the parser's multi-line excerpt.
 pub fn one_line(error: &Error, text: &str) -> String {
     let message = error.message().trim().replace('\n', "; ");
-    let of_key = Written::unknown(error, &Written::all(text)).map(|key| key.offset);
-    at_offset(text, of_key.or(error.span().map(|span| span.start)), &message)
+    let of_key = FileKey::find_unknown(error, &FileKey::all(text)).map(|key| key.offset);
+    format_at_offset(text, of_key.or(error.span().map(|span| span.start)), &message)
 }
 
 /// Formats a message about the value of a key, with its line if the file has that key. `index` chooses among several
 /// tables with the same name.
 pub fn at_key(text: &str, path: &[String], index: usize, message: &str) -> String {
-    let keys = Written::all(text);
+    let keys = FileKey::all(text);
     let table = keys.iter().filter(|key| key.path == path[..path.len() - 1]).map(|key| key.table_offset);
     let table = BTreeSet::from_iter(table).into_iter().nth(index);
     let is_it =
-        |key: &&Written| Some(key.table_offset) == table && path.split_last() == Some((&key.name, &key.path));
-    at_offset(text, keys.iter().find(is_it).map(|key| key.offset), message)
+        |key: &&FileKey| Some(key.table_offset) == table && path.split_last() == Some((&key.name, &key.path));
+    format_at_offset(text, keys.iter().find(is_it).map(|key| key.offset), message)
 }
 
-fn at_offset(text: &str, offset: Option<usize>, message: &str) -> String {
+fn format_at_offset(text: &str, offset: Option<usize>, message: &str) -> String {
     let reason = match offset {
         Some(offset) => {
             let line_number = line_at(text, offset);
             let line = text.lines().nth(line_number - 1).unwrap_or_default().trim();
-            let shown = match line.char_indices().nth(SHOWN_CHARACTERS) {
+            let shown = match line.char_indices().nth(MAX_LINE_CHARACTERS) {
                 Some((end, _)) => format!("{}…", &line[..end]),
                 None => line.into(),
             };
@@ -66,20 +66,20 @@ fn at_offset(text: &str, offset: Option<usize>, message: &str) -> String {
 /// Returns a suggested fix to append to the parser's message, or an empty string if there is none.
 pub fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
     let schema = schemars::schema_for!(T).to_value();
-    let mut tables = Tables { schema: &schema, keys: Vec::new() };
-    tables.search(&schema, &Table::default());
-    let file = Written::all(text);
-    let written = Written::unknown(error, &file);
-    let remedy = look_alike(error, text).or_else(|| tables.right_brackets(text));
-    let remedy = remedy.or_else(|| tables.place_of(unknown_key(error)?, written, &file));
-    let remedy = remedy.or_else(|| unwritten_table(error, text));
-    let remedy = remedy.or_else(|| tables.similar_to(written?, error));
+    let mut tables = SchemaIndex { schema: &schema, keys: Vec::new() };
+    tables.collect_keys(&schema, &Table::default());
+    let file = FileKey::all(text);
+    let written = FileKey::find_unknown(error, &file);
+    let remedy = suggest_ascii(error, text).or_else(|| tables.suggest_brackets(text));
+    let remedy = remedy.or_else(|| tables.suggest_table(unknown_key(error)?, written, &file));
+    let remedy = remedy.or_else(|| suggest_parent_table(error, text));
+    let remedy = remedy.or_else(|| tables.suggest_similar_key(written?, error));
     let remedy = remedy
-        .or_else(|| right_spelling(error))
-        .or_else(|| as_list(error))
-        .or_else(|| quoted_name(error, text));
+        .or_else(|| suggest_spelling(error))
+        .or_else(|| suggest_list(error))
+        .or_else(|| suggest_quotes(error, text));
     let remedy = remedy.or_else(|| {
-        is_about_a_number(error, text)
+        is_number_error(error, text)
             .then(|| "write a number as in 3000 or 0.5, and a count without a decimal point".into())
     });
     remedy.map(|remedy| format!("; {remedy}")).unwrap_or_default()
@@ -87,7 +87,7 @@ pub fn remedy<T: JsonSchema>(error: &Error, text: &str) -> String {
 
 /// Looks in the line with the syntax error for a character that word processors and web pages substitute for a TOML
 /// character.
-fn look_alike(error: &Error, text: &str) -> Option<String> {
+fn suggest_ascii(error: &Error, text: &str) -> Option<String> {
     let line =
         text.lines().nth(line_at(text, error.span().filter(|_| DeTable::parse(text).is_err())?.start) - 1)?;
     line.split('#').next()?.chars().enumerate().find_map(|(index, character)| {
@@ -106,7 +106,7 @@ fn look_alike(error: &Error, text: &str) -> Option<String> {
 
 /// Suggests the only expected key or value that differs from the unknown one just in case, in separators or by one
 /// typo.
-fn right_spelling(error: &Error) -> Option<String> {
+fn suggest_spelling(error: &Error) -> Option<String> {
     let message = error.message();
     let (_, rest) =
         message.split_once("unknown field `").or_else(|| message.split_once("unknown variant `"))?;
@@ -131,7 +131,7 @@ fn right_spelling(error: &Error) -> Option<String> {
 }
 
 /// Suggests quoting a key with a dot, such as a file name, which TOML otherwise reads as a table and a key.
-fn quoted_name(error: &Error, text: &str) -> Option<String> {
+fn suggest_quotes(error: &Error, text: &str) -> Option<String> {
     let line = text.lines().nth(line_at(text, error.span()?.start) - 1)?;
     let name = Some(line.split_once('=')?.0.trim())
         .filter(|name| name.contains('.') && !name.contains(['"', '\'']))?;
@@ -140,7 +140,7 @@ fn quoted_name(error: &Error, text: &str) -> Option<String> {
 }
 
 /// Suggests a list where the file has a string of words.
-fn as_list(error: &Error) -> Option<String> {
+fn suggest_list(error: &Error) -> Option<String> {
     let words = error
         .message()
         .trim()
@@ -152,7 +152,7 @@ fn as_list(error: &Error) -> Option<String> {
 }
 
 /// Suggests writing a table that is only implied by the header of a subtable, and therefore lacks its own keys.
-fn unwritten_table(error: &Error, text: &str) -> Option<String> {
+fn suggest_parent_table(error: &Error, text: &str) -> Option<String> {
     let (key, span) = (error.message().strip_prefix("missing field ")?.trim(), error.span()?);
     let start = text.get(..span.start)?.rfind('\n').map_or(0, |index| index + 1);
     let path = text.get(start..span.end)?.trim_start().strip_prefix('[')?.trim_start_matches('[');
@@ -166,7 +166,7 @@ fn unknown_key(error: &Error) -> Option<&str> {
 }
 
 /// Returns whether the error concerns a value that should be a number or was meant as one: `1s`, `0,5`, `"3"`, `1e3`.
-fn is_about_a_number(error: &Error, text: &str) -> bool {
+fn is_number_error(error: &Error, text: &str) -> bool {
     let message = error.message();
     if let Some((_, expected)) =
         message.split_once("invalid type: ").and_then(|(_, rest)| rest.rsplit_once(", expected "))
@@ -183,7 +183,7 @@ fn is_about_a_number(error: &Error, text: &str) -> bool {
 }
 
 /// An occurrence of a key in a file.
-struct Written {
+struct FileKey {
     name: String,
     offset: usize,
     /// The path of the enclosing table, which begins at `table_offset`.
@@ -195,22 +195,22 @@ struct Written {
     text: Option<String>,
 }
 
-impl Written {
+impl FileKey {
     /// Returns all keys of a file. The list is empty if the text is not valid TOML.
-    fn all(text: &str) -> Vec<Written> {
+    fn all(text: &str) -> Vec<FileKey> {
         let mut keys = Vec::new();
         if let Ok(file) = DeTable::parse(text) {
-            Written::collect(&Spanned::new(file.span(), DeValue::Table(file.into_inner())), &[], &mut keys);
+            FileKey::collect(&Spanned::new(file.span(), DeValue::Table(file.into_inner())), &[], &mut keys);
         }
         keys
     }
 
-    fn collect(node: &Spanned<DeValue>, path: &[String], keys: &mut Vec<Written>) {
-        node.get_ref().as_array().into_iter().flatten().for_each(|item| Written::collect(item, path, keys));
+    fn collect(node: &Spanned<DeValue>, path: &[String], keys: &mut Vec<FileKey>) {
+        node.get_ref().as_array().into_iter().flatten().for_each(|item| FileKey::collect(item, path, keys));
         for (key, value) in node.get_ref().as_table().into_iter().flatten() {
             let (name, first) = (key.get_ref().to_string(), value.get_ref().get(0).unwrap_or(value));
-            Written::collect(value, &[path, std::slice::from_ref(&name)].concat(), keys);
-            keys.push(Written {
+            FileKey::collect(value, &[path, std::slice::from_ref(&name)].concat(), keys);
+            keys.push(FileKey {
                 name,
                 offset: key.span().start,
                 path: path.to_vec(),
@@ -223,7 +223,7 @@ impl Written {
 
     /// Finds the key that an error reports as unknown. In a table tagged with `kind`, the parser points at the table
     /// instead of the key.
-    fn unknown<'a>(error: &Error, file: &'a [Written]) -> Option<&'a Written> {
+    fn find_unknown<'a>(error: &Error, file: &'a [FileKey]) -> Option<&'a FileKey> {
         let (name, start) = (unknown_key(error)?, error.span()?.start);
         let named = file.iter().filter(|key| key.name == name && key.offset >= start);
         named.min_by_key(|key| (key.offset != start, key.table_offset != start, key.offset))
@@ -235,46 +235,46 @@ impl Written {
 struct Table<'a> {
     path: Vec<&'a str>,
     /// Whether there can be several.
-    many: bool,
+    is_array: bool,
     /// The `kind` that it must have.
     kind: Option<&'a str>,
 }
 
 /// The keys and tables that a file may contain, according to its type's schema.
-struct Tables<'a> {
+struct SchemaIndex<'a> {
     schema: &'a Value,
     keys: Vec<(&'a str, Table<'a>)>,
 }
 
-impl<'a> Tables<'a> {
-    fn search(&mut self, node: &'a Value, table: &Table<'a>) {
+impl<'a> SchemaIndex<'a> {
+    fn collect_keys(&mut self, node: &'a Value, table: &Table<'a>) {
         let mut table = table.clone();
         table.kind = node.pointer("/properties/kind/const").and_then(Value::as_str).or(table.kind);
         if let Some(definition) = node["$ref"].as_str().and_then(|path| self.schema.pointer(&path[1..])) {
-            self.search(definition, &table);
+            self.collect_keys(definition, &table);
         }
         for choice in ["anyOf", "oneOf", "allOf"].iter().filter_map(|name| node[name].as_array()).flatten() {
-            self.search(choice, &table);
+            self.collect_keys(choice, &table);
         }
         if !node["items"].is_null() {
-            self.search(&node["items"], &Table { many: true, ..table.clone() });
+            self.collect_keys(&node["items"], &Table { is_array: true, ..table.clone() });
         }
         for (name, value) in node["properties"].as_object().into_iter().flatten() {
             self.keys.push((name, table.clone()));
             let path = table.path.iter().copied().chain([name.as_str()]).collect();
-            self.search(value, &Table { path, many: false, kind: None });
+            self.collect_keys(value, &Table { path, is_array: false, kind: None });
         }
     }
 
     /// Suggests the table in which a key belongs, preferring the outermost one. Distant tables are ignored, because the
     /// key has another meaning there.
-    fn place_of(&self, key: &str, written: Option<&Written>, file: &[Written]) -> Option<String> {
+    fn suggest_table(&self, key: &str, written: Option<&FileKey>, file: &[FileKey]) -> Option<String> {
         let fits = |table: &&Table| {
             written.is_none_or(|written| {
                 let shared =
                     table.path.iter().zip(&written.path).take_while(|(one, other)| *one == other).count();
                 let is_near = shared == table.path.len() || shared + 1 >= written.path.len();
-                is_near && (written.is_table || self.below(table, key).is_none())
+                is_near && (written.is_table || self.subtable(table, key).is_none())
             })
         };
         let places =
@@ -295,15 +295,15 @@ impl<'a> Tables<'a> {
             [_, _, ..] if !has_kind => format!(" with one of the kinds `{}`", kinds.join("`, `")),
             _ => String::new(),
         };
-        Some(match self.below(place, key).filter(|_| kind.is_empty()) {
-            Some(table) => format!("write {}", table.head()),
+        Some(match self.subtable(place, key).filter(|_| kind.is_empty()) {
+            Some(table) => format!("write {}", table.header()),
             None if place.path.is_empty() => "it belongs at the top of the file".into(),
-            None => format!("it belongs in {}{kind}", place.head()),
+            None => format!("it belongs in {}{kind}", place.header()),
         })
     }
 
     /// Returns the subtable of `table` under `key`, if there is one.
-    fn below(&self, table: &Table, key: &str) -> Option<&Table<'a>> {
+    fn subtable(&self, table: &Table, key: &str) -> Option<&Table<'a>> {
         let mut tables = self.keys.iter().map(|(_, table)| table);
         tables.find(|one| {
             one.path.split_last().is_some_and(|(last, above)| *last == key && above == table.path)
@@ -312,7 +312,7 @@ impl<'a> Tables<'a> {
 
     /// Suggests the only expected key that contains all words of the written key, differs only in the unit, or is its
     /// singular.
-    fn similar_to(&self, written: &Written, error: &Error) -> Option<String> {
+    fn suggest_similar_key(&self, written: &FileKey, error: &Error) -> Option<String> {
         let key = written.name.as_str();
         let stem = |name: &str| name.rsplit_once('_').map(|(stem, _)| stem.to_string());
         let is_similar = |name: &&str| {
@@ -328,25 +328,25 @@ impl<'a> Tables<'a> {
     }
 
     /// Finds the first table header that has single brackets instead of double ones, or the reverse.
-    fn right_brackets(&self, text: &str) -> Option<String> {
+    fn suggest_brackets(&self, text: &str) -> Option<String> {
         text.lines().find_map(|line| {
             let line = line.trim();
-            let (path, many) = match line.strip_prefix("[[").and_then(|rest| rest.split_once("]]")) {
+            let (path, is_array) = match line.strip_prefix("[[").and_then(|rest| rest.split_once("]]")) {
                 Some((path, _)) => (path, true),
                 None => (line.strip_prefix('[')?.split_once(']')?.0, false),
             };
             let path: Vec<&str> = path.split('.').map(str::trim).collect();
-            let (_, table) = self.keys.iter().find(|(_, table)| table.path == path && table.many != many)?;
-            let why = if many { "there is only one" } else { "there can be several" };
-            Some(format!("write {} instead of `{line}`: {why}", table.head()))
+            let (_, table) = self.keys.iter().find(|(_, table)| table.path == path && table.is_array != is_array)?;
+            let reason = if is_array { "there is only one" } else { "there can be several" };
+            Some(format!("write {} instead of `{line}`: {reason}", table.header()))
         })
     }
 }
 
 impl Table<'_> {
-    fn head(&self) -> String {
+    fn header(&self) -> String {
         let path = self.path.join(".");
-        if self.many { format!("`[[{path}]]`") } else { format!("`[{path}]`") }
+        if self.is_array { format!("`[[{path}]]`") } else { format!("`[{path}]`") }
     }
 }
 

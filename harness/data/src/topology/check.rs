@@ -1,24 +1,24 @@
 //! Checks the shapes and ranges of a topology. Each error is one line with the file, the key and the remedy.
 
 use super::{PerLink, Topology, TopologyError};
-use crate::output::shown;
+use crate::output::escape_value;
 
 /// The characters allowed in names of topologies and regions, which appear in file names and tables.
-const NAME: &str = "letters, digits, `_` and `-`";
+const NAME_CHARACTERS: &str = "letters, digits, `_` and `-`";
 
 /// Checks a topology. `file` is its name in error messages.
 pub(super) fn check(file: &str, topology: &Topology) -> Result<(), TopologyError> {
-    Checker { file, regions: &topology.regions }.check(topology)
+    TopologyChecker { file, regions: &topology.regions }.check(topology)
 }
 
-struct Checker<'a> {
+struct TopologyChecker<'a> {
     file: &'a str,
     regions: &'a [String],
 }
 
-impl Checker<'_> {
+impl TopologyChecker<'_> {
     fn check(&self, topology: &Topology) -> Result<(), TopologyError> {
-        self.require(is_name(&topology.name), "name", &shown(&topology.name), NAME)?;
+        self.require(is_valid_name(&topology.name), "name", &escape_value(&topology.name), NAME_CHARACTERS)?;
         self.check_regions()?;
         self.check_matrix("one_way_ms", &topology.one_way_ms, (0.0, 60_000.0), "0 to 60000")?;
         self.check_links("jitter_ms", &topology.jitter_ms, (0.0, 60_000.0), "0 to 60000")?;
@@ -31,15 +31,15 @@ impl Checker<'_> {
             let some = !placement.is_empty();
             self.require(some, "placement", "[]", "one region for each replica, or no such key")?;
             let mut places = placement.iter().enumerate();
-            places.try_for_each(|(replica, region)| self.known(&format!("placement[{replica}]"), region))?;
+            places.try_for_each(|(replica, region)| self.check_region_exists(&format!("placement[{replica}]"), region))?;
         }
-        topology.client.as_ref().map_or(Ok(()), |region| self.known("client", region))
+        topology.client.as_ref().map_or(Ok(()), |region| self.check_region_exists("client", region))
     }
 
     fn check_regions(&self) -> Result<(), TopologyError> {
         self.require(!self.regions.is_empty(), "regions", "[]", "at least one region")?;
         for (index, region) in self.regions.iter().enumerate() {
-            self.require(is_name(region), &format!("regions[{index}]"), &shown(region), NAME)?;
+            self.require(is_valid_name(region), &format!("regions[{index}]"), &escape_value(region), NAME_CHARACTERS)?;
             if self.regions[..index].contains(region) {
                 return Err(TopologyError::RepeatedRegion { file: self.file.into(), region: region.clone() });
             }
@@ -55,7 +55,7 @@ impl Checker<'_> {
         allowed: &'static str,
     ) -> Result<(), TopologyError> {
         match links {
-            PerLink::Every(value) => self.within(key, *value, range, allowed),
+            PerLink::Every(value) => self.check_range(key, *value, range, allowed),
             PerLink::Each(matrix) => self.check_matrix(key, matrix, range, allowed),
         }
     }
@@ -67,17 +67,17 @@ impl Checker<'_> {
         range: (f64, f64),
         allowed: &'static str,
     ) -> Result<(), TopologyError> {
-        self.one_for_each_region(key, matrix.len(), "rows")?;
+        self.check_length(key, matrix.len(), "rows")?;
         for (from, row) in self.regions.iter().zip(matrix) {
-            self.one_for_each_region(&format!("{key} from `{from}`"), row.len(), "values")?;
+            self.check_length(&format!("{key} from `{from}`"), row.len(), "values")?;
             for (to, value) in self.regions.iter().zip(row) {
-                self.within(&format!("{key} from `{from}` to `{to}`"), *value, range, allowed)?;
+                self.check_range(&format!("{key} from `{from}` to `{to}`"), *value, range, allowed)?;
             }
         }
         Ok(())
     }
 
-    fn one_for_each_region(
+    fn check_length(
         &self,
         key: &str,
         found: usize,
@@ -90,7 +90,7 @@ impl Checker<'_> {
         Err(TopologyError::Shape { file: self.file.into(), key: key.into(), found, entries, regions })
     }
 
-    fn known(&self, key: &str, region: &str) -> Result<(), TopologyError> {
+    fn check_region_exists(&self, key: &str, region: &str) -> Result<(), TopologyError> {
         if self.regions.iter().any(|known| known == region) {
             return Ok(());
         }
@@ -98,12 +98,12 @@ impl Checker<'_> {
         Err(TopologyError::UnknownRegion {
             file: self.file.into(),
             key: key.into(),
-            region: shown(region),
+            region: escape_value(region),
             known,
         })
     }
 
-    fn within(
+    fn check_range(
         &self,
         key: &str,
         value: f64,
@@ -133,6 +133,6 @@ impl Checker<'_> {
     }
 }
 
-fn is_name(name: &str) -> bool {
+fn is_valid_name(name: &str) -> bool {
     !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-')
 }

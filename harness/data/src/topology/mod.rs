@@ -102,10 +102,10 @@ impl PerLink {
 #[allow(missing_docs)]
 pub enum TopologyError {
     /// Neither a built-in topology nor a file.
-    #[error("no topology `{name}`; available: {}; or give the path of a topology file", known())]
+    #[error("no topology `{name}`; available: {}; or give the path of a topology file", known_names())]
     Unknown { name: String },
     /// The file can't be read.
-    #[error("{}: {source}; give a topology file, or one of: {}", path.display(), known())]
+    #[error("{}: {source}; give a topology file, or one of: {}", path.display(), known_names())]
     Unreadable { path: PathBuf, source: std::io::Error },
     /// The file is not a topology.
     #[error("{file}: {reason}")]
@@ -140,7 +140,7 @@ pub enum TopologyError {
     #[error("{file}: regions names `{region}` twice; rename one of them")]
     RepeatedRegion { file: String, region: String },
     /// A reference to a region that does not exist.
-    #[error("{}: {key} = `{region}` is not in `regions`; available: {known}", with_line(file, key))]
+    #[error("{}: {key} = `{region}` is not in `regions`; available: {known}", file_with_line(file, key))]
     UnknownRegion { file: String, key: String, region: String, known: String },
     /// The placement has fewer entries than the cluster has replicas. This is detected only once the cluster's size is
     /// known, when the file's name is no longer available.
@@ -160,7 +160,7 @@ pub enum TopologyError {
 
 /// Returns the file's name, with the line of `key` if the file can be read. The released error type has no field for a
 /// line.
-fn with_line(file: &str, key: &str) -> String {
+fn file_with_line(file: &str, key: &str) -> String {
     let line = text::read(Path::new(file)).ok().and_then(|text| line_of(&text, key));
     line.map_or_else(|| file.into(), |line| format!("{file}: line {line}"))
 }
@@ -179,7 +179,7 @@ pub fn names() -> Vec<&'static str> {
     BUILT_IN.map(|(name, _)| name).into()
 }
 
-fn known() -> String {
+fn known_names() -> String {
     names().join(", ")
 }
 
@@ -201,7 +201,7 @@ pub fn resolve(reference: &str) -> Result<Topology, TopologyError> {
 
 /// Rewrites a reference from a file in `folder` for [`resolve`], making a path relative to that folder. A path that
 /// names a file only relative to the working folder stays unchanged.
-pub(crate) fn beside(folder: &Path, reference: &str) -> String {
+pub(crate) fn rebase_reference(folder: &Path, reference: &str) -> String {
     let path = folder.join(reference);
     let only_from_here = !path.is_file() && Path::new(reference).is_file();
     match path.to_str() {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use protocol_core::{Order, Role};
 
 use crate::findings::facts::Facts;
-use crate::findings::finding::{Finding, at_best, time};
+use crate::findings::finding::{Finding, best_case_effect, format_duration};
 use crate::findings::tunables::Knob;
 use crate::results::{Confidence, Resource, Severity};
 use crate::row::Row;
@@ -15,40 +15,40 @@ use crate::scenario::plan::Work;
 pub const UNBATCHED: &str = "unbatched-commands";
 /// The recommended linger, and the share of the p99 target that a linger may take in scenarios that measure cost.
 const LINGER_NS: f64 = 1e6;
-const AFFORDABLE: f64 = 0.1;
-/// Proposals with fewer than `FEW` commands count as unbatched. At least `ARRIVING` commands must arrive during the
+const MAX_LINGER_SHARE: f64 = 0.1;
+/// Proposals with fewer than `MIN_BATCH_COMMANDS` commands count as unbatched. At least `MIN_LINGER_ARRIVALS` commands must arrive during the
 /// linger.
-const FEW: f64 = 4.0;
-const ARRIVING: f64 = 8.0;
+const MIN_BATCH_COMMANDS: f64 = 4.0;
+const MIN_LINGER_ARRIVALS: f64 = 8.0;
 /// A batch of this many commands amortises its fixed cost well enough: doubling it saves at most 1/128 of that cost per
 /// command.
-const ENOUGH_COMMANDS: f64 = 64.0;
+const AMORTISED_BATCH_COMMANDS: f64 = 64.0;
 /// A batch limit matters only if at least this many requests are in flight for each command that a batch may hold.
-const WAITING: f64 = 2.0;
+const MIN_DEMAND_RATIO: f64 = 2.0;
 /// The maximum ratio of messages to the floor for a proposal that is sent in one piece. Protocols that announce commits
 /// to followers in separate messages have a ratio of 2.
-const WHOLE: f64 = 2.0;
+const MAX_UNSPLIT_RATIO: f64 = 2.0;
 /// Batches may exceed the limit by this factor and still count as constrained by it.
-const HELD: f64 = 1.25;
+const LIMIT_SLACK: f64 = 1.25;
 /// The minimum share of the response time that a wait must take to be worth fixing.
-const WAIT_SHARE: f64 = 0.25;
+const MIN_WAIT_SHARE: f64 = 0.25;
 /// The share of the configured linger by which responses must exceed the delay of the links. A command that arrives at
 /// a random time waits half the linger on average.
-const LINGER_SEEN: f64 = 0.4;
+const MIN_OBSERVED_LINGER_SHARE: f64 = 0.4;
 /// A window of more proposals than this delays a proposal by less than a thirtieth of a round trip.
 const WIDE_WINDOW: f64 = 16.0;
 
 pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
     let (in_flight, batch) = (facts.in_flight?, facts.commands_per_proposal?);
     let room = |knob: &Knob| knob.commands(facts.payload_bytes);
-    let small = facts.knobs_of(Role::BatchSize).filter(|knob| room(knob) <= ENOUGH_COMMANDS);
-    let mut small: Vec<&Knob> = small.filter(|knob| in_flight >= WAITING * room(knob)).collect();
+    let small = facts.knobs_of(Role::BatchSize).filter(|knob| room(knob) <= AMORTISED_BATCH_COMMANDS);
+    let mut small: Vec<&Knob> = small.filter(|knob| in_flight >= MIN_DEMAND_RATIO * room(knob)).collect();
     small.sort_by(|a, b| room(a).total_cmp(&room(b)));
     let &tightest = small.first()?;
     let limit = room(tightest);
     // Proposals are no larger than the limit, or are cut into messages that are.
-    let in_a_message = facts.messages_over_floor.map_or(batch, |over| batch * (WHOLE / over).min(1.0));
-    if in_a_message > HELD * limit {
+    let in_a_message = facts.messages_over_floor.map_or(batch, |over| batch * (MAX_UNSPLIT_RATIO / over).min(1.0));
+    if in_a_message > LIMIT_SLACK * limit {
         return None;
     }
     let carried = in_a_message.min(limit);
@@ -57,21 +57,21 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
         tightest.name,
         if limit == 1.0 { "command" } else { "commands" }
     );
-    let to = enough(tightest, in_flight, facts.payload_bytes);
+    let to = recommended_limit(tightest, in_flight, facts.payload_bytes);
     let shared = in_flight.min(Knob { value: to, ..tightest.clone() }.commands(facts.payload_bytes));
     let with: BTreeMap<String, f64> = small[1..]
         .iter()
-        .map(|knob| (knob.name.clone(), enough(knob, in_flight, facts.payload_bytes)))
+        .map(|knob| (knob.name.clone(), recommended_limit(knob, in_flight, facts.payload_bytes)))
         .collect();
     let mut found = Finding::new("batch-too-small", Resource::Network, Severity::High, reason)
         .impact(1.0 - carried / shared)
         .confidence(Confidence::High)
-        .seen(facts, "commands_per_message", in_a_message, Some(HELD * limit), "1")
+        .seen(facts, "commands_per_message", in_a_message, Some(LIMIT_SLACK * limit), "1")
         .seen(facts, "commands_per_proposal", batch, None, "1")
         .set(&tightest.name, tightest.value)
-        .seen(facts, "requests_in_flight", in_flight, Some(WAITING * limit), "1")
+        .seen(facts, "requests_in_flight", in_flight, Some(MIN_DEMAND_RATIO * limit), "1")
         .change(tightest.change_to(to))
-        .expected(at_best("messages_per_commit", carried / shared, "all requests in flight share a batch"));
+        .expected(best_case_effect("messages_per_commit", carried / shared, "all requests in flight share a batch"));
     found.with = with;
     Some(match facts.messages_over_floor {
         Some(over) => found.seen(facts, "messages_per_commit_over_floor", over, None, "1"),
@@ -80,18 +80,18 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
 }
 
 /// Returns the default if it allows large enough batches, and otherwise the next power of two that does.
-fn enough(knob: &Knob, in_flight: f64, payload_bytes: f64) -> f64 {
+fn recommended_limit(knob: &Knob, in_flight: f64, payload_bytes: f64) -> f64 {
     let default = Knob { value: knob.default, ..knob.clone() };
-    if default.commands(payload_bytes) >= in_flight.min(2.0 * ENOUGH_COMMANDS) {
+    if default.commands(payload_bytes) >= in_flight.min(2.0 * AMORTISED_BATCH_COMMANDS) {
         return knob.default;
     }
     let each = if knob.name.ends_with("_bytes") { payload_bytes.max(1.0) } else { 1.0 };
-    knob.within((in_flight.max(ENOUGH_COMMANDS).log2().ceil()).exp2() * each)
+    knob.within((in_flight.max(AMORTISED_BATCH_COMMANDS).log2().ceil()).exp2() * each)
 }
 
 /// Returns the wait that a scenario which measures cost can afford, or `None` for other scenarios.
-fn affordable_ns(row: &Row) -> Option<f64> {
-    (row.work == Work::Resources).then_some(AFFORDABLE * row.scenario.target.response_p99_ms * 1e6)
+fn affordable_linger_ns(row: &Row) -> Option<f64> {
+    (row.work == Work::Resources).then_some(MAX_LINGER_SHARE * row.scenario.target.response_p99_ms * 1e6)
 }
 
 pub(in crate::findings) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding> {
@@ -101,18 +101,18 @@ pub(in crate::findings) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding
     facts.order.filter(|order| *order == Order::Total)?;
     let arriving = rate * LINGER_NS / 1e9;
     let has_room = facts.knobs_of(Role::BatchSize).all(|knob| knob.commands(facts.payload_bytes) >= arriving);
-    if batch >= FEW || arriving < ARRIVING || !has_room || LINGER_NS > affordable_ns(row)? {
+    if batch >= MIN_BATCH_COMMANDS || arriving < MIN_LINGER_ARRIVALS || !has_room || LINGER_NS > affordable_linger_ns(row)? {
         return None;
     }
     let reason = format!(
         "a proposal carries {batch:.1} commands, while {arriving:.0} arrive within {}; responses would take up to that much longer",
-        time(LINGER_NS)
+        format_duration(LINGER_NS)
     );
     Some(
         Finding::new(UNBATCHED, Resource::Cpu, Severity::Low, reason)
             .impact(1.0 - batch / arriving)
-            .seen(facts, "commands_per_proposal", batch, Some(FEW), "1")
-            .seen(facts, "throughput_per_s", rate, Some(ARRIVING * 1e9 / LINGER_NS), "1/s")
+            .seen(facts, "commands_per_proposal", batch, Some(MIN_BATCH_COMMANDS), "1")
+            .seen(facts, "throughput_per_s", rate, Some(MIN_LINGER_ARRIVALS * 1e9 / LINGER_NS), "1/s")
             .change(knob.change_to(knob.of_nanoseconds(LINGER_NS)?)),
     )
 }
@@ -120,21 +120,21 @@ pub(in crate::findings) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding
 /// Returns whether a finding objects to a linger that [`unbatched`] would recommend.
 pub(in crate::findings) fn is_affordable_linger(found: &Finding, row: &Row) -> bool {
     let response = found.evidence.first().filter(|_| found.rule == "linger-too-long");
-    response.zip(affordable_ns(row)).is_some_and(|(response, most)| response.value <= most)
+    response.zip(affordable_linger_ns(row)).is_some_and(|(response, most)| response.value <= most)
 }
 
 pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
     let (response, in_flight) = (facts.response_ns_p50?, facts.in_flight?);
     let excess = response - facts.response_floor_ns().unwrap_or(0.0);
-    if excess < WAIT_SHARE * response {
+    if excess < MIN_WAIT_SHARE * response {
         return None;
     }
     let (knob, linger, to) =
-        waits_to_fill(facts, in_flight, excess).or_else(|| waits_by_clock(facts, excess))?;
+        find_unfillable_batch(facts, in_flight, excess).or_else(|| find_long_linger(facts, excess))?;
     let reason = format!(
         "a response takes {} where the links take {}, and {} makes commands wait for others to share a batch with",
-        time(response),
-        facts.response_floor_ns().map_or("no configured delay".into(), time),
+        format_duration(response),
+        facts.response_floor_ns().map_or("no configured delay".into(), format_duration),
         knob.name
     );
     let left = ((response - excess) / response).max(1e-3);
@@ -148,23 +148,23 @@ pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
         .set(&knob.name, knob.value)
         .seen(facts, "requests_in_flight", in_flight, None, "1")
         .change(knob.change_to(to))
-        .expected(at_best("response_ns_p50", left, "responses take only the delay of the links"));
+        .expected(best_case_effect("response_ns_p50", left, "responses take only the delay of the links"));
     Some(Finding { with, ..found })
 }
 
 /// Finds a minimum batch size above the number of requests in flight. Such a batch never fills, and always waits its
 /// full time.
-fn waits_to_fill(facts: &Facts, in_flight: f64, excess: f64) -> Option<(&Knob, f64, f64)> {
+fn find_unfillable_batch(facts: &Facts, in_flight: f64, excess: f64) -> Option<(&Knob, f64, f64)> {
     let unfilled = |knob: &&Knob| knob.value > knob.range.0.max(1.0) && knob.value > in_flight;
     let knob = facts.knobs_of(Role::MinimumBatch).find(unfilled)?;
     Some((knob, excess, knob.within(knob.default.min(in_flight.floor()).max(1.0))))
 }
 
 /// Finds a configured linger that explains the excess response time.
-fn waits_by_clock(facts: &Facts, excess: f64) -> Option<(&Knob, f64, f64)> {
+fn find_long_linger(facts: &Facts, excess: f64) -> Option<(&Knob, f64, f64)> {
     let seen = |knob: &&Knob| {
         let linger = knob.nanoseconds().unwrap_or(0.0);
-        linger > 0.0 && excess >= LINGER_SEEN * linger && linger >= WAIT_SHARE * (excess + linger) / 2.0
+        linger > 0.0 && excess >= MIN_OBSERVED_LINGER_SHARE * linger && linger >= MIN_WAIT_SHARE * (excess + linger) / 2.0
     };
     let knob = facts.knobs_of(Role::Linger).find(seen)?;
     let to = if knob.default < knob.value { knob.default } else { knob.within(knob.value / 10.0) };
@@ -180,7 +180,7 @@ pub(super) fn window_too_small(facts: &Facts) -> Option<Finding> {
     // The number of proposals in flight, by Little's law with the minimum time of a proposal.
     let under_way = rate / batch * floor / 1e9;
     let waited = response - whole_floor;
-    let is_full = under_way >= 0.7 * window && facts.in_flight? >= WAITING * window;
+    let is_full = under_way >= 0.7 * window && facts.in_flight? >= MIN_DEMAND_RATIO * window;
     if window > WIDE_WINDOW || !is_full || waited < 0.1 * response {
         return None;
     }
@@ -191,8 +191,8 @@ pub(super) fn window_too_small(facts: &Facts) -> Option<Finding> {
         "{} of {window:.0} is full: {under_way:.1} proposals are in flight over links that take {}, and responses take \
          {}",
         knob.name,
-        time(floor),
-        time(response)
+        format_duration(floor),
+        format_duration(response)
     );
     let left = whole_floor / response;
     (to > window).then(|| {
@@ -203,6 +203,6 @@ pub(super) fn window_too_small(facts: &Facts) -> Option<Finding> {
             .set(&knob.name, window)
             .seen(facts, "response_ns_p50", response, Some(whole_floor), "ns")
             .change(knob.change_to(to))
-            .expected(at_best("response_ns_p50", left, "responses take only the delay of the links"))
+            .expected(best_case_effect("response_ns_p50", left, "responses take only the delay of the links"))
     })
 }

@@ -1,51 +1,51 @@
 //! Rules for disk faults. They read the row itself, because the facts describe only loads.
 
 use crate::findings::facts::Facts;
-use crate::findings::faults::{LeaderFault, at_leader, measured, metric};
-use crate::findings::finding::{Finding, time};
+use crate::findings::faults::{LeaderFault, leader_faults, measured_episodes, episode_metric};
+use crate::findings::finding::{Finding, format_duration};
 use crate::results::{Confidence, FaultResult, Resource, Severity};
 use crate::row::Row;
 use crate::scenario::DiskTrouble;
 use crate::scenario::plan::{Event, EventKind};
 
 /// An outage of at least this share of the fault's duration counts as lasting throughout the fault.
-const ALL_THE_TIME: f64 = 0.9;
+const FULL_OUTAGE_SHARE: f64 = 0.9;
 
 /// Finds a leader that remains leader while its disk stalls, which causes an outage.
 pub(in crate::findings) fn stalled_leader(row: &Row) -> Option<Finding> {
-    at_leader(row, EventKind::Disk(DiskTrouble::Stall)).iter().find_map(kept_its_place)
+    leader_faults(row, EventKind::Disk(DiskTrouble::Stall)).iter().find_map(stall_without_failover)
 }
 
-fn kept_its_place(stall: &LeaderFault) -> Option<Finding> {
-    let (fault, outage, lasted) = (stall.episode, stall.outage_ns, stall.lasted_ns?);
-    if stall.is_replaced? || outage < ALL_THE_TIME * lasted {
+fn stall_without_failover(stall: &LeaderFault) -> Option<Finding> {
+    let (fault, outage, lasted) = (stall.episode, stall.outage_ns, stall.duration_ns?);
+    if stall.is_replaced? || outage < FULL_OUTAGE_SHARE * lasted {
         return None;
     }
     let reason = format!(
         "the leader's disk stalled for {}, and the outage lasted as long: the leader kept sending heartbeats, so no \
          other replica took over",
-        time(lasted)
+        format_duration(lasted)
     );
-    Some(of_disks("disk-stall", reason).seen(&facts(fault), "unavailability_ns", outage, Some(lasted), "ns"))
+    Some(disk_finding("disk-stall", reason).seen(&facts(fault), "unavailability_ns", outage, Some(lasted), "ns"))
 }
 
 /// Finds a replica that keeps running after a failed flush but no longer takes part.
 pub(in crate::findings) fn idle_after_failure(row: &Row) -> Option<Finding> {
     let fails =
         |event: &Event| matches!(event.disk_trouble(), Some(DiskTrouble::FailOnce | DiskTrouble::Fail));
-    let mut failing = measured(row).filter(|(episode, _)| episode.events.iter().any(fails));
+    let mut failing = measured_episodes(row).filter(|(episode, _)| episode.events.iter().any(fails));
     let (fault, share) = failing.find_map(|(_, fault)| {
-        Some((fault, metric(fault, "restart_needed_share").filter(|&share| share > 0.0)?))
+        Some((fault, episode_metric(fault, "restart_needed_share").filter(|&share| share > 0.0)?))
     })?;
     let reason = format!(
         "after an fsync error the replica kept running but stopped participating, in {:.0} % of the cycles: until it \
          was restarted, the cluster silently tolerated one failure less",
         share * 100.0
     );
-    Some(of_disks("failed-flush", reason).seen(&facts(fault), "restart_needed_share", share, Some(0.0), "1"))
+    Some(disk_finding("failed-flush", reason).seen(&facts(fault), "restart_needed_share", share, Some(0.0), "1"))
 }
 
-fn of_disks(rule: &'static str, reason: String) -> Finding {
+fn disk_finding(rule: &'static str, reason: String) -> Finding {
     Finding::new(rule, Resource::Fsync, Severity::High, reason).impact(1.0).confidence(Confidence::High)
 }
 

@@ -7,18 +7,18 @@ use crate::findings::finding::Finding;
 use crate::results::{Change, Confidence, Evidence, Resource, Severity};
 
 /// The thresholds for the share of CPU time that a profile shows in the allocator and in encoding.
-const ALLOCATION_SHARE: f64 = 0.25;
-const ENCODING_SHARE: f64 = 0.3;
+const MAX_ALLOCATION_SHARE: f64 = 0.25;
+const MAX_ENCODING_SHARE: f64 = 0.3;
 /// The allocations allowed for creating, sending, receiving and answering a message. The protocols of this workspace
 /// need 2 to 24.
-const PER_MESSAGE: f64 = 30.0;
+const ALLOCATIONS_PER_MESSAGE: f64 = 30.0;
 /// The additional allocations allowed per command on each replica.
-const PER_REPLICA: f64 = 10.0;
+const ALLOCATIONS_PER_REPLICA: f64 = 10.0;
 /// The allowed ratio to the allocations of earlier runs.
-const TIMES_USUAL: f64 = 1.5;
+const MAX_RATIO_TO_HISTORY: f64 = 1.5;
 
 pub(super) fn allocation_heavy(facts: &Facts) -> Option<Finding> {
-    let found = by_profile(facts).or_else(|| by_count(facts)).or_else(|| by_history(facts))?;
+    let found = find_by_profile(facts).or_else(|| find_by_count(facts)).or_else(|| find_by_history(facts))?;
     let places = &facts.places;
     // Without allocation sites, the functions with the most CPU time are only a hint: they need not be the ones that
     // allocate.
@@ -26,29 +26,29 @@ pub(super) fn allocation_heavy(facts: &Facts) -> Option<Finding> {
         [] => (&places.protocol, "find the allocation sites with an allocation profile"),
         _ => (&places.allocations, "look at its allocations"),
     };
-    let change = Change::Code { place: place(&places.allocations, facts), action: action.into() };
+    let change = Change::Code { place: code_location(&places.allocations, facts), action: action.into() };
     Some(found.change(change).functions(functions))
 }
 
 /// Returns the library's name, followed by the first of these functions.
-fn place(functions: &[Evidence], facts: &Facts) -> String {
+fn code_location(functions: &[Evidence], facts: &Facts) -> String {
     match functions.first() {
         Some(first) => format!("{}, first {}", facts.implementation, first.what),
         None => facts.implementation.clone(),
     }
 }
 
-fn by_profile(facts: &Facts) -> Option<Finding> {
-    let share = *facts.work_shares.get("allocation").filter(|&&share| share > ALLOCATION_SHARE)?;
+fn find_by_profile(facts: &Facts) -> Option<Finding> {
+    let share = *facts.work_shares.get("allocation").filter(|&&share| share > MAX_ALLOCATION_SHARE)?;
     let reason = format!("{:.0} % of the CPU time is spent in the allocator", share * 100.0);
-    let found = start(reason).impact(share).confidence(Confidence::High);
-    Some(found.seen(facts, "allocation_share", share, Some(ALLOCATION_SHARE), "1"))
+    let found = allocation_finding(reason).impact(share).confidence(Confidence::High);
+    Some(found.seen(facts, "allocation_share", share, Some(MAX_ALLOCATION_SHARE), "1"))
 }
 
-fn by_count(facts: &Facts) -> Option<Finding> {
+fn find_by_count(facts: &Facts) -> Option<Finding> {
     let count = facts.allocations_per_commit?;
     let messages = facts.messages_per_commit?;
-    let limit = PER_MESSAGE * messages + PER_REPLICA * facts.replicas as f64;
+    let limit = ALLOCATIONS_PER_MESSAGE * messages + ALLOCATIONS_PER_REPLICA * facts.replicas as f64;
     // Gossip has messages that belong to no command.
     if facts.order == Some(Order::Set) || count <= limit {
         return None;
@@ -57,36 +57,36 @@ fn by_count(facts: &Facts) -> Option<Finding> {
         "a commit takes {count:.0} allocations; its {messages:.1} messages and {} replicas explain {limit:.0} of them",
         facts.replicas
     );
-    let found = start(reason)
+    let found = allocation_finding(reason)
         .confidence(Confidence::Medium)
         .seen(facts, "allocations_per_commit", count, Some(limit), "1")
         .seen(facts, "messages_per_commit", messages, None, "1");
     Some(found.impact(1.0 - limit / count))
 }
 
-fn by_history(facts: &Facts) -> Option<Finding> {
+fn find_by_history(facts: &Facts) -> Option<Finding> {
     let (count, usual) = (facts.allocations_per_commit?, facts.allocations_usual?);
     // A small count may grow by half when batches come out smaller.
-    if count <= TIMES_USUAL * usual || count - usual < PER_REPLICA * facts.replicas as f64 {
+    if count <= MAX_RATIO_TO_HISTORY * usual || count - usual < ALLOCATIONS_PER_REPLICA * facts.replicas as f64 {
         return None;
     }
     let reason = format!("a commit takes {count:.0} allocations, and took {usual:.0} in earlier runs");
-    let found = start(reason).confidence(Confidence::Medium).seen(
+    let found = allocation_finding(reason).confidence(Confidence::Medium).seen(
         facts,
         "allocations_per_commit",
         count,
-        Some(TIMES_USUAL * usual),
+        Some(MAX_RATIO_TO_HISTORY * usual),
         "1",
     );
     Some(found.impact(1.0 - usual / count))
 }
 
-fn start(reason: String) -> Finding {
+fn allocation_finding(reason: String) -> Finding {
     Finding::new("allocation-heavy", Resource::Memory, Severity::Medium, reason)
 }
 
 pub(super) fn serialisation_heavy(facts: &Facts) -> Option<Finding> {
-    let share = *facts.work_shares.get("encoding").filter(|&&share| share > ENCODING_SHARE)?;
+    let share = *facts.work_shares.get("encoding").filter(|&&share| share > MAX_ENCODING_SHARE)?;
     let reason = format!("{:.0} % of the CPU time is spent on encoding and decoding messages", share * 100.0);
     let action = "look at its encoding and decoding";
     let functions = &facts.places.encoding;
@@ -94,8 +94,8 @@ pub(super) fn serialisation_heavy(facts: &Facts) -> Option<Finding> {
         Finding::new("serialisation-heavy", Resource::Cpu, Severity::Medium, reason)
             .impact(share)
             .confidence(Confidence::High)
-            .seen(facts, "encoding_share", share, Some(ENCODING_SHARE), "1")
+            .seen(facts, "encoding_share", share, Some(MAX_ENCODING_SHARE), "1")
             .functions(functions)
-            .change(Change::Code { place: place(functions, facts), action: action.into() }),
+            .change(Change::Code { place: code_location(functions, facts), action: action.into() }),
     )
 }

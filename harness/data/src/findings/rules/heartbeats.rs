@@ -7,26 +7,26 @@ use crate::findings::finding::{Finding, by_arithmetic};
 use crate::results::{Change, Confidence, Resource, Severity};
 
 /// The maximum number of heartbeats per election timeout. Six are enough to survive the loss of several.
-const PER_ELECTION: f64 = 20.0;
-const ENOUGH_PER_ELECTION: f64 = 6.0;
+const MAX_PER_TIMEOUT: f64 = 20.0;
+const RECOMMENDED_PER_TIMEOUT: f64 = 6.0;
 /// Heartbeats that make up a smaller share of all messages have a negligible cost.
-const SHARE: f64 = 0.2;
+const NEGLIGIBLE_SHARE: f64 = 0.2;
 
 pub(super) fn storm(facts: &Facts) -> Option<Finding> {
     let timing = facts.timing?;
     let (heartbeats, rate) = (facts.heartbeats_per_s?, facts.commits_per_s?);
     let per_election = timing.election_min_ms / timing.heartbeat_ms;
     let share = heartbeats / (heartbeats + rate * facts.messages_per_commit?);
-    if per_election <= PER_ELECTION || !share.is_finite() || share <= SHARE {
+    if per_election <= MAX_PER_TIMEOUT || !share.is_finite() || share <= NEGLIGIBLE_SHARE {
         return None;
     }
     // The round trip is a lower bound, because a reply must arrive before the next heartbeat is due.
     let round_trip_ms = facts.round_trip_ns_max.unwrap_or(0.0) / 1e6;
-    let to_ms = (timing.election_min_ms / ENOUGH_PER_ELECTION).max(2.0 * round_trip_ms).floor();
+    let to_ms = (timing.election_min_ms / RECOMMENDED_PER_TIMEOUT).max(2.0 * round_trip_ms).floor();
     let to_ms = to_ms.min(timing.election_min_ms / 2.0);
     let reason = format!(
         "{:.0} heartbeats a second are {:.0} % of all messages: {per_election:.0} of them fit into the shortest \
-         election time-out, and {ENOUGH_PER_ELECTION:.0} are enough",
+         election time-out, and {RECOMMENDED_PER_TIMEOUT:.0} are enough",
         heartbeats,
         share * 100.0
     );
@@ -36,8 +36,8 @@ pub(super) fn storm(facts: &Facts) -> Option<Finding> {
         .impact(share)
         .confidence(Confidence::High)
         .seen(facts, "heartbeats_per_s", heartbeats, None, "1/s")
-        .seen(facts, "heartbeats_per_election", per_election, Some(PER_ELECTION), "1")
-        .seen(facts, "heartbeat_share_of_messages", share, Some(SHARE), "1")
+        .seen(facts, "heartbeats_per_election", per_election, Some(MAX_PER_TIMEOUT), "1")
+        .seen(facts, "heartbeat_share_of_messages", share, Some(NEGLIGIBLE_SHARE), "1")
         .expected(by_arithmetic("heartbeats_per_s", (fewer, fewer), basis));
     let knob = facts.knobs_of(Role::Heartbeat).find(|knob| knob.nanoseconds().is_some());
     Some(match knob {

@@ -11,16 +11,16 @@ use crate::summary::{AGEING, LIFE_COMMANDS, LONGEST_PAUSE, PAUSE_PLACE, UNSETTLE
 /// The name of the rules about a long life, and of their page.
 pub const LONG_LIFE: &str = "long-life";
 /// A pause is reported if it exceeds this share of the latency target's p99.
-const SHARE_OF_TARGET: f64 = 0.1;
+const MAX_PAUSE_SHARE: f64 = 0.1;
 /// A cost is reported when it has grown by this factor.
-const AGES_FROM: f64 = 1.5;
+const AGEING_THRESHOLD: f64 = 1.5;
 
 /// Returns the long-life findings of a row. Rows of other work have none.
 pub(in crate::findings) fn long_life(row: &Row) -> impl Iterator<Item = Finding> {
-    [pause(row), ageing(row), growth(row)].into_iter().flatten()
+    [long_pause(row), ageing(row), memory_growth(row)].into_iter().flatten()
 }
 
-fn value(row: &Row, name: &str) -> Option<f64> {
+fn metric_value(row: &Row, name: &str) -> Option<f64> {
     Some(row.metric(name)?.value)
 }
 
@@ -28,11 +28,11 @@ fn facts() -> Facts {
     Facts { source: "the long life".into(), ..Facts::default() }
 }
 
-fn pause(row: &Row) -> Option<Finding> {
+fn long_pause(row: &Row) -> Option<Finding> {
     let target_ns = row.scenario.target.response_p99_ms * 1e6;
-    let limit_ns = SHARE_OF_TARGET * target_ns;
-    let pause_ns = value(row, LONGEST_PAUSE).filter(|&pause_ns| pause_ns > limit_ns)?;
-    let place = count(value(row, PAUSE_PLACE)?);
+    let limit_ns = MAX_PAUSE_SHARE * target_ns;
+    let pause_ns = metric_value(row, LONGEST_PAUSE).filter(|&pause_ns| pause_ns > limit_ns)?;
+    let place = count(metric_value(row, PAUSE_PLACE)?);
     let reason = format!("it pauses for {} after {place} commands", in_unit(pause_ns, "ns"));
     let severity = if pause_ns > target_ns { Severity::High } else { Severity::Medium };
     let found = Finding::new(LONG_LIFE, Resource::ClusterThread, severity, reason)
@@ -44,18 +44,18 @@ fn pause(row: &Row) -> Option<Finding> {
 }
 
 fn ageing(row: &Row) -> Option<Finding> {
-    let factor = value(row, AGEING).filter(|&factor| factor >= AGES_FROM)?;
+    let factor = metric_value(row, AGEING).filter(|&factor| factor >= AGEING_THRESHOLD)?;
     let reason = format!(
         "a commit costs {factor:.1} times as much after {} commands",
-        count(value(row, LIFE_COMMANDS)?)
+        count(metric_value(row, LIFE_COMMANDS)?)
     );
     let found = Finding::new(LONG_LIFE, Resource::Cpu, Severity::High, reason).impact(1.0 - 1.0 / factor);
-    Some(found.seen(&facts(), AGEING, factor, Some(AGES_FROM), "1"))
+    Some(found.seen(&facts(), AGEING, factor, Some(AGEING_THRESHOLD), "1"))
 }
 
-fn growth(row: &Row) -> Option<Finding> {
-    let bytes = value(row, UNSETTLED_GROWTH)?;
-    let (each, commands) = (in_unit(bytes, "bytes"), count(value(row, LIFE_COMMANDS)?));
+fn memory_growth(row: &Row) -> Option<Finding> {
+    let bytes = metric_value(row, UNSETTLED_GROWTH)?;
+    let (each, commands) = (in_unit(bytes, "bytes"), count(metric_value(row, LIFE_COMMANDS)?));
     let reason = format!("memory still grows by {each} per command after {commands} commands");
     let found = Finding::new(LONG_LIFE, Resource::Memory, Severity::High, reason);
     Some(found.seen(&facts(), UNSETTLED_GROWTH, bytes, Some(0.0), "bytes"))

@@ -3,17 +3,17 @@
 use protocol_core::{Order, Role};
 
 use crate::findings::facts::Facts;
-use crate::findings::finding::{Finding, at_best};
+use crate::findings::finding::{Finding, best_case_effect};
 use crate::results::{Change, Confidence, Resource, Severity};
 
 /// The threshold, as a multiple of the floor. Healthy protocols have 1 to 2, because some announce commits to followers
 /// in separate messages.
-const OVER_FLOOR: f64 = 3.0;
+const AMPLIFICATION_THRESHOLD: f64 = 3.0;
 /// The number of resubmissions per commit above which they explain the extra messages.
-const RESENT: f64 = 0.05;
+const MAX_RESUBMISSION_RATIO: f64 = 0.05;
 
 pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
-    let over = facts.messages_over_floor.filter(|&over| over.is_finite() && over >= OVER_FLOOR)?;
+    let over = facts.messages_over_floor.filter(|&over| over.is_finite() && over >= AMPLIFICATION_THRESHOLD)?;
     // Protocols that replicate a set have no proposals to share, and need their repair messages to keep the set
     // complete.
     if facts.order == Some(Order::Set) {
@@ -23,14 +23,14 @@ pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
     let found = Finding::new("message-amplification", Resource::Network, Severity::Medium, reason)
         .impact(1.0 - 2.0 / over)
         .confidence(Confidence::Low)
-        .seen(facts, "messages_per_commit_over_floor", over, Some(OVER_FLOOR), "1");
+        .seen(facts, "messages_per_commit_over_floor", over, Some(AMPLIFICATION_THRESHOLD), "1");
     let commits = facts.commits_per_s.zip(facts.measured_s).map(|(rate, seconds)| rate * seconds);
     let resent = facts.conduct.as_ref().zip(commits).map(|(conduct, all)| conduct.resubmissions as f64 / all);
-    if let Some(resent) = resent.filter(|&resent| resent > RESENT) {
+    if let Some(resent) = resent.filter(|&resent| resent > MAX_RESUBMISSION_RATIO) {
         let action = "find out why clients resend commands, such as a time-out shorter than the response time, or leader changes";
         return Some(
             found
-                .seen(facts, "resubmissions_per_commit", resent, Some(RESENT), "1")
+                .seen(facts, "resubmissions_per_commit", resent, Some(MAX_RESUBMISSION_RATIO), "1")
                 .confidence(Confidence::Medium)
                 .change(Change::Surroundings { action: action.into() }),
         );
@@ -41,7 +41,7 @@ pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
                 .confidence(Confidence::Medium)
                 .set(&knob.name, knob.value)
                 .change(knob.change_to(knob.default))
-                .expected(at_best("messages_per_commit", 1.0 / over, "the count falls to the floor")),
+                .expected(best_case_effect("messages_per_commit", 1.0 / over, "the count falls to the floor")),
         );
     }
     let action = "check which of its messages the protocol needs".into();

@@ -25,7 +25,7 @@ pub(super) use disks::{idle_after_failure, stalled_leader};
 pub use generator::GENERATOR_LIMITED;
 pub use long_life::LONG_LIFE;
 pub(super) use long_life::long_life;
-pub(super) use machine::quota;
+pub(super) use machine::quota_exhausted;
 pub use servers::{CONNECTIONS, PROXY};
 
 /// A rule.
@@ -44,8 +44,8 @@ const fn rule(name: &'static str, find: fn(&Facts) -> Option<Finding>) -> Rule {
 /// All rules. Findings of equal importance appear in this order.
 pub const RULES: [Rule; 26] = [
     rule(GENERATOR_LIMITED, generator::generator_limited),
-    rule("election-too-twitchy", elections::too_twitchy),
-    rule("election-too-slow", elections::too_slow),
+    rule("election-too-twitchy", elections::timeout_too_short),
+    rule("election-too-slow", elections::timeout_too_long),
     rule("needless-view-change", views::needless_change),
     rule("heartbeat-storm", heartbeats::storm),
     rule("snapshot-storm", servers::snapshot_storm),
@@ -61,10 +61,10 @@ pub const RULES: [Rule; 26] = [
     rule("serialisation-heavy", heap::serialisation_heavy),
     rule("leader-bandwidth", network::leader_bandwidth),
     rule("resource-constraint", network::delay_bound),
-    rule("resource-constraint", machine::cluster_thread),
-    rule("resource-constraint", machine::cores),
-    rule("resource-constraint", machine::run_queue),
-    rule("resource-constraint", machine::memory),
+    rule("resource-constraint", machine::cluster_thread_busy),
+    rule("resource-constraint", machine::cores_busy),
+    rule("resource-constraint", machine::run_queue_delay),
+    rule("resource-constraint", machine::memory_growth),
     rule("far-from-default", servers::far_from_default),
     rule("queueing-before-leader", symptoms::queueing_before_leader),
     rule("throughput-degradation", symptoms::throughput_degradation),
@@ -92,7 +92,7 @@ pub const CODE_RULES: [&str; 9] = [
 /// the cluster could not keep a leader.
 pub fn find(facts: &Facts) -> Vec<Finding> {
     let found = match generator::generator_limited(facts) {
-        Some(found) => vec![elections::too_twitchy(facts).filter(elections::is_of_entries).unwrap_or(found)],
+        Some(found) => vec![elections::timeout_too_short(facts).filter(elections::is_slow_entry_finding).unwrap_or(found)],
         None => RULES.iter().filter_map(|rule| (rule.find)(facts)).collect(),
     };
     found.into_iter().map(|one| Finding { cell: facts.cell.clone(), ..one }).collect()
@@ -101,8 +101,8 @@ pub fn find(facts: &Facts) -> Vec<Finding> {
 /// Returns whether a finding explains a disturbance, and is therefore valid for a disturbed run too.
 pub fn explains_disturbance(found: &Finding) -> bool {
     [GENERATOR_LIMITED, "snapshot-storm"].contains(&found.rule)
-        || elections::is_of_entries(found)
-        || machine::is_of_quota(found)
+        || elections::is_slow_entry_finding(found)
+        || machine::is_quota_finding(found)
 }
 
 #[cfg(test)]

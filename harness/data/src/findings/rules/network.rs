@@ -5,13 +5,13 @@ use crate::findings::finding::Finding;
 use crate::results::{Change, Confidence, Resource, Severity};
 
 /// The threshold for the used share of a link's bandwidth.
-const BANDWIDTH: f64 = 0.8;
+const MAX_BANDWIDTH_SHARE: f64 = 0.8;
 /// The threshold for the share of the median response time that a round trip takes.
-const ROUND_TRIP: f64 = 0.5;
+const MAX_ROUND_TRIP_SHARE: f64 = 0.5;
 
 pub(super) fn leader_bandwidth(facts: &Facts) -> Option<Finding> {
     let limit = facts.bandwidth_bytes_per_s?;
-    let threshold = BANDWIDTH * limit;
+    let threshold = MAX_BANDWIDTH_SHARE * limit;
     let carried = facts.busiest_link_bytes_per_s().filter(|&carried| carried > threshold)?;
     let reason = format!(
         "the busiest link carried {:.3} MB/s, {:.0} % of its bandwidth",
@@ -31,7 +31,7 @@ pub(super) fn leader_bandwidth(facts: &Facts) -> Option<Finding> {
 
 pub(super) fn delay_bound(facts: &Facts) -> Option<Finding> {
     let (round_trip, response) = (facts.round_trip_ns_max?, facts.response_ns_p50?);
-    let share = Some(round_trip / response).filter(|&share| share.is_finite() && share > ROUND_TRIP)?;
+    let share = Some(round_trip / response).filter(|&share| share.is_finite() && share > MAX_ROUND_TRIP_SHARE)?;
     let reason = format!(
         "a round trip of {:.3} ms is {:.0} % of the median response: bound by the network's delay",
         round_trip / 1e6,
@@ -41,6 +41,6 @@ pub(super) fn delay_bound(facts: &Facts) -> Option<Finding> {
         Finding::new("resource-constraint", Resource::Network, Severity::Medium, reason)
             .impact(share)
             .confidence(Confidence::High)
-            .seen(facts, "round_trip_over_response", share, Some(ROUND_TRIP), "1"),
+            .seen(facts, "round_trip_over_response", share, Some(MAX_ROUND_TRIP_SHARE), "1"),
     )
 }

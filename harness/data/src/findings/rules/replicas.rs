@@ -3,19 +3,19 @@
 use protocol_core::Order;
 
 use crate::findings::facts::Facts;
-use crate::findings::finding::{Finding, time};
+use crate::findings::finding::{Finding, format_duration};
 use crate::results::{Change, Confidence, Resource, Severity};
 
 /// A replica is slow if its lag exceeds all four of these limits. The first is a multiple of the other followers' lag.
-const TIMES_THE_OTHERS: f64 = 4.0;
+const MAX_LAG_OVER_PEERS: f64 = 4.0;
 /// The limit in round trips over the slowest link.
-const ROUND_TRIPS: f64 = 3.0;
+const MAX_LAG_ROUND_TRIPS: f64 = 3.0;
 /// The limit as a multiple of the commands in flight, which may all be in one batch.
-const TIMES_IN_FLIGHT: f64 = 2.0;
+const MAX_LAG_OVER_IN_FLIGHT: f64 = 2.0;
 /// The absolute limit, which allows for threads that wait for a core.
-const LEAST_NS: f64 = 5e6;
+const NEGLIGIBLE_LAG_NS: f64 = 5e6;
 /// For leaderless protocols, the threshold for the busiest replica's messages as a multiple of an equal share.
-const TIMES_AN_EQUAL_SHARE: f64 = 1.8;
+const MAX_IMBALANCE: f64 = 1.8;
 
 pub(super) fn slow(facts: &Facts) -> Option<Finding> {
     if facts.order != Some(Order::Total) || facts.replicas < 3 {
@@ -29,18 +29,18 @@ pub(super) fn slow(facts: &Facts) -> Option<Finding> {
     let (&(index, lag), others) = behind.get(1..)?.split_last()?;
     let usual = others.get(others.len() / 2).map_or(0.0, |other| other.1);
     let under_way = facts.in_flight.unwrap_or(0.0) / rate * 1e9;
-    let threshold = (TIMES_THE_OTHERS * usual)
-        .max(ROUND_TRIPS * facts.round_trip_ns_max.unwrap_or(0.0))
-        .max(TIMES_IN_FLIGHT * under_way)
-        .max(LEAST_NS);
+    let threshold = (MAX_LAG_OVER_PEERS * usual)
+        .max(MAX_LAG_ROUND_TRIPS * facts.round_trip_ns_max.unwrap_or(0.0))
+        .max(MAX_LAG_OVER_IN_FLIGHT * under_way)
+        .max(NEGLIGIBLE_LAG_NS);
     if !lag.is_finite() || lag <= threshold {
         return None;
     }
     let reason = format!(
         "replica {index} is {} behind, the other followers {}: it is no longer a spare, so after the next \
          failure every commit waits for it",
-        time(lag),
-        time(usual)
+        format_duration(lag),
+        format_duration(usual)
     );
     let action = format!("check the machine, the disk and the links of replica {index}, or replace it");
     Some(
@@ -61,7 +61,7 @@ pub(super) fn imbalance(facts: &Facts) -> Option<Finding> {
     let all: u64 = replicas.iter().map(|replica| replica.messages).sum();
     let (index, busiest) = replicas.iter().enumerate().max_by_key(|(_, replica)| replica.messages)?;
     let times = busiest.messages as f64 / all as f64 * facts.replicas as f64;
-    if !times.is_finite() || times <= TIMES_AN_EQUAL_SHARE {
+    if !times.is_finite() || times <= MAX_IMBALANCE {
         return None;
     }
     let reason = format!(
@@ -72,7 +72,7 @@ pub(super) fn imbalance(facts: &Facts) -> Option<Finding> {
         Finding::new("imbalance", Resource::Network, Severity::Low, reason)
             .impact(1.0 - 1.0 / times)
             .confidence(Confidence::Medium)
-            .seen(facts, "messages_over_equal_share", times, Some(TIMES_AN_EQUAL_SHARE), "1")
+            .seen(facts, "messages_over_equal_share", times, Some(MAX_IMBALANCE), "1")
             .change(Change::Surroundings { action: action.into() }),
     )
 }

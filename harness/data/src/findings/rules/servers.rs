@@ -12,17 +12,17 @@ pub const CONNECTIONS: &str = "connections";
 /// The tunable for the benchmark's proxy between nodes. All servers have it.
 pub const PROXY: &str = "proxy_flag";
 /// More snapshots per second than this keep a server busy.
-const SNAPSHOTS_PER_S: f64 = 1.0;
+const MAX_SNAPSHOTS_PER_S: f64 = 1.0;
 /// A value is questioned if it differs from the default by at least this factor, in either direction.
-const FAR: f64 = 5.0;
+const UNUSUAL_FACTOR: f64 = 5.0;
 /// The assumed impact of such a setting. The real effect is unknown until it is tried.
-const GUESS: f64 = 0.1;
+const ASSUMED_IMPACT: f64 = 0.1;
 
 pub(super) fn snapshot_storm(facts: &Facts) -> Option<Finding> {
     let rate = facts.commits_per_s.filter(|_| is_server(facts))?;
     let knob = facts.knobs_of(Role::SnapshotInterval).find(|knob| knob.value < knob.default)?;
     let snapshots_per_s = rate / knob.value;
-    if snapshots_per_s <= SNAPSHOTS_PER_S {
+    if snapshots_per_s <= MAX_SNAPSHOTS_PER_S {
         return None;
     }
     let reason = format!(
@@ -33,7 +33,7 @@ pub(super) fn snapshot_storm(facts: &Facts) -> Option<Finding> {
     let found = Finding::new("snapshot-storm", Resource::Fsync, Severity::High, reason)
         .impact(0.5)
         .confidence(Confidence::High)
-        .seen(facts, "snapshots_per_s", snapshots_per_s, Some(SNAPSHOTS_PER_S), "1/s")
+        .seen(facts, "snapshots_per_s", snapshots_per_s, Some(MAX_SNAPSHOTS_PER_S), "1/s")
         .set(&knob.name, knob.value);
     Some(found.change(knob.change_to(knob.default)))
 }
@@ -48,14 +48,14 @@ pub(super) fn far_from_default(facts: &Facts) -> Option<Finding> {
     let distance = |knob: &Knob| (knob.value.max(f64::MIN_POSITIVE) / knob.default).ln().abs();
     let knob = own
         .filter(|knob| !of_the_bench.contains(&knob.name.as_str()) && !is_named(knob))
-        .filter(|knob| distance(knob) >= FAR.ln())
+        .filter(|knob| distance(knob) >= UNUSUAL_FACTOR.ln())
         .max_by(|a, b| distance(a).total_cmp(&distance(b)))?;
     let reason = format!(
         "{} is {}, and the server's default {}: unless you measured that it helps, try the default",
         knob.name, knob.value, knob.default
     );
     let found = Finding::new("far-from-default", Resource::System, Severity::Low, reason)
-        .impact(GUESS)
+        .impact(ASSUMED_IMPACT)
         .confidence(Confidence::Low)
         .set(&knob.name, knob.value);
     Some(found.change(knob.change_to(knob.default)))

@@ -3,16 +3,16 @@
 use protocol_core::Role;
 
 use crate::findings::facts::Facts;
-use crate::findings::finding::{Finding, at_best};
+use crate::findings::finding::{Finding, best_case_effect};
 use crate::results::{Confidence, Resource, Severity};
 
 /// The share of consensus time spent in flushes above which the severity is medium or high.
 const FSYNC_MEDIUM: f64 = 0.5;
 const FSYNC_HIGH: f64 = 0.8;
 /// The minimum number of requests in flight for sharing flushes to be useful.
-const SHARING: f64 = 4.0;
+const MIN_IN_FLIGHT: f64 = 4.0;
 /// With fewer commands per flush of a replica, flushes count as not shared.
-const UNSHARED: f64 = 1.5;
+const MIN_COMMANDS_PER_SYNC: f64 = 1.5;
 
 pub(super) fn fsync_bound(facts: &Facts) -> Option<Finding> {
     let (fsync, consensus) = (facts.fsync_ns?, facts.consensus_ns?);
@@ -37,9 +37,9 @@ pub(super) fn group_commit_off(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let knob = facts.knobs_of(Role::GroupCommit).find(|knob| knob.value == 0.0)?;
-    let in_flight = facts.in_flight.filter(|&in_flight| in_flight >= SHARING)?;
+    let in_flight = facts.in_flight.filter(|&in_flight| in_flight >= MIN_IN_FLIGHT)?;
     let commands =
-        commands_per_sync(facts).filter(|&commands| commands < UNSHARED.max(in_flight / SHARING))?;
+        commands_per_sync(facts).filter(|&commands| commands < MIN_COMMANDS_PER_SYNC.max(in_flight / MIN_IN_FLIGHT))?;
     let reason = format!(
         "each replica flushes its log for every {commands:.1} commands while {in_flight:.0} requests are in flight, \
          because {} is 0",
@@ -49,11 +49,11 @@ pub(super) fn group_commit_off(facts: &Facts) -> Option<Finding> {
         Finding::new("group-commit-off", Resource::Fsync, Severity::High, reason)
             .impact(1.0 - commands / in_flight)
             .confidence(Confidence::High)
-            .seen(facts, "commands_per_sync", commands, Some(UNSHARED.max(in_flight / SHARING)), "1")
+            .seen(facts, "commands_per_sync", commands, Some(MIN_COMMANDS_PER_SYNC.max(in_flight / MIN_IN_FLIGHT)), "1")
             .set(&knob.name, knob.value)
-            .seen(facts, "requests_in_flight", in_flight, Some(SHARING), "1")
+            .seen(facts, "requests_in_flight", in_flight, Some(MIN_IN_FLIGHT), "1")
             .change(knob.change_to(1.0))
-            .expected(at_best(
+            .expected(best_case_effect(
                 "syncs_per_commit",
                 commands / in_flight,
                 "all requests in flight share an fsync",

@@ -1,41 +1,41 @@
 //! Rules for symptoms of the whole system, which show that something is wrong but not the cause.
 
 use crate::findings::facts::Facts;
-use crate::findings::finding::{Finding, time};
+use crate::findings::finding::{Finding, format_duration};
 use crate::results::{Confidence, Resource, Severity};
 
 /// Commands count as queued if their wait for a replica exceeds this multiple of the consensus time.
-const TIMES_CONSENSUS: f64 = 2.0;
+const MAX_WAIT_OVER_CONSENSUS: f64 = 2.0;
 /// The wait must also exceed this time, which allows for a thread to wake up.
-const LEAST_NS: f64 = 1e6;
+const NEGLIGIBLE_WAIT_NS: f64 = 1e6;
 /// The share of the highest throughput that must be reached within the latency target.
-const OPTIMAL: f64 = 0.8;
+const MIN_OPTIMAL_SHARE: f64 = 0.8;
 /// The threshold for the ratio of the 99th percentile to the median.
-const TAIL: f64 = 10.0;
+const MAX_TAIL_RATIO: f64 = 10.0;
 
 pub(super) fn queueing_before_leader(facts: &Facts) -> Option<Finding> {
     let (submission, consensus) = (facts.submission_ns?, facts.consensus_ns?);
-    if submission <= TIMES_CONSENSUS * consensus || submission <= LEAST_NS {
+    if submission <= MAX_WAIT_OVER_CONSENSUS * consensus || submission <= NEGLIGIBLE_WAIT_NS {
         return None;
     }
     let reason = format!(
         "a command waits {} before a replica handles it, and then takes {}: most of the time is spent in the \
          queue",
-        time(submission),
-        time(consensus)
+        format_duration(submission),
+        format_duration(consensus)
     );
     Some(
         Finding::new("queueing-before-leader", Resource::System, Severity::Medium, reason)
             .impact(submission / (submission + consensus))
             .confidence(Confidence::Medium)
-            .seen(facts, "submission_ns_mean", submission, Some(TIMES_CONSENSUS * consensus), "ns"),
+            .seen(facts, "submission_ns_mean", submission, Some(MAX_WAIT_OVER_CONSENSUS * consensus), "ns"),
     )
 }
 
 pub(super) fn throughput_degradation(facts: &Facts) -> Option<Finding> {
     let (optimal, maximum) = (facts.optimal_per_s?, facts.maximum_per_s.filter(|&maximum| maximum > 0.0)?);
     let share = optimal / maximum;
-    if share >= OPTIMAL {
+    if share >= MIN_OPTIMAL_SHARE {
         return None;
     }
     let reason = format!(
@@ -45,20 +45,20 @@ pub(super) fn throughput_degradation(facts: &Facts) -> Option<Finding> {
     Some(
         Finding::new("throughput-degradation", Resource::System, Severity::Medium, reason)
             .impact(1.0 - share)
-            .seen(facts, "optimal_over_maximum", share, Some(OPTIMAL), "1"),
+            .seen(facts, "optimal_over_maximum", share, Some(MIN_OPTIMAL_SHARE), "1"),
     )
 }
 
 pub(super) fn latency_tail(facts: &Facts) -> Option<Finding> {
     let (median, tail) = (facts.response_ns_p50.filter(|&median| median > 0.0)?, facts.response_ns_p99?);
     let times = tail / median;
-    if times <= TAIL {
+    if times <= MAX_TAIL_RATIO {
         return None;
     }
-    let reason = format!("the p99 response time is {}, {times:.0} times the median", time(tail));
+    let reason = format!("the p99 response time is {}, {times:.0} times the median", format_duration(tail));
     Some(
         Finding::new("latency-tail", Resource::System, Severity::Low, reason)
-            .impact(1.0 - TAIL / times)
-            .seen(facts, "response_ns_p99_over_p50", times, Some(TAIL), "1"),
+            .impact(1.0 - MAX_TAIL_RATIO / times)
+            .seen(facts, "response_ns_p99_over_p50", times, Some(MAX_TAIL_RATIO), "1"),
     )
 }

@@ -62,7 +62,7 @@ fn healthy() -> Facts {
     }
 }
 
-fn with(change: impl FnOnce(&mut Facts)) -> Facts {
+fn healthy_with(change: impl FnOnce(&mut Facts)) -> Facts {
     let mut facts = healthy();
     change(&mut facts);
     facts
@@ -74,7 +74,7 @@ fn set(facts: &mut Facts, name: &str, value: f64) {
 
 /// Returns the names of the rules that find something, and checks that every finding is well-formed and has its rule's
 /// name.
-fn found(facts: &Facts) -> Vec<&'static str> {
+fn rules_hit(facts: &Facts) -> Vec<&'static str> {
     let found = find(facts);
     for rule in RULES {
         assert!((rule.find)(facts).is_none_or(|finding| finding.rule == rule.name), "{}", rule.name);
@@ -92,7 +92,7 @@ fn found(facts: &Facts) -> Vec<&'static str> {
     found.iter().map(|finding| finding.rule).collect()
 }
 
-fn setting(facts: &Facts, rule: &str) -> (String, f64, f64) {
+fn advised_setting(facts: &Facts, rule: &str) -> (String, f64, f64) {
     let found = find(facts).into_iter().find(|finding| finding.rule == rule).unwrap();
     match found.change {
         Some(Change::Setting { name, from, to }) => (name, from, to),
@@ -102,77 +102,77 @@ fn setting(facts: &Facts, rule: &str) -> (String, f64, f64) {
 
 #[test]
 fn healthy_or_unknown_cluster_has_no_findings() {
-    assert_eq!(found(&healthy()), [""; 0]);
-    assert_eq!(found(&Facts::default()), [""; 0]);
+    assert_eq!(rules_hit(&healthy()), [""; 0]);
+    assert_eq!(rules_hit(&Facts::default()), [""; 0]);
 }
 
 #[test]
 fn lagging_generator_suppresses_other_findings() {
-    let facts = with(|facts| {
+    let facts = healthy_with(|facts| {
         facts.achieved_over_offered = Some(0.9949);
         facts.response_ns_p99 = Some(1e9);
     });
-    assert_eq!(found(&facts), [GENERATOR_LIMITED]);
-    assert_eq!(found(&with(|facts| facts.achieved_over_offered = Some(0.995))), [""; 0]);
+    assert_eq!(rules_hit(&facts), [GENERATOR_LIMITED]);
+    assert_eq!(rules_hit(&healthy_with(|facts| facts.achieved_over_offered = Some(0.995))), [""; 0]);
 }
 
 #[test]
 fn batch_limit_matters_only_with_more_requests_in_flight() {
     let limited = |limit, in_flight, batch| {
-        with(|facts| {
+        healthy_with(|facts| {
             set(facts, "largest_proposal_commands", limit);
             (facts.in_flight, facts.commands_per_proposal) = (Some(in_flight), Some(batch));
         })
     };
     let one_by_one = limited(1.0, 64.0, 1.0);
-    assert_eq!(found(&one_by_one), ["batch-too-small"]);
-    assert_eq!(setting(&one_by_one, "batch-too-small"), ("largest_proposal_commands".into(), 1.0, 1_024.0));
-    assert_eq!(found(&limited(1.0, 1.9, 1.0)), [""; 0], "no one waits");
+    assert_eq!(rules_hit(&one_by_one), ["batch-too-small"]);
+    assert_eq!(advised_setting(&one_by_one, "batch-too-small"), ("largest_proposal_commands".into(), 1.0, 1_024.0));
+    assert_eq!(rules_hit(&limited(1.0, 1.9, 1.0)), [""; 0], "no one waits");
     assert_eq!(
-        found(&limited(1_024.0, 100_000.0, 1_024.0)),
+        rules_hit(&limited(1_024.0, 100_000.0, 1_024.0)),
         [""; 0],
         "larger batches would save next to nothing"
     );
-    assert_eq!(found(&limited(8.0, 64.0, 32.0)), [""; 0], "it is not what limits batches");
+    assert_eq!(rules_hit(&limited(8.0, 64.0, 32.0)), [""; 0], "it is not what limits batches");
 }
 
 #[test]
 fn a_limit_in_bytes_cuts_proposals_into_messages() {
-    let facts = with(|facts| {
+    let facts = healthy_with(|facts| {
         facts.knobs.push(knob("max_message_bytes", Role::BatchSize, 0.0, 1_048_576.0));
         facts.messages_over_floor = Some(64.0);
     });
     // Advice later drops the second finding (low confidence) in favour of the first (high confidence).
-    assert_eq!(found(&facts), ["batch-too-small", "message-amplification"]);
-    assert_eq!(setting(&facts, "batch-too-small"), ("max_message_bytes".into(), 0.0, 1_048_576.0));
+    assert_eq!(rules_hit(&facts), ["batch-too-small", "message-amplification"]);
+    assert_eq!(advised_setting(&facts, "batch-too-small"), ("max_message_bytes".into(), 0.0, 1_048_576.0));
 }
 
 #[test]
 fn waiting_for_a_batch_shows_in_the_response() {
-    let unfilled = with(|facts| {
+    let unfilled = healthy_with(|facts| {
         set(facts, "batch_commands", 1_000.0);
         facts.response_ns_p50 = Some(4e8);
         facts.response_ns_p99 = Some(4e8);
         facts.commits_per_s = Some(160.0);
     });
-    assert_eq!(found(&unfilled), ["linger-too-long"]);
-    assert_eq!(setting(&unfilled, "linger-too-long"), ("batch_commands".into(), 1_000.0, 1.0));
+    assert_eq!(rules_hit(&unfilled), ["linger-too-long"]);
+    assert_eq!(advised_setting(&unfilled, "linger-too-long"), ("batch_commands".into(), 1_000.0, 1.0));
     let lingering = |linger_us, response| {
-        with(|facts| {
+        healthy_with(|facts| {
             set(facts, "linger_us", linger_us);
             facts.response_ns_p50 = Some(response);
             facts.response_ns_p99 = Some(response);
         })
     };
-    assert_eq!(setting(&lingering(20_000.0, 2.1e7), "linger-too-long"), ("linger_us".into(), 20_000.0, 0.0));
-    assert_eq!(found(&lingering(20_000.0, 1.1e6)), [""; 0], "no one waited");
-    assert_eq!(found(&lingering(100.0, 2.1e7)), [""; 0], "it is something else that takes the time");
+    assert_eq!(advised_setting(&lingering(20_000.0, 2.1e7), "linger-too-long"), ("linger_us".into(), 20_000.0, 0.0));
+    assert_eq!(rules_hit(&lingering(20_000.0, 1.1e6)), [""; 0], "no one waited");
+    assert_eq!(rules_hit(&lingering(100.0, 2.1e7)), [""; 0], "it is something else that takes the time");
 }
 
 #[test]
 fn a_full_window_makes_commands_wait() {
     let wan = |window, response| {
-        with(|facts| {
+        healthy_with(|facts| {
             set(facts, "window_messages", window);
             (facts.round_trip_ns_max, facts.consensus_floor_ns) = (Some(1.5e8), Some(1.4e8));
             facts.timing =
@@ -182,30 +182,30 @@ fn a_full_window_makes_commands_wait() {
             facts.conduct = None;
         })
     };
-    assert!(found(&wan(1.0, 2e8)).contains(&"window-too-small"));
-    assert_eq!(setting(&wan(1.0, 2e8), "window-too-small"), ("window_messages".into(), 1.0, 256.0));
+    assert!(rules_hit(&wan(1.0, 2e8)).contains(&"window-too-small"));
+    assert_eq!(advised_setting(&wan(1.0, 2e8), "window-too-small"), ("window_messages".into(), 1.0, 256.0));
     assert!(
-        !found(&wan(1.0, 1.41e8)).contains(&"window-too-small"),
+        !rules_hit(&wan(1.0, 1.41e8)).contains(&"window-too-small"),
         "in lockstep a window of one costs nothing"
     );
-    assert!(!found(&wan(2.0, 2e8)).contains(&"window-too-small"), "it is not full");
+    assert!(!rules_hit(&wan(2.0, 2e8)).contains(&"window-too-small"), "it is not full");
 }
 
 #[test]
 fn unshared_and_slow_flushes_are_found() {
     let alone = |flag, in_flight, syncs| {
-        with(|facts| {
+        healthy_with(|facts| {
             set(facts, "group_commit_flag", flag);
             (facts.in_flight, facts.syncs_per_commit) = (Some(in_flight), Some(syncs));
         })
     };
-    assert_eq!(found(&alone(0.0, 64.0, 3.0)), ["group-commit-off"]);
-    assert_eq!(setting(&alone(0.0, 64.0, 3.0), "group-commit-off"), ("group_commit_flag".into(), 0.0, 1.0));
-    assert_eq!(found(&alone(1.0, 64.0, 3.0)), [""; 0]);
-    assert_eq!(found(&alone(0.0, 1.0, 3.0)), [""; 0], "nothing to share");
-    let bound = |fsync| with(|facts| (facts.fsync_ns, facts.consensus_ns) = (Some(fsync), Some(1e6)));
-    assert_eq!(found(&bound(5e5)), [""; 0]);
-    assert_eq!(found(&bound(5.1e5)), ["fsync-bound"]);
+    assert_eq!(rules_hit(&alone(0.0, 64.0, 3.0)), ["group-commit-off"]);
+    assert_eq!(advised_setting(&alone(0.0, 64.0, 3.0), "group-commit-off"), ("group_commit_flag".into(), 0.0, 1.0));
+    assert_eq!(rules_hit(&alone(1.0, 64.0, 3.0)), [""; 0]);
+    assert_eq!(rules_hit(&alone(0.0, 1.0, 3.0)), [""; 0], "nothing to share");
+    let bound = |fsync| healthy_with(|facts| (facts.fsync_ns, facts.consensus_ns) = (Some(fsync), Some(1e6)));
+    assert_eq!(rules_hit(&bound(5e5)), [""; 0]);
+    assert_eq!(rules_hit(&bound(5.1e5)), ["fsync-bound"]);
     assert_eq!(find(&bound(8.1e5))[0].severity, Severity::High);
     assert!(find(&bound(8.1e5))[0].change.is_none(), "there is no setting for a disk");
 }
@@ -213,7 +213,7 @@ fn unshared_and_slow_flushes_are_found() {
 #[test]
 fn elections_have_to_fit_the_links() {
     let timed = |heartbeat_ms, election_min_ms, view_changes| {
-        with(|facts| {
+        healthy_with(|facts| {
             facts.timing =
                 Some(TimingUsed { heartbeat_ms, election_min_ms, election_max_ms: 2.0 * election_min_ms });
             facts.round_trip_ns_max = Some(1e8);
@@ -223,14 +223,14 @@ fn elections_have_to_fit_the_links() {
         })
     };
     let twitchy = timed(20.0, 60.0, 3);
-    assert_eq!(found(&twitchy), ["election-too-twitchy"]);
-    assert_eq!(setting(&twitchy, "election-too-twitchy"), ("election_min_ms".into(), 60.0, 1_200.0));
+    assert_eq!(rules_hit(&twitchy), ["election-too-twitchy"]);
+    assert_eq!(advised_setting(&twitchy, "election-too-twitchy"), ("election_min_ms".into(), 60.0, 1_200.0));
     let also = find(&twitchy).remove(0).with;
     assert_eq!(also, [("heartbeat_ms".into(), 200.0), ("election_max_ms".into(), 2_400.0)].into());
-    assert_eq!(found(&timed(20.0, 60.0, 0)), [""; 0], "nothing happened");
-    assert_eq!(found(&timed(20.0, 200.0, 3)), [""; 0], "the links are not why");
+    assert_eq!(rules_hit(&timed(20.0, 60.0, 0)), [""; 0], "nothing happened");
+    assert_eq!(rules_hit(&timed(20.0, 200.0, 3)), [""; 0], "the links are not why");
     let dead = Facts { not_served: Some("nothing was committed".into()), ..timed(20.0, 60.0, 0) };
-    assert_eq!(found(&dead), ["election-too-twitchy"]);
+    assert_eq!(rules_hit(&dead), ["election-too-twitchy"]);
 
     let slow = |election_min_ms, recovery_ns: f64| {
         let mut facts = timed(50.0, election_min_ms, 0);
@@ -239,16 +239,16 @@ fn elections_have_to_fit_the_links() {
         facts.heartbeats_per_s = None;
         facts
     };
-    assert_eq!(found(&slow(10_000.0, 1.5e10)), ["election-too-slow"]);
-    assert_eq!(setting(&slow(10_000.0, 1.5e10), "election-too-slow").2, 300.0);
-    assert_eq!(found(&slow(300.0, 5e8)), [""; 0]);
-    assert_eq!(found(&slow(10_000.0, 1e9)), [""; 0], "it was not waited for");
+    assert_eq!(rules_hit(&slow(10_000.0, 1.5e10)), ["election-too-slow"]);
+    assert_eq!(advised_setting(&slow(10_000.0, 1.5e10), "election-too-slow").2, 300.0);
+    assert_eq!(rules_hit(&slow(300.0, 5e8)), [""; 0]);
+    assert_eq!(rules_hit(&slow(10_000.0, 1e9)), [""; 0], "it was not waited for");
 }
 
 #[test]
 fn election_timeout_must_exceed_the_transmission_of_an_entry() {
     let narrow = |election_min_ms, view_changes, leader| {
-        with(|facts| {
+        healthy_with(|facts| {
             facts.payload_bytes = 1_048_576.0;
             facts.bandwidth_bytes_per_s = Some(1.5e6);
             facts.round_trip_ns_max = Some(0.0);
@@ -264,22 +264,22 @@ fn election_timeout_must_exceed_the_transmission_of_an_entry() {
     };
     // The generator fell behind because there was no leader, so the generator is not reported.
     for facts in [narrow(300.0, 33, Some(0)), narrow(300.0, 0, None)] {
-        assert_eq!(found(&facts), ["election-too-twitchy"]);
+        assert_eq!(rules_hit(&facts), ["election-too-twitchy"]);
         // An entry takes 699 ms.
-        assert_eq!(setting(&facts, "election-too-twitchy"), ("election_min_ms".into(), 300.0, 2_797.0));
+        assert_eq!(advised_setting(&facts, "election-too-twitchy"), ("election_min_ms".into(), 300.0, 2_797.0));
         assert!(explains_disturbance(&find(&facts)[0]));
     }
-    assert_eq!(found(&narrow(300.0, 0, Some(0))), ["generator-limited"], "nothing happened");
-    assert_eq!(found(&narrow(2_797.0, 3, Some(0))), ["generator-limited"], "the time-outs are not why");
+    assert_eq!(rules_hit(&narrow(300.0, 0, Some(0))), ["generator-limited"], "nothing happened");
+    assert_eq!(rules_hit(&narrow(2_797.0, 3, Some(0))), ["generator-limited"], "the time-outs are not why");
     let registers = Facts { order: Some(Order::Reads), ..narrow(300.0, 0, None) };
-    assert_eq!(found(&registers), ["generator-limited"], "they have no leader to lose");
+    assert_eq!(rules_hit(&registers), ["generator-limited"], "they have no leader to lose");
 }
 
 #[test]
 fn view_timeouts_are_found_in_idle_fault_free_clusters() {
     // A quarter of the views wait for votes that were dropped, and leaders take turns.
     let waiting = |view_changes, response| {
-        with(|facts| {
+        healthy_with(|facts| {
             facts.response_ns_p50 = Some(response / 2.0);
             facts.response_ns_p99 = Some(response);
             facts.cluster_thread_cores = Some(0.1);
@@ -287,7 +287,7 @@ fn view_timeouts_are_found_in_idle_fault_free_clusters() {
         })
     };
     let timed_out = waiting(12, 3.1e8);
-    assert_eq!(found(&timed_out), ["needless-view-change"]);
+    assert_eq!(rules_hit(&timed_out), ["needless-view-change"]);
     let finding = find(&timed_out).remove(0);
     assert!(finding.reason.starts_with("12 views ended in a run without a fault"), "{}", finding.reason);
     let evidence: Vec<(&str, f64)> =
@@ -295,90 +295,90 @@ fn view_timeouts_are_found_in_idle_fault_free_clusters() {
     assert_eq!(evidence, [("response_ns_p99", 3.1e8), ("view_changes", 12.0), ("cluster_thread_cores", 0.1)]);
     assert!(matches!(finding.change, Some(Change::Code { .. })));
 
-    assert_eq!(found(&waiting(0, 3.1e8)), [""; 0], "no view ended");
-    assert_eq!(found(&waiting(1_000, 2.9e8)), [""; 0], "nobody waited for a time-out: leaders take turns");
+    assert_eq!(rules_hit(&waiting(0, 3.1e8)), [""; 0], "no view ended");
+    assert_eq!(rules_hit(&waiting(1_000, 2.9e8)), [""; 0], "nobody waited for a time-out: leaders take turns");
     let busy = Facts { cluster_thread_cores: Some(0.6), ..timed_out.clone() };
-    assert_eq!(found(&busy), [""; 0], "requests may wait for work");
+    assert_eq!(rules_hit(&busy), [""; 0], "requests may wait for work");
     let busy_elsewhere = Facts { cpu_machine_share: Some(0.8), ..timed_out.clone() };
-    assert_eq!(found(&busy_elsewhere), [""; 0], "the library's own threads may have too much to do");
+    assert_eq!(rules_hit(&busy_elsewhere), [""; 0], "the library's own threads may have too much to do");
     let far = Facts { round_trip_ns_max: Some(2e8), consensus_floor_ns: None, ..timed_out.clone() };
-    assert_eq!(found(&far), ["resource-constraint"], "the links take as long");
+    assert_eq!(rules_hit(&far), ["resource-constraint"], "the links take as long");
     // The view changes come first, because reducing work would not help a cluster that is waiting.
     let both = Facts { allocations_per_commit: Some(60.0), ..timed_out.clone() };
-    assert_eq!(found(&both), ["needless-view-change", "allocation-heavy"]);
+    assert_eq!(rules_hit(&both), ["needless-view-change", "allocation-heavy"]);
     let in_virtual_time = Facts { cluster_thread_cores: None, ..timed_out };
-    assert_eq!(found(&in_virtual_time), ["needless-view-change"]);
-    assert_eq!(found(&Facts { is_open_loop: true, ..in_virtual_time }), [""; 0], "the load may be too much");
+    assert_eq!(rules_hit(&in_virtual_time), ["needless-view-change"]);
+    assert_eq!(rules_hit(&Facts { is_open_loop: true, ..in_virtual_time }), [""; 0], "the load may be too much");
 }
 
 #[test]
 fn heartbeats_are_a_storm_when_many_fit_into_an_election() {
     let beating = |heartbeat_ms, heartbeats| {
-        with(|facts| {
+        healthy_with(|facts| {
             facts.timing = Some(TimingUsed { heartbeat_ms, election_min_ms: 300.0, election_max_ms: 600.0 });
             (facts.heartbeats_per_s, facts.commits_per_s) = (Some(heartbeats), Some(100.0));
             facts.conduct = None;
         })
     };
-    assert_eq!(found(&beating(1.0, 8_000.0)), ["heartbeat-storm"]);
-    assert_eq!(setting(&beating(1.0, 8_000.0), "heartbeat-storm"), ("heartbeat_ms".into(), 1.0, 50.0));
-    assert_eq!(found(&beating(50.0, 8_000.0)), [""; 0], "an idle cluster sends little else");
-    assert_eq!(found(&beating(1.0, 5.0)), [""; 0], "they are few");
+    assert_eq!(rules_hit(&beating(1.0, 8_000.0)), ["heartbeat-storm"]);
+    assert_eq!(advised_setting(&beating(1.0, 8_000.0), "heartbeat-storm"), ("heartbeat_ms".into(), 1.0, 50.0));
+    assert_eq!(rules_hit(&beating(50.0, 8_000.0)), [""; 0], "an idle cluster sends little else");
+    assert_eq!(rules_hit(&beating(1.0, 5.0)), [""; 0], "they are few");
 }
 
 #[test]
 fn more_messages_than_needed_are_a_guess_unless_something_explains_them() {
-    let facts = with(|facts| facts.messages_over_floor = Some(4.0));
-    assert_eq!(found(&facts), ["message-amplification"]);
+    let facts = healthy_with(|facts| facts.messages_over_floor = Some(4.0));
+    assert_eq!(rules_hit(&facts), ["message-amplification"]);
     assert!(matches!(find(&facts)[0].change, Some(Change::Code { .. })));
     let mut wide = facts.clone();
     set(&mut wide, "fanout_replicas", 9.0);
-    assert_eq!(setting(&wide, "message-amplification"), ("fanout_replicas".into(), 9.0, 3.0));
+    assert_eq!(advised_setting(&wide, "message-amplification"), ("fanout_replicas".into(), 9.0, 3.0));
     let mut resent = facts;
     resent.conduct.as_mut().unwrap().resubmissions = 32_000;
     assert!(matches!(find(&resent)[0].change, Some(Change::Surroundings { .. })));
-    assert_eq!(found(&with(|facts| facts.messages_over_floor = Some(2.9))), [""; 0]);
+    assert_eq!(rules_hit(&healthy_with(|facts| facts.messages_over_floor = Some(2.9))), [""; 0]);
 }
 
 #[test]
 fn slow_replica_lags_more_than_its_peers_and_links_explain() {
     let behind =
-        |commands| with(|facts| facts.conduct.as_mut().unwrap().replicas[2].behind_commands = commands);
-    assert_eq!(found(&behind(1_500.0)), ["slow-replica"]);
+        |commands| healthy_with(|facts| facts.conduct.as_mut().unwrap().replicas[2].behind_commands = commands);
+    assert_eq!(rules_hit(&behind(1_500.0)), ["slow-replica"]);
     assert!(find(&behind(1_500.0))[0].reason.starts_with("replica 2 is "));
-    assert_eq!(found(&behind(120.0)), [""; 0], "a batch or two");
-    let everyone = with(|facts| {
+    assert_eq!(rules_hit(&behind(120.0)), [""; 0], "a batch or two");
+    let everyone = healthy_with(|facts| {
         let replicas = &mut facts.conduct.as_mut().unwrap().replicas;
         replicas[1..].iter_mut().for_each(|replica| replica.behind_commands = 1_500.0);
     });
-    assert_eq!(found(&everyone), [""; 0], "all alike");
+    assert_eq!(rules_hit(&everyone), [""; 0], "all alike");
     let unordered = Facts { order: Some(Order::Set), ..behind(1_500.0) };
-    assert_eq!(found(&unordered), [""; 0]);
+    assert_eq!(rules_hit(&unordered), [""; 0]);
 }
 
 #[test]
 fn imbalance_is_found_in_leaderless_protocols() {
     let busy = |messages| {
-        with(|facts| {
+        healthy_with(|facts| {
             facts.order = Some(Order::Reads);
             facts.conduct.as_mut().unwrap().replicas[1].messages = messages;
         })
     };
-    assert_eq!(found(&busy(3_100)), ["imbalance"]);
-    assert_eq!(found(&busy(2_900)), [""; 0]);
+    assert_eq!(rules_hit(&busy(3_100)), ["imbalance"]);
+    assert_eq!(rules_hit(&busy(2_900)), [""; 0]);
 }
 
 #[test]
 fn allocations_beyond_what_messages_and_replicas_explain_are_seen() {
-    let taking = |count| with(|facts| facts.allocations_per_commit = Some(count));
+    let taking = |count| healthy_with(|facts| facts.allocations_per_commit = Some(count));
     // 0.25 messages and three replicas explain 37.5.
-    assert_eq!(found(&taking(38.0)), ["allocation-heavy"]);
-    assert_eq!(found(&taking(37.0)), [""; 0]);
-    let profiled = |kind: &str, share| with(|facts| facts.work_shares = [(kind.to_string(), share)].into());
-    assert_eq!(found(&profiled("allocation", 0.26)), ["allocation-heavy"]);
-    assert_eq!(found(&profiled("allocation", 0.25)), [""; 0]);
-    assert_eq!(found(&profiled("encoding", 0.31)), ["serialisation-heavy"]);
-    assert_eq!(found(&profiled("encoding", 0.3)), [""; 0]);
+    assert_eq!(rules_hit(&taking(38.0)), ["allocation-heavy"]);
+    assert_eq!(rules_hit(&taking(37.0)), [""; 0]);
+    let profiled = |kind: &str, share| healthy_with(|facts| facts.work_shares = [(kind.to_string(), share)].into());
+    assert_eq!(rules_hit(&profiled("allocation", 0.26)), ["allocation-heavy"]);
+    assert_eq!(rules_hit(&profiled("allocation", 0.25)), [""; 0]);
+    assert_eq!(rules_hit(&profiled("encoding", 0.31)), ["serialisation-heavy"]);
+    assert_eq!(rules_hit(&profiled("encoding", 0.3)), [""; 0]);
     let place = |what: &str| Evidence {
         what: what.into(),
         value: 0.2,
@@ -407,22 +407,22 @@ fn allocations_beyond_what_messages_and_replicas_explain_are_seen() {
     encoding.places.encoding = vec![place("protobuf/src/rt.rs: bytes")];
     assert_eq!(change(&encoding).0, "some library, first protobuf/src/rt.rs: bytes");
     let than_usual = |usual| {
-        with(|facts| {
+        healthy_with(|facts| {
             facts.messages_per_commit = Some(24.0);
             (facts.allocations_per_commit, facts.allocations_usual) = (Some(120.0), Some(usual));
         })
     };
-    assert_eq!(found(&than_usual(60.0)), ["allocation-heavy"]);
-    assert_eq!(found(&than_usual(90.0)), [""; 0]);
+    assert_eq!(rules_hit(&than_usual(60.0)), ["allocation-heavy"]);
+    assert_eq!(rules_hit(&than_usual(90.0)), [""; 0]);
 }
 
 /// A setter, a value at the threshold, a value beyond it, and the expected resource and severity.
-type Threshold = (fn(&mut Facts, f64), f64, f64, Resource, Severity);
+type ThresholdCase = (fn(&mut Facts, f64), f64, f64, Resource, Severity);
 
 #[test]
 fn a_resource_is_short_beyond_its_threshold_and_not_at_it() {
     use Resource::{ClusterThread, Cpu, Memory, Network, RunQueue};
-    let rules: [Threshold; 7] = [
+    let rules: [ThresholdCase; 7] = [
         (|facts, value| facts.cpu_machine_share = Some(value), 0.8, 0.81, Cpu, Severity::High),
         (|facts, value| facts.cluster_thread_cores = Some(value), 0.8, 0.81, ClusterThread, Severity::High),
         (|facts, value| facts.run_delay_share = Some(value), 0.02, 0.021, RunQueue, Severity::Medium),
@@ -439,9 +439,9 @@ fn a_resource_is_short_beyond_its_threshold_and_not_at_it() {
         (|facts, value| facts.bandwidth_bytes_per_s = Some(1e5 / value), 1.6, 1.61, Network, Severity::High),
     ];
     for (set, at, beyond, resource, severity) in rules {
-        let facts = |value| with(|facts| set(facts, value));
-        assert_eq!(found(&facts(at)), [""; 0], "{resource:?} at {at}");
-        assert_eq!(found(&facts(f64::NAN)), [""; 0], "{resource:?} of no number");
+        let facts = |value| healthy_with(|facts| set(facts, value));
+        assert_eq!(rules_hit(&facts(at)), [""; 0], "{resource:?} at {at}");
+        assert_eq!(rules_hit(&facts(f64::NAN)), [""; 0], "{resource:?} of no number");
         let short = find(&facts(beyond));
         assert_eq!(short.len(), 1, "{short:#?}");
         assert_eq!((short[0].resource, short[0].severity), (resource, severity));
@@ -450,18 +450,18 @@ fn a_resource_is_short_beyond_its_threshold_and_not_at_it() {
 
 #[test]
 fn symptoms_are_seen_and_nothing_is_recommended_for_them() {
-    let queue = with(|facts| (facts.submission_ns, facts.consensus_ns) = (Some(3e6), Some(1e6)));
-    let degraded = with(|facts| (facts.optimal_per_s, facts.maximum_per_s) = (Some(79.0), Some(100.0)));
-    let tail = with(|facts| facts.response_ns_p99 = Some(1.06e7));
+    let queue = healthy_with(|facts| (facts.submission_ns, facts.consensus_ns) = (Some(3e6), Some(1e6)));
+    let degraded = healthy_with(|facts| (facts.optimal_per_s, facts.maximum_per_s) = (Some(79.0), Some(100.0)));
+    let tail = healthy_with(|facts| facts.response_ns_p99 = Some(1.06e7));
     for (facts, rule) in
         [(queue, "queueing-before-leader"), (degraded, "throughput-degradation"), (tail, "latency-tail")]
     {
-        assert_eq!(found(&facts), [rule]);
+        assert_eq!(rules_hit(&facts), [rule]);
         assert!(find(&facts)[0].change.is_none());
     }
-    assert_eq!(found(&with(|facts| facts.response_ns_p99 = Some(1.05e7))), [""; 0]);
-    let held = with(|facts| (facts.optimal_per_s, facts.maximum_per_s) = (Some(80.0), Some(100.0)));
-    assert_eq!(found(&held), [""; 0]);
+    assert_eq!(rules_hit(&healthy_with(|facts| facts.response_ns_p99 = Some(1.05e7))), [""; 0]);
+    let held = healthy_with(|facts| (facts.optimal_per_s, facts.maximum_per_s) = (Some(80.0), Some(100.0)));
+    assert_eq!(rules_hit(&held), [""; 0]);
 }
 
 #[test]
@@ -470,7 +470,7 @@ fn linger_is_recommended_and_tolerated_only_in_cost_scenarios() {
     let doing = |work| Row { work, ..tests::row(&format!("event = [{}]", tests::CRASH)) };
     let (of_cost, of_latency) = (doing(Work::Resources), doing(Work::Latency));
     let at = |rate: f64, batch: f64| {
-        with(|facts| (facts.commits_per_s, facts.commands_per_proposal) = (Some(rate), Some(batch)))
+        healthy_with(|facts| (facts.commits_per_s, facts.commands_per_proposal) = (Some(rate), Some(batch)))
     };
     let advised = unbatched(&at(20_000.0, 1.0), &of_cost).unwrap();
     assert_eq!(advised.change, Some(Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 }));

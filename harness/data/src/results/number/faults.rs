@@ -3,21 +3,21 @@
 
 use consensus_bench_stats::FEWEST_FOR_MEDIAN;
 
-use super::{FEWEST_BEYOND, Number, NumberKind, TOO_FEW};
+use super::{FEWEST_BEYOND, Number, NumberKind, TOO_FEW_SAMPLES};
 use crate::results::declared::{Form, Kind};
 use crate::results::key::{Key, Variant};
 use crate::results::{Class, FaultCycle, FaultResult, Metric};
 
 /// An outage must span at least this many consecutive requests. A shorter gap may just be a client switching replicas.
-const GAPS: f64 = 10.0;
+const MIN_OUTAGE_REQUESTS: f64 = 10.0;
 /// An outage must also be this many times as long as the longest gap before the fault, because that period was observed
 /// for a shorter time.
-const TIMES_THE_CALM_GAP: f64 = 3.0;
+const CALM_GAP_FACTOR: f64 = 3.0;
 /// A cluster without a majority counts as unavailable throughout the fault if its outage lasts this share of the fault.
-const THROUGHOUT: f64 = 0.9;
+const FULL_OUTAGE_SHARE: f64 = 0.9;
 /// The corresponding share for other clusters. They still answer requests in flight, so their outage begins shortly
 /// after the fault.
-const NEARLY_ALL: f64 = 0.95;
+const FULL_OUTAGE_SHARE_TOLERATED: f64 = 0.95;
 
 const NOT_RECOVERED: &str = "the cluster did not recover before the fault ended";
 const NO_OUTAGE: &str = "gaps between commits are equally long without a fault";
@@ -27,7 +27,7 @@ impl FaultResult {
     /// [`ScenarioResult::number`](crate::results::ScenarioResult::number) also takes the client's timeout into account.
     pub fn number(&self, name: &str) -> Option<Number> {
         let metric = self.metric(name)?;
-        let number = self.over_cycles(metric);
+        let number = self.classify_median(metric);
         let key = Key::of(name);
         let is_outage = key.quantity.kind == Kind::Outage;
         let ends_with_outage =
@@ -37,19 +37,19 @@ impl FaultResult {
         if name == "response_ns_p99_during" && metric.class != Class::Exact && !self.is_procedure() {
             let samples = first.rate_before_per_s * first.fault_ns as f64 / 1e9 * metric.n as f64;
             if samples / 100.0 < FEWEST_BEYOND {
-                return Some(number.absent(TOO_FEW));
+                return Some(number.into_absent(TOO_FEW_SAMPLES));
             }
         }
         let resolution = self.resolution_ns();
         Some(match self.unrecovered_ns().filter(|_| is_outage || ends_with_outage) {
-            Some(lasted) if metric.value >= lasted * if self.tolerated { NEARLY_ALL } else { THROUGHOUT } => {
-                number.bound(NumberKind::AtLeast, metric.value.min(lasted), NOT_RECOVERED)
+            Some(lasted) if metric.value >= lasted * if self.tolerated { FULL_OUTAGE_SHARE_TOLERATED } else { FULL_OUTAGE_SHARE } => {
+                number.into_bound(NumberKind::AtLeast, metric.value.min(lasted), NOT_RECOVERED)
             }
             _ if is_outage && metric.value < resolution => {
-                number.bound(NumberKind::BelowResolution, resolution, NO_OUTAGE)
+                number.into_bound(NumberKind::BelowResolution, resolution, NO_OUTAGE)
             }
             // The upper end reflects the fault's duration rather than the cluster, so the range is open.
-            Some(lasted) if number.metric.upper.is_some_and(|upper| upper >= THROUGHOUT * lasted) => {
+            Some(lasted) if number.metric.upper.is_some_and(|upper| upper >= FULL_OUTAGE_SHARE * lasted) => {
                 Number { metric: Metric { upper: None, ..number.metric }, ..number }
             }
             _ => number,
@@ -66,8 +66,8 @@ impl FaultResult {
     }
 
     /// Classifies a median over cycles. It has a 95 % interval, or a range if the cycles are few or are seeds.
-    fn over_cycles(&self, metric: &Metric) -> Number {
-        let mut number = Number::plain(metric);
+    fn classify_median(&self, metric: &Metric) -> Number {
+        let mut number = Number::unqualified(metric);
         let key = Key::of(&metric.name);
         let end = |end| {
             let end = self.metric(&key.clone().with(end).name()).filter(|_| key.variant == Variant::Plain);
@@ -100,9 +100,9 @@ impl FaultResult {
                 let served_most = cycle.acknowledged_during as f64 > due / 2.0;
                 let outage_ns = if served_most { 0 } else { cycle.unavailability_ns };
                 let longest_ns = cycle.first_commit_ns.unwrap_or(u64::MAX).max(outage_ns);
-                longest_ns as f64 >= NEARLY_ALL * cycle.fault_ns as f64
+                longest_ns as f64 >= FULL_OUTAGE_SHARE_TOLERATED * cycle.fault_ns as f64
             }
-            false => cycle.unavailability_ns as f64 >= THROUGHOUT * cycle.fault_ns as f64,
+            false => cycle.unavailability_ns as f64 >= FULL_OUTAGE_SHARE * cycle.fault_ns as f64,
         };
         let faults = self.cycles.iter().filter(|_| !self.is_procedure());
         faults.filter(lasted_throughout).map(|cycle| cycle.fault_ns).min().map(|ns| ns as f64)
@@ -111,8 +111,8 @@ impl FaultResult {
     /// Returns the shortest outage that can be distinguished from no outage.
     fn resolution_ns(&self) -> f64 {
         let rates = self.cycles.iter().map(|cycle| cycle.rate_before_per_s);
-        let of_load = GAPS * 1e9 / rates.fold(0.0, f64::max);
+        let of_load = MIN_OUTAGE_REQUESTS * 1e9 / rates.fold(0.0, f64::max);
         let calm_gap = self.metric("gap_before_ns").map_or(0.0, |gap| gap.value);
-        if of_load.is_finite() { of_load.max(TIMES_THE_CALM_GAP * calm_gap) } else { 0.0 }
+        if of_load.is_finite() { of_load.max(CALM_GAP_FACTOR * calm_gap) } else { 0.0 }
     }
 }

@@ -6,15 +6,15 @@ use crate::results::{Interval, Metric, PhaseResult, ScenarioResult};
 use crate::scenario::PhaseKind;
 
 /// The generator kept up when it sent this share of an interval's load.
-const KEPT_UP: f64 = 0.97;
+const MIN_SENT_SHARE: f64 = 0.97;
 const RAMP_ENDED: &str = "the ramp ended at this rate";
 const BACKLOG_CUT: &str = "requests of the overload failed, which shortened its backlog";
-const GENERATOR: &str = "the generator could not send faster";
+const GENERATOR_TOO_SLOW: &str = "the generator could not send faster";
 
 impl Interval {
     /// Returns whether the generator sent the interval's planned load.
     pub fn was_sent(&self) -> bool {
-        self.reached >= KEPT_UP
+        self.reached >= MIN_SENT_SHARE
     }
 }
 
@@ -29,7 +29,7 @@ impl ScenarioResult {
             |one: &Interval| (one.succeeded as f64) < self.scenario.target.success * one.sent as f64;
         Some(match intervals.iter().any(fell_behind) {
             true => most,
-            false => at_least(most, limit_of(intervals)),
+            false => into_lower_bound(most, limit_reason(intervals)),
         })
     }
 
@@ -37,27 +37,27 @@ impl ScenarioResult {
     pub fn breaking_point(&self) -> Option<Number> {
         const NAME: &str = "breaking_point_per_s";
         self.number(NAME).or_else(|| {
-            let intervals = &self.phase_of(PhaseKind::Stress)?.intervals;
+            let intervals = &self.find_phase(PhaseKind::Stress)?.intervals;
             let sent = intervals.iter().take_while(|interval| interval.was_sent());
             let highest = sent.map(|interval| interval.offered_per_s).max_by(f64::total_cmp)?;
-            Some(at_least(Number::of(&Metric::measured(NAME, highest, None, 1)), limit_of(intervals)))
+            Some(into_lower_bound(Number::of(&Metric::measured(NAME, highest, None, 1)), limit_reason(intervals)))
         })
     }
 
     /// Returns the time from the end of the overload until the p99 was back at its steady value.
     pub fn recovery_time(&self) -> Option<Number> {
         const NAME: &str = "recovery_ns";
-        let phase = self.phase_of(PhaseKind::Recovery)?;
-        let stress = self.phase_of(PhaseKind::Stress);
+        let phase = self.find_phase(PhaseKind::Recovery)?;
+        let stress = self.find_phase(PhaseKind::Stress);
         let was_cut = stress.is_some_and(|stress| stress.intervals.iter().any(|one| one.failed > 0));
         Some(match self.number(NAME) {
             Some(number) if was_cut => match number.ends().0 {
-                0.0 => number.absent(BACKLOG_CUT),
-                least => number.bound(NumberKind::AtLeast, least, BACKLOG_CUT),
+                0.0 => number.into_absent(BACKLOG_CUT),
+                least => number.into_bound(NumberKind::AtLeast, least, BACKLOG_CUT),
             },
             Some(number) if number.metric.value == 0.0 => {
                 let first_interval = number.metric.upper?;
-                number.bound(
+                number.into_bound(
                     NumberKind::BelowResolution,
                     first_interval,
                     "p99 was back in the first interval",
@@ -65,23 +65,23 @@ impl ScenarioResult {
             }
             Some(number) => number,
             None => {
-                self.phase_of(PhaseKind::Steady)?;
+                self.find_phase(PhaseKind::Steady)?;
                 let watched = Number::of(&Metric::measured(NAME, phase.duration_s * 1e9, None, 1));
-                at_least(watched, "p99 was not back within 10 % of its steady value")
+                into_lower_bound(watched, "p99 was not back within 10 % of its steady value")
             }
         })
     }
 
-    fn phase_of(&self, kind: PhaseKind) -> Option<&PhaseResult> {
+    fn find_phase(&self, kind: PhaseKind) -> Option<&PhaseResult> {
         self.phases.iter().find(|phase| phase.phase == kind)
     }
 }
 
-fn at_least(number: Number, reason: &'static str) -> Number {
+fn into_lower_bound(number: Number, reason: &'static str) -> Number {
     let value = number.metric.value;
-    number.bound(NumberKind::AtLeast, value, reason)
+    number.into_bound(NumberKind::AtLeast, value, reason)
 }
 
-fn limit_of(intervals: &[Interval]) -> &'static str {
-    if intervals.iter().all(Interval::was_sent) { RAMP_ENDED } else { GENERATOR }
+fn limit_reason(intervals: &[Interval]) -> &'static str {
+    if intervals.iter().all(Interval::was_sent) { RAMP_ENDED } else { GENERATOR_TOO_SLOW }
 }

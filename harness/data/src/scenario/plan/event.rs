@@ -8,14 +8,14 @@ use schemars::JsonSchema;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::super::measure::{LOSS, SLOW_BY_MS};
+use super::super::measure::{DEFAULT_LOSS, DEFAULT_EXTRA_DELAY_MS};
 use super::super::{DiskTrouble, FaultKind, FaultTarget, Procedure};
 use super::named::{Named, two_ends};
 
 /// The default size of the state of a replica that joins or returns.
-const STATE_MB: u64 = 10;
+const DEFAULT_STATE_MB: u64 = 10;
 /// The default size of a clock jump.
-const JUMP_MS: f64 = 10_000.0;
+const DEFAULT_JUMP_MS: f64 = 10_000.0;
 
 /// One thing that happens to a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -187,7 +187,7 @@ impl Event {
 
     /// Returns the keys that only some kinds of event accept, each with its value, its range, and whether this kind
     /// accepts it.
-    pub(crate) fn own_keys(&self) -> Vec<OwnKey> {
+    pub(crate) fn kind_specific_keys(&self) -> Vec<KindSpecificKey> {
         let is_slow =
             matches!(self.kind, EventKind::Fault(FaultKind::Slow) | EventKind::Disk(DiskTrouble::Slow));
         let has_state = matches!(self.kind, EventKind::Join | EventKind::Return);
@@ -205,7 +205,7 @@ impl Event {
 
     /// Returns the operator's procedure, or `None` for a fault.
     pub fn procedure(&self) -> Option<Procedure> {
-        let megabytes = self.state_mb.unwrap_or(STATE_MB);
+        let megabytes = self.state_mb.unwrap_or(DEFAULT_STATE_MB);
         match self.kind {
             EventKind::Change(procedure) => Some(procedure),
             EventKind::Join => Some(Procedure::Join(megabytes)),
@@ -227,18 +227,18 @@ impl Event {
     /// Returns whether the affected replicas stop taking part in the protocol. Slow and lossy replicas still take part,
     /// and so do the two ends of a single faulty link.
     pub fn silences(&self) -> bool {
-        self.link.is_none() && self.is_total()
+        self.link.is_none() && self.blocks_completely()
     }
 
     /// Returns whether the event blocks a single link completely, in at least one direction.
     pub fn severs(&self) -> bool {
-        self.link.is_some() && self.is_total()
+        self.link.is_some() && self.blocks_completely()
     }
 
-    fn is_total(&self) -> bool {
+    fn blocks_completely(&self) -> bool {
         match self.kind {
             EventKind::Disk(trouble) => !matches!(trouble, DiskTrouble::Control | DiskTrouble::Slow),
-            EventKind::Fault(FaultKind::Loss) => self.loss.unwrap_or(LOSS) >= 1.0,
+            EventKind::Fault(FaultKind::Loss) => self.loss.unwrap_or(DEFAULT_LOSS) >= 1.0,
             EventKind::Fault(kind) => kind != FaultKind::Slow,
             _ => false,
         }
@@ -291,7 +291,7 @@ impl Event {
                 id,
                 self.extra_delay_ms.map_or(trouble.fault(), |ms| DiskFault::Slow(millis(ms))),
             ),
-            (EventKind::ClockJump, _) => Action::JumpClock(id, millis(self.jump_ms.unwrap_or(JUMP_MS))),
+            (EventKind::ClockJump, _) => Action::JumpClock(id, millis(self.jump_ms.unwrap_or(DEFAULT_JUMP_MS))),
             _ => return None,
         })
     }
@@ -319,7 +319,7 @@ impl Event {
             _ => Vec::new(),
         };
         let (loss, extra_delay) =
-            (self.loss.unwrap_or(LOSS), millis(self.extra_delay_ms.unwrap_or(SLOW_BY_MS)));
+            (self.loss.unwrap_or(DEFAULT_LOSS), millis(self.extra_delay_ms.unwrap_or(DEFAULT_EXTRA_DELAY_MS)));
         let fault = |(from, to)| match kind {
             FaultKind::Loss => Fault::Degrade { from, to, extra_delay: Duration::ZERO, loss },
             FaultKind::Slow => Fault::Degrade { from, to, extra_delay, loss: 0.0 },
@@ -330,7 +330,7 @@ impl Event {
 }
 
 /// A key's name, its value, its range (bounds and description), and whether the event's kind accepts the key.
-pub(crate) type OwnKey = (&'static str, Option<f64>, (f64, f64, &'static str), bool);
+pub(crate) type KindSpecificKey = (&'static str, Option<f64>, (f64, f64, &'static str), bool);
 
 /// Converts seconds to whole nanoseconds, so that sums such as 0.1 + 0.2 compare equal to 0.3.
 pub fn nanos(seconds: f64) -> u64 {
@@ -350,7 +350,7 @@ impl Serialize for EventKind {
 // All keys of an event may be on one line, so each error message names its key.
 impl<'de> Deserialize<'de> for EventKind {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let refused = |why: String| D::Error::custom(format!("kind: {why}"));
+        let refused = |reason: String| D::Error::custom(format!("kind: {reason}"));
         let name = String::deserialize(deserializer).map_err(|error| refused(error.to_string()))?;
         EventKind::all().find(|kind| kind.name() == name).ok_or_else(|| {
             let known: Vec<String> = EventKind::all().map(|kind| format!("`{}`", kind.name())).collect();

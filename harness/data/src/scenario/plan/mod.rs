@@ -11,7 +11,7 @@ pub use deployment::{CardRate, Deployment};
 pub use episode::{Clock, Episode, EventLoad, TIMELINE};
 pub use event::{Event, EventKind, Line, Seizure, nanos};
 pub use named::Named;
-pub use work::{Lifespan, Work, disk_faults, joinings, member_changes};
+pub use work::{Lifespan, Work, disk_faults, joining_events, member_changes};
 
 use super::{Place, Scenario};
 

@@ -7,7 +7,7 @@ use schemars::JsonSchema;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::output::shown;
+use crate::output::escape_value;
 
 /// One replica. A role means the same replica throughout a cycle: the one that had it when the timeline began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
@@ -81,14 +81,14 @@ impl<'de> Deserialize<'de> for Named {
             _ if role == "leader" => Ok(Named::Leader),
             (Ok(number), _) => Ok(Named::Number(number)),
             (_, Some(number @ 1..)) => Ok(Named::Follower(number)),
-            _ => Err(D::Error::custom(format!("no replica `{}`; expected {EXPECTED}", shown(&role)))),
+            _ => Err(D::Error::custom(format!("no replica `{}`; expected {EXPECTED}", escape_value(&role)))),
         }
     }
 }
 
 /// Deserializes the two ends of a link. A fixed-size array would silently drop extra entries.
 pub(super) fn two_ends<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<[Named; 2]>, D::Error> {
-    let refused = |why: String| D::Error::custom(format!("link: {why}"));
+    let refused = |reason: String| D::Error::custom(format!("link: {reason}"));
     let ends = Vec::<Named>::deserialize(deserializer).map_err(|error| refused(error.to_string()))?;
     let count = ends.len();
     ends.try_into()

@@ -8,7 +8,7 @@ use super::episode::{Clock, Episode, EventLoad, TIMELINE};
 use super::event::{Event, EventKind};
 
 /// The maximum number of events that the description of a timeline lists.
-const DESCRIBED: usize = 6;
+const MAX_DESCRIBED_EVENTS: usize = 6;
 
 /// The kind of measurement. The first four kinds run the scenario's phases, and the others generate their own load.
 #[derive(Clone, Debug, PartialEq)]
@@ -62,7 +62,7 @@ impl Default for Lifespan {
 
 impl Work {
     /// The default sizes of the state in `joining`.
-    pub const STATES_MB: [u64; 2] = [10, 100];
+    pub const DEFAULT_STATES_MB: [u64; 2] = [10, 100];
     /// The default numbers of groups.
     pub const GROUPS: [u64; 4] = [1, 100, 1_000, 10_000];
 
@@ -133,9 +133,9 @@ impl Work {
         let mut timeline = timeline.clone();
         timeline.sort_by(Event::order);
         let one = |event: &Event| format!("{} at {} s", event.name(), event.at_s.unwrap_or(0.0));
-        let mut words: Vec<String> = timeline.iter().take(DESCRIBED).map(one).collect();
-        if timeline.len() > DESCRIBED {
-            words.push(format!("and {} more events", timeline.len() - DESCRIBED));
+        let mut words: Vec<String> = timeline.iter().take(MAX_DESCRIBED_EVENTS).map(one).collect();
+        if timeline.len() > MAX_DESCRIBED_EVENTS {
+            words.push(format!("and {} more events", timeline.len() - MAX_DESCRIBED_EVENTS));
         }
         words.join(", ")
     }
@@ -211,7 +211,7 @@ pub fn member_changes() -> Vec<Event> {
 }
 
 /// Returns a `join` and a `return` event for each of the given state sizes.
-pub fn joinings(states_mb: &[u64]) -> Vec<Event> {
+pub fn joining_events(states_mb: &[u64]) -> Vec<Event> {
     let event = |kind, size| Event { state_mb: Some(size), ..Event::new(kind, None) };
     states_mb
         .iter()

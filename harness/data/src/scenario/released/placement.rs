@@ -3,7 +3,7 @@
 
 use std::sync::OnceLock;
 
-use crate::scenario::place::AT;
+use crate::scenario::place::PLACE_SEPARATOR;
 use crate::scenario::{Place, Where};
 
 static HOSTS: OnceLock<String> = OnceLock::new();
@@ -33,7 +33,7 @@ pub fn generators() -> Option<u64> {
 impl Place {
     /// Returns the place in a protocol's name, or `None` if its replicas are threads of one process.
     pub fn in_name(protocol: &str) -> Option<Place> {
-        let (_, place) = protocol.rsplit_once(AT)?;
+        let (_, place) = protocol.rsplit_once(PLACE_SEPARATOR)?;
         Place::ALL.into_iter().find(|known| known.name() == place)
     }
 }

@@ -1,13 +1,13 @@
 //! The series of events and sizes that released versions inferred from a scenario's name or from an empty list.
 
-use crate::scenario::plan::{Event, Plan, Work, disk_faults, joinings, member_changes};
+use crate::scenario::plan::{Event, Plan, Work, disk_faults, joining_events, member_changes};
 use crate::scenario::{
     DiskTrouble, FaultConfig, FaultPlan, FaultTarget, Measure, Procedure, Scenario, VirtualFaultPlan,
 };
 
 /// Returns a hint that names the series which a scenario implies and shows how to state it explicitly, or `None` if no
 /// series is implied.
-pub(crate) fn hint_for(scenario: &Scenario) -> Option<String> {
+pub(crate) fn implied_series_hint(scenario: &Scenario) -> Option<String> {
     let clock = if scenario.measure.is_virtual() { "virtual_" } else { "" };
     let (runs, keys) = match scenario.series()? {
         Series::Disks => {
@@ -35,7 +35,7 @@ impl Plan {
     pub fn resized(&self, size: u64) -> Option<Plan> {
         let mut plan = self.clone().with_work(self.work.resized(size)?);
         let unit = if matches!(self.work, Work::Groups { .. }) { "" } else { "mb" };
-        let is_size = |word: &str| number(&word.to_lowercase(), &[(unit, 1), ("gb", 1)]).is_some();
+        let is_size = |word: &str| parse_size(&word.to_lowercase(), &[(unit, 1), ("gb", 1)]).is_some();
         let words: Vec<&str> = self.scenario.name.split(['_', '-']).filter(|word| !is_size(word)).collect();
         plan.scenario.name = format!("{}_{size}{unit}", words.join("_"));
         Some(plan)
@@ -63,7 +63,7 @@ impl Series {
     pub fn procedures(&self) -> Vec<Procedure> {
         let events = match self {
             Series::Members => member_changes(),
-            Series::Joining(sizes) => joinings(sizes),
+            Series::Joining(sizes) => joining_events(sizes),
             Series::Disks | Series::Groups(_) => Vec::new(),
         };
         events.iter().filter_map(Event::procedure).collect()
@@ -78,7 +78,7 @@ impl Scenario {
         let words = || name.split(['_', '-']);
         let has = |wanted: &str| words().any(|word| word == wanted);
         let numbers = |units: &[(&str, u64)], usual: &[u64]| {
-            let mut said: Vec<u64> = words().filter_map(|word| number(word, units)).collect();
+            let mut said: Vec<u64> = words().filter_map(|word| parse_size(word, units)).collect();
             said.sort_unstable();
             said.dedup();
             if said.is_empty() { usual.to_vec() } else { said }
@@ -91,7 +91,7 @@ impl Scenario {
                 Some(if has("members") {
                     Series::Members
                 } else if has("joining") {
-                    Series::Joining(numbers(&[("mb", 1), ("gb", 1_000)], &Work::STATES_MB))
+                    Series::Joining(numbers(&[("mb", 1), ("gb", 1_000)], &Work::DEFAULT_STATES_MB))
                 } else {
                     Series::Disks
                 })
@@ -112,7 +112,7 @@ impl Scenario {
 
 /// Parses a word that consists of digits and one of `units`. A number that overflows becomes `u64::MAX`, so that the
 /// range checks reject it.
-fn number(word: &str, units: &[(&str, u64)]) -> Option<u64> {
+fn parse_size(word: &str, units: &[(&str, u64)]) -> Option<u64> {
     let unit = word.trim_start_matches(|letter: char| letter.is_ascii_digit());
     let digits = word.strip_suffix(unit).filter(|digits| !digits.is_empty())?;
     let (_, factor) = units.iter().find(|(known, _)| *known == unit)?;

@@ -3,9 +3,9 @@
 
 use super::measure::Measure;
 use super::series::Series;
-use crate::scenario::measure::{LOSS, SLOW_BY_MS};
+use crate::scenario::measure::{DEFAULT_LOSS, DEFAULT_EXTRA_DELAY_MS};
 use crate::scenario::plan::{
-    Clock, Event, EventKind, EventLoad, Plan, Where, Work, disk_faults, joinings, member_changes,
+    Clock, Event, EventKind, EventLoad, Plan, Where, Work, disk_faults, joining_events, member_changes,
 };
 use crate::scenario::{FaultConfig, FaultKind, FaultPlan, Scenario, ScenarioError, VirtualFaultPlan};
 
@@ -23,8 +23,8 @@ impl From<&Scenario> for Work {
         let events = |load, listed: &[FaultConfig]| match &series {
             Some(Series::Disks) => Work::apart(load, disk_faults()),
             Some(Series::Members) => Work::apart(load, member_changes()),
-            Some(Series::Joining(sizes)) => Work::apart(load, joinings(sizes)),
-            Some(Series::Groups(_)) | None => Work::apart(load, listed.iter().map(event_of)),
+            Some(Series::Joining(sizes)) => Work::apart(load, joining_events(sizes)),
+            Some(Series::Groups(_)) | None => Work::apart(load, listed.iter().map(event_from_config)),
         };
         match &scenario.measure {
             Measure::Load => Work::Load,
@@ -60,14 +60,14 @@ impl Work {
             Work::Throughput(search) => Measure::Throughput(search),
             Work::Scalability(sweep) => Measure::Scalability(sweep),
             Work::Exact(plan) => Measure::Exact(plan),
-            Work::Events { load, faults, .. } => measure_of_events(load, &faults),
+            Work::Events { load, faults, .. } => measure_from_events(load, &faults),
         };
     }
 }
 
-fn measure_of_events(load: EventLoad, events: &[Event]) -> Measure {
+fn measure_from_events(load: EventLoad, events: &[Event]) -> Measure {
     let EventLoad { clock, rate_per_s, before_s, for_s, after_s, repeats } = load;
-    let faults = events.iter().filter_map(config_of).collect();
+    let faults = events.iter().filter_map(config_from_event).collect();
     match clock {
         Clock::Real => Measure::FaultTolerance(FaultPlan {
             rate_per_s,
@@ -105,28 +105,28 @@ pub fn scenario_of(plan: Plan, file: &str) -> Result<Scenario, ScenarioError> {
     Err(ScenarioError::Syntax { file: file.into(), reason })
 }
 
-fn event_of(fault: &FaultConfig) -> Event {
+fn event_from_config(fault: &FaultConfig) -> Event {
     let FaultConfig { kind, target, for_s, replicas, cycles, loss, extra_delay_ms } = *fault;
     let (loss, extra_delay_ms) = (Some(loss), Some(extra_delay_ms));
     let event = Event::new(EventKind::Fault(kind), Some(target));
-    without_idle_keys(Event { for_s, replicas, cycles, loss, extra_delay_ms, ..event })
+    without_redundant_keys(Event { for_s, replicas, cycles, loss, extra_delay_ms, ..event })
 }
 
 /// Clears `loss` and `extra_delay_ms` if the fault's kind ignores them or they have the default values. Released files
 /// may set both on any fault.
-pub(crate) fn without_idle_keys(event: Event) -> Event {
+pub(crate) fn without_redundant_keys(event: Event) -> Event {
     let EventKind::Fault(kind) = event.kind else { return event };
     Event {
-        loss: event.loss.filter(|&loss| kind == FaultKind::Loss && loss != LOSS),
-        extra_delay_ms: event.extra_delay_ms.filter(|&ms| kind == FaultKind::Slow && ms != SLOW_BY_MS),
+        loss: event.loss.filter(|&loss| kind == FaultKind::Loss && loss != DEFAULT_LOSS),
+        extra_delay_ms: event.extra_delay_ms.filter(|&ms| kind == FaultKind::Slow && ms != DEFAULT_EXTRA_DELAY_MS),
         ..event
     }
 }
 
-fn config_of(event: &Event) -> Option<FaultConfig> {
+fn config_from_event(event: &Event) -> Option<FaultConfig> {
     let Event { kind: EventKind::Fault(kind), target, for_s, replicas, cycles, .. } = *event else {
         return None;
     };
-    let (loss, extra_delay_ms) = (event.loss.unwrap_or(LOSS), event.extra_delay_ms.unwrap_or(SLOW_BY_MS));
+    let (loss, extra_delay_ms) = (event.loss.unwrap_or(DEFAULT_LOSS), event.extra_delay_ms.unwrap_or(DEFAULT_EXTRA_DELAY_MS));
     Some(FaultConfig { kind, target: target?, for_s, replicas, cycles, loss, extra_delay_ms })
 }
