@@ -27,7 +27,7 @@ use thiserror::Error;
 
 /// The settings that can be planted, each with its default and the range in which the true answers are unambiguous. For
 /// example, a tail near 1 % or 50 % of the commands would leave open whether a percentile falls into it.
-const PLANTED: [(Tunable, f64, (f64, f64)); 10] = [
+const PLANTABLE_SETTINGS: [(Tunable, f64, (f64, f64)); 10] = [
     (WORK, 20.0, (0.1, 2_000.0)),
     (DELAY, 1_000.0, (1.0, 200_000.0)),
     (TAIL, 5_000.0, (1.0, 500_000.0)),
@@ -39,11 +39,11 @@ const PLANTED: [(Tunable, f64, (f64, f64)); 10] = [
     (AGEING, 100.0, (20.0, 500.0)),
     (FLUSHES, 2.0, (1.0, 10.0)),
 ];
-/// The relative tolerances: `TIGHT` for means and medians, and `LOOSE` for tails, gaps and sizes.
-const TIGHT: f64 = 0.05;
-const LOOSE: f64 = 0.10;
+/// The relative tolerances: `TIGHT_TOLERANCE` for means and medians, and `LOOSE_TOLERANCE` for tails, gaps and sizes.
+const TIGHT_TOLERANCE: f64 = 0.05;
+const LOOSE_TOLERANCE: f64 = 0.10;
 /// The minimum time for which the leader stays down. The fault also lasts at least twice the planted silence.
-const FAULT_S: f64 = 0.9;
+const MIN_FAULT_S: f64 = 0.9;
 /// The work per command in the experiments on ageing, in µs.
 const AGEING_WORK_US: f64 = 10.0;
 /// The planted delay and tail of a durable cluster in µs. Both are longer than a flush on most disks.
@@ -71,20 +71,20 @@ pub struct Experiment {
     protocol: &'static str,
     settings: BTreeMap<String, f64>,
     plan: Plan,
-    answers: Vec<Answer>,
+    answers: Vec<KnownAnswer>,
 }
 
 /// A quantity with its true value and tolerance. A floor (the harness's own overhead) has neither.
 #[derive(Clone, Copy, Debug)]
-struct Answer {
+struct KnownAnswer {
     quantity: &'static str,
     metric: &'static str,
     truth: Option<(f64, f64)>,
 }
 
 /// A known answer with its measured value.
-pub struct Check {
-    answer: Answer,
+pub struct AnswerCheck {
+    answer: KnownAnswer,
     measured: Option<Number>,
     /// The reasons why the run's numbers are unreliable.
     disturbed: Vec<String>,
@@ -106,7 +106,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let planted = planted_values(set)?;
     let value = |tunable: Tunable| planted[tunable.name];
     let plans = Plans::of_profile("quick")?;
-    let experiment = |scenario: &str, tunables: &[Tunable], answers: &[Answer]| -> Result<_, AccuracyError> {
+    let experiment = |scenario: &str, tunables: &[Tunable], answers: &[KnownAnswer]| -> Result<_, AccuracyError> {
         let mut plan = plans.take(scenario)?;
         plan.scenario.replicas = 1;
         let settings = tunables.iter().map(|tunable| (tunable.name.to_string(), value(*tunable))).collect();
@@ -114,38 +114,38 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
         Ok(Experiment { protocol, settings, plan, answers: answers.to_vec() })
     };
     let known =
-        |quantity, metric, truth, tolerance| Answer { quantity, metric, truth: Some((truth, tolerance)) };
-    let floor = |quantity, metric| Answer { quantity, metric, truth: None };
+        |quantity, metric, truth, tolerance| KnownAnswer { quantity, metric, truth: Some((truth, tolerance)) };
+    let floor = |quantity, metric| KnownAnswer { quantity, metric, truth: None };
 
     let work_ns = value(WORK) * 1e3;
-    let rate = known("highest rate", HIGHEST_RATE, 1e9 / work_ns, TIGHT);
+    let rate = known("highest rate", HIGHEST_RATE, 1e9 / work_ns, TIGHT_TOLERANCE);
     let cpu =
-        [known("CPU/commit", SATURATED_CPU, work_ns, TIGHT), floor("the harness's part of it", HARNESS_CPU)];
+        [known("CPU/commit", SATURATED_CPU, work_ns, TIGHT_TOLERANCE), floor("the harness's part of it", HARNESS_CPU)];
     let work = experiment("throughput", &[WORK], &[rate, cpu[0], cpu[1]])?.without_ramp();
 
     let ageing = 1.0 + value(AGEING) / 100.0;
-    let aged_rate = known("highest rate when aged", HIGHEST_RATE, 1e6 / (ageing * AGEING_WORK_US), LOOSE);
-    let aged = experiment("throughput", &[AGEING], &[aged_rate])?.with(WORK, AGEING_WORK_US).without_ramp();
+    let aged_rate = known("highest rate when aged", HIGHEST_RATE, 1e6 / (ageing * AGEING_WORK_US), LOOSE_TOLERANCE);
+    let aged = experiment("throughput", &[AGEING], &[aged_rate])?.with_setting(WORK, AGEING_WORK_US).without_ramp();
     let kept_commands = OLD_AFTER as f64 / 10.0;
-    let of_life = [
-        known("longest pause", LONGEST_PAUSE, value(PAUSE) * 1e6, LOOSE),
-        known("ageing", summary::AGEING, ageing, LOOSE),
-        known("settled memory, less the floor", SETTLED_MEMORY, value(KEPT) * kept_commands, LOOSE),
+    let life_answers = [
+        known("longest pause", LONGEST_PAUSE, value(PAUSE) * 1e6, LOOSE_TOLERANCE),
+        known("ageing", summary::AGEING, ageing, LOOSE_TOLERANCE),
+        known("settled memory, less the floor", SETTLED_MEMORY, value(KEPT) * kept_commands, LOOSE_TOLERANCE),
     ];
-    let life = experiment("long_life", &[PAUSE, AGEING, KEPT], &of_life)?;
-    let life = life.with(WORK, AGEING_WORK_US).with(KEPT_COMMANDS, kept_commands);
+    let life = experiment("long_life", &[PAUSE, AGEING, KEPT], &life_answers)?;
+    let life = life.with_setting(WORK, AGEING_WORK_US).with_setting(KEPT_COMMANDS, kept_commands);
 
-    let durable_rate = known("durable rate", HIGHEST_RATE, 1e9 / work_ns, LOOSE);
-    let durable = experiment("durable", &[WORK], &[durable_rate])?.with(FLUSHES, 1.0).without_ramp();
+    let durable_rate = known("durable rate", HIGHEST_RATE, 1e9 / work_ns, LOOSE_TOLERANCE);
+    let durable = experiment("durable", &[WORK], &[durable_rate])?.with_setting(FLUSHES, 1.0).without_ramp();
     let [delay_us, tail_us] = DURABLE_DELAYS_US;
     let times = [
-        known("durable p50", "response_ns_p50", delay_us * 1e3, TIGHT),
-        known("durable p99", "response_ns_p99", tail_us * 1e3, LOOSE),
+        known("durable p50", "response_ns_p50", delay_us * 1e3, TIGHT_TOLERANCE),
+        known("durable p99", "response_ns_p99", tail_us * 1e3, LOOSE_TOLERANCE),
     ];
     let mut durable_times = experiment("durable", &[TAIL_SHARE], &times)?
-        .with(FLUSHES, 1.0)
-        .with(DELAY, delay_us)
-        .with(TAIL, tail_us);
+        .with_setting(FLUSHES, 1.0)
+        .with_setting(DELAY, delay_us)
+        .with_setting(TAIL, tail_us);
     durable_times.plan.change_work(|work| *work = Work::Load);
     let mut flushes = experiment(
         "cost",
@@ -158,17 +158,17 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
         }
     });
 
-    let p50 = known("p50", "response_ns_p50", value(DELAY) * 1e3, TIGHT);
-    let p99 = known("p99", "response_ns_p99", value(TAIL) * 1e3, LOOSE);
+    let p50 = known("p50", "response_ns_p50", value(DELAY) * 1e3, TIGHT_TOLERANCE);
+    let p99 = known("p99", "response_ns_p99", value(TAIL) * 1e3, LOOSE_TOLERANCE);
     let delays = experiment("low_load", &[DELAY, TAIL, TAIL_SHARE], &[p50, p99])?;
 
-    let kept = known("memory, less the floor", OWN_MEMORY, value(KEPT) * MEMORY_COMMANDS as f64, LOOSE);
+    let kept = known("memory, less the floor", OWN_MEMORY, value(KEPT) * MEMORY_COMMANDS as f64, LOOSE_TOLERANCE);
     let memory = experiment("resources", &[KEPT], &[kept])?;
 
     let (silence_s, period_s) = (value(SILENCE) / 1e3, value(SILENCE_PERIOD) / 1e3);
-    let fault_s = FAULT_S.max(2.0 * silence_s);
-    let outage = known("outage", OUTAGE, silence_s * 1e9, LOOSE);
-    let available = known("availability", AVAILABILITY, availability(silence_s, period_s, fault_s), LOOSE);
+    let fault_s = MIN_FAULT_S.max(2.0 * silence_s);
+    let outage = known("outage", OUTAGE, silence_s * 1e9, LOOSE_TOLERANCE);
+    let available = known("availability", AVAILABILITY, availability(silence_s, period_s, fault_s), LOOSE_TOLERANCE);
     let mut crash = experiment("fault_tolerance", &[SILENCE, SILENCE_PERIOD], &[outage, available])?;
     crash.plan.change_work(|work| {
         if let Work::Events { faults, .. } = work {
@@ -181,8 +181,8 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let in_memory = experiment("low_load", &[], &[floor("p50 of no-op", "response_ns_p50")])?;
     let with_io = [
         floor("p50 of no-op, sockets and log", "response_ns_p50"),
-        known("its messages/commit", "messages_per_commit", 2.0, TIGHT),
-        known("its fsyncs/commit", "syncs_per_commit", 1.0, LOOSE),
+        known("its messages/commit", "messages_per_commit", 2.0, TIGHT_TOLERANCE),
+        known("its fsyncs/commit", "syncs_per_commit", 1.0, LOOSE_TOLERANCE),
     ];
     let mut with_io = experiment("low_load", &[], &with_io)?;
     let scenario = &mut with_io.plan.scenario;
@@ -193,12 +193,12 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
 }
 
 fn planted_values(set: &BTreeMap<String, f64>) -> Result<BTreeMap<&'static str, f64>, AccuracyError> {
-    let refuse = |why: String| Err(AccuracyError::Planted(why));
-    let mut values = BTreeMap::from(PLANTED.map(|(tunable, usual, _)| (tunable.name, usual)));
+    let refuse = |reason: String| Err(AccuracyError::Planted(reason));
+    let mut values = BTreeMap::from(PLANTABLE_SETTINGS.map(|(tunable, usual, _)| (tunable.name, usual)));
     for (name, &value) in set {
-        let Some((tunable, _, (low, high))) = PLANTED.iter().find(|(tunable, ..)| tunable.name == name)
+        let Some((tunable, _, (low, high))) = PLANTABLE_SETTINGS.iter().find(|(tunable, ..)| tunable.name == name)
         else {
-            let names = PLANTED.map(|(tunable, ..)| tunable.name).join(", ");
+            let names = PLANTABLE_SETTINGS.map(|(tunable, ..)| tunable.name).join(", ");
             return refuse(format!("`{name}` can't be planted; available: {names}"));
         };
         if !(*low..=*high).contains(&value) {
@@ -237,7 +237,7 @@ fn availability(silence_s: f64, period_s: f64, fault_s: f64) -> f64 {
 }
 
 impl Experiment {
-    fn with(mut self, tunable: Tunable, value: f64) -> Experiment {
+    fn with_setting(mut self, tunable: Tunable, value: f64) -> Experiment {
         self.settings.insert(tunable.name.into(), value);
         self
     }
@@ -253,12 +253,12 @@ impl Experiment {
     }
 
     /// Returns the names of the measured quantities, for a progress line.
-    pub fn about(&self) -> String {
+    pub fn quantity_names(&self) -> String {
         Vec::from_iter(self.answers.iter().map(|answer| answer.quantity)).join(", ")
     }
 
     /// Runs the experiment like any other job, with logs in `folder`. Returns no checks if it is interrupted.
-    pub fn run(&self, folder: &Path) -> Result<Vec<Check>, AccuracyError> {
+    pub fn run(&self, folder: &Path) -> Result<Vec<AnswerCheck>, AccuracyError> {
         let mut job = job_of(Suite::default().get(self.protocol)?, &self.plan, Limits::default());
         job.pair.settings.clone_from(&self.settings);
         let mut result = complete(job.run(folder, &Progress::default()).result)?;
@@ -278,9 +278,9 @@ impl Experiment {
         Ok(if interrupt::requested() { Vec::new() } else { self.checks(&result) })
     }
 
-    fn checks(&self, result: &ScenarioResult) -> Vec<Check> {
+    fn checks(&self, result: &ScenarioResult) -> Vec<AnswerCheck> {
         let of_cell = |name| Some(Number::of(result.exact.as_ref()?.cells.first()?.metric(name)?));
-        let check = |&answer: &Answer| Check {
+        let check = |&answer: &KnownAnswer| AnswerCheck {
             answer,
             measured: result.number(answer.metric).or_else(|| of_cell(answer.metric)),
             disturbed: result.disturbed.clone(),
@@ -289,7 +289,7 @@ impl Experiment {
     }
 }
 
-impl Check {
+impl AnswerCheck {
     fn ratio(&self) -> Option<f64> {
         Some(self.measured.as_ref()?.metric.value / self.answer.truth?.0)
     }
@@ -333,14 +333,14 @@ impl Check {
 }
 
 /// Formats all checks as a table, followed by their disturbances.
-pub fn text(checks: &[Check]) -> String {
+pub fn format_checks(checks: &[AnswerCheck]) -> String {
     let heads = ["quantity", "true", "measured", "measured ÷ true", "tolerance", "verdict"];
     let mut table = Table::new(&heads).right_aligned(&[1, 2, 3, 4]);
-    table.add_rows(checks.iter().map(Check::row));
+    table.add_rows(checks.iter().map(AnswerCheck::row));
     let mut lines = vec![table.compact().terminal()];
     for of_run in checks.chunk_by(|a, b| a.disturbed == b.disturbed) {
         let quantities = Vec::from_iter(of_run.iter().map(|check| check.answer.quantity)).join(", ");
-        lines.extend(of_run[0].disturbed.iter().map(|why| format!("* {quantities}: {why}")));
+        lines.extend(of_run[0].disturbed.iter().map(|reason| format!("* {quantities}: {reason}")));
     }
     lines.push(
         "Times include the instrument's floor, so a planted time near the floor reads too high.".into(),

@@ -20,26 +20,26 @@ use consensus_bench_run::suite::{Registration, job_of};
 pub use protocol_live::{HostSurvey, Survey, Times};
 
 /// The file in the store's home that holds the latest predictions.
-const FILE: &str = "expected.json";
-const EXPECTED: Document = Document { what: "expectations", version: 1 };
+const EXPECTED_FILE: &str = "expected.json";
+const EXPECTED_DOCUMENT: Document = Document { what: "expectations", version: 1 };
 
 /// The factor within which predicted rates are accurate. `OUTAGE_WITHIN` is the relative accuracy of outages.
 pub const RATE_WITHIN: f64 = 1.5;
 /// See [`RATE_WITHIN`].
 pub const OUTAGE_WITHIN: f64 = 0.3;
 /// The latency target for the p99.
-const TARGET: Duration = Duration::from_millis(100);
+const P99_TARGET: Duration = Duration::from_millis(100);
 /// The share of a command's CPU time that falls on the leader's host, if every node has its own host.
-const OF_LEADER: f64 = 0.5;
+const LEADER_CPU_SHARE: f64 = 0.5;
 /// The approximate number of flushes and round trips in an election.
-const IN_ELECTION: u32 = 5;
+const ELECTION_STEPS: u32 = 5;
 /// The minimum election timeout in round trips, as etcd's documentation advises.
-const ROUND_TRIPS: u32 = 10;
+const MIN_ELECTION_ROUND_TRIPS: u32 = 10;
 /// The minimum election timeout as a multiple of a host's longest stall.
-const STANDSTILLS: u32 = 2;
+const MIN_ELECTION_STALLS: u32 = 2;
 
 /// The length of a simulated disk stall, longer than any election.
-const STALL: Duration = Duration::from_secs(5);
+const SIMULATED_STALL: Duration = Duration::from_secs(5);
 
 /// The predictions for one protocol.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -58,35 +58,35 @@ pub struct Expected {
 /// Returns the predictions for a protocol on these hosts.
 pub fn expected(protocol: &dyn Protocol, survey: &Survey) -> Expected {
     let timing = protocol.timing(Timing::default(), &Settings::default());
-    let longer_times_ms = longer_times(timing, survey);
+    let longer_times_ms = advised_timing_ms(timing, survey);
     let Some(usual) = Server::behind(protocol).and_then(Server::usual) else {
         return Expected { held_per_s: None, outage_s: None, limit: None, longer_times_ms };
     };
-    let (held_per_s, limit) = rate(&usual, survey);
-    let flush = slowest(survey, |host| host.flush.p50_ns);
-    let more = IN_ELECTION * (flush + round_trip(survey));
+    let (held_per_s, limit) = predict_rate(&usual, survey);
+    let flush = max_over_hosts(survey, |host| host.flush.p50_ns);
+    let more = ELECTION_STEPS * (flush + max_round_trip(survey));
     let outage_s = Some((usual.outage + more).as_secs_f64());
     Expected { held_per_s, outage_s, limit: Some(limit), longer_times_ms }
 }
 
-fn slowest(survey: &Survey, of: impl Fn(&HostSurvey) -> u64) -> Duration {
+fn max_over_hosts(survey: &Survey, of: impl Fn(&HostSurvey) -> u64) -> Duration {
     Duration::from_nanos(survey.hosts.iter().map(|(_, host)| of(host)).max().unwrap_or(0))
 }
 
-fn round_trip(survey: &Survey) -> Duration {
+fn max_round_trip(survey: &Survey) -> Duration {
     Duration::from_nanos(survey.links.iter().map(|link| link.0).max().unwrap_or(0))
 }
 
-fn rate(usual: &Usual, survey: &Survey) -> (Option<f64>, String) {
+fn predict_rate(usual: &Usual, survey: &Survey) -> (Option<f64>, String) {
     // A command waits for a flush in progress and then for its own, at both ends of a round trip.
     let slow = [
-        (2 * slowest(survey, |host| host.flush.p99_ns), "flushes of the slowest disk"),
-        (2 * round_trip(survey), "the round trip between hosts"),
+        (2 * max_over_hosts(survey, |host| host.flush.p99_ns), "flushes of the slowest disk"),
+        (2 * max_round_trip(survey), "the round trip between hosts"),
     ];
-    if let Some((_, why)) = slow.iter().find(|(time, _)| *time > TARGET) {
-        return (None, format!("{why} take too long for a target of 100 ms"));
+    if let Some((_, reason)) = slow.iter().find(|(time, _)| *time > P99_TARGET) {
+        return (None, format!("{reason} take too long for a target of 100 ms"));
     }
-    let share = if survey.hosts.len() > 1 { OF_LEADER } else { 1.0 };
+    let share = if survey.hosts.len() > 1 { LEADER_CPU_SHARE } else { 1.0 };
     let of_host = |host: &HostSurvey| {
         let speed = usual.work_ns / host.work_ns.max(1) as f64;
         host.cores as f64 * (1.0 - host.stolen.unwrap_or(0.0)) * speed * 1e9
@@ -102,10 +102,10 @@ fn rate(usual: &Usual, survey: &Survey) -> (Option<f64>, String) {
 
 /// Returns a longer heartbeat interval and election timeout, in milliseconds, if a slow link or a short stall of a host
 /// would otherwise replace the leader.
-fn longer_times(timing: Timing, survey: &Survey) -> Option<(f64, f64)> {
-    let standstill = slowest(survey, |host| host.late.most_ns.max(host.flush.most_ns));
-    let election = (ROUND_TRIPS * round_trip(survey)).max(STANDSTILLS * standstill);
-    let heartbeat = round_trip(survey).max(timing.heartbeat);
+fn advised_timing_ms(timing: Timing, survey: &Survey) -> Option<(f64, f64)> {
+    let standstill = max_over_hosts(survey, |host| host.late.most_ns.max(host.flush.most_ns));
+    let election = (MIN_ELECTION_ROUND_TRIPS * max_round_trip(survey)).max(MIN_ELECTION_STALLS * standstill);
+    let heartbeat = max_round_trip(survey).max(timing.heartbeat);
     let ms = |time: Duration| time.as_secs_f64() * 1e3;
     (election > timing.election_min && timing.election_min > Duration::ZERO)
         .then(|| (ms(heartbeat), ms(election)))
@@ -116,22 +116,22 @@ fn longer_times(timing: Timing, survey: &Survey) -> Option<(f64, f64)> {
 pub fn outage_of_stall(one: &Registration, survey: &Survey) -> Option<Duration> {
     let stall = match Server::behind(&*one.protocol) {
         Some(server) => server.on_disk_stall(),
-        None => stall_of_library(one),
+        None => simulate_disk_stall(one),
     };
     Some(stall?.outage(longest_flush(survey)))
 }
 
 /// Returns the longest flush on any host.
 pub fn longest_flush(survey: &Survey) -> Duration {
-    slowest(survey, |host| host.flush.most_ns)
+    max_over_hosts(survey, |host| host.flush.most_ns)
 }
 
-fn stall_of_library(one: &Registration) -> Option<DiskStall> {
+fn simulate_disk_stall(one: &Registration) -> Option<DiskStall> {
     let mut plan = Plans::of_profile("quick").ok()?.take("virtual_disks").ok()?;
     let stall = Event::new(EventKind::Disk(DiskTrouble::Stall), Some(FaultTarget::Leader));
     plan.change_work(|work| {
         if let Work::Events { load, faults, .. } = work {
-            (load.rate_per_s, load.for_s, load.repeats) = (100.0, STALL.as_secs_f64(), 1);
+            (load.rate_per_s, load.for_s, load.repeats) = (100.0, SIMULATED_STALL.as_secs_f64(), 1);
             *faults = vec![stall];
         }
     });
@@ -143,39 +143,39 @@ fn stall_of_library(one: &Registration) -> Option<DiskStall> {
     let outage = Duration::from_nanos(metric("unavailability_ns")? as u64);
     Some(match outage {
         _ if metric("replaced_share") > Some(0.0) => DiskStall::ReplacedAfter(outage),
-        _ if outage < STALL / 2 => DiskStall::OthersServe,
+        _ if outage < SIMULATED_STALL / 2 => DiskStall::OthersServe,
         _ => DiskStall::Waits,
     })
 }
 
 #[derive(Serialize, Deserialize)]
-struct Kept {
+struct StoredPredictions {
     schema_version: u32,
     expected: BTreeMap<String, Expected>,
 }
 
 /// Stores the predictions by protocol, for comparison with the next run.
 pub fn keep(home: &Path, expected: BTreeMap<String, Expected>) -> Result<(), FileError> {
-    let kept = Kept { schema_version: EXPECTED.version, expected };
-    let path = home.join(FILE);
-    let text = serde_json::to_vec_pretty(&kept).unwrap_or_default();
+    let stored = StoredPredictions { schema_version: EXPECTED_DOCUMENT.version, expected };
+    let path = home.join(EXPECTED_FILE);
+    let text = serde_json::to_vec_pretty(&stored).unwrap_or_default();
     std::fs::create_dir_all(home).ok();
     write_atomically(&path, &text)
 }
 
 /// Compares the stored predictions with `results`, and returns a line for each prediction that was measured.
 pub fn against(home: &Path, results: &[ScenarioResult]) -> Vec<String> {
-    let path = home.join(FILE);
+    let path = home.join(EXPECTED_FILE);
     if !path.exists() {
         return Vec::new();
     }
-    let kept: Kept = match EXPECTED.read(&path) {
-        Ok(kept) => kept,
+    let stored: StoredPredictions = match EXPECTED_DOCUMENT.read(&path) {
+        Ok(stored) => stored,
         Err(error) => return vec![format!("{error}; `consensus-bench check` rewrites it")],
     };
     let mut lines = Vec::new();
     for result in results {
-        let Some(expected) = kept.expected.get(&result.protocol) else { continue };
+        let Some(expected) = stored.expected.get(&result.protocol) else { continue };
         let measured = |name: &str| result.metric(name).map(|metric| metric.value);
         if let (Some(expected), Some(held)) = (expected.held_per_s, measured("sustainable_per_s")) {
             lines.push(format!(
@@ -219,12 +219,12 @@ mod tests {
     fn rate_is_limited_by_weakest_host_or_slow_disk() {
         // These hosts are half as fast as the machine that `USUAL` describes.
         let one = Survey { hosts: vec![host(1, 4)], links: Vec::new() };
-        assert_eq!(rate(&USUAL, &one), (Some(10_000.0), "cores of host4".into()));
+        assert_eq!(predict_rate(&USUAL, &one), (Some(10_000.0), "cores of host4".into()));
         let several = Survey { hosts: vec![host(1, 4), host(1, 2)], links: vec![(500_000, 0); 2] };
-        assert_eq!(rate(&USUAL, &several), (Some(10_000.0), "cores of host2".into()));
+        assert_eq!(predict_rate(&USUAL, &several), (Some(10_000.0), "cores of host2".into()));
         let slow = Survey { hosts: vec![host(1, 4), host(60, 4)], links: vec![(500_000, 0); 2] };
-        let (held, why) = rate(&USUAL, &slow);
-        assert!(held.is_none() && why.starts_with("flushes of the slowest disk"), "{why}");
+        let (held, reason) = predict_rate(&USUAL, &slow);
+        assert!(held.is_none() && reason.starts_with("flushes of the slowest disk"), "{reason}");
     }
 
     #[test]
@@ -232,12 +232,12 @@ mod tests {
         let ms = Duration::from_millis;
         let timing = Timing { heartbeat: ms(100), election_min: ms(1_000), election_max: ms(2_000) };
         let near = Survey { hosts: vec![host(1, 4)], links: vec![(1_000_000, 0)] };
-        assert_eq!(longer_times(timing, &near), None);
+        assert_eq!(advised_timing_ms(timing, &near), None);
         let far = Survey { links: vec![(150_000_000, 0)], ..near.clone() };
-        assert_eq!(longer_times(timing, &far), Some((150.0, 1_500.0)));
+        assert_eq!(advised_timing_ms(timing, &far), Some((150.0, 1_500.0)));
         let mut halting = near;
         halting.hosts[0].1.late.most_ns = 700_000_000;
-        assert_eq!(longer_times(timing, &halting), Some((100.0, 1_400.0)));
+        assert_eq!(advised_timing_ms(timing, &halting), Some((100.0, 1_400.0)));
     }
 
     #[test]
@@ -253,8 +253,8 @@ mod tests {
         keep(home.path(), BTreeMap::from([(results[0].protocol.clone(), expected)])).unwrap();
         let lines = against(home.path(), &results);
         assert!(lines.len() == 1 && lines[0].ends_with("measured: 1500, × 1.50"), "{lines:?}");
-        std::fs::write(home.path().join(FILE), "{").unwrap();
+        std::fs::write(home.path().join(EXPECTED_FILE), "{").unwrap();
         let lines = against(home.path(), &results);
-        assert!(lines.len() == 1 && lines[0].contains(FILE), "{lines:?}");
+        assert!(lines.len() == 1 && lines[0].contains(EXPECTED_FILE), "{lines:?}");
     }
 }

@@ -14,7 +14,7 @@ use thiserror::Error;
 
 use super::attribution::kind_of_function;
 #[cfg(any(feature = "dhat", test))]
-use super::attribution::whose;
+use super::attribution::attribute_stack;
 #[cfg(any(feature = "dhat", test))]
 use super::{Frame, Stack};
 use super::{Kind, Profiled};
@@ -22,14 +22,14 @@ use super::{Kind, Profiled};
 /// Version of the schema of [`AllocationSites`].
 const ALLOCATIONS_SCHEMA_VERSION: u32 = 1;
 /// The number of allocation sites that are kept, the most frequent first.
-const SITES_KEPT: usize = 40;
+const MAX_SITES: usize = 40;
 /// The number of frames that dhat keeps of each stack, enough to reach beyond the standard library.
 #[cfg(feature = "dhat")]
-const FRAMES_KEPT: usize = 32;
+const MAX_FRAMES: usize = 32;
 
 #[cfg(any(feature = "dhat", test))]
-const HEAP: &str = "dhat-heap.json";
-pub(super) const SITES: &str = "allocations.json";
+const DHAT_FILE: &str = "dhat-heap.json";
+pub(super) const ALLOCATIONS_FILE: &str = "allocations.json";
 const DOCUMENT: Document = Document { what: "profile of allocations", version: ALLOCATIONS_SCHEMA_VERSION };
 
 /// An error while profiling the heap.
@@ -101,15 +101,15 @@ impl HeapProfile {
 
     /// Starts profiling. The result will be written into `folder`, which must exist.
     pub fn start(folder: &Path) -> Result<HeapProfile, HeapProfileError> {
-        let path = folder.join(HEAP);
-        let builder = dhat::Profiler::builder().file_name(&path).trim_backtraces(Some(FRAMES_KEPT));
+        let path = folder.join(DHAT_FILE);
+        let builder = dhat::Profiler::builder().file_name(&path).trim_backtraces(Some(MAX_FRAMES));
         Ok(HeapProfile { path, profiler: builder.build() })
     }
 
     /// Stops profiling, writes dhat's file, and attributes the allocations to functions.
     pub fn stop(self) -> Result<SeenHeap, HeapProfileError> {
         drop(self.profiler);
-        SeenHeap::read(&self.path, named)
+        SeenHeap::read(&self.path, resolve_frames)
     }
 }
 
@@ -131,8 +131,8 @@ impl HeapProfile {
 
 /// Returns the functions at an address of this process, innermost first.
 #[cfg(feature = "dhat")]
-fn named(address: usize) -> Vec<Frame> {
-    super::sampling::named(address).into_iter().map(|(frame, _)| frame).collect()
+fn resolve_frames(address: usize) -> Vec<Frame> {
+    super::sampling::resolve_address(address).into_iter().map(|(frame, _)| frame).collect()
 }
 
 /// The allocations that a heap profile recorded.
@@ -167,8 +167,8 @@ struct ProgramPoint {
 
 #[cfg(any(feature = "dhat", test))]
 impl SeenHeap {
-    /// Reads dhat's output. Its function names lack the crate, so `named` resolves the addresses again.
-    fn read(path: &Path, named: impl Fn(usize) -> Vec<Frame>) -> Result<SeenHeap, HeapProfileError> {
+    /// Reads dhat's output. Its function names lack the crate, so `resolve` resolves the addresses again.
+    fn read(path: &Path, resolve: impl Fn(usize) -> Vec<Frame>) -> Result<SeenHeap, HeapProfileError> {
         let unreadable = |reason: String| HeapProfileError::Unreadable { path: path.into(), reason };
         let text = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
         let file: DhatFile = serde_json::from_slice(&text).map_err(|error| unreadable(error.to_string()))?;
@@ -176,15 +176,15 @@ impl SeenHeap {
         let mut by_site: BTreeMap<_, (u64, u64)> = BTreeMap::new();
         for point in &file.pps {
             let mut addresses: Vec<usize> =
-                point.fs.iter().filter_map(|&index| address(file.ftbl.get(index)?)).collect();
+                point.fs.iter().filter_map(|&index| parse_address(file.ftbl.get(index)?)).collect();
             // One address has a frame for each function that was inlined there.
             addresses.dedup();
             let frames = addresses
                 .into_iter()
-                .flat_map(|address| known.entry(address).or_insert_with(|| named(address)).clone());
+                .flat_map(|address| known.entry(address).or_insert_with(|| resolve(address)).clone());
             let stack = Stack { thread: String::new(), frames: frames.collect(), samples: point.tbk };
-            let whose = whose(&stack);
-            let counts = by_site.entry((whose.krate, whose.function)).or_default();
+            let owner = attribute_stack(&stack);
+            let counts = by_site.entry((owner.krate, owner.function)).or_default();
             *counts = (counts.0 + point.tbk, counts.1 + point.tb);
         }
         Ok(SeenHeap { path: path.into(), by_site })
@@ -193,7 +193,7 @@ impl SeenHeap {
 
 /// Parses the address at the start of a frame's text.
 #[cfg(any(feature = "dhat", test))]
-fn address(frame: &str) -> Option<usize> {
+fn parse_address(frame: &str) -> Option<usize> {
     usize::from_str_radix(frame.split_once(':')?.0.strip_prefix("0x")?, 16).ok()
 }
 
@@ -217,7 +217,7 @@ impl AllocationSites {
             commits,
             allocations_per_commit: per_commit(all),
             bytes_per_commit: per_commit(heap.by_site.values().map(|(_, bytes)| bytes).sum()),
-            sites: sites.into_iter().take(SITES_KEPT).map(site).collect(),
+            sites: sites.into_iter().take(MAX_SITES).map(site).collect(),
         }
     }
 
@@ -228,7 +228,7 @@ impl AllocationSites {
 
     /// Writes `allocations.json` into `folder` and returns its path.
     pub fn write(&self, folder: &Path) -> Result<PathBuf, FileError> {
-        let path = folder.join(SITES);
+        let path = folder.join(ALLOCATIONS_FILE);
         let refused = |error: serde_json::Error| FileError::NotReadableBack {
             path: path.clone(),
             reason: error.to_string(),
@@ -252,7 +252,7 @@ impl AllocationSites {
 mod tests {
     use super::*;
 
-    const HEAP_FILE: &str = r#"{"dhatFileVersion":2,"mode":"rust-heap","pps":[
+    const SAMPLE_HEAP_JSON: &str = r#"{"dhatFileVersion":2,"mode":"rust-heap","pps":[
         {"tb":6400,"tbk":100,"tl":1,"fs":[1,2,2,3]},
         {"tb":1000,"tbk":300,"tl":1,"fs":[1,2,4]},
         {"tb":600,"tbk":100,"tl":1,"fs":[1,3]},
@@ -279,8 +279,8 @@ mod tests {
     #[test]
     fn sites_skip_the_allocator_and_the_standard_library() {
         let folder = tempfile::tempdir().unwrap();
-        let heap = folder.path().join(HEAP);
-        std::fs::write(&heap, HEAP_FILE).unwrap();
+        let heap = folder.path().join(DHAT_FILE);
+        std::fs::write(&heap, SAMPLE_HEAP_JSON).unwrap();
         let heap = SeenHeap::read(&heap, functions).unwrap();
         let sites = AllocationSites::of(&heap, Profiled::default(), 100);
         assert_eq!((sites.allocations_per_commit, sites.bytes_per_commit), (5.01, 80.07));
@@ -300,7 +300,7 @@ mod tests {
     #[test]
     fn invalid_heap_profile_gives_a_one_line_error() {
         let folder = tempfile::tempdir().unwrap();
-        let heap = folder.path().join(HEAP);
+        let heap = folder.path().join(DHAT_FILE);
         std::fs::write(&heap, "{}").unwrap();
         let error = SeenHeap::read(&heap, functions).unwrap_err().to_string();
         assert!(

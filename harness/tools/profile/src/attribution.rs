@@ -14,7 +14,7 @@ use consensus_bench_stats::wilson_interval;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::rules::{is_everybodys, kind_of};
+use super::rules::{is_general_purpose, kind_of};
 use super::{Frame, Kind, Origin, RuntimeUse, Samples, Stack, Waits};
 
 /// Version of the schema of [`Attribution`]. Files of a later version are refused.
@@ -25,13 +25,13 @@ pub const PROFILE_SCHEMA_VERSION: u32 = 1;
 pub const FEWEST_SAMPLES: u64 = 100;
 
 /// The number of functions that are kept, the most expensive first.
-const FUNCTIONS_KEPT: usize = 40;
+const MAX_FUNCTIONS: usize = 40;
 
 /// The crate name for time in the standard library or the C library without a known caller.
 const NO_CRATE: &str = "(none)";
 
 /// The sampling rate counts as capped by the system if it is below this share of the requested rate.
-const CAPPED_BELOW: f64 = 0.8;
+const MIN_UNCAPPED_SHARE: f64 = 0.8;
 
 const DOCUMENT: Document = Document { what: "profile", version: PROFILE_SCHEMA_VERSION };
 
@@ -190,16 +190,16 @@ impl Attribution {
 
 /// Attributes samples. `cpu_ns_per_commit` is the load's measurement, if there is one.
 pub fn attribute(samples: &Samples, profiled: Profiled, cpu_ns_per_commit: Option<Bounded>) -> Attribution {
-    let (mut kinds, mut crates) = (Counted::default(), Counted::default());
-    let (mut functions, mut threads) = (Counted::default(), Counted::default());
+    let (mut kinds, mut crates) = (SampleCounts::default(), SampleCounts::default());
+    let (mut functions, mut threads) = (SampleCounts::default(), SampleCounts::default());
     for kind in Kind::ALL {
         kinds.add(kind, 0);
     }
     for stack in &samples.stacks {
-        let whose = whose(stack);
-        kinds.add(whose.kind, stack.samples);
-        crates.add(whose.krate, stack.samples);
-        functions.add(whose.function, stack.samples);
+        let owner = attribute_stack(stack);
+        kinds.add(owner.kind, stack.samples);
+        crates.add(owner.krate, stack.samples);
+        functions.add(owner.function, stack.samples);
         threads.add(stack.thread.clone(), stack.samples);
     }
     let total = kinds.total;
@@ -213,12 +213,12 @@ pub fn attribute(samples: &Samples, profiled: Profiled, cpu_ns_per_commit: Optio
             wall_s: samples.wall_s,
             asked_per_s: samples.asked_per_s,
             per_cpu_s,
-            capped: per_cpu_s.is_some_and(|rate| rate < CAPPED_BELOW * samples.asked_per_s),
+            capped: per_cpu_s.is_some_and(|rate| rate < MIN_UNCAPPED_SHARE * samples.asked_per_s),
         },
         cpu_ns_per_commit,
         kinds: kinds.shares(cpu_ns_per_commit, usize::MAX),
         crates: crates.shares(cpu_ns_per_commit, usize::MAX),
-        functions: functions.shares(cpu_ns_per_commit, FUNCTIONS_KEPT),
+        functions: functions.shares(cpu_ns_per_commit, MAX_FUNCTIONS),
         threads: threads.shares(cpu_ns_per_commit, usize::MAX),
         waits: None,
         runtime: None,
@@ -228,36 +228,36 @@ pub fn attribute(samples: &Samples, profiled: Profiled, cpu_ns_per_commit: Optio
 
 /// The kind of work, the crate and the function that a stack is attributed to.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Whose {
+pub(super) struct StackOwner {
     pub(super) kind: Kind,
     pub(super) krate: String,
     pub(super) function: String,
 }
 
-pub(super) fn whose(stack: &Stack) -> Whose {
+pub(super) fn attribute_stack(stack: &Stack) -> StackOwner {
     let mut kind = None;
     let mut owner: Option<(String, String)> = None;
-    // `stranger`: a library outside the table was seen before any frame in the table. `someones`: such a library is not
-    // one of the general-purpose ones.
-    let (mut stranger, mut someones) = (false, false);
+    // `saw_unlisted`: a library outside the table was seen before any frame in the table. `saw_specific`: such a
+    // library is not one of the general-purpose ones.
+    let (mut saw_unlisted, mut saw_specific) = (false, false);
     for frame in &stack.frames {
         let origin = Origin::of(frame);
         let of_frame = kind_of(frame, origin);
-        let serves_all =
+        let is_shared_code =
             origin.krate.is_empty() || origin.is_standard() || of_frame == Some(Kind::Allocation);
-        if owner.is_none() && !serves_all {
-            owner = Some((package(origin), in_full(frame, origin)));
+        if owner.is_none() && !is_shared_code {
+            owner = Some((package_name(origin), qualified_name(frame, origin)));
         }
-        let is_stranger = kind.is_none() && of_frame.is_none() && !serves_all;
-        stranger |= is_stranger;
-        someones |= is_stranger && !is_everybodys(origin);
-        let drives_replicas = package(origin) == "protocol-core";
+        let is_unlisted = kind.is_none() && of_frame.is_none() && !is_shared_code;
+        saw_unlisted |= is_unlisted;
+        saw_specific |= is_unlisted && !is_general_purpose(origin);
+        let drives_replicas = package_name(origin) == "protocol-core";
         kind = kind.or(match of_frame {
             // The driver calls almost nothing but replicas, so the library is the protocol's. The adapter between the
             // two may have been inlined.
-            Some(_) if someones && drives_replicas => Some(Kind::ProtocolLogic),
+            Some(_) if saw_specific && drives_replicas => Some(Kind::ProtocolLogic),
             // A runtime polls arbitrary tasks, so it does not count as the library's caller.
-            Some(Kind::Runtime) if stranger && !origin.is_local && !drives_replicas => Some(Kind::Unknown),
+            Some(Kind::Runtime) if saw_unlisted && !origin.is_local && !drives_replicas => Some(Kind::Unknown),
             known => known,
         });
         if kind.is_some() && owner.is_some() {
@@ -267,23 +267,23 @@ pub(super) fn whose(stack: &Stack) -> Whose {
     let innermost = || stack.frames.iter().map(|frame| frame.function.as_str()).find(|name| !name.is_empty());
     let (krate, function) =
         owner.unwrap_or_else(|| (NO_CRATE.into(), innermost().unwrap_or(NO_CRATE).into()));
-    Whose { kind: kind.unwrap_or(Kind::Unknown), krate, function }
+    StackOwner { kind: kind.unwrap_or(Kind::Unknown), krate, function }
 }
 
 /// Returns the package name of a frame's crate. A crate known only from a function's name has underscores instead of
 /// dashes, which are converted back.
-pub(super) fn package(origin: Origin<'_>) -> String {
+pub(super) fn package_name(origin: Origin<'_>) -> String {
     if origin.file.is_empty() { origin.krate.replace('_', "-") } else { origin.krate.into() }
 }
 
 /// Returns a function's name with its crate and file, because the name of an inlined function has no path.
-fn in_full(frame: &Frame, origin: Origin<'_>) -> String {
+fn qualified_name(frame: &Frame, origin: Origin<'_>) -> String {
     let name = if frame.function.is_empty() { "(unnamed)" } else { &frame.function };
     if origin.file.is_empty() { name.into() } else { format!("{}/{}: {name}", origin.krate, origin.file) }
 }
 
-/// Returns the kind of work of a function named as by [`in_full`], or `None` if the name does not show it. A function
-/// in a file that no rule matches counts as protocol logic, because protocols can be in any crate.
+/// Returns the kind of work of a function named as by [`qualified_name`], or `None` if the name does not show it. A
+/// function in a file that no rule matches counts as protocol logic, because protocols can be in any crate.
 pub(super) fn kind_of_function(function: &str) -> Option<Kind> {
     let in_file = function.split_once(": ").and_then(|(place, name)| Some((place.split_once('/')?, name)));
     let name = in_file.map_or(function, |(_, name)| name);
@@ -296,39 +296,39 @@ pub(super) fn kind_of_function(function: &str) -> Option<Kind> {
 }
 
 /// Samples by name.
-struct Counted<N> {
+struct SampleCounts<N> {
     by_name: BTreeMap<N, u64>,
     total: u64,
 }
 
-impl<N> Default for Counted<N> {
+impl<N> Default for SampleCounts<N> {
     fn default() -> Self {
-        Counted { by_name: BTreeMap::new(), total: 0 }
+        SampleCounts { by_name: BTreeMap::new(), total: 0 }
     }
 }
 
-impl<N: Ord> Counted<N> {
+impl<N: Ord> SampleCounts<N> {
     fn add(&mut self, name: N, samples: u64) {
         *self.by_name.entry(name).or_default() += samples;
         self.total += samples;
     }
 
-    /// Returns the `most` largest shares, largest first. Ties are ordered by name.
-    fn shares(self, cpu_ns_per_commit: Option<Bounded>, most: usize) -> Vec<Share<N>> {
+    /// Returns the `limit` largest shares, largest first. Ties are ordered by name.
+    fn shares(self, cpu_ns_per_commit: Option<Bounded>, limit: usize) -> Vec<Share<N>> {
         let total = self.total;
         let mut shares: Vec<Share<N>> = self
             .by_name
             .into_iter()
-            .map(|(of, samples)| Share::of(of, samples, total, cpu_ns_per_commit))
+            .map(|(of, samples)| Share::new(of, samples, total, cpu_ns_per_commit))
             .collect();
         shares.sort_by_key(|share| std::cmp::Reverse(share.samples));
-        shares.truncate(most);
+        shares.truncate(limit);
         shares
     }
 }
 
 /// Returns the total CPU time per commit in nanoseconds, or 0 if it is unknown.
-pub(super) fn whole(attribution: &Attribution) -> f64 {
+pub(super) fn total_cpu_ns_per_commit(attribution: &Attribution) -> f64 {
     attribution.cpu_ns_per_commit.map_or(0.0, |cpu| cpu.value)
 }
 
@@ -363,12 +363,12 @@ impl ProfiledLoad {
 
 impl<N> Share<N> {
     /// Returns a copy with another name.
-    pub(super) fn called<M>(&self, name: M) -> Share<M> {
+    pub(super) fn with_name<M>(&self, name: M) -> Share<M> {
         let Share { samples, share, lower, upper, ns_per_commit, .. } = *self;
         Share { of: name, samples, share, lower, upper, ns_per_commit }
     }
 
-    fn of(of: N, samples: u64, total: u64, cpu_ns_per_commit: Option<Bounded>) -> Share<N> {
+    fn new(of: N, samples: u64, total: u64, cpu_ns_per_commit: Option<Bounded>) -> Share<N> {
         let (lower, upper) = wilson_interval(samples, total);
         let share = if total == 0 { 0.0 } else { samples as f64 / total as f64 };
         let bounded = Bounded { value: share, lower, upper };

@@ -11,12 +11,12 @@ use consensus_bench_data::text;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use super::attribution::package;
-use super::rules::{is_everybodys, kind_of};
+use super::attribution::package_name;
+use super::rules::{is_general_purpose, kind_of};
 use super::{Frame, Kind, Origin, Stack};
 
 /// All current and former package names of the contract, and the harness, which re-exports it.
-const CONTRACT: [&str; 3] = ["consensus-bench", "consensus-bench-protocol", "protocol-core"];
+const CONTRACT_PACKAGES: [&str; 3] = ["consensus-bench", "consensus-bench-protocol", "protocol-core"];
 
 /// The packages that an adapter's author can change.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,13 +58,13 @@ impl Authors {
             .filter_map(|frame| {
                 let origin = Origin::of(frame);
                 let folder = frame.file.strip_suffix(origin.file).filter(|_| !origin.file.is_empty())?;
-                (!origin.is_standard()).then(|| (folder, package(origin)))
+                (!origin.is_standard()).then(|| (folder, package_name(origin)))
             })
             .collect();
         let mut authors = Authors::default();
         for (folder, package) in folders {
             if let Ok(manifest) = text::read(&Path::new(folder).join("Cargo.toml")) {
-                authors.learn((folder, &package), &manifest);
+                authors.add_if_adapter((folder, &package), &manifest);
             }
         }
         authors
@@ -72,7 +72,7 @@ impl Authors {
 
     /// Records a package and its dependencies if its manifest shows it to be an adapter. `package` is its name in
     /// profiles, which may differ from the name in the manifest.
-    fn learn(&mut self, (folder, package): (&str, &str), manifest: &str) {
+    fn add_if_adapter(&mut self, (folder, package): (&str, &str), manifest: &str) {
         let Ok(Manifest { package: Some(Package { name }), dependencies }) = text::parse(manifest) else {
             return;
         };
@@ -82,11 +82,11 @@ impl Authors {
                 Dependency::InFull { package: Some(package) } => package,
                 _ => name,
             })
-            .map(|name| (dashed(&name), name))
+            .map(|name| (with_dashes(&name), name))
             .collect();
-        let is_adapter = CONTRACT.iter().any(|contract| names.contains_key(*contract));
-        if is_adapter && !is_ours(&dashed(&name)) {
-            self.adapters.extend([dashed(&name), dashed(package)].into_iter().filter(|name| !is_ours(name)));
+        let is_adapter = CONTRACT_PACKAGES.iter().any(|contract| names.contains_key(*contract));
+        if is_adapter && !is_benchmark_package(&with_dashes(&name)) {
+            self.adapters.extend([with_dashes(&name), with_dashes(package)].into_iter().filter(|name| !is_benchmark_package(name)));
             self.folders.insert(folder.into());
             self.libraries.extend(names);
         }
@@ -94,36 +94,36 @@ impl Authors {
 
     /// Returns a function's package name as the manifest spells it. Function names do not distinguish dashes from
     /// underscores.
-    pub(super) fn package(&self, origin: Origin<'_>) -> String {
-        let package = package(origin);
-        self.libraries.get(&dashed(&package)).cloned().unwrap_or(package)
+    pub(super) fn manifest_name(&self, origin: Origin<'_>) -> String {
+        let package = package_name(origin);
+        self.libraries.get(&with_dashes(&package)).cloned().unwrap_or(package)
     }
 
     /// Returns whether a function is the author's.
-    pub(super) fn wrote(&self, frame: &Frame, origin: Origin<'_>) -> bool {
+    pub(super) fn owns(&self, frame: &Frame, origin: Origin<'_>) -> bool {
         if self.folders.iter().any(|folder| frame.file.starts_with(folder)) {
             return true;
         }
-        let package = dashed(&package(origin));
-        if package.is_empty() || origin.is_standard() || is_ours(&package) {
+        let package = with_dashes(&package_name(origin));
+        if package.is_empty() || origin.is_standard() || is_benchmark_package(&package) {
             return false;
         }
         // A helper library in the table of rules, such as one for signatures, is never the library under test.
-        let is_tool =
-            !matches!(kind_of(frame, origin), None | Some(Kind::ProtocolLogic)) || is_everybodys(origin);
+        let is_helper =
+            !matches!(kind_of(frame, origin), None | Some(Kind::ProtocolLogic)) || is_general_purpose(origin);
         let is_known = !self.adapters.is_empty();
         self.adapters.contains(&package)
-            || (!is_tool && (origin.is_local || !is_known || self.libraries.contains_key(&package)))
+            || (!is_helper && (origin.is_local || !is_known || self.libraries.contains_key(&package)))
     }
 }
 
 /// Returns whether a package belongs to the benchmark itself and implements no protocol.
-fn is_ours(package: &str) -> bool {
-    CONTRACT.contains(&package) || package.starts_with("consensus-bench-")
+fn is_benchmark_package(package: &str) -> bool {
+    CONTRACT_PACKAGES.contains(&package) || package.starts_with("consensus-bench-")
 }
 
 /// Replaces underscores with dashes, which package names may contain but crate names cannot.
-fn dashed(name: &str) -> String {
+fn with_dashes(name: &str) -> String {
     name.replace('_', "-")
 }
 
@@ -131,9 +131,9 @@ fn dashed(name: &str) -> String {
 mod tests {
     use super::*;
 
-    fn wrote(authors: &Authors, function: &str, file: &str) -> bool {
+    fn owns(authors: &Authors, function: &str, file: &str) -> bool {
         let frame = Frame { function: function.into(), file: file.into() };
-        authors.wrote(&frame, Origin::of(&frame))
+        authors.owns(&frame, Origin::of(&frame))
     }
 
     fn stack(files: &[String]) -> Vec<Stack> {
@@ -170,7 +170,7 @@ mod tests {
             ("push", "/rustc/1/library/alloc/src/vec/mod.rs", false),
             ("malloc", "", false),
         ] {
-            assert_eq!(wrote(&authors, function, file), expected, "{function} {file}");
+            assert_eq!(owns(&authors, function, file), expected, "{function} {file}");
         }
     }
 
@@ -178,11 +178,11 @@ mod tests {
     fn without_a_manifest_unknown_crates_are_the_authors() {
         let authors = Authors::of(&stack(&["/nowhere/suite/src/lib.rs".into()]));
         assert_eq!(authors, Authors::default());
-        assert!(wrote(&authors, "some_tree::Tree::get", ""));
-        assert!(wrote(&authors, "f", "/nowhere/suite/src/lib.rs"));
-        assert!(!wrote(&authors, "consensus_bench_run::host::launch", ""));
-        assert!(!wrote(&authors, "tokio::runtime::park", ""));
-        assert!(!wrote(&authors, "sha2::compress", ""));
+        assert!(owns(&authors, "some_tree::Tree::get", ""));
+        assert!(owns(&authors, "f", "/nowhere/suite/src/lib.rs"));
+        assert!(!owns(&authors, "consensus_bench_run::host::launch", ""));
+        assert!(!owns(&authors, "tokio::runtime::park", ""));
+        assert!(!owns(&authors, "sha2::compress", ""));
     }
 
     #[test]
@@ -190,10 +190,10 @@ mod tests {
         let mut authors = Authors::default();
         let manifest = "[package]\nname = \"mine\"\n[dependencies]\nprotocol-core = \"0.1\"\nhotstuff_rs = \"0.4\"\n\
                         iroh-gossip = \"1\"\n";
-        authors.learn(("/mine/", "mine"), manifest);
+        authors.add_if_adapter(("/mine/", "mine"), manifest);
         let package = |function: &str| {
             let frame = Frame { function: function.into(), file: String::new() };
-            authors.package(Origin::of(&frame))
+            authors.manifest_name(Origin::of(&frame))
         };
         assert_eq!(["hotstuff_rs::f", "iroh_gossip::f"].map(package), ["hotstuff_rs", "iroh-gossip"]);
     }
@@ -201,12 +201,12 @@ mod tests {
     #[test]
     fn package_without_the_contract_dependency_is_no_adapter() {
         let mut authors = Authors::default();
-        authors.learn(("/c/raft/", "raft"), "[package]\nname = \"raft\"\n[dependencies]\nslog = \"2\"\n");
-        authors.learn(
+        authors.add_if_adapter(("/c/raft/", "raft"), "[package]\nname = \"raft\"\n[dependencies]\nslog = \"2\"\n");
+        authors.add_if_adapter(
             ("/w/harness/run/", "consensus-bench-run"),
             "[package]\nname = \"consensus-bench-run\"\n[dependencies]\nprotocol-core = \"0.1\"\n",
         );
-        authors.learn(("/x/", "x"), "no manifest");
+        authors.add_if_adapter(("/x/", "x"), "no manifest");
         assert_eq!(authors, Authors::default());
     }
 
@@ -214,9 +214,9 @@ mod tests {
     fn adapter_folder_may_share_a_name_with_the_benchmark() {
         let mut authors = Authors::default();
         let manifest = "[package]\nname = \"mine\"\n[dependencies]\nconsensus-bench = \"0.1\"\n";
-        authors.learn(("/me/harness/", "consensus-bench"), manifest);
-        assert!(wrote(&authors, "step", "/me/harness/src/adapter.rs"));
-        assert!(!wrote(&authors, "run", "/w/harness/src/session.rs"));
-        assert!(!wrote(&authors, "consensus_bench::cli::main", ""));
+        authors.add_if_adapter(("/me/harness/", "consensus-bench"), manifest);
+        assert!(owns(&authors, "step", "/me/harness/src/adapter.rs"));
+        assert!(!owns(&authors, "run", "/w/harness/src/session.rs"));
+        assert!(!owns(&authors, "consensus_bench::cli::main", ""));
     }
 }

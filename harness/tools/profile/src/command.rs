@@ -28,16 +28,16 @@ use consensus_bench_command::overrides::Overrides;
 use consensus_bench_command::{Format, Source, help, settings, step_line, store};
 
 /// The duration of the run that counts each function's allocations, messages, flushes and signatures.
-const CAUSES_TIME: Duration = Duration::from_millis(300);
+const CAUSES_DURATION: Duration = Duration::from_millis(300);
 /// The larger clusters of `--growth`: the factor on the clients, and the maximum number of extra replicas.
-const MORE_CLIENTS: usize = 4;
-const MORE_REPLICAS: usize = 4;
+const GROWTH_CLIENT_FACTOR: usize = 4;
+const MAX_EXTRA_REPLICAS: usize = 4;
 /// The minimum and maximum duration of a profile.
-const TIMES: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(600));
-const NOTHING: &str =
+const DURATION_LIMITS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(600));
+const MISSING_ARGUMENTS: &str =
     "what to profile? `cargo consensus-bench profile SCENARIO PROTOCOL`, or `profile diff A B`";
 /// The file name of the differential flame graph, in the folder of the second profile.
-const DIFFERENCE_GRAPH: &str = "flamegraph-diff.svg";
+const DIFFERENCE_GRAPH_FILE: &str = "flamegraph-diff.svg";
 
 /// The arguments of `profile`.
 #[derive(Args)]
@@ -133,29 +133,29 @@ impl MakeProfile {
         }
         let store = store();
         let run_folder = store.create_run("profile")?.path;
-        let made = match self.allocations {
+        let outcome = match self.allocations {
             true => self.profile_heap(&pair, load, time, &run_folder),
             false => self.profile_cpu(&pair, load, time, &run_folder),
         };
-        if made.is_err() {
+        if outcome.is_err() {
             // `remove_dir` fails on a folder that is not empty, so any output is kept.
             std::fs::remove_dir(run_folder.join(PROFILE_FOLDER)).ok();
             std::fs::remove_dir(&run_folder).ok();
         }
-        made?;
+        outcome?;
         Ok(if interrupt::requested() { interrupt::EXIT_INTERRUPTED } else { EXIT_OK })
     }
 
     fn time(&self) -> Result<Duration, Failure> {
         let time = humantime::parse_duration(&self.time).ok();
-        time.filter(|time| (TIMES.0..=TIMES.1).contains(time)).ok_or_else(|| {
+        time.filter(|time| (DURATION_LIMITS.0..=DURATION_LIMITS.1).contains(time)).ok_or_else(|| {
             Failure::usage(format!("`--time {}` is not a duration from 100ms to 10m", self.time))
         })
     }
 
     fn pair(&self, suite: &Suite) -> Result<Pair, Failure> {
         let (Some(scenario), Some(protocol)) = (&self.scenario, &self.protocol) else {
-            return Err(Failure::usage(NOTHING));
+            return Err(Failure::usage(MISSING_ARGUMENTS));
         };
         let mut plan = self.source.plans()?.take(scenario)?;
         Overrides { replicas: self.replicas, ..Overrides::default() }.apply(&mut plan);
@@ -166,8 +166,8 @@ impl MakeProfile {
                 scenario.name
             )));
         }
-        if let Some(why) = beyond_one_load(&plan.work, "a profile") {
-            return Err(Failure::usage(format!("{}: {why}", scenario.name)));
+        if let Some(reason) = beyond_one_load(&plan.work, "a profile") {
+            return Err(Failure::usage(format!("{}: {reason}", scenario.name)));
         }
         let suite = settings::applied(
             suite,
@@ -176,9 +176,9 @@ impl MakeProfile {
             &self.settings,
         )?;
         for one in suite.all() {
-            if let Some(remedy) = out_of_sight(one, plan.placement.place) {
-                let why = "a profile samples this process only, and the replicas run in others";
-                return Err(Failure::usage(format!("{}: {why}: {remedy}", one.name)));
+            if let Some(remedy) = advice_if_out_of_process(one, plan.placement.place) {
+                let reason = "a profile samples this process only, and the replicas run in others";
+                return Err(Failure::usage(format!("{}: {reason}: {remedy}", one.name)));
             }
             if let Some(replicas) = self.replicas {
                 check_size(&one.protocol.descriptor(), replicas).map_err(SuiteError::from)?;
@@ -224,7 +224,7 @@ impl MakeProfile {
                 "measuring per-function costs of {}, and the effect of saving CPU time",
                 pair.id()
             ));
-            let more = self.beside_time(pair, load, taken.attribution.cpu_ns_per_commit, run_folder)?;
+            let more = self.measure_causes_and_sensitivity(pair, load, taken.attribution.cpu_ns_per_commit, run_folder)?;
             Ok((taken, more))
         });
         line.finish_and_clear();
@@ -234,14 +234,14 @@ impl MakeProfile {
         if self.growth {
             let messages =
                 messages_per_commit(&taken.counters, taken.attribution.profiled.commits.unwrap_or(0));
-            self.compare_sizes(pair, (load, messages), time, run_folder, &taken.authors, &mut taken.places)?;
+            self.measure_growth(pair, (load, messages), time, run_folder, &taken.authors, &mut taken.places)?;
         }
         let files = taken.write(run_folder)?;
         self.print(&taken.attribution, &taken.places, &files)
     }
 
     /// Records which functions cost more per commit with more replicas and with more clients.
-    fn compare_sizes(
+    fn measure_growth(
         &self,
         pair: &Pair,
         (load, messages): (LoadKind, f64),
@@ -254,9 +254,9 @@ impl MakeProfile {
         let replicas = pair.scenario.replicas;
         let descriptor = pair.protocol.descriptor();
         let more =
-            (replicas + 1..=replicas + MORE_REPLICAS).rev().find(|replicas| descriptor.fits(*replicas));
+            (replicas + 1..=replicas + MAX_EXTRA_REPLICAS).rev().find(|replicas| descriptor.fits(*replicas));
         let sizes = [
-            (Size::Clients, Some((clients * MORE_CLIENTS, replicas))),
+            (Size::Clients, Some((clients * GROWTH_CLIENT_FACTOR, replicas))),
             (Size::Replicas, more.map(|more| (clients, more))),
         ];
         for (size, (clients, replicas)) in
@@ -289,7 +289,7 @@ impl MakeProfile {
 
     /// Measures the events that each function causes, the number of commits in that run, and the sensitivity to CPU
     /// savings. Each measurement uses its own cluster, so that it does not affect the samples.
-    fn beside_time(
+    fn measure_causes_and_sensitivity(
         &self,
         pair: &Pair,
         load: LoadKind,
@@ -301,7 +301,7 @@ impl MakeProfile {
         }
         let start = || Ok(Causes::start());
         let stop = |causes: Option<Causes>| Ok(causes.map(Causes::stop).unwrap_or_default());
-        let (counted, seen) = run_load(pair, load.into(), CAUSES_TIME, run_folder, start, stop)?;
+        let (counted, seen) = run_load(pair, load.into(), CAUSES_DURATION, run_folder, start, stop)?;
         let sensitivity = match (load, cpu_ns_per_commit) {
             (LoadKind::Closed { clients }, Some(cpu)) => {
                 Sensitivity::measure(pair, clients, cpu.value, run_folder)?
@@ -313,13 +313,13 @@ impl MakeProfile {
 
     fn print(&self, attribution: &Attribution, places: &Places, files: &ProfileFiles) -> Result<(), Failure> {
         #[derive(Serialize)]
-        struct Whole<'a> {
+        struct JsonOutput<'a> {
             #[serde(flatten)]
             attribution: &'a Attribution,
             places: &'a Places,
         }
         if self.format == Format::Json {
-            say!("{}", serde_json::to_string_pretty(&Whole { attribution, places })?);
+            say!("{}", serde_json::to_string_pretty(&JsonOutput { attribution, places })?);
             return Ok(());
         }
         say!("{}\n", profile_text(attribution, places));
@@ -358,7 +358,7 @@ impl MakeProfile {
 
 /// Returns advice on how to profile a protocol whose replicas run in other processes, or `None` if they run in this
 /// one.
-fn out_of_sight(protocol: &Registration, place_of_file: Option<Place>) -> Option<String> {
+fn advice_if_out_of_process(protocol: &Registration, place_of_file: Option<Place>) -> Option<String> {
     if is_server(&*protocol.protocol) {
         return Some("use the server's own profiler, or `perf record -p`, during a `run`".into());
     }
@@ -382,7 +382,7 @@ impl ProfileDifference {
         let before = ProfileFiles::find(&self.a, &store)?;
         let after = ProfileFiles::find(&self.b, &store)?;
         let compared = difference(&before.attribution()?, &after.attribution()?);
-        let graph = self.output.clone().unwrap_or_else(|| after.folder.join(DIFFERENCE_GRAPH));
+        let graph = self.output.clone().unwrap_or_else(|| after.folder.join(DIFFERENCE_GRAPH_FILE));
         let drawn = after.draw_difference(&before, compared.measured)?;
         write_atomically(&graph, &drawn)?;
         if self.format == Format::Json {

@@ -7,13 +7,13 @@ use super::places::is_harness;
 use super::{Authors, Origin, Stack};
 
 /// The culprit of a pause must be on at least this share of its stacks.
-const MOST: f64 = 0.5;
+const MIN_CULPRIT_SHARE: f64 = 0.5;
 
 /// Returns the samples of each of the author's functions, including those of its callees.
 pub fn samples_within(stacks: &[Stack]) -> BTreeMap<String, u64> {
     let (authors, mut samples) = (Authors::of(stacks), BTreeMap::new());
     for stack in stacks {
-        for function in BTreeSet::from_iter(functions_on(stack, &authors)) {
+        for function in BTreeSet::from_iter(author_functions(stack, &authors)) {
             *samples.entry(function).or_default() += stack.samples;
         }
     }
@@ -24,10 +24,10 @@ pub fn samples_within(stacks: &[Stack]) -> BTreeMap<String, u64> {
 pub fn culprit(stacks: &[Stack]) -> Option<String> {
     let (authors, within) = (Authors::of(stacks), samples_within(stacks));
     let all: u64 = stacks.iter().map(|stack| stack.samples).sum();
-    let has_most = |function: &String| within[function] as f64 >= MOST * all as f64;
+    let has_most = |function: &String| within[function] as f64 >= MIN_CULPRIT_SHARE * all as f64;
     let mut votes: BTreeMap<String, u64> = BTreeMap::new();
     for stack in stacks {
-        if let Some(innermost) = functions_on(stack, &authors).find(has_most) {
+        if let Some(innermost) = author_functions(stack, &authors).find(has_most) {
             *votes.entry(innermost).or_default() += stack.samples;
         }
     }
@@ -35,14 +35,14 @@ pub fn culprit(stacks: &[Stack]) -> Option<String> {
 }
 
 /// Returns the author's functions on a stack with their packages, the innermost first. A closure counts as its caller.
-fn functions_on<'a>(stack: &'a Stack, authors: &'a Authors) -> impl Iterator<Item = String> + 'a {
+fn author_functions<'a>(stack: &'a Stack, authors: &'a Authors) -> impl Iterator<Item = String> + 'a {
     // Frames beyond the harness belong to the code that started the load.
     stack.frames.iter().take_while(|frame| !is_harness(frame, Origin::of(frame))).filter_map(|frame| {
         let (origin, name) = (Origin::of(frame), short_name(&frame.function));
         // Include an adapter's codec explicitly, because the attribution by kind treats it as a helper.
         let is_codec = frame.function.contains("wire::Wire>::") && origin.krate != "protocol_core";
-        ((is_codec || authors.wrote(frame, origin)) && !name.starts_with(['{', '(']))
-            .then(|| format!("{name} ({})", authors.package(origin)))
+        ((is_codec || authors.owns(frame, origin)) && !name.starts_with(['{', '(']))
+            .then(|| format!("{name} ({})", authors.manifest_name(origin)))
     })
 }
 

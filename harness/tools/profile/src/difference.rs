@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use consensus_bench_stats::wilson_interval;
 use serde::Serialize;
 
-use super::attribution::whole;
+use super::attribution::total_cpu_ns_per_commit;
 use super::{Attribution, Bounded, Share};
 use consensus_bench_table::quantity;
 
@@ -65,7 +65,7 @@ pub struct Difference {
 }
 
 impl Change {
-    fn of(of: &str, before: Bounded, after: Bounded) -> Change {
+    fn new(of: &str, before: Bounded, after: Bounded) -> Change {
         Change { of: of.into(), before, after, change: after.minus(before) }
     }
 
@@ -85,15 +85,15 @@ pub fn difference(before: &Attribution, after: &Attribution) -> Difference {
     let totals = before.cpu_ns_per_commit.zip(after.cpu_ns_per_commit);
     let measured = if totals.is_some() { Measured::NsPerCommit } else { Measured::Share };
     let named = |profile: &Attribution| -> Vec<Share<String>> {
-        profile.kinds.iter().map(|share| share.called(share.of.name().to_string())).collect()
+        profile.kinds.iter().map(|share| share.with_name(share.of.name().to_string())).collect()
     };
     let sides = |before_shares: &[Share<String>], after_shares: &[Share<String>]| {
         let names: BTreeSet<&str> =
             before_shares.iter().chain(after_shares).map(|share| share.of.as_str()).collect();
         let change = |name: &&str| {
             let (a, b) =
-                (part(before, before_shares, name, measured), part(after, after_shares, name, measured));
-            Change::of(name, a, b)
+                (value_in_profile(before, before_shares, name, measured), value_in_profile(after, after_shares, name, measured));
+            Change::new(name, a, b)
         };
         let mut changes: Vec<Change> = names.iter().map(change).collect();
         changes.sort_by(|a, b| b.change.value.abs().total_cmp(&a.change.value.abs()));
@@ -101,15 +101,15 @@ pub fn difference(before: &Attribution, after: &Attribution) -> Difference {
     };
     Difference {
         measured,
-        total: totals.map(|(before, after)| Change::of("all", before, after)),
+        total: totals.map(|(before, after)| Change::new("all", before, after)),
         kinds: sides(&named(before), &named(after)),
         crates: sides(&before.crates, &after.crates),
-        notes: notes(before, after),
+        notes: comparability_notes(before, after),
     }
 }
 
 /// Returns the share or cost of `name` in a profile. A name without samples gets 0 with an interval.
-fn part(profile: &Attribution, shares: &[Share<String>], name: &str, measured: Measured) -> Bounded {
+fn value_in_profile(profile: &Attribution, shares: &[Share<String>], name: &str, measured: Measured) -> Bounded {
     let share = match shares.iter().find(|share| share.of == name) {
         Some(share) => Bounded { value: share.share, lower: share.lower, upper: share.upper },
         None => {
@@ -123,7 +123,7 @@ fn part(profile: &Attribution, shares: &[Share<String>], name: &str, measured: M
     }
 }
 
-fn notes(before: &Attribution, after: &Attribution) -> Vec<String> {
+fn comparability_notes(before: &Attribution, after: &Attribution) -> Vec<String> {
     let mut notes = Vec::new();
     let (a, b) = (&before.profiled, &after.profiled);
     let mut differs = |what: &str, same: bool, one: String, other: String| {
@@ -142,9 +142,9 @@ fn notes(before: &Attribution, after: &Attribution) -> Vec<String> {
 
 /// Returns the factor that converts a profile's samples to a common unit: nanoseconds per 1,000 commits, or parts per
 /// million.
-pub(super) fn scale(profile: &Attribution, measured: Measured) -> f64 {
+pub(super) fn sample_weight(profile: &Attribution, measured: Measured) -> f64 {
     let whole = match measured {
-        Measured::NsPerCommit => whole(profile) * 1e3,
+        Measured::NsPerCommit => total_cpu_ns_per_commit(profile) * 1e3,
         Measured::Share => 1e6,
     };
     whole / profile.sampling.samples.max(1) as f64
@@ -166,7 +166,7 @@ mod tests {
         attribute(&samples, Profiled::default(), cpu_ns_per_commit)
     }
 
-    fn of<'a>(changes: &'a [Change], name: &str) -> &'a Change {
+    fn find_change<'a>(changes: &'a [Change], name: &str) -> &'a Change {
         changes.iter().find(|change| change.of == name).unwrap()
     }
 
@@ -177,13 +177,13 @@ mod tests {
         let after = profile(&[("raft", 1_340), ("blake3", 2_660)], Some(Bounded::exactly(6_000.0)));
         let difference = difference(&before, &after);
         assert_eq!(difference.measured, Measured::NsPerCommit);
-        let blake3 = of(&difference.crates, "blake3");
+        let blake3 = find_change(&difference.crates, "blake3");
         assert!((blake3.change.value - 1_990.0).abs() < 1e-6 && blake3.is_certain(), "{blake3:?}");
-        let raft = of(&difference.crates, "raft");
+        let raft = find_change(&difference.crates, "raft");
         assert!((raft.change.value - 10.0).abs() < 1e-6 && !raft.is_certain(), "{raft:?}");
         assert_eq!(difference.crates[0].of, "blake3");
         assert_eq!(difference.kinds[0].of, "hashing and crypto");
-        assert!(!of(&difference.kinds, "storage").is_certain());
+        assert!(!find_change(&difference.kinds, "storage").is_certain());
         assert_eq!(difference.total.as_ref().unwrap().change.value, 2_000.0);
         assert!(difference.notes.is_empty(), "{:?}", difference.notes);
     }
@@ -195,7 +195,7 @@ mod tests {
         after.profiled.load = ProfiledLoad::Closed { clients: 8 };
         let difference = difference(&before, &after);
         assert_eq!((difference.measured, &difference.total), (Measured::Share, &None));
-        let new = of(&difference.crates, "protobuf");
+        let new = find_change(&difference.crates, "protobuf");
         assert_eq!((new.before.value, new.after.value), (0.0, 0.2));
         assert!(new.is_certain());
         assert_eq!(difference.notes, ["the load differs: an unknown load and 8 clients in a closed loop"]);
@@ -204,7 +204,7 @@ mod tests {
     #[test]
     fn the_widths_of_both_graphs_are_in_one_unit() {
         let before = profile(&[("raft", 400)], Some(Bounded::exactly(4_000.0)));
-        assert_eq!(scale(&before, Measured::NsPerCommit) * 400.0, 4_000_000.0);
-        assert_eq!(scale(&before, Measured::Share) * 400.0, 1_000_000.0);
+        assert_eq!(sample_weight(&before, Measured::NsPerCommit) * 400.0, 4_000_000.0);
+        assert_eq!(sample_weight(&before, Measured::Share) * 400.0, 1_000_000.0);
     }
 }

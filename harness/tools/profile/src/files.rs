@@ -10,7 +10,7 @@ use flate2::Compression;
 use flate2::read::GzEncoder;
 use thiserror::Error;
 
-use super::difference::scale;
+use super::difference::sample_weight;
 use super::flame_graph::{Labels, difference_graph, flame_graph};
 use super::{
     Attribution, FEWEST_SAMPLES, FlameGraphError, Folded, FoldedError, HeapProfileError, Measured, Places,
@@ -20,12 +20,12 @@ use super::{
 /// The name of a profile's folder within its run's folder.
 pub const PROFILE_FOLDER: &str = "profile";
 
-const ATTRIBUTION: &str = "profile.json";
+const ATTRIBUTION_FILE: &str = "profile.json";
 /// The name of the file with the costs of the author's functions, in a profile's folder.
 pub const PLACES_FILE: &str = "places.json";
-const ENCODED: &str = "profile.pb";
-const FOLDED: &str = "stacks.folded";
-const FLAME_GRAPH: &str = "flamegraph.svg";
+const PPROF_FILE: &str = "profile.pb";
+const FOLDED_FILE: &str = "stacks.folded";
+const FLAME_GRAPH_FILE: &str = "flamegraph.svg";
 
 /// An error while taking, writing or reading a profile.
 #[derive(Debug, Error)]
@@ -64,7 +64,7 @@ pub enum ProfileError {
     },
     /// The reference is neither the path of a profile nor a run that has one.
     #[error(
-        "`{reference}` is not a profile: neither a {ATTRIBUTION}, nor a folder or a run with one; \
+        "`{reference}` is not a profile: neither a {ATTRIBUTION_FILE}, nor a folder or a run with one; \
          `cargo consensus-bench profile SCENARIO PROTOCOL` makes one"
     )]
     Unknown { reference: String },
@@ -84,7 +84,7 @@ impl ProfileFiles {
         samples: &Samples,
         attribution: &Attribution,
     ) -> Result<ProfileFiles, ProfileError> {
-        enough(attribution, &attribution.name())?;
+        require_enough_samples(attribution, &attribution.name())?;
         std::fs::create_dir_all(folder)
             .map_err(|source| ProfileError::Folder { path: folder.into(), source })?;
         let files = ProfileFiles { folder: folder.into() };
@@ -97,8 +97,8 @@ impl ProfileFiles {
         };
         let labels = Labels { title: &title, subtitle: &subtitle, unit: "samples" };
         write_atomically(&files.flame_graph(), &flame_graph(&folded, &labels)?)?;
-        write_atomically(&files.folder.join(ENCODED), &compressed(&samples.encoded))?;
-        write_atomically(&files.folder.join(FOLDED), folded.text().as_bytes())?;
+        write_atomically(&files.folder.join(PPROF_FILE), &gzip(&samples.encoded))?;
+        write_atomically(&files.folder.join(FOLDED_FILE), folded.text().as_bytes())?;
         attribution.write(&files.attribution_path())?;
         Ok(files)
     }
@@ -122,7 +122,7 @@ impl ProfileFiles {
         let path = Path::new(reference);
         let in_run = || store.home.join(reference).join(PROFILE_FOLDER);
         let candidates = [
-            path.file_name().filter(|name| *name == ATTRIBUTION).and(path.parent()).map(Path::to_path_buf),
+            path.file_name().filter(|name| *name == ATTRIBUTION_FILE).and(path.parent()).map(Path::to_path_buf),
             Some(path.to_path_buf()),
             Some(path.join(PROFILE_FOLDER)),
             Store::is_run(reference).then(in_run),
@@ -131,7 +131,7 @@ impl ProfileFiles {
                 .flatten()
                 .map(|latest| latest.folder),
         ];
-        let found = candidates.into_iter().flatten().find(|folder| folder.join(ATTRIBUTION).is_file());
+        let found = candidates.into_iter().flatten().find(|folder| folder.join(ATTRIBUTION_FILE).is_file());
         // If the reference is a file with another name, report why it cannot be parsed.
         let file = || path.is_file().then(|| Attribution::read(path));
         match (found, reference.is_empty()) {
@@ -145,7 +145,7 @@ impl ProfileFiles {
 
     /// Returns the profiles of all runs, newest first.
     pub fn all(store: &Store) -> impl Iterator<Item = ProfileFiles> {
-        let paths = store.files_of_runs(&Path::new(PROFILE_FOLDER).join(ATTRIBUTION));
+        let paths = store.files_of_runs(&Path::new(PROFILE_FOLDER).join(ATTRIBUTION_FILE));
         paths.into_iter().filter_map(|path| Some(ProfileFiles { folder: path.parent()?.into() }))
     }
 
@@ -156,7 +156,7 @@ impl ProfileFiles {
         measured: Measured,
     ) -> Result<Vec<u8>, ProfileError> {
         let weighed = |files: &ProfileFiles| -> Result<Folded, ProfileError> {
-            Ok(files.folded()?.scaled(scale(&files.attribution()?, measured)))
+            Ok(files.folded()?.scaled(sample_weight(&files.attribution()?, measured)))
         };
         let (from, to) = (before.attribution()?.name(), self.attribution()?.name());
         let title = if from == to { to } else { format!("from {from} to {to}") };
@@ -175,13 +175,13 @@ impl ProfileFiles {
     pub fn attribution(&self) -> Result<Attribution, ProfileError> {
         let path = self.attribution_path();
         let attribution = Attribution::read(&path)?;
-        enough(&attribution, &path.display().to_string())?;
+        require_enough_samples(&attribution, &path.display().to_string())?;
         Ok(attribution)
     }
 
     /// Reads the collapsed stacks.
     pub fn folded(&self) -> Result<Folded, ProfileError> {
-        let path = self.folder.join(FOLDED);
+        let path = self.folder.join(FOLDED_FILE);
         let text = std::fs::read_to_string(&path).map_err(|source| match source.kind() {
             std::io::ErrorKind::NotFound => FileError::Missing { path: path.clone() },
             _ => FileError::Unreadable { path: path.clone(), source },
@@ -191,29 +191,29 @@ impl ProfileFiles {
 
     /// Returns the path of `profile.json`.
     pub fn attribution_path(&self) -> PathBuf {
-        self.folder.join(ATTRIBUTION)
+        self.folder.join(ATTRIBUTION_FILE)
     }
 
     /// Returns the path of the flame graph.
     pub fn flame_graph(&self) -> PathBuf {
-        self.folder.join(FLAME_GRAPH)
+        self.folder.join(FLAME_GRAPH_FILE)
     }
 
     /// Returns the names of all files, as one line.
     pub fn names() -> String {
-        [ATTRIBUTION, ENCODED, FOLDED, FLAME_GRAPH].join(", ")
+        [ATTRIBUTION_FILE, PPROF_FILE, FOLDED_FILE, FLAME_GRAPH_FILE].join(", ")
     }
 }
 
 /// Compresses bytes with gzip, as pprof's file format requires.
-fn compressed(bytes: &[u8]) -> Vec<u8> {
+fn gzip(bytes: &[u8]) -> Vec<u8> {
     let mut compressed = Vec::new();
     // Neither reading nor writing memory can fail.
     GzEncoder::new(bytes, Compression::default()).read_to_end(&mut compressed).ok();
     compressed
 }
 
-fn enough(attribution: &Attribution, what: &str) -> Result<(), ProfileError> {
+fn require_enough_samples(attribution: &Attribution, what: &str) -> Result<(), ProfileError> {
     let facts = &attribution.sampling;
     if facts.samples >= FEWEST_SAMPLES {
         return Ok(());
@@ -267,7 +267,7 @@ mod tests {
             assert!(folder.join(name).is_file(), "{name}");
         }
         let mut encoded = Vec::new();
-        let file = std::fs::File::open(folder.join(ENCODED)).unwrap();
+        let file = std::fs::File::open(folder.join(PPROF_FILE)).unwrap();
         flate2::read::GzDecoder::new(file).read_to_end(&mut encoded).unwrap();
         assert_eq!(encoded, b"pb");
     }

@@ -15,7 +15,7 @@ pub struct Lines(Vec<Vec<u32>>);
 
 /// A cache of source files.
 #[derive(Default)]
-pub(super) struct Sources(RefCell<BTreeMap<String, Vec<String>>>);
+pub(super) struct SourceCache(RefCell<BTreeMap<String, Vec<String>>>);
 
 impl Lines {
     /// Wraps lines that are indexed by stack and then by frame. An unknown line is 0.
@@ -29,10 +29,10 @@ impl Lines {
     }
 }
 
-impl Sources {
+impl SourceCache {
     /// Gives the inlined body of an `async fn` or an async block the name of its function. The compiler calls these
     /// frames `{async_fn#0}` and `{async_block#0}`.
-    pub(super) fn with_name(&self, frame: Frame, line: u32) -> Frame {
+    pub(super) fn name_async_frame(&self, frame: Frame, line: u32) -> Frame {
         let is_async = frame.function.starts_with("{async_");
         match is_async.then(|| self.function_at(&frame.file, line, &frame.function)).flatten() {
             Some((function, _)) => Frame { function, ..frame },
@@ -50,14 +50,14 @@ impl Sources {
         });
         let is_closure = name.starts_with('{');
         let before = source.get(..line as usize)?.iter().enumerate().rev();
-        let mut functions = before.filter_map(|(index, text)| Some((declared(text)?, index as u32 + 1)));
+        let mut functions = before.filter_map(|(index, text)| Some((declared_function(text)?, index as u32 + 1)));
         let (found, at) = functions.find(|(found, _)| is_closure || *found == name)?;
         Some((found.into(), at))
     }
 }
 
 /// Returns the name of the function that a line declares, such as `step` for `pub(crate) async fn step<T>(`.
-fn declared(line: &str) -> Option<&str> {
+fn declared_function(line: &str) -> Option<&str> {
     let (before, after) = line.trim_start().split_once("fn ")?;
     let is_qualifier = |word: &str| {
         word.starts_with("pub")
@@ -80,7 +80,7 @@ mod tests {
         std::fs::write(source.path(), "fn other() {}\npub async fn replicate() {\n    send().await\n}\n")
             .unwrap();
         let name = |function: &str, file: &str| {
-            Sources::default().with_name(Frame { function: function.into(), file: file.into() }, 3).function
+            SourceCache::default().name_async_frame(Frame { function: function.into(), file: file.into() }, 3).function
         };
         let file = source.path().to_str().unwrap();
         assert_eq!([name("{async_fn#0}<a::B>", file), name("send", file)], ["replicate", "send"]);
@@ -96,7 +96,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("keys.rs");
         std::fs::write(&path, SOURCE).unwrap();
-        let (sources, file) = (Sources::default(), path.display().to_string());
+        let (sources, file) = (SourceCache::default(), path.display().to_string());
         let at = |line, name| sources.function_at(&file, line, name);
         assert_eq!(at(4, "decode"), Some(("decode".into(), 3)));
         assert_eq!(at(5, "{closure#0}"), Some(("decode".into(), 3)));

@@ -17,7 +17,7 @@ use consensus_bench_run::run::{ClosedStage, Pair, RunError, Stage};
 use consensus_bench_stats::bootstrap_interval;
 use protocol_core::{Counters, patient};
 
-use super::waits::RuntimeLook;
+use super::waits::RuntimeSnapshot;
 use super::{Bounded, MeasuredLoad, ProfileError, ProfiledLoad, RuntimeUse, Waits};
 
 /// The duration of the load before the observer starts.
@@ -30,12 +30,12 @@ const ROUNDS: f64 = 12.0;
 /// weight.
 pub(super) const COMMANDS_PER_CLIENT: u64 = 4;
 /// The time that an observer may take to process its data.
-const STOP_LIMIT: Duration = Duration::from_secs(120);
+const STOP_TIMEOUT: Duration = Duration::from_secs(120);
 /// The CPU time that gives enough samples at the slowest common clock tick of 100 Hz.
 const ENOUGH_CPU_NS: u64 = 1_200_000_000;
 /// Until there is enough CPU time, the load is extended up to this multiple of its duration, and further if other
 /// programs occupy the cores.
-const LONGEST: u32 = 5;
+const MAX_EXTENSION_FACTOR: u32 = 5;
 const RESAMPLES: usize = 200;
 
 /// The measurements of a load while it was observed.
@@ -118,8 +118,8 @@ pub fn watch_load<W: 'static, S: Send + 'static>(
     stop: impl FnOnce(W) -> Result<S, ProfileError> + Send + 'static,
 ) -> Result<WatchedLoad<S>, ProfileError> {
     match load.kind().unwrap_or(LoadKind::Closed { clients: pair.scenario.clients }) {
-        LoadKind::Open { rate_per_s } => open_loop(pair, rate_per_s, time, folder, start, stop),
-        LoadKind::Closed { clients } => closed_loop(pair, clients, time, folder, start, stop),
+        LoadKind::Open { rate_per_s } => watch_open_loop(pair, rate_per_s, time, folder, start, stop),
+        LoadKind::Closed { clients } => watch_closed_loop(pair, clients, time, folder, start, stop),
     }
 }
 
@@ -128,11 +128,11 @@ fn require_in_this_process(stage: &Stage) -> Result<(), RunError> {
     if stage.cluster().processes().is_empty() {
         return Ok(());
     }
-    let why = "a profile samples this process only, and the replicas run in others: attach `perf record -p` to those";
-    Err(RunError::Failed(why.into()))
+    let reason = "a profile samples this process only, and the replicas run in others: attach `perf record -p` to those";
+    Err(RunError::Failed(reason.into()))
 }
 
-fn closed_loop<W, S>(
+fn watch_closed_loop<W, S>(
     pair: &Pair,
     clients: usize,
     time: Duration,
@@ -149,13 +149,13 @@ fn closed_loop<W, S>(
 
     let runtime = closed.stage().runtime().clone();
     closed.watch_spans();
-    let look = RuntimeLook::at(&runtime);
+    let snapshot = RuntimeSnapshot::take(&runtime);
     let counted = closed.stage().observe()?.total();
     let watcher = start()?;
-    let length = Length::from_now(time);
+    let condition = StopCondition::from_now(time);
     let mut blocks = Vec::new();
     let mut service_ns = 0_u64;
-    while !length.is_over() {
+    while !condition.is_met() {
         for round in measure_closed(&closed, BlockShape::round(clients, commands))?.rounds {
             blocks.push((round.cpu_ns, round.commits));
             // Each client always has one request in flight.
@@ -164,13 +164,13 @@ fn closed_loop<W, S>(
         }
     }
     let commits = blocks.iter().map(|block| block.1).sum();
-    let runtime = look.until_now(&runtime, Some(commits));
+    let runtime = snapshot.usage_since(&runtime, Some(commits));
     let seen = stop(watcher)?;
     let counters = closed.stage().observe()?.total() - counted;
     let mut spans = closed.take_spans().unwrap_or_default();
     spans.add_service_ns(service_ns);
     require_safe(&closed.check()?)?;
-    let record = record(pair, &blocks, &spans, runtime, Vec::new());
+    let record = record_from_blocks(pair, &blocks, &spans, runtime, Vec::new());
     Ok(WatchedLoad { record, parts: blocks, counters, seen })
 }
 
@@ -189,7 +189,7 @@ pub(super) fn warm_up(closed: &ClosedStage, clients: usize) -> Result<f64, Profi
     }
 }
 
-fn open_loop<W: 'static, S: Send + 'static>(
+fn watch_open_loop<W: 'static, S: Send + 'static>(
     pair: &Pair,
     rate_per_s: f64,
     time: Duration,
@@ -212,19 +212,19 @@ fn open_loop<W: 'static, S: Send + 'static>(
             ramp: None,
         };
         clients.run(0, &phase(PhaseKind::WarmUp, WARM_UP));
-        let look = RuntimeLook::at(&runtime);
+        let snapshot = RuntimeSnapshot::take(&runtime);
         let watcher = match start() {
             Ok(watcher) => watcher,
             Err(error) => return Ok((Err(error), clients.book)),
         };
-        let length = Length::from_now(time);
+        let condition = StopCondition::from_now(time);
         let mut measured = clients.run(1, &phase(PhaseKind::Steady, time));
-        while !length.is_over() {
+        while !condition.is_met() {
             let more = clients.run(1 + measured.intervals.len() as u64, &phase(PhaseKind::Steady, time));
-            append(&mut measured, more);
+            append_phase(&mut measured, more);
         }
         let commits = measured.intervals.iter().map(|block| block.recorder.succeeded).sum();
-        let runtime = look.until_now(&runtime, Some(commits));
+        let runtime = snapshot.usage_since(&runtime, Some(commits));
         let seen = stop(watcher);
         let book = clients.finish();
         measured.tail = Some(book.turn(Recorder::new(timeout)));
@@ -232,7 +232,7 @@ fn open_loop<W: 'static, S: Send + 'static>(
     })?;
     let limits = pair.limits.start + pair.limits.grace + pair.scenario.timeout() * 2;
     let (seen, book) = load
-        .wait(2 * (time * LONGEST + WARM_UP) + limits + STOP_LIMIT)
+        .wait(2 * (time * MAX_EXTENSION_FACTOR + WARM_UP) + limits + STOP_TIMEOUT)
         .map_err(|error| stage.cause_of(error))?;
     require_safe(&check_book(&stage, &book)?)?;
     if let Some(stopped) = stage.replica_stopped() {
@@ -241,32 +241,32 @@ fn open_loop<W: 'static, S: Send + 'static>(
     let (measured, runtime, seen) = seen?;
     // The counters include the warm-up, in which the replicas do the same work.
     let counters = stage.observe()?.total() - counted;
-    let record = record_of_phase(pair, &measured, runtime);
-    Ok(WatchedLoad { record, parts: parts_of(&measured), counters, seen })
+    let record = record_from_phase(pair, &measured, runtime);
+    Ok(WatchedLoad { record, parts: cpu_and_commits(&measured), counters, seen })
 }
 
 /// The condition for ending the observation of a load.
-struct Length {
+struct StopCondition {
     started: Instant,
     cpu: Option<CpuTimes>,
     time: Duration,
 }
 
-impl Length {
-    fn from_now(time: Duration) -> Length {
-        Length { started: Instant::now(), cpu: CpuTimes::now(), time }
+impl StopCondition {
+    fn from_now(time: Duration) -> StopCondition {
+        StopCondition { started: Instant::now(), cpu: CpuTimes::now(), time }
     }
 
-    fn is_over(&self) -> bool {
+    fn is_met(&self) -> bool {
         let elapsed = self.started.elapsed();
         let spent = CpuTimes::now().zip(self.cpu).map(|(now, before)| (now - before).process_ns);
         let is_enough = elapsed >= self.time && spent.is_none_or(|spent| spent >= ENOUGH_CPU_NS);
-        is_enough || elapsed >= patient(self.time * LONGEST) || interrupt::requested()
+        is_enough || elapsed >= patient(self.time * MAX_EXTENSION_FACTOR) || interrupt::requested()
     }
 }
 
 /// Appends the record of another phase with the same rate.
-fn append(record: &mut PhaseRecord, more: PhaseRecord) {
+fn append_phase(record: &mut PhaseRecord, more: PhaseRecord) {
     record.intervals.extend(more.intervals);
     // Adding cannot fail, because both histograms have the same bounds.
     record.lateness.add(&more.lateness).ok();
@@ -275,26 +275,26 @@ fn append(record: &mut PhaseRecord, more: PhaseRecord) {
 }
 
 /// Returns the CPU time in nanoseconds and the commits of each interval.
-fn parts_of(phase: &PhaseRecord) -> Vec<(Option<u64>, u64)> {
+fn cpu_and_commits(phase: &PhaseRecord) -> Vec<(Option<u64>, u64)> {
     let part = |interval: &consensus_bench_load::load::IntervalRecord| {
         (interval.cpu.map(|cpu| cpu.process_ns), interval.recorder.succeeded)
     };
     phase.intervals.iter().map(part).collect()
 }
 
-fn record_of_phase(pair: &Pair, phase: &PhaseRecord, runtime: Option<RuntimeUse>) -> LoadRecord {
-    let blocks = parts_of(phase);
+fn record_from_phase(pair: &Pair, phase: &PhaseRecord, runtime: Option<RuntimeUse>) -> LoadRecord {
+    let blocks = cpu_and_commits(phase);
     let mut spans = SpanTotals::default();
     for recorder in phase.intervals.iter().map(|block| &block.recorder).chain(&phase.tail) {
         spans.include(recorder.succeeded, recorder.service_total_ns, &recorder.parts);
     }
     let floors = (pair.protocol.descriptor().floors)(pair.scenario.replicas);
     let disturbed = disturbances(&phase_metrics(phase, floors, pair.scenario.seed));
-    record(pair, &blocks, &spans, runtime, disturbed)
+    record_from_blocks(pair, &blocks, &spans, runtime, disturbed)
 }
 
 /// Builds a record from blocks, each with its CPU time in nanoseconds and its commits.
-fn record(
+fn record_from_blocks(
     pair: &Pair,
     blocks: &[(Option<u64>, u64)],
     spans: &SpanTotals,

@@ -4,7 +4,7 @@
 /// `<raft::raft::Raft<T> as raft::Step>::step::{{closure}}` becomes `Raft::step`, and the inlined
 /// `step<protocol_raft_rs::LogStore>` becomes `step`.
 pub(super) fn short_name(name: &str) -> String {
-    let bare = without_types(name.trim_start_matches('_'));
+    let bare = strip_generics(name.trim_start_matches('_'));
     let mut parts: Vec<&str> = bare.split("::").filter(|part| !part.starts_with("{{")).collect();
     // Keep the type, but not the crate and modules, which are shown separately.
     let is_type = |part: &str| part.starts_with(char::is_uppercase);
@@ -16,14 +16,14 @@ pub(super) fn short_name(name: &str) -> String {
 }
 
 /// Removes generics and trait qualifiers: `<A<T> as B>::f<U>` becomes `A::f`.
-fn without_types(name: &str) -> String {
+fn strip_generics(name: &str) -> String {
     let mut bare = String::new();
     let mut rest = name;
     if let Some(inner) = name.strip_prefix('<') {
-        let end = end_of_brackets(inner);
+        let end = find_closing_bracket(inner);
         let (implemented, after) = inner.split_at(end);
-        let own = top_level(implemented, " as ");
-        bare = without_types(
+        let own = before_top_level(implemented, " as ");
+        bare = strip_generics(
             own.trim_start_matches(['&', '*', ' ']).trim_start_matches("mut ").trim_start_matches("dyn "),
         );
         rest = after.get(1..).unwrap_or_default();
@@ -44,7 +44,7 @@ fn without_types(name: &str) -> String {
 }
 
 /// Returns the position of the `>` that closes a bracket opened just before `text`.
-fn end_of_brackets(text: &str) -> usize {
+fn find_closing_bracket(text: &str) -> usize {
     let mut depth = 1_usize;
     let mut before = ' ';
     for (at, letter) in text.char_indices() {
@@ -62,7 +62,7 @@ fn end_of_brackets(text: &str) -> usize {
 }
 
 /// Returns the text before the first `mark` that is outside angle brackets.
-fn top_level<'a>(text: &'a str, mark: &str) -> &'a str {
+fn before_top_level<'a>(text: &'a str, mark: &str) -> &'a str {
     let is_outside = |at: &usize| {
         let before = &text[..*at];
         before.matches('<').count() == before.matches('>').count() - before.matches("->").count()

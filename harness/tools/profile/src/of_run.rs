@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use consensus_bench_data::results::{RunResults, ScenarioResult};
 use consensus_bench_data::store::{RunFolder, Store};
 
-use super::allocations::SITES;
+use super::allocations::ALLOCATIONS_FILE;
 use super::{AllocationSites, Attribution, PROFILE_FOLDER, ProfileFiles, Profiled};
 
 /// A profile with its numbers.
@@ -31,15 +31,15 @@ pub struct FoundAllocations {
 /// settings, commit and machine. One in the run's own folder is preferred, and otherwise the one nearest in time.
 /// Unreadable profiles are ignored.
 pub fn profiles_of(run: &RunResults, folder: &Path, store: &Store) -> Vec<FoundProfile> {
-    nearest(run, folder, store, profile_in, |found| &found.attribution.profiled)
+    nearest_matches(run, folder, store, read_profile, |found| &found.attribution.profiled)
 }
 
 /// Returns the allocation profiles of a run's results, found in the same way as by `profiles_of`.
 pub fn allocations_of(run: &RunResults, folder: &Path, store: &Store) -> Vec<FoundAllocations> {
-    nearest(run, folder, store, allocations_in, |found| &found.sites.profiled)
+    nearest_matches(run, folder, store, read_allocations, |found| &found.sites.profiled)
 }
 
-fn nearest<F: Clone>(
+fn nearest_matches<F: Clone>(
     run: &RunResults,
     folder: &Path,
     store: &Store,
@@ -47,27 +47,27 @@ fn nearest<F: Clone>(
     profiled: impl Fn(&F) -> &Profiled,
 ) -> Vec<F> {
     let mut known: Vec<(Duration, F)> =
-        store.run_folders().iter().filter_map(|other| Some((apart(run, other), found_in(other)?))).collect();
+        store.run_folders().iter().filter_map(|other| Some((time_between(run, other), found_in(other)?))).collect();
     // The sort is stable, so ties keep the order of the folders' names, which sort by time.
     known.sort_by_key(|(apart, _)| *apart);
     let all: Vec<F> = found_in(folder).into_iter().chain(known.into_iter().map(|(_, found)| found)).collect();
-    let of = |result: &ScenarioResult| all.iter().find(|found| is_of(profiled(found), run, result)).cloned();
+    let of = |result: &ScenarioResult| all.iter().find(|found| matches_result(profiled(found), run, result)).cloned();
     run.results.iter().filter_map(of).collect()
 }
 
-fn profile_in(run_folder: &Path) -> Option<FoundProfile> {
+fn read_profile(run_folder: &Path) -> Option<FoundProfile> {
     let files = ProfileFiles { folder: run_folder.join(PROFILE_FOLDER) };
     let attribution = files.attribution().ok()?;
     Some(FoundProfile { files, attribution })
 }
 
-fn allocations_in(run_folder: &Path) -> Option<FoundAllocations> {
-    let sites = AllocationSites::read(&run_folder.join(PROFILE_FOLDER).join(SITES)).ok()?;
+fn read_allocations(run_folder: &Path) -> Option<FoundAllocations> {
+    let sites = AllocationSites::read(&run_folder.join(PROFILE_FOLDER).join(ALLOCATIONS_FILE)).ok()?;
     Some(FoundAllocations { run: run_folder.file_name()?.to_string_lossy().into_owned(), sites })
 }
 
 /// Returns the time between a run and a folder's creation, or the maximum if the folder's name has no time.
-fn apart(run: &RunResults, folder: &Path) -> Duration {
+fn time_between(run: &RunResults, folder: &Path) -> Duration {
     let made = folder.file_name().and_then(|name| RunFolder::started(&name.to_string_lossy()));
     // A results file may hold a time that `SystemTime` cannot represent.
     let started = SystemTime::UNIX_EPOCH.checked_add(Duration::from_secs(run.started_unix_s));
@@ -76,7 +76,7 @@ fn apart(run: &RunResults, folder: &Path) -> Duration {
     })
 }
 
-fn is_of(profiled: &Profiled, run: &RunResults, result: &ScenarioResult) -> bool {
+fn matches_result(profiled: &Profiled, run: &RunResults, result: &ScenarioResult) -> bool {
     let is_known_commit = profiled.commit.is_some() && run.manifest.commit.is_some();
     let same_code = !is_known_commit || profiled.commit == run.manifest.commit;
     let here = run.manifest.machine.fingerprint.as_str();

@@ -4,10 +4,10 @@
 use super::Frame;
 
 /// Crates of the standard library.
-const STANDARD: [&str; 3] = ["alloc", "core", "std"];
+const STANDARD_CRATES: [&str; 3] = ["alloc", "core", "std"];
 
 /// The packages whose folder has a different name, by the end of the folder's path.
-const FOLDERS: [(&str, &str); 25] = [
+const PACKAGES_BY_FOLDER: [(&str, &str); 25] = [
     ("/harness", "consensus-bench"),
     ("/harness/command", "consensus-bench-command"),
     ("/harness/data", "consensus-bench-data"),
@@ -36,7 +36,7 @@ const FOLDERS: [(&str, &str); 25] = [
 ];
 
 /// The packages whose crate has a different name. Profiles show the crate's name.
-const CRATES: [(&str, &str); 1] = [("consensus-bench-protocol", "protocol-core")];
+const CRATES_BY_PACKAGE: [(&str, &str); 1] = [("consensus-bench-protocol", "protocol-core")];
 
 /// The crate and file in which a function is defined.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -52,22 +52,22 @@ pub struct Origin<'a> {
 impl<'a> Origin<'a> {
     /// Determines a frame's origin from its file, or else from its function's name.
     pub fn of(frame: &'a Frame) -> Origin<'a> {
-        let by_file = of_path(&frame.file);
+        let by_file = origin_from_path(&frame.file);
         // The contract's lock helper is attributed to its caller, like the lock itself.
         if (by_file.krate, by_file.file) == ("protocol-core", "src/lock.rs") {
             return Origin { krate: "std", ..Origin::default() };
         }
-        if by_file.krate.is_empty() { of_name(&frame.function) } else { by_file }
+        if by_file.krate.is_empty() { origin_from_name(&frame.function) } else { by_file }
     }
 
     /// Returns whether the function is in the standard library.
     pub fn is_standard(self) -> bool {
-        STANDARD.contains(&self.krate)
+        STANDARD_CRATES.contains(&self.krate)
     }
 }
 
 /// Parses the source paths that cargo and rustc produce.
-fn of_path(path: &str) -> Origin<'_> {
+fn origin_from_path(path: &str) -> Origin<'_> {
     let after = |mark: &str| path.split_once(mark).map(|(_, rest)| rest);
     let library =
         if path.starts_with("/rustc/") { after("/library/") } else { after("/rustlib/src/rust/library/") };
@@ -81,7 +81,7 @@ fn of_path(path: &str) -> Origin<'_> {
     // REGISTRY/CRATE-VERSION/FILE.
     let unpacked = after("/registry/src/").and_then(|rest| rest.split_once('/')).map(|(_, rest)| rest);
     if let Some((folder, file)) = unpacked.and_then(|rest| rest.split_once('/')) {
-        return Origin { krate: crate_of(without_version(folder)), file, is_local: false };
+        return Origin { krate: crate_name(without_version(folder)), file, is_local: false };
     }
     // The output of a build script: build/CRATE-HASH/out/FILE.
     if let Some((before, file)) = path.split_once("/out/")
@@ -95,19 +95,19 @@ fn of_path(path: &str) -> Origin<'_> {
     else {
         return Origin::default();
     };
-    let package = checked_out(&path[..at]).or(path[..at].rsplit('/').next()).unwrap_or_default();
+    let package = git_checkout_name(&path[..at]).or(path[..at].rsplit('/').next()).unwrap_or_default();
     let krate =
-        FOLDERS.iter().find(|(folder, _)| path[..at].ends_with(folder)).map_or(package, |(_, name)| name);
-    Origin { krate: crate_of(krate), file: &path[at + 1..], is_local: true }
+        PACKAGES_BY_FOLDER.iter().find(|(folder, _)| path[..at].ends_with(folder)).map_or(package, |(_, name)| name);
+    Origin { krate: crate_name(krate), file: &path[at + 1..], is_local: true }
 }
 
-fn crate_of(package: &str) -> &str {
-    CRATES.iter().find(|(name, _)| *name == package).map_or(package, |(_, krate)| krate)
+fn crate_name(package: &str) -> &str {
+    CRATES_BY_PACKAGE.iter().find(|(name, _)| *name == package).map_or(package, |(_, krate)| krate)
 }
 
 /// Returns NAME for `…/git/checkouts/NAME-HASH/REVISION`, and `None` for a package in a subfolder, which is named after
 /// that folder.
-fn checked_out(package: &str) -> Option<&str> {
+fn git_checkout_name(package: &str) -> Option<&str> {
     let (_, checkout) = package.split_once("/git/checkouts/")?;
     let (repository, revision) = checkout.split_once('/')?;
     let (name, _) = repository.rsplit_once('-')?;
@@ -128,7 +128,7 @@ fn without_version(folder: &str) -> &str {
 
 /// Takes the crate from the first segment of a path such as `tokio::runtime::park`. For `<raft::Raft<T> as Trait>::f`
 /// it uses the type's path. C functions and operators have no path, and so no crate.
-fn of_name(name: &str) -> Origin<'_> {
+fn origin_from_name(name: &str) -> Origin<'_> {
     let bare = name.trim_start_matches(['<', '&', '*', '_', ' ', '[', '(']);
     let bare = bare.strip_prefix("mut ").or(bare.strip_prefix("dyn ")).unwrap_or(bare);
     let is_name = |c: char| c.is_ascii_alphanumeric() || c == '_';
@@ -144,7 +144,7 @@ fn of_name(name: &str) -> Origin<'_> {
 mod tests {
     use super::*;
 
-    fn of(function: &str, file: &str) -> (String, String) {
+    fn crate_and_file(function: &str, file: &str) -> (String, String) {
         let frame = Frame { function: function.into(), file: file.into() };
         let Origin { krate, file, .. } = Origin::of(&frame);
         (krate.into(), file.into())
@@ -190,11 +190,11 @@ mod tests {
             ("/c/git/checkouts/raft-rs-89ab01/f00ba4/src/raft.rs", "raft-rs", "src/raft.rs"),
             ("/c/git/checkouts/raft-rs-89ab01/f00ba4/proto/src/lib.rs", "proto", "src/lib.rs"),
         ] {
-            assert_eq!(of("", path), (krate.into(), file.into()), "{path}");
+            assert_eq!(crate_and_file("", path), (krate.into(), file.into()), "{path}");
         }
     }
 
-    /// A package missing from `FOLDERS` would be mistaken for a protocol.
+    /// A package missing from `PACKAGES_BY_FOLDER` would be mistaken for a protocol.
     #[test]
     fn the_folders_of_this_workspace_are_known() {
         let workspace = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../..");
@@ -211,7 +211,7 @@ mod tests {
                     continue;
                 }
                 let file = package.join("src/lib.rs").display().to_string();
-                assert_eq!(of("f", &file).0, name.trim_matches('"'), "{file}");
+                assert_eq!(crate_and_file("f", &file).0, name.trim_matches('"'), "{file}");
                 seen += 1;
             }
         }
@@ -228,7 +228,7 @@ mod tests {
             ("blake3_hash_many_avx2", ""),
             ("", ""),
         ] {
-            assert_eq!(of(name, "").0, krate, "{name}");
+            assert_eq!(crate_and_file(name, "").0, krate, "{name}");
         }
     }
 }

@@ -10,25 +10,25 @@ use consensus_bench_stats::wilson_interval;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::attribution::package;
-use super::lines::Sources;
+use super::attribution::package_name;
+use super::lines::SourceCache;
 use super::names::short_name;
 use super::sampling::{Counted, Sampled, SeenCauses};
 use super::sensitivity::Sensitivity;
-use super::work::{Work, is_encoder, is_tool, shares, work_below};
+use super::work::{Work, is_encoder, is_derived_method, to_shares, classify_callees};
 use super::{Authors, Bounded, Frame, Kind, Lines, Origin, Size, Stack};
 use crate::rules::kind_of;
 
 /// The number of functions that are kept, the most expensive first.
-const KEPT: usize = 100;
+const MAX_FUNCTIONS: usize = 100;
 /// A function merely forwards to a callee if at most this share of its time is spent outside that callee.
-const OWN_PART: f64 = 0.02;
+const MAX_FORWARDER_SHARE: f64 = 0.02;
 /// The share of a function's time that counts as nearly all of it.
 const NEARLY_ALL: f64 = 0.9;
 /// The minimum number of samples in each half of a profile for judging whether a cost grows.
-const FEWEST_OF_HALF: u64 = 10;
+const MIN_SAMPLES_PER_HALF: u64 = 10;
 /// The crates of the harness that run the load. Their callers are not part of the protocol.
-const HARNESS: [&str; 3] = ["consensus-bench", "consensus-bench-load", "consensus-bench-run"];
+const HARNESS_CRATES: [&str; 3] = ["consensus-bench", "consensus-bench-load", "consensus-bench-run"];
 
 const DOCUMENT: Document = Document { what: "profile of functions", version: 1 };
 
@@ -101,7 +101,7 @@ pub struct Cost {
 
 /// The identity of a function. A closure counts as part of its enclosing function, if the source can be read.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Function {
+struct FunctionKey {
     krate: String,
     file: String,
     name: String,
@@ -110,7 +110,7 @@ struct Function {
 
 /// The sample counts of a function and of each of its callees.
 #[derive(Default)]
-struct Counts {
+struct FunctionSamples {
     inclusive: u64,
     alone: u64,
     /// The samples in `alone` that fall into the second half of the profile.
@@ -123,7 +123,7 @@ struct Counts {
 }
 
 /// The author's functions on a stack, innermost first. A recursive function appears only at its innermost position.
-struct OnStack {
+struct AuthorStack {
     functions: Vec<usize>,
     /// Whether the time was spent in the innermost function itself, or in the standard library on its behalf.
     is_own: bool,
@@ -145,7 +145,7 @@ pub struct MeasuredLoad {
 impl Places {
     /// Finds the author's functions on the stacks, and computes their costs from the load's measurements.
     pub fn of(sampled: &Sampled, authors: &Authors, measured: MeasuredLoad) -> Places {
-        Places::on((&sampled.samples.stacks, &sampled.late), &sampled.lines, authors, measured)
+        Places::from_stacks((&sampled.samples.stacks, &sampled.late), &sampled.lines, authors, measured)
     }
 
     /// Adds the events that each function causes per commit. Functions that are not yet listed, because they take
@@ -153,7 +153,7 @@ impl Places {
     pub fn with_causes(mut self, seen: &[SeenCauses], authors: &Authors, commits: u64) -> Places {
         for one in seen {
             let all = one.all as f64 / commits.max(1) as f64;
-            let found = Places::on((&one.stacks, &[]), &one.lines, authors, MeasuredLoad::default());
+            let found = Places::from_stacks((&one.stacks, &[]), &one.lines, authors, MeasuredLoad::default());
             for place in found.functions.into_iter().filter(|place| place.alone.samples > 0) {
                 let is_same = |known: &&mut CodePlace| {
                     (&known.krate, &known.file, &known.name) == (&place.krate, &place.file, &place.name)
@@ -183,7 +183,7 @@ impl Places {
         self
     }
 
-    fn on(
+    fn from_stacks(
         (stacks, late): (&[Stack], &[u64]),
         lines: &Lines,
         authors: &Authors,
@@ -193,32 +193,32 @@ impl Places {
         if total == 0 {
             return Places::default();
         }
-        let mut known = Known::default();
+        let mut table = FunctionTable::default();
         let late_of = |index: usize| late.get(index).copied().unwrap_or_default();
-        let stacks: Vec<OnStack> = stacks
+        let stacks: Vec<AuthorStack> = stacks
             .iter()
             .enumerate()
-            .map(|(index, stack)| OnStack {
+            .map(|(index, stack)| AuthorStack {
                 late: late_of(index),
-                ..known.on_stack(stack, |depth| lines.at(index, depth), authors)
+                ..table.author_stack(stack, |depth| lines.at(index, depth), authors)
             })
             .collect();
-        let counts = count(&stacks, known);
-        let cost = |samples: u64| Cost::of(samples, total, measured.cpu_ns_per_commit);
+        let counts = count_samples(&stacks, table);
+        let cost = |samples: u64| Cost::new(samples, total, measured.cpu_ns_per_commit);
         let all = stacks.iter().filter(|stack| !stack.functions.is_empty()).map(|stack| stack.samples).sum();
         let mut order: Vec<usize> = (0..counts.len()).collect();
         // In a chain of calls with equal inclusive costs, put the innermost first, because it is the most informative.
         order.sort_by_key(|&id| {
             (Reverse(counts[id].1.inclusive), Reverse(counts[id].1.alone), counts[id].0.clone())
         });
-        order.truncate(KEPT);
+        order.truncate(MAX_FUNCTIONS);
         let place = |id: usize| {
             let (function, counts_of) = &counts[id];
             let passes_on = counts_of.callees.iter().find(|(_, samples)| {
-                (counts_of.inclusive - **samples) as f64 <= OWN_PART * counts_of.inclusive as f64
+                (counts_of.inclusive - **samples) as f64 <= MAX_FORWARDER_SHARE * counts_of.inclusive as f64
             });
-            let path = usual_path(id, &stacks);
-            let served = served_by(id, &path, &stacks, &counts);
+            let path = most_frequent_path(id, &stacks);
+            let served = find_common_caller(id, &path, &stacks, &counts);
             CodePlace {
                 name: function.name.clone(),
                 krate: function.krate.clone(),
@@ -230,10 +230,10 @@ impl Places {
                 path: path.iter().map(|&id| counts[id].0.name.clone()).collect(),
                 passes_on_to: passes_on.map(|(callee, _)| counts[*callee].0.name.clone()),
                 serves: served.and_then(|served| order.iter().position(|&id| id == served)),
-                work: shares(&counts_of.work),
+                work: to_shares(&counts_of.work),
                 causes: BTreeMap::new(),
                 growth_with: BTreeMap::new(),
-                growth: growth(counts_of.alone - counts_of.late, counts_of.late, measured.commits_of_halves),
+                growth: growth_between_halves(counts_of.alone - counts_of.late, counts_of.late, measured.commits_of_halves),
             }
         };
         Places {
@@ -257,7 +257,7 @@ impl Places {
     /// function `serves` another, that other function is listed in its place, with its cost.
     pub fn to_change(&self) -> Vec<CodePlace> {
         let spent = self.functions.iter().filter(|place| place.alone.samples > 0);
-        let mut places: Vec<CodePlace> = spent.map(|place| self.whom_it_serves(place)).collect();
+        let mut places: Vec<CodePlace> = spent.map(|place| self.credit_to_common_caller(place)).collect();
         places.sort_by_key(|place| Reverse(place.alone.samples));
         places
     }
@@ -276,7 +276,7 @@ impl Places {
             .collect()
     }
 
-    fn whom_it_serves(&self, place: &CodePlace) -> CodePlace {
+    fn credit_to_common_caller(&self, place: &CodePlace) -> CodePlace {
         let Some(served) = place.serves.and_then(|index| self.functions.get(index)) else {
             return place.clone();
         };
@@ -307,9 +307,9 @@ impl CodePlace {
 
 /// Returns the ratio of the cost per commit in the second half of a profile to that in the first, from their sample
 /// counts.
-fn growth(early: u64, late: u64, commits: Option<[u64; 2]>) -> Option<Bounded> {
+fn growth_between_halves(early: u64, late: u64, commits: Option<[u64; 2]>) -> Option<Bounded> {
     let [before, after] = commits.filter(|commits| !commits.contains(&0))?;
-    if early.min(late) < FEWEST_OF_HALF {
+    if early.min(late) < MIN_SAMPLES_PER_HALF {
         return None;
     }
     let ratio = (late as f64 / after as f64) / (early as f64 / before as f64);
@@ -321,7 +321,7 @@ fn growth(early: u64, late: u64, commits: Option<[u64; 2]>) -> Option<Bounded> {
 impl Cost {
     const NONE: Cost = Cost { samples: 0, share: Bounded::exactly(0.0), ns_per_commit: None };
 
-    fn of(samples: u64, total: u64, cpu_ns_per_commit: Option<Bounded>) -> Cost {
+    fn new(samples: u64, total: u64, cpu_ns_per_commit: Option<Bounded>) -> Cost {
         let (lower, upper) = wilson_interval(samples, total);
         let share = Bounded { value: samples as f64 / total as f64, lower, upper };
         Cost { samples, share, ns_per_commit: cpu_ns_per_commit.map(|cpu| share.times(cpu)) }
@@ -330,17 +330,17 @@ impl Cost {
 
 /// The functions seen so far, with their ids.
 #[derive(Default)]
-struct Known {
-    ids: BTreeMap<Function, usize>,
+struct FunctionTable {
+    ids: BTreeMap<FunctionKey, usize>,
     seen_lines: BTreeMap<usize, u32>,
     /// The closures whose enclosing function is unknown, because their source is missing.
     closures: BTreeSet<usize>,
-    sources: Sources,
+    sources: SourceCache,
 }
 
-impl Known {
-    fn on_stack(&mut self, stack: &Stack, line: impl Fn(usize) -> Option<u32>, authors: &Authors) -> OnStack {
-        let mut on_stack = OnStack {
+impl FunctionTable {
+    fn author_stack(&mut self, stack: &Stack, line: impl Fn(usize) -> Option<u32>, authors: &Authors) -> AuthorStack {
+        let mut result = AuthorStack {
             functions: Vec::new(),
             is_own: false,
             work: Work::Own,
@@ -352,41 +352,41 @@ impl Known {
         let mut seen = BTreeSet::new();
         for (depth, frame) in stack.frames.iter().enumerate() {
             let origin = Origin::of(frame);
-            if authors.wrote(frame, origin) && !is_tool(frame) {
-                if on_stack.functions.is_empty() {
-                    on_stack.work = work_below(&stack.frames[..depth]);
+            if authors.owns(frame, origin) && !is_derived_method(frame) {
+                if result.functions.is_empty() {
+                    result.work = classify_callees(&stack.frames[..depth]);
                 }
-                on_stack.is_own |= is_innermost;
-                let id = self.id_of(frame, authors.package(origin), line(depth));
+                result.is_own |= is_innermost;
+                let id = self.intern(frame, authors.manifest_name(origin), line(depth));
                 // A closure was most likely created by its nearest caller outside the standard library.
                 if self.closures.contains(&id) || is_encoder(frame) {
                     of_caller = of_caller.or(Some(id));
                 } else if seen.insert(id) {
-                    on_stack.functions.push(id);
+                    result.functions.push(id);
                 }
             } else if is_harness(frame, origin) {
                 // Frames beyond this belong to the code that started the load, or to a replica that is answering a
                 // client.
                 break;
             }
-            let serves_all = origin.krate.is_empty()
+            let is_shared_code = origin.krate.is_empty()
                 || origin.is_standard()
-                || is_tool(frame)
+                || is_derived_method(frame)
                 || kind_of(frame, origin) == Some(Kind::Allocation);
-            is_innermost &= serves_all;
+            is_innermost &= is_shared_code;
         }
-        if on_stack.functions.is_empty() {
-            on_stack.functions.extend(of_caller);
+        if result.functions.is_empty() {
+            result.functions.extend(of_caller);
         }
-        on_stack
+        result
     }
 
-    fn id_of(&mut self, frame: &Frame, krate: String, line: Option<u32>) -> usize {
+    fn intern(&mut self, frame: &Frame, krate: String, line: Option<u32>) -> usize {
         let name = short_name(&frame.function);
         let declared = line.and_then(|line| self.sources.function_at(&frame.file, line, &name));
         let (name, declared) = declared.map_or((name, None), |(name, line)| (name, Some(line)));
         let is_closure = name.starts_with('{');
-        let function = Function { krate, file: frame.file.clone(), name, line: declared };
+        let function = FunctionKey { krate, file: frame.file.clone(), name, line: declared };
         let next = self.ids.len();
         let id = *self.ids.entry(function).or_insert(next);
         if is_closure {
@@ -403,19 +403,19 @@ impl Known {
 /// attributed to its caller.
 pub(super) fn is_harness(frame: &Frame, origin: Origin<'_>) -> bool {
     let is_client = origin.krate == "protocol-core" && origin.file.starts_with("src/client");
-    (is_client || HARNESS.contains(&package(origin).as_str()))
+    (is_client || HARNESS_CRATES.contains(&package_name(origin).as_str()))
         && kind_of(frame, origin) != Some(Kind::Allocation)
 }
 
 /// Returns the sample counts of all functions, indexed by id.
-fn count(stacks: &[OnStack], known: Known) -> Vec<(Function, Counts)> {
-    let mut functions: Vec<(usize, Function)> =
-        known.ids.into_iter().map(|(function, id)| (id, function)).collect();
+fn count_samples(stacks: &[AuthorStack], table: FunctionTable) -> Vec<(FunctionKey, FunctionSamples)> {
+    let mut functions: Vec<(usize, FunctionKey)> =
+        table.ids.into_iter().map(|(function, id)| (id, function)).collect();
     functions.sort();
-    let counts_of = |(id, function): (usize, Function)| {
-        (function, Counts { seen_line: known.seen_lines.get(&id).copied(), ..Counts::default() })
+    let counts_of = |(id, function): (usize, FunctionKey)| {
+        (function, FunctionSamples { seen_line: table.seen_lines.get(&id).copied(), ..FunctionSamples::default() })
     };
-    let mut counts: Vec<(Function, Counts)> = functions.into_iter().map(counts_of).collect();
+    let mut counts: Vec<(FunctionKey, FunctionSamples)> = functions.into_iter().map(counts_of).collect();
     for stack in stacks {
         for (place, &id) in stack.functions.iter().enumerate() {
             let of = &mut counts[id].1;
@@ -435,7 +435,7 @@ fn count(stacks: &[OnStack], known: Known) -> Vec<(Function, Counts)> {
 }
 
 /// Returns the most frequently sampled call path to function `id`, outermost first.
-fn usual_path(id: usize, stacks: &[OnStack]) -> Vec<usize> {
+fn most_frequent_path(id: usize, stacks: &[AuthorStack]) -> Vec<usize> {
     let mut paths: BTreeMap<&[usize], u64> = BTreeMap::new();
     for stack in stacks {
         if let Some(place) = stack.functions.iter().position(|&function| function == id) {
@@ -448,7 +448,7 @@ fn usual_path(id: usize, stacks: &[OnStack]) -> Vec<usize> {
 
 /// Returns the function that calls `id` through several intermediate functions and does almost nothing else. `path` is
 /// the usual call path to `id`.
-fn served_by(id: usize, path: &[usize], stacks: &[OnStack], counts: &[(Function, Counts)]) -> Option<usize> {
+fn find_common_caller(id: usize, path: &[usize], stacks: &[AuthorStack], counts: &[(FunctionKey, FunctionSamples)]) -> Option<usize> {
     let mut through: BTreeMap<usize, u64> = BTreeMap::new();
     for stack in stacks.iter().filter(|stack| stack.functions.first() == Some(&id)) {
         stack.functions.iter().for_each(|&function| *through.entry(function).or_default() += stack.samples);

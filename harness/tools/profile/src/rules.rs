@@ -158,7 +158,7 @@ const RULES: &[Rule] = &[
 ];
 
 /// General-purpose libraries that the harness and the contract use too.
-const EVERYBODYS: &[&str] = &[
+const GENERAL_PURPOSE_CRATES: &[&str] = &[
     "bytes",
     "hashbrown",
     "indexmap",
@@ -172,8 +172,8 @@ const EVERYBODYS: &[&str] = &[
 ];
 
 /// Returns whether a library is so widely used that it does not identify its caller.
-pub(super) fn is_everybodys(origin: Origin<'_>) -> bool {
-    any(EVERYBODYS, origin.krate)
+pub(super) fn is_general_purpose(origin: Origin<'_>) -> bool {
+    matches_any(GENERAL_PURPOSE_CRATES, origin.krate)
 }
 
 /// Returns a function's kind of work, or `None` if it is attributed to its caller.
@@ -181,17 +181,17 @@ pub(super) fn kind_of(frame: &Frame, origin: Origin<'_>) -> Option<Kind> {
     // A function's path has underscores where its package name has dashes.
     let dashed = origin.krate.replace('_', "-");
     let fits = |rule: &&Rule| {
-        (any(rule.crates, origin.krate) || any(rule.crates, &dashed))
-            && (any(rule.files, origin.file)
-                || rule.files.iter().any(|file| is_in(&frame.function, origin, file)))
-            && (any(rule.functions, &frame.function) || any(rule.functions, c_name(&frame.function)))
+        (matches_any(rule.crates, origin.krate) || matches_any(rule.crates, &dashed))
+            && (matches_any(rule.files, origin.file)
+                || rule.files.iter().any(|file| is_in_module(&frame.function, origin, file)))
+            && (matches_any(rule.functions, &frame.function) || matches_any(rule.functions, strip_libc_prefixes(&frame.function)))
     };
     RULES.iter().find(fits).map(|rule| rule.kind).or(origin.is_local.then_some(Kind::ProtocolLogic))
 }
 
 /// Returns whether a function without a source file is in the module that a file pattern describes, judging by its
 /// path.
-fn is_in(function: &str, origin: Origin<'_>, file: &str) -> bool {
+fn is_in_module(function: &str, origin: Origin<'_>, file: &str) -> bool {
     let Some((_, path)) = function.split_once(origin.krate).filter(|_| origin.file.is_empty()) else {
         return false;
     };
@@ -201,11 +201,11 @@ fn is_in(function: &str, origin: Origin<'_>, file: &str) -> bool {
 }
 
 /// Strips the C library's internal prefixes: `__GI___libc_malloc` becomes `malloc`.
-fn c_name(function: &str) -> &str {
+fn strip_libc_prefixes(function: &str) -> &str {
     ["__GI_", "__", "libc_"].iter().fold(function, |name, prefix| name.strip_prefix(prefix).unwrap_or(name))
 }
 
-fn any(patterns: &[&str], name: &str) -> bool {
+fn matches_any(patterns: &[&str], name: &str) -> bool {
     let fits = |pattern: &&str| match pattern.strip_suffix('*') {
         Some(beginning) => name.starts_with(beginning),
         None => *pattern == name,

@@ -22,13 +22,13 @@ use consensus_bench_data::machine::{CpuTimes, run_delay_ns};
 use consensus_bench_run::measure::RUN_DELAY_AT_MOST;
 use ticks::{Tick, Ticks};
 
-use super::lines::Sources;
+use super::lines::SourceCache;
 use super::{Frame, Lines, Origin, Stack};
 
 /// The requested samples per CPU second. The number is prime, so that sampling does not synchronise with periodic work.
-const ASKED_PER_S: i32 = 997;
+const REQUESTED_SAMPLES_PER_S: i32 = 997;
 /// The crates that implement the signal handler, apart from this module.
-const PROFILER: [&str; 2] = ["backtrace", "pprof"];
+const PROFILER_CRATES: [&str; 2] = ["backtrace", "pprof"];
 
 /// An error while sampling.
 #[derive(Debug, Error)]
@@ -78,7 +78,7 @@ pub struct Sampled {
 impl Sampling {
     /// Starts sampling.
     pub fn start() -> Result<Sampling, SamplingError> {
-        let ticks = Ticks::start(ASKED_PER_S)?;
+        let ticks = Ticks::start(REQUESTED_SAMPLES_PER_S)?;
         Ok(Sampling {
             ticks,
             started: Instant::now(),
@@ -101,22 +101,22 @@ impl Sampling {
         let waited =
             run_delay_ns().zip(self.run_delay_ns).map(|(after, before)| after.saturating_sub(before));
         let ticks: Vec<(Tick, u64)> = self.ticks.stop()?.into_iter().map(|tick| (tick, 1)).collect();
-        let mut named = Named::default();
-        let (of_second_half, _) = named.stacks(ticks[ticks.len() / 2..].iter().cloned());
-        let (by_lines, their_lines): (Vec<_>, _) = named.by_lines(ticks.clone()).into_iter().unzip();
-        let (stacks, lines) = named.stacks(ticks);
-        let disturbed = waited.and_then(|waited| disturbance(waited as f64 / 1e9 / wall_s));
+        let mut symbolizer = Symbolizer::default();
+        let (of_second_half, _) = symbolizer.stacks(ticks[ticks.len() / 2..].iter().cloned());
+        let (by_lines, their_lines): (Vec<_>, _) = symbolizer.stacks_by_line(ticks.clone()).into_iter().unzip();
+        let (stacks, lines) = symbolizer.stacks(ticks);
+        let disturbed = waited.and_then(|waited| run_delay_warning(waited as f64 / 1e9 / wall_s));
         let process = cpu.map(|cpu| Duration::from_nanos(cpu.process_ns));
         let samples = Samples {
-            disturbed: disturbed.into_iter().chain(without_lines(&stacks)).collect(),
-            encoded: encoding::encoded(
+            disturbed: disturbed.into_iter().chain(line_tables_warning(&stacks)).collect(),
+            encoded: encoding::encode_pprof(
                 &by_lines,
                 &Lines::of(their_lines),
                 process,
                 (self.started_at, length),
             ),
             stacks,
-            asked_per_s: f64::from(ASKED_PER_S),
+            asked_per_s: f64::from(REQUESTED_SAMPLES_PER_S),
             cpu_s: process.map(|cpu| cpu.as_secs_f64()),
             wall_s,
         };
@@ -145,32 +145,32 @@ impl ThreadSampling {
 
     /// Stops, and returns the stacks with the names of their functions.
     pub fn stop(self) -> Result<Vec<Stack>, SamplingError> {
-        Ok(Named::default().stacks(self.0.stop()?.into_iter().map(|tick| (tick, 1))).0)
+        Ok(Symbolizer::default().stacks(self.0.stop()?.into_iter().map(|tick| (tick, 1))).0)
     }
 }
 
 /// A function with its sampled line.
-type Place = (Frame, u32);
+type FrameLine = (Frame, u32);
 
 /// A cache of function names by address.
 #[derive(Default)]
-struct Named {
-    by_address: BTreeMap<usize, Vec<Place>>,
-    sources: Sources,
+struct Symbolizer {
+    by_address: BTreeMap<usize, Vec<FrameLine>>,
+    sources: SourceCache,
 }
 
-impl Named {
-    fn at(&mut self, address: usize) -> Vec<Place> {
-        let with_name = |(frame, line): Place| (self.sources.with_name(frame, line), line);
+impl Symbolizer {
+    fn resolve(&mut self, address: usize) -> Vec<FrameLine> {
+        let with_name = |(frame, line): FrameLine| (self.sources.name_async_frame(frame, line), line);
         self.by_address
             .entry(address)
-            .or_insert_with(|| named(address).into_iter().map(with_name).collect())
+            .or_insert_with(|| resolve_address(address).into_iter().map(with_name).collect())
             .clone()
     }
 
     /// Resolves weighted samples into distinct stacks of functions, and returns those with their lines.
     fn stacks(&mut self, ticks: impl IntoIterator<Item = (Tick, u64)>) -> (Vec<Stack>, Lines) {
-        let mut by_lines = self.by_lines(ticks);
+        let mut by_lines = self.stacks_by_line(ticks);
         // Merge stacks that differ only in their lines, because one line is enough to locate each function.
         by_lines.dedup_by(|(later, _), (first, _)| {
             let is_same = (&later.thread, &later.frames) == (&first.thread, &first.frames);
@@ -182,17 +182,17 @@ impl Named {
     }
 
     /// Resolves weighted samples into a stack for each combination of lines, sorted by thread and functions.
-    fn by_lines(&mut self, ticks: impl IntoIterator<Item = (Tick, u64)>) -> Vec<(Stack, Vec<u32>)> {
+    fn stacks_by_line(&mut self, ticks: impl IntoIterator<Item = (Tick, u64)>) -> Vec<(Stack, Vec<u32>)> {
         let mut weights: BTreeMap<(String, Vec<Frame>, Vec<u32>), u64> = BTreeMap::new();
         for (tick, weight) in ticks {
             let addresses = tick.addresses.iter().enumerate().map(|(index, address)| {
                 // Symbol lookup expects a return address and uses the instruction before it, so add 1 to the
                 // interrupted address.
-                address + usize::from(index == 0 && tick.begins_where_it_was)
+                address + usize::from(index == 0 && tick.starts_at_interrupt)
             });
-            let mut calls: Vec<Vec<Place>> = addresses.map(|address| self.at(address)).collect();
-            if !tick.begins_where_it_was {
-                leave_out_the_profiler(&mut calls);
+            let mut calls: Vec<Vec<FrameLine>> = addresses.map(|address| self.resolve(address)).collect();
+            if !tick.starts_at_interrupt {
+                strip_profiler_frames(&mut calls);
             }
             let (frames, lines): (Vec<Frame>, Vec<u32>) = calls.into_iter().flatten().unzip();
             *weights.entry((tick.thread, frames, lines)).or_default() += weight;
@@ -203,7 +203,7 @@ impl Named {
 }
 
 /// Returns the functions at an address of this process, innermost first. Each inlined function gets its own frame.
-pub(super) fn named(address: usize) -> Vec<Place> {
+pub(super) fn resolve_address(address: usize) -> Vec<FrameLine> {
     let mut places = Vec::new();
     backtrace::resolve(address as *mut _, |symbol| {
         let file = symbol.filename().map(|path| path.display().to_string()).unwrap_or_default();
@@ -214,7 +214,7 @@ pub(super) fn named(address: usize) -> Vec<Place> {
 }
 
 fn is_profiler(frame: &Frame) -> bool {
-    PROFILER.contains(&Origin::of(frame).krate)
+    PROFILER_CRATES.contains(&Origin::of(frame).krate)
         || ["ticks", "causes"].iter().any(|own| {
             frame.file.ends_with(&format!("/sampling/{own}.rs"))
                 || frame.function.contains(&format!("::sampling::{own}::"))
@@ -223,7 +223,7 @@ fn is_profiler(frame: &Frame) -> bool {
 
 /// Reports a disturbance if the process waited too long for cores. It then shares their caches too, which distorts its
 /// costs.
-fn disturbance(run_delay: f64) -> Option<String> {
+fn run_delay_warning(run_delay: f64) -> Option<String> {
     (run_delay > RUN_DELAY_AT_MOST).then(|| {
         format!("threads waited for a core during {:.1} % of the time (limit 2 %)", run_delay * 100.0)
     })
@@ -231,7 +231,7 @@ fn disturbance(run_delay: f64) -> Option<String> {
 
 /// Reports a build without line tables. Inlined functions then have no names, and their work is attributed to their
 /// callers.
-fn without_lines(stacks: &[Stack]) -> Option<String> {
+fn line_tables_warning(stacks: &[Stack]) -> Option<String> {
     let is_known = |frame: &Frame| Origin::of(frame).is_local;
     let is_seen = !stacks.is_empty() && !stacks.iter().flat_map(|stack| &stack.frames).any(is_known);
     is_seen.then(|| {
@@ -242,10 +242,10 @@ fn without_lines(stacks: &[Stack]) -> Option<String> {
 }
 
 /// Removes the profiler's own frames. They are at the top of a stack whose interrupted address is unknown.
-fn leave_out_the_profiler(calls: &mut Vec<Vec<Place>>) {
-    let serves_all = |frame: &Frame| Origin::of(frame).is_standard() || Origin::of(frame).krate.is_empty();
+fn strip_profiler_frames(calls: &mut Vec<Vec<FrameLine>>) {
+    let is_shared_code = |frame: &Frame| Origin::of(frame).is_standard() || Origin::of(frame).krate.is_empty();
     let inner =
-        calls.iter().take_while(|call| call.iter().all(|(frame, _)| is_profiler(frame) || serves_all(frame)));
+        calls.iter().take_while(|call| call.iter().all(|(frame, _)| is_profiler(frame) || is_shared_code(frame)));
     let inner: Vec<bool> = inner.map(|call| call.iter().any(|(frame, _)| is_profiler(frame))).collect();
     if let Some(last) = inner.iter().rposition(|is_profiler| *is_profiler) {
         calls.drain(..=last);

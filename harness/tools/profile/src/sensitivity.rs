@@ -19,9 +19,9 @@ use super::{Bounded, ProfileError};
 /// The number of pairs of rounds, each with one round with extra cost and one without.
 const PAIRS: u64 = 12;
 /// Length of a round.
-const ROUND: Duration = Duration::from_millis(100);
+const ROUND_DURATION: Duration = Duration::from_millis(100);
 /// The extra cost, as a share of the CPU time per commit.
-const ADDED: f64 = 0.3;
+const EXTRA_COST_SHARE: f64 = 0.3;
 const RESAMPLES: usize = 400;
 
 /// The elasticity of throughput and response time with respect to the CPU time per commit. At 1, saving 1 % of the CPU
@@ -35,7 +35,7 @@ pub struct Sensitivity {
 }
 
 /// The result of one pair of rounds, as logarithms of the ratio with extra cost to without.
-struct Seen {
+struct LogRatios {
     cpu: f64,
     time: f64,
     p99: f64,
@@ -53,9 +53,9 @@ impl Sensitivity {
         let closed = ClosedStage::launch(pair, &pair.scenario, folder)?;
         closed.round(1, PROBE_COMMANDS, pair.limits.start)?;
         let per_s = warm_up(&closed, clients)?;
-        let commands = ((per_s * ROUND.as_secs_f64()) as u64).max(clients as u64 * COMMANDS_PER_CLIENT);
-        let iterations = (ADDED * cpu_ns_per_commit / burn_ns()).max(1.0) as u64;
-        let mut seen = Vec::new();
+        let commands = ((per_s * ROUND_DURATION.as_secs_f64()) as u64).max(clients as u64 * COMMANDS_PER_CLIENT);
+        let iterations = (EXTRA_COST_SHARE * cpu_ns_per_commit / burn_ns()).max(1.0) as u64;
+        let mut ratios = Vec::new();
         for pair in 0..PAIRS {
             if interrupt::requested() {
                 return Ok(None);
@@ -74,43 +74,43 @@ impl Sensitivity {
             let Some((with, without)) = first.zip(second) else { return Ok(None) };
             let (with, without) = if pair % 2 == 0 { (with, without) } else { (without, with) };
             let [cpu, time, p99] = std::array::from_fn(|of| (with[of] / without[of]).ln());
-            seen.push(Seen { cpu, time, p99 });
+            ratios.push(LogRatios { cpu, time, p99 });
         }
         require_safe(&closed.check()?)?;
-        Ok(Sensitivity::of(&seen, pair.scenario.seed))
+        Ok(Sensitivity::from_ratios(&ratios, pair.scenario.seed))
     }
 
-    fn of(seen: &[Seen], seed: u64) -> Option<Sensitivity> {
-        let follows = |effect: fn(&Seen) -> f64| {
-            let ratio = |seen: &[&Seen]| {
-                let sum = |of: &dyn Fn(&Seen) -> f64| seen.iter().map(|one| of(one)).sum::<f64>();
+    fn from_ratios(ratios: &[LogRatios], seed: u64) -> Option<Sensitivity> {
+        let elasticity = |effect: fn(&LogRatios) -> f64| {
+            let ratio = |ratios: &[&LogRatios]| {
+                let sum = |of: &dyn Fn(&LogRatios) -> f64| ratios.iter().map(|one| of(one)).sum::<f64>();
                 sum(&effect) / sum(&|one| one.cpu)
             };
-            let value = ratio(&seen.iter().collect::<Vec<_>>());
-            let ends = bootstrap_interval(seen, RESAMPLES, seed, ratio).unwrap_or((value, value));
+            let value = ratio(&ratios.iter().collect::<Vec<_>>());
+            let ends = bootstrap_interval(ratios, RESAMPLES, seed, ratio).unwrap_or((value, value));
             let bounded = Bounded { value, lower: ends.0.min(value), upper: ends.1.max(value) };
             [bounded.lower, bounded.upper].iter().all(|end| end.is_finite()).then_some(bounded)
         };
-        Some(Sensitivity { throughput: follows(|one| one.time)?, p99: follows(|one| one.p99)? })
+        Some(Sensitivity { throughput: elasticity(|one| one.time)?, p99: elasticity(|one| one.p99)? })
     }
 
     /// Returns the factor by which the throughput changes if this share of a commit's CPU time is saved.
     pub fn throughput_without(&self, share: f64) -> Bounded {
         // A measured value above 1 is noise: by Amdahl's law a saving gains no more than its share.
         let Bounded { value, lower, upper } = self.throughput;
-        gain(share, Bounded { value: value.min(1.0), lower: lower.min(1.0), upper: upper.min(1.0) })
+        speedup(share, Bounded { value: value.min(1.0), lower: lower.min(1.0), upper: upper.min(1.0) })
     }
 
     /// Returns the factor by which the p99 response time changes if this share of a commit's CPU time is saved.
     pub fn p99_without(&self, share: f64) -> Bounded {
-        let Bounded { value, lower, upper } = gain(share, self.p99);
+        let Bounded { value, lower, upper } = speedup(share, self.p99);
         Bounded { value: 1.0 / value, lower: 1.0 / upper, upper: 1.0 / lower }
     }
 }
 
-fn gain(share: f64, follows: Bounded) -> Bounded {
-    let of = |follows: f64| (1.0 - share.clamp(0.0, 0.99)).powf(-follows);
-    Bounded { value: of(follows.value), lower: of(follows.lower), upper: of(follows.upper) }
+fn speedup(share: f64, elasticity: Bounded) -> Bounded {
+    let of = |elasticity: f64| (1.0 - share.clamp(0.0, 0.99)).powf(-elasticity);
+    Bounded { value: of(elasticity.value), lower: of(elasticity.lower), upper: of(elasticity.upper) }
 }
 
 #[cfg(test)]
@@ -126,18 +126,18 @@ mod tests {
         );
     }
 
-    fn seen(cpu: f64, time: f64) -> Seen {
-        Seen { cpu, time, p99: 2.0 * time }
+    fn log_ratios(cpu: f64, time: f64) -> LogRatios {
+        LogRatios { cpu, time, p99: 2.0 * time }
     }
 
     #[test]
     fn loss_from_extra_cost_predicts_gain_from_saving() {
-        let bound = Sensitivity::of(&[seen(0.2, 0.2), seen(0.3, 0.3), seen(0.25, 0.25)], 1).unwrap();
+        let bound = Sensitivity::from_ratios(&[log_ratios(0.2, 0.2), log_ratios(0.3, 0.3), log_ratios(0.25, 0.25)], 1).unwrap();
         assert!((bound.throughput.value - 1.0).abs() < 1e-9 && (bound.p99.value - 2.0).abs() < 1e-9);
         assert!((bound.throughput_without(0.5).value - 2.0).abs() < 1e-9);
         assert!((bound.p99_without(0.5).value - 0.25).abs() < 1e-9);
-        let free = Sensitivity::of(&[seen(0.2, 0.01), seen(0.3, -0.01)], 1).unwrap();
+        let free = Sensitivity::from_ratios(&[log_ratios(0.2, 0.01), log_ratios(0.3, -0.01)], 1).unwrap();
         assert!(free.throughput.value.abs() < 0.01 && free.throughput.lower <= 0.0);
-        assert!(Sensitivity::of(&[seen(0.0, 0.1)], 1).is_none());
+        assert!(Sensitivity::from_ratios(&[log_ratios(0.0, 0.1)], 1).is_none());
     }
 }

@@ -50,7 +50,7 @@ impl Folded {
         let mut folded = BTreeMap::new();
         for stack in stacks {
             let frames = stack.frames.iter().rev().map(|frame| frame.function.as_str());
-            let names = std::iter::once(stack.thread.as_str()).chain(frames).map(one_name);
+            let names = std::iter::once(stack.thread.as_str()).chain(frames).map(sanitize_name);
             *folded.entry(names.collect::<Vec<_>>().join(";")).or_default() += stack.samples;
         }
         Folded(folded)
@@ -95,7 +95,7 @@ impl Folded {
 }
 
 /// Makes a name safe for use as a frame. A type such as `[u8; 32]` contains the `;` that separates frames.
-fn one_name(name: &str) -> String {
+fn sanitize_name(name: &str) -> String {
     if name.is_empty() {
         return "[unknown]".into();
     }

@@ -8,24 +8,24 @@ use super::{
 use consensus_bench_table::{Table, quantity};
 
 /// The maximum number of rows in a table of crates, functions or allocation sites.
-const ROWS: usize = 12;
+const MAX_ROWS: usize = 12;
 /// The maximum number of characters shown of a function's name.
-const NAME_CHARACTERS: usize = 70;
+const MAX_NAME_CHARACTERS: usize = 70;
 
 /// The number of functions that are named as taking the most time.
-const SPENT_IN: usize = 3;
+const TOP_FUNCTIONS: usize = 3;
 
 /// Formats a profile: its sampling, kinds of work, crates, functions and waits.
 pub fn attribution_text(attribution: &Attribution) -> String {
-    with_places(attribution, None)
+    format_profile(attribution, None)
 }
 
 /// Formats a profile like `attribution_text`, with the costs of the author's functions first.
 pub fn profile_text(attribution: &Attribution, places: &Places) -> String {
-    with_places(attribution, Some(places))
+    format_profile(attribution, Some(places))
 }
 
-fn with_places(attribution: &Attribution, places: Option<&Places>) -> String {
+fn format_profile(attribution: &Attribution, places: Option<&Places>) -> String {
     let profiled = &attribution.profiled;
     let mut heading = format!("{}: {}", attribution.name(), profiled.load.in_words());
     if !profiled.settings.is_empty() {
@@ -33,13 +33,13 @@ fn with_places(attribution: &Attribution, places: Option<&Places>) -> String {
         heading += &format!(", {}", settings.collect::<Vec<_>>().join(" "));
     }
     let kinds: Vec<Share<String>> =
-        attribution.kinds.iter().map(|share| share.called(share.of.name().to_string())).collect();
-    let mut parts = vec![format!("{heading}\n{}", facts(attribution))];
+        attribution.kinds.iter().map(|share| share.with_name(share.of.name().to_string())).collect();
+    let mut parts = vec![format!("{heading}\n{}", sampling_text(attribution))];
     parts.extend(places.map(places_text));
     parts.extend([
-        shares("kind of work", &kinds, kinds.len()),
-        shares("crate", &attribution.crates, ROWS),
-        shares("function (including its standard library calls)", &attribution.functions, ROWS),
+        shares_table("kind of work", &kinds, kinds.len()),
+        shares_table("crate", &attribution.crates, MAX_ROWS),
+        shares_table("function (including its standard library calls)", &attribution.functions, MAX_ROWS),
     ]);
     parts.extend(attribution.waits.as_ref().map(waits_text));
     if let Some(runtime) = attribution.runtime {
@@ -68,11 +68,11 @@ fn places_text(places: &Places) -> String {
     let mut heads = vec!["your code", "with callees", "by itself"];
     heads.extend(per_commit.then_some("CPU/commit"));
     let mut table = Table::new(&heads);
-    for place in shown.iter().take(ROWS) {
+    for place in shown.iter().take(MAX_ROWS) {
         let mut row = vec![
-            format!("{}\n  {}", shortened(&place.name), place.place()),
-            percent(place.inclusive.share.value),
-            percent(place.own.share.value),
+            format!("{}\n  {}", shorten_name(&place.name), place.place()),
+            format_percent(place.inclusive.share.value),
+            format_percent(place.own.share.value),
         ];
         if per_commit {
             let ns = place.inclusive.ns_per_commit;
@@ -84,25 +84,25 @@ fn places_text(places: &Places) -> String {
     if let Some(all) = &places.all {
         lines.push(format!(
             " in total {}; the rest is the benchmark and its runtime",
-            percent(all.share.value)
+            format_percent(all.share.value)
         ));
     }
     let spent = places.to_change();
     let spent: Vec<String> = spent
         .iter()
-        .take(SPENT_IN)
-        .map(|place| format!("{} {}", shortened(&place.name), percent(place.alone.share.value)))
+        .take(TOP_FUNCTIONS)
+        .map(|place| format!("{} {}", shorten_name(&place.name), format_percent(place.alone.share.value)))
         .collect();
     lines.push(format!(" most is spent in these and the libraries that they use: {}", spent.join(", ")));
-    if shown.len() > ROWS {
-        lines.push(format!(" {} more functions cost less", shown.len() - ROWS));
+    if shown.len() > MAX_ROWS {
+        lines.push(format!(" {} more functions cost less", shown.len() - MAX_ROWS));
     }
     if !passing.is_empty() {
         lines.push(format!(" left out because they only call another one: {}", passing.len()));
     }
     let without_lines: BTreeSet<&str> = shown
         .iter()
-        .take(ROWS)
+        .take(MAX_ROWS)
         .filter(|place| place.file.is_empty())
         .map(|place| place.krate.as_str())
         .collect();
@@ -115,7 +115,7 @@ fn places_text(places: &Places) -> String {
 }
 
 /// Formats the sample count, the sampling rate and any cap on it, and the CPU time per commit.
-fn facts(attribution: &Attribution) -> String {
+fn sampling_text(attribution: &Attribution) -> String {
     let facts = &attribution.sampling;
     let mut line = format!("{} samples", facts.samples);
     if let (Some(cpu_s), Some(rate)) = (facts.cpu_s, facts.per_cpu_s) {
@@ -132,16 +132,16 @@ fn facts(attribution: &Attribution) -> String {
     line
 }
 
-fn shares(head: &str, shares: &[Share<String>], most: usize) -> String {
+fn shares_table(head: &str, shares: &[Share<String>], most: usize) -> String {
     let per_commit = shares.iter().any(|share| share.ns_per_commit.is_some());
     let mut heads = vec![head, "share", "95 % interval", "samples"];
     heads.extend(per_commit.then_some("CPU/commit"));
     let mut table = Table::new(&heads);
     for share in shares.iter().take(most) {
         let mut row = vec![
-            shortened(&share.of),
-            percent(share.share),
-            format!("{} to {}", percent(share.lower), percent(share.upper)),
+            shorten_name(&share.of),
+            format_percent(share.share),
+            format!("{} to {}", format_percent(share.lower), format_percent(share.upper)),
             share.samples.to_string(),
         ];
         if per_commit {
@@ -154,7 +154,7 @@ fn shares(head: &str, shares: &[Share<String>], most: usize) -> String {
     let mut text = table.terminal();
     if shares.len() > most {
         let rest: f64 = shares[most..].iter().map(|share| share.share).sum();
-        text += &format!("\n {} more, {} together", shares.len() - most, percent(rest));
+        text += &format!("\n {} more, {} together", shares.len() - most, format_percent(rest));
     }
     text
 }
@@ -166,7 +166,7 @@ fn waits_text(waits: &Waits) -> String {
         table.add_row([
             phase.phase.clone(),
             quantity::in_unit(phase.mean_ns, "ns"),
-            percent(phase.share),
+            format_percent(phase.share),
             phase.waits_for.clone(),
         ]);
     }
@@ -206,10 +206,10 @@ pub fn difference_text(difference: &Difference) -> String {
 
 fn changes_table(head: &str, changes: &[&Change], measured: Measured) -> String {
     let mut table = Table::new(&[head, "before", "after", "change", "95 % interval", ""]);
-    for change in changes.iter().take(ROWS) {
+    for change in changes.iter().take(MAX_ROWS) {
         let Bounded { value, lower, upper } = change.change;
         table.add_row([
-            shortened(&change.of),
+            shorten_name(&change.of),
             measured.number(change.before.value),
             measured.number(change.after.value),
             measured.signed(value),
@@ -218,8 +218,8 @@ fn changes_table(head: &str, changes: &[&Change], measured: Measured) -> String 
         ]);
     }
     let mut text = table.terminal();
-    if changes.len() > ROWS {
-        text += &format!("\n {} more with smaller changes", changes.len() - ROWS);
+    if changes.len() > MAX_ROWS {
+        text += &format!("\n {} more with smaller changes", changes.len() - MAX_ROWS);
     }
     text
 }
@@ -235,12 +235,12 @@ fn verdict(change: &Change) -> &'static str {
 /// Formats the allocation sites with their counts per commit.
 pub fn allocations_text(sites: &AllocationSites) -> String {
     let mut table = Table::new(&["allocated by", "per commit", "bytes/commit", "share"]);
-    for site in sites.sites.iter().take(ROWS) {
+    for site in sites.sites.iter().take(MAX_ROWS) {
         table.add_row([
-            shortened(&site.function),
+            shorten_name(&site.function),
             quantity::count(site.allocations_per_commit),
             quantity::count(site.bytes_per_commit),
-            percent(site.share),
+            format_percent(site.share),
         ]);
     }
     format!(
@@ -254,17 +254,17 @@ pub fn allocations_text(sites: &AllocationSites) -> String {
 }
 
 /// Formats a share to a tenth of a per cent, because sampling is no more precise.
-fn percent(share: f64) -> String {
+fn format_percent(share: f64) -> String {
     format!("{:.1} %", share * 100.0)
 }
 
 /// Shortens a long name in the middle, because its start identifies the crate and its end the function.
-fn shortened(name: &str) -> String {
+fn shorten_name(name: &str) -> String {
     let length = name.chars().count();
-    if length <= NAME_CHARACTERS {
+    if length <= MAX_NAME_CHARACTERS {
         return name.into();
     }
-    let half = NAME_CHARACTERS / 2;
+    let half = MAX_NAME_CHARACTERS / 2;
     let (first, last): (String, String) =
         (name.chars().take(half).collect(), name.chars().skip(length - half + 1).collect());
     format!("{first}…{last}")
@@ -367,9 +367,9 @@ mod tests {
     #[test]
     fn long_names_keep_both_ends() {
         let name = format!("raft::{}::step", "x".repeat(100));
-        let short = shortened(&name);
-        assert_eq!(short.chars().count(), NAME_CHARACTERS);
+        let short = shorten_name(&name);
+        assert_eq!(short.chars().count(), MAX_NAME_CHARACTERS);
         assert!(short.starts_with("raft::x") && short.ends_with("x::step"));
-        assert_eq!(shortened("raft::step"), "raft::step");
+        assert_eq!(shorten_name("raft::step"), "raft::step");
     }
 }

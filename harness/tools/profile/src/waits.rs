@@ -96,18 +96,18 @@ pub struct RuntimeUse {
 
 /// A snapshot of a runtime's counters.
 #[derive(Clone, Copy, Debug)]
-pub struct RuntimeLook {
+pub struct RuntimeSnapshot {
     at: Instant,
     busy: Duration,
     parks: u64,
 }
 
-impl RuntimeLook {
+impl RuntimeSnapshot {
     /// Takes a snapshot of a runtime's counters.
-    pub fn at(runtime: &Handle) -> RuntimeLook {
+    pub fn take(runtime: &Handle) -> RuntimeSnapshot {
         let metrics = runtime.metrics();
         let workers = 0..metrics.num_workers();
-        RuntimeLook {
+        RuntimeSnapshot {
             at: Instant::now(),
             busy: workers.clone().map(|worker| metrics.worker_total_busy_duration(worker)).sum(),
             parks: workers.map(|worker| metrics.worker_park_count(worker)).sum(),
@@ -115,8 +115,8 @@ impl RuntimeLook {
     }
 
     /// Returns the runtime's activity since this snapshot, or `None` if no time has passed.
-    pub fn until_now(self, runtime: &Handle, commits: Option<u64>) -> Option<RuntimeUse> {
-        let now = RuntimeLook::at(runtime);
+    pub fn usage_since(self, runtime: &Handle, commits: Option<u64>) -> Option<RuntimeUse> {
+        let now = RuntimeSnapshot::take(runtime);
         let metrics = runtime.metrics();
         let elapsed_s = now.at.duration_since(self.at).as_secs_f64();
         let parks = now.parks.saturating_sub(self.parks) as f64;
@@ -176,13 +176,13 @@ mod tests {
     #[test]
     fn a_runtime_that_works_is_busy_and_one_that_waits_parks() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-        let look = RuntimeLook::at(runtime.handle());
+        let snapshot = RuntimeSnapshot::take(runtime.handle());
         runtime.block_on(async {
             for _ in 0..3 {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
         });
-        let used = look.until_now(runtime.handle(), Some(2)).unwrap();
+        let used = snapshot.usage_since(runtime.handle(), Some(2)).unwrap();
         assert!(used.parks_per_s > 0.0 && used.busy < 1.0, "{used:?}");
         assert!(used.parks_per_commit.unwrap() >= 1.5, "{used:?}");
         assert_eq!(used.queued, 0);

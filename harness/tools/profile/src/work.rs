@@ -35,7 +35,7 @@ pub enum Work {
 }
 
 /// The functions that make copies, by the last segment of their names.
-const COPIES: [&str; 9] = [
+const COPY_FUNCTIONS: [&str; 9] = [
     "clone",
     "clone_from",
     "cloned",
@@ -47,36 +47,36 @@ const COPIES: [&str; 9] = [
     "memmove",
 ];
 /// The trait methods that are usually derived.
-const DERIVED: [&str; 10] =
+const DERIVED_METHODS: [&str; 10] =
     ["clone", "clone_from", "eq", "ne", "cmp", "partial_cmp", "fmt", "default", "serialize", "deserialize"];
 /// Functions that turn values into bytes.
-const ENCODERS: [&str; 3] = ["encode", "encoded_len", "encode_to_vec"];
+const ENCODER_FUNCTIONS: [&str; 3] = ["encode", "encoded_len", "encode_to_vec"];
 /// The modules of the standard library that implement maps and sets.
-const LOOKUPS: [&str; 4] = ["src/collections/btree/", "src/collections/hash/", "hashbrown", "src/raw/"];
-const LOCKS: [&str; 6] = ["src/sync/", "src/sys/sync/", "futex", "pthread_mutex", "parking_lot", "lock_api"];
+const LOOKUP_MODULES: [&str; 4] = ["src/collections/btree/", "src/collections/hash/", "hashbrown", "src/raw/"];
+const LOCK_MODULES: [&str; 6] = ["src/sync/", "src/sys/sync/", "futex", "pthread_mutex", "parking_lot", "lock_api"];
 
 /// Returns whether one of the author's functions is a mere helper, such as a derived `clone`, so that its caller is the
 /// code to change. Only the method's name is checked, because inlined functions lack the trait in their names.
-pub(super) fn is_tool(frame: &Frame) -> bool {
-    DERIVED.contains(&last_name(frame).as_str())
+pub(super) fn is_derived_method(frame: &Frame) -> bool {
+    DERIVED_METHODS.contains(&last_segment(frame).as_str())
 }
 
 /// Returns whether a function turns a value into bytes. Its caller decides how often that happens.
 pub(super) fn is_encoder(frame: &Frame) -> bool {
-    ENCODERS.contains(&last_name(frame).as_str())
+    ENCODER_FUNCTIONS.contains(&last_segment(frame).as_str())
 }
 
-fn last_name(frame: &Frame) -> String {
+fn last_segment(frame: &Frame) -> String {
     let short = short_name(&frame.function);
     short.rsplit("::").next().unwrap_or_default().into()
 }
 
 /// Classifies the work in a function's callees, which are given innermost first.
-pub(super) fn work_below(frames: &[Frame]) -> Work {
+pub(super) fn classify_callees(frames: &[Frame]) -> Work {
     if frames.iter().any(is_encoder) {
         return Work::Encoding;
     }
-    if frames.iter().any(copies) {
+    if frames.iter().any(is_copy_function) {
         return Work::Copies;
     }
     let is_in = |parts: &[&str]| {
@@ -94,27 +94,27 @@ pub(super) fn work_below(frames: &[Frame]) -> Work {
         Some(Kind::Allocation) => Work::Allocation,
         Some(Kind::Encoding) => Work::Encoding,
         // Maps hash their keys.
-        Some(Kind::HashingAndCrypto) if is_in(&LOOKUPS) => Work::Lookups,
+        Some(Kind::HashingAndCrypto) if is_in(&LOOKUP_MODULES) => Work::Lookups,
         Some(Kind::HashingAndCrypto) => Work::Hashing,
         Some(Kind::Runtime) => Work::Waking,
         Some(Kind::Storage) => Work::Storage,
         Some(Kind::Network) => Work::Network,
-        _ if is_in(&LOCKS) => Work::Waking,
-        _ if is_in(&LOOKUPS) => Work::Lookups,
+        _ if is_in(&LOCK_MODULES) => Work::Waking,
+        _ if is_in(&LOOKUP_MODULES) => Work::Lookups,
         _ => Work::Own,
     }
 }
 
-fn copies(frame: &Frame) -> bool {
+fn is_copy_function(frame: &Frame) -> bool {
     let name = frame.function.as_str();
     if name.starts_with("__mem") {
         return name.starts_with("__memcpy") || name.starts_with("__memmove");
     }
-    COPIES.contains(&last_name(frame).as_str())
+    COPY_FUNCTIONS.contains(&last_segment(frame).as_str())
 }
 
 /// Converts counts to shares of their total.
-pub(super) fn shares(counts: &BTreeMap<Work, u64>) -> BTreeMap<Work, f64> {
+pub(super) fn to_shares(counts: &BTreeMap<Work, u64>) -> BTreeMap<Work, f64> {
     let total: u64 = counts.values().sum();
     counts.iter().map(|(work, count)| (*work, *count as f64 / total.max(1) as f64)).collect()
 }
@@ -123,10 +123,10 @@ pub(super) fn shares(counts: &BTreeMap<Work, u64>) -> BTreeMap<Work, f64> {
 mod tests {
     use super::*;
 
-    fn below(frames: &[(&str, &str)]) -> Work {
+    fn classify(frames: &[(&str, &str)]) -> Work {
         let frame =
             |(function, file): &(&str, &str)| Frame { function: (*function).into(), file: (*file).into() };
-        work_below(&frames.iter().map(frame).collect::<Vec<_>>())
+        classify_callees(&frames.iter().map(frame).collect::<Vec<_>>())
     }
 
     #[test]
@@ -156,7 +156,7 @@ mod tests {
             (vec![("insert", "/rustc/1/library/alloc/src/collections/btree/map.rs")], Work::Lookups),
             (vec![("write_to", "/c/registry/src/i/protobuf-2.28.0/src/stream.rs")], Work::Encoding),
         ] {
-            assert_eq!(below(&frames), expected, "{frames:?}");
+            assert_eq!(classify(&frames), expected, "{frames:?}");
         }
     }
 
@@ -169,7 +169,7 @@ mod tests {
             ("<raft::Message as raft::Step>::step", false),
             ("raft::Message::clone_all", false),
         ] {
-            assert_eq!(is_tool(&Frame { function: name.into(), file: String::new() }), expected, "{name}");
+            assert_eq!(is_derived_method(&Frame { function: name.into(), file: String::new() }), expected, "{name}");
         }
     }
 }

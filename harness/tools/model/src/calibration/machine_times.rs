@@ -22,22 +22,22 @@ use super::MachineTimes;
 /// The rate of probes, low enough that the cluster's thread sleeps between them.
 const PROBES_PER_S: f64 = 1_000.0;
 /// One-way delays of the links that are timed.
-const DELAYS: [Duration; 3] =
+const LINK_DELAYS: [Duration; 3] =
     [Duration::from_micros(250), Duration::from_millis(1), Duration::from_millis(5)];
 /// The number of logs that are flushed concurrently, as in a cluster of three replicas.
-const LOGS: usize = 3;
+const CONCURRENT_LOGS: usize = 3;
 /// The number of probes per round of flushes. There are fewer flushes because each takes milliseconds on a disk.
 const PROBES_PER_FLUSH: usize = 8;
 /// The number of initial rounds that are ignored, because the first flushes of a new file take longer.
-const FIRST_FLUSHES: usize = 10;
+const WARM_UP_ROUNDS: usize = 10;
 /// The payload size of the commands that are sent and logged.
 const PAYLOAD_BYTES: usize = 128;
 
 /// Measures the machine with this many probes of each kind, with temporary logs in `folder`. Takes about four
 /// milliseconds per probe.
 pub fn measure_machine(folder: &Path, probes: usize) -> Result<MachineTimes, RunError> {
-    let (resume, hand_over) = on_thread(Side::Generator, move || time_hand_overs(probes))?;
-    let link_lateness = on_thread(Side::Cluster, move || time_links(probes))?;
+    let (resume, hand_over) = on_pinned_thread(Side::Generator, move || time_hand_overs(probes))?;
+    let link_lateness = on_pinned_thread(Side::Cluster, move || time_links(probes))?;
     let resume = Spread::of(resume);
     let woken_ns = resume.median();
     Ok(MachineTimes {
@@ -62,14 +62,14 @@ pub fn measure_rare_flushes(
     resume_ns: f64,
     pause: Duration,
 ) -> Result<Spread, RunError> {
-    let logs = tempfile::tempdir_in(folder).map_err(io("folder for logs in", folder))?;
+    let logs = tempfile::tempdir_in(folder).map_err(io_error("folder for logs in", folder))?;
     let path = logs.path().to_path_buf();
-    let times = on_thread(Side::Cluster, move || time_flushes(&path, rounds, pause))?;
+    let times = on_pinned_thread(Side::Cluster, move || time_flushes(&path, rounds, pause))?;
     Ok(Spread::of(times).less(resume_ns))
 }
 
 /// Runs a measurement on a new thread that is pinned to the cores of `side`.
-fn on_thread<T: Send>(
+fn on_pinned_thread<T: Send>(
     side: Side,
     measure: impl FnOnce() -> Result<T, RunError> + Send,
 ) -> Result<T, RunError> {
@@ -91,10 +91,10 @@ fn time_hand_overs(probes: usize) -> Result<(Vec<u64>, Vec<u64>), RunError> {
     std::thread::scope(|scope| {
         let cluster = scope.spawn(move || {
             keep_to_cores_of(Side::Cluster);
-            runtime()?.block_on(async move {
+            new_runtime()?.block_on(async move {
                 let (mut from_sent, mut from_due) = (Vec::new(), Vec::new());
                 while let Some((due, sent)) = receiver.recv().await {
-                    let now = nanos(epoch);
+                    let now = elapsed_ns(epoch);
                     from_sent.push(now.saturating_sub(sent));
                     from_due.push(now.saturating_sub(due));
                 }
@@ -115,9 +115,9 @@ fn time_hand_overs(probes: usize) -> Result<(Vec<u64>, Vec<u64>), RunError> {
 
 /// Sends messages over delayed links, one at a time. Returns the time by which each exceeds its link's delay.
 fn time_links(probes: usize) -> Result<Vec<u64>, RunError> {
-    runtime()?.block_on(async move {
+    new_runtime()?.block_on(async move {
         let mut late = Vec::new();
-        for delay in DELAYS {
+        for delay in LINK_DELAYS {
             let (arrived, mut arrivals) = unbounded_channel::<()>();
             let link = LinkSpec { delay, fifo: true, ..LinkSpec::default() };
             let inboxes: Vec<protocol_core::Inbox<Probe>> = vec![
@@ -130,11 +130,11 @@ fn time_links(probes: usize) -> Result<Vec<u64>, RunError> {
             let spec = NetworkSpec { link, ..NetworkSpec::channel() };
             let network = Network::open(&spec, inboxes, counters, 1).await?;
             let workload = Workload::plain(PAYLOAD_BYTES);
-            for id in 0..probes.div_ceil(DELAYS.len()) as u64 {
+            for id in 0..probes.div_ceil(LINK_DELAYS.len()) as u64 {
                 let sent = Instant::now();
                 network.send(ReplicaId(0), ReplicaId(1), Probe(workload.command(CommandId(id))));
                 arrivals.recv().await;
-                late.push(nanos(sent).saturating_sub(delay.as_nanos() as u64));
+                late.push(elapsed_ns(sent).saturating_sub(delay.as_nanos() as u64));
             }
             network.close();
         }
@@ -146,15 +146,15 @@ fn time_links(probes: usize) -> Result<Vec<u64>, RunError> {
 /// flush's completion reaches a task.
 fn time_flushes(folder: &Path, rounds: usize, pause: Duration) -> Result<Vec<u64>, RunError> {
     let open = |index: usize| Wal::open::<Command>(&folder.join(format!("log-{index}")));
-    let logs: Vec<Wal> = (0..LOGS)
+    let logs: Vec<Wal> = (0..CONCURRENT_LOGS)
         .map(|index| Ok(open(index)?.0))
         .collect::<std::io::Result<_>>()
-        .map_err(io("log in", folder))?;
-    runtime()?.block_on(async move {
+        .map_err(io_error("log in", folder))?;
+    new_runtime()?.block_on(async move {
         let (flushed, mut flushes): (_, UnboundedReceiver<std::io::Result<()>>) = unbounded_channel();
         let mut times = Vec::new();
         let workload = Workload::plain(PAYLOAD_BYTES);
-        for round in 0..(FIRST_FLUSHES + rounds) as u64 {
+        for round in 0..(WARM_UP_ROUNDS + rounds) as u64 {
             if !pause.is_zero() {
                 tokio::time::sleep(pause).await;
             }
@@ -166,8 +166,8 @@ fn time_flushes(folder: &Path, rounds: usize, pause: Duration) -> Result<Vec<u64
             }
             for _ in &logs {
                 if let Some(outcome) = flushes.recv().await {
-                    outcome.map_err(io("flush in", folder))?;
-                    times.extend((round >= FIRST_FLUSHES as u64).then(|| nanos(started)));
+                    outcome.map_err(io_error("flush in", folder))?;
+                    times.extend((round >= WARM_UP_ROUNDS as u64).then(|| elapsed_ns(started)));
                 }
             }
         }
@@ -195,16 +195,16 @@ impl Wire for Probe {
 
 impl Message for Probe {}
 
-fn runtime() -> Result<tokio::runtime::Runtime, RunError> {
+fn new_runtime() -> Result<tokio::runtime::Runtime, RunError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     runtime.map_err(|error| RunError::Host(error.into()))
 }
 
-fn nanos(since: Instant) -> u64 {
+fn elapsed_ns(since: Instant) -> u64 {
     since.elapsed().as_nanos() as u64
 }
 
-fn io(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> RunError {
+fn io_error(what: &'static str, path: &Path) -> impl FnOnce(std::io::Error) -> RunError {
     let path = path.to_path_buf();
     move |source| RunError::Io { what, path, source }
 }

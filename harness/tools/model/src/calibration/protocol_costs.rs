@@ -14,17 +14,17 @@ use protocol_core::{LaunchError, Observation, Settings, SharedCores, SimulationS
 use super::{FittedCell, ProtocolCosts, WorkCosts, fit, within};
 
 /// The size of the probe round that estimates a cell's speed: commands per client, and a minimum in total.
-const PROBE_PER_CLIENT: u64 = 4;
-const PROBE_AT_LEAST: u64 = 500;
+const PROBE_COMMANDS_PER_CLIENT: u64 = 4;
+const MIN_PROBE_COMMANDS: u64 = 500;
 /// A rate low enough that the cluster sleeps between requests, and the duration of each round at that rate.
 const SPARSE_PER_S: f64 = 1_000.0;
-const SPARSE_FOR: Duration = Duration::from_millis(500);
+const SPARSE_ROUND_DURATION: Duration = Duration::from_millis(500);
 /// The client counts of the loops that measure the machine's current speed.
-const SPEED_CLIENTS: std::ops::RangeInclusive<usize> = 8..=512;
+const SPEED_CHECK_CLIENTS: std::ops::RangeInclusive<usize> = 8..=512;
 /// The number of commits that measure a commit's time without wake-ups.
 const AWAKE_COMMITS: u64 = 200;
 /// The minimum duration of a batch when a primitive is timed, and the number of batches. The fastest batch is used.
-const BATCH: Duration = Duration::from_millis(10);
+const MIN_BATCH_DURATION: Duration = Duration::from_millis(10);
 const BATCHES: usize = 7;
 
 /// The closed loops that a calibration measures.
@@ -118,7 +118,7 @@ fn closed_scenario() -> Scenario {
 }
 
 fn measure_cell(closed: &ClosedStage, cell: FittedCell, design: &Design) -> Result<FittedCell, RunError> {
-    let probe = (cell.clients as u64 * PROBE_PER_CLIENT).max(PROBE_AT_LEAST);
+    let probe = (cell.clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS);
     let length = Duration::from_secs_f64(design.round_s);
     let shape = BlockShape::round(cell.clients, probe).sized_to(closed, length, 2)?;
     let before = closed.stage().observe()?;
@@ -143,7 +143,7 @@ pub fn slowness(registration: &Registration, costs: &ProtocolCosts, folder: &Pat
     let closed = launch_serving(&pair, &scenario, folder)?;
     let cluster = |cell: &&FittedCell| {
         (cell.replicas, cell.payload_bytes) == (first.replicas, first.payload_bytes)
-            && SPEED_CLIENTS.contains(&cell.clients)
+            && SPEED_CHECK_CLIENTS.contains(&cell.clients)
     };
     let design = Design { rounds: 3, round_s: 0.03, ..Design::default() };
     let mut ratios = Vec::new();
@@ -172,7 +172,7 @@ fn measure_resume(
     let pair = registration.pair(&scenario, Default::default());
     let mut medians = Vec::with_capacity(rounds);
     for _ in 0..rounds {
-        let result = measure_open(&pair, SPARSE_PER_S, SPARSE_FOR / 5, SPARSE_FOR, folder)?;
+        let result = measure_open(&pair, SPARSE_PER_S, SPARSE_ROUND_DURATION / 5, SPARSE_ROUND_DURATION, folder)?;
         medians.extend(result.metric("service_ns_p50").map(|metric| metric.value));
     }
     medians.sort_by(f64::total_cmp);
@@ -214,7 +214,7 @@ pub fn measure_primitive(run: fn(u64)) -> f64 {
         spent.map_or_else(|| started.elapsed(), Duration::from_nanos)
     };
     let mut repetitions = 1;
-    while time(repetitions) < BATCH && repetitions < 1 << 40 {
+    while time(repetitions) < MIN_BATCH_DURATION && repetitions < 1 << 40 {
         repetitions *= 2;
     }
     let fastest = (0..BATCHES).map(|_| time(repetitions)).min().unwrap_or_default();

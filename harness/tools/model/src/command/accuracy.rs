@@ -1,6 +1,6 @@
 //! `consensus-bench calibrate accuracy`: checks the summary's numbers against known answers.
 
-use crate::accuracy::{AccuracyError, Finding, experiments, text};
+use crate::accuracy::{AccuracyError, Finding, experiments, format_checks};
 use clap::Args;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::machine::file_system::log_folder;
@@ -22,7 +22,7 @@ pub struct Accuracy {
 impl Accuracy {
     /// Runs the command and returns its exit code.
     pub fn run(&self) -> Result<u8, Failure> {
-        let experiments = experiments(&settings::parse(&self.set)?).map_err(failure)?;
+        let experiments = experiments(&settings::parse(&self.set)?).map_err(to_failure)?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose results: {error}");
         }
@@ -30,11 +30,11 @@ impl Accuracy {
             .map_err(|error| Failure::tool(format!("the folder for logs can't be created: {error}")))?;
         let (line, mut checks) = (step_line(), Vec::new());
         for experiment in experiments.iter().take_while(|_| !interrupt::requested()) {
-            line.set_message(experiment.about());
-            checks.extend(experiment.run(logs.path()).map_err(failure)?);
+            line.set_message(experiment.quantity_names());
+            checks.extend(experiment.run(logs.path()).map_err(to_failure)?);
         }
         line.finish_and_clear();
-        say!("{}", text(&checks));
+        say!("{}", format_checks(&checks));
         Ok(match checks.iter().any(|check| check.finding() == Finding::Wrong) {
             _ if interrupt::requested() => interrupt::EXIT_INTERRUPTED,
             true => EXIT_REGRESSION,
@@ -43,9 +43,9 @@ impl Accuracy {
     }
 }
 
-fn failure(error: AccuracyError) -> Failure {
+fn to_failure(error: AccuracyError) -> Failure {
     match error {
-        AccuracyError::Planted(why) => Failure::usage(why),
+        AccuracyError::Planted(reason) => Failure::usage(reason),
         AccuracyError::Scenario(error) => error.into(),
         AccuracyError::Suite(error) => error.into(),
         AccuracyError::Run(error) => error.into(),

@@ -24,13 +24,13 @@ use consensus_bench_run::place::{Place, use_hosts};
 use consensus_bench_run::serve::survey_hosts;
 
 /// The limit on the p99 of flushes that etcd's documentation recommends.
-const FLUSH: Duration = Duration::from_millis(10);
+const MAX_FLUSH_P99: Duration = Duration::from_millis(10);
 /// The share of CPU steal time above which a cluster is noticeably affected.
-const STOLEN: f64 = 0.02;
+const MAX_STEAL_SHARE: f64 = 0.02;
 /// The longest wake-up delay of a sleeping thread that does not cause a leader to be suspected.
-const LATE: Duration = Duration::from_millis(100);
+const MAX_WAKE_UP_DELAY: Duration = Duration::from_millis(100);
 /// The recommended minimum limit on open files. Each client connection needs one.
-const OPEN_FILES: u64 = 10_000;
+const MIN_OPEN_FILES: u64 = 10_000;
 
 /// The arguments of `check`.
 #[derive(Args)]
@@ -66,8 +66,8 @@ impl Check {
         if self.format == Format::Text {
             eprintln!("measuring for {} s …", self.seconds);
         }
-        let lasts = Duration::from_secs(self.seconds);
-        let survey = survey_hosts(suite, place, self.folder.as_deref(), lasts)
+        let duration = Duration::from_secs(self.seconds);
+        let survey = survey_hosts(suite, place, self.folder.as_deref(), duration)
             .map_err(|error| Failure::tool(format!("the hosts can't be measured: {error}")))?;
         let expected: BTreeMap<String, Expected> = chosen
             .all()
@@ -85,15 +85,15 @@ impl Check {
                 say!("{}", json!({ "survey": survey, "expected": expected, "disk_stall_outage_ns": stalls }));
             }
             Format::Text => {
-                self.tell(&survey, &expected);
-                tell_stalls(&survey, &stalls);
+                self.print_report(&survey, &expected);
+                print_stall_outages(&survey, &stalls);
             }
         }
         keep(&Store::from_environment(&machine::describe().fingerprint).home, expected)?;
         Ok(EXIT_OK)
     }
 
-    fn tell(&self, survey: &Survey, expected: &BTreeMap<String, Expected>) {
+    fn print_report(&self, survey: &Survey, expected: &BTreeMap<String, Expected>) {
         let time = |ns: u64| quantity::in_unit(ns as f64, "ns");
         let mut hosts = Table::new(&["host", "cores", "fsync", "p99", "longest", "host stall", "CPU steal"]);
         for (name, host) in &survey.hosts {
@@ -112,7 +112,7 @@ impl Check {
             let rate = quantity::in_unit(bytes_per_s as f64, "bytes/s");
             say!("{name} to the next host: round trip {}, {rate}", time(round_trip_ns));
         }
-        let found: Vec<String> = survey.hosts.iter().flat_map(|(name, host)| findings(name, host)).collect();
+        let found: Vec<String> = survey.hosts.iter().flat_map(|(name, host)| host_problems(name, host)).collect();
         if found.is_empty() {
             say!("\nNo problems were found for a cluster on these hosts.");
         } else {
@@ -147,7 +147,7 @@ impl Check {
 }
 
 /// Prints the outage that each protocol would have if the longest measured flush happened at its leader.
-fn tell_stalls(survey: &Survey, stalls: &BTreeMap<&str, u64>) {
+fn print_stall_outages(survey: &Survey, stalls: &BTreeMap<&str, u64>) {
     if stalls.is_empty() {
         return;
     }
@@ -161,25 +161,25 @@ fn tell_stalls(survey: &Survey, stalls: &BTreeMap<&str, u64>) {
 }
 
 /// Returns a host's problems, each with its remedy.
-fn findings(name: &str, host: &HostSurvey) -> Vec<String> {
+fn host_problems(name: &str, host: &HostSurvey) -> Vec<String> {
     let time = |ns: u64| quantity::in_unit(ns as f64, "ns");
     let mut found = Vec::new();
-    if host.flush.p99_ns > FLUSH.as_nanos() as u64 {
+    if host.flush.p99_ns > MAX_FLUSH_P99.as_nanos() as u64 {
         found.push(format!(
             "{name}: the p99 of fsync is {}, and should be below 10 ms: use a dedicated SSD",
             time(host.flush.p99_ns)
         ));
     }
-    if let Some(stolen) = host.stolen.filter(|&stolen| stolen > STOLEN) {
+    if let Some(stolen) = host.stolen.filter(|&stolen| stolen > MAX_STEAL_SHARE) {
         found.push(format!("{name}: CPU steal time is {}: use dedicated cores", quantity::share(stolen)));
     }
-    if host.late.most_ns > LATE.as_nanos() as u64 {
+    if host.late.most_ns > MAX_WAKE_UP_DELAY.as_nanos() as u64 {
         found.push(format!(
             "{name}: the host stalled for {}, which can trigger elections: check for other load and for swapping",
             time(host.late.most_ns)
         ));
     }
-    if let Some(files) = host.open_files.filter(|&files| files < OPEN_FILES) {
+    if let Some(files) = host.open_files.filter(|&files| files < MIN_OPEN_FILES) {
         found.push(format!(
             "{name}: a process may open {files} files, and every client needs one: raise `ulimit -n`"
         ));
@@ -203,11 +203,11 @@ mod tests {
             work_ns: 1,
             open_files: Some(1_048_576),
         };
-        assert_eq!(findings("a", &fine), Vec::<String>::new());
+        assert_eq!(host_problems("a", &fine), Vec::<String>::new());
         let mut bad = fine;
         (bad.flush.p99_ns, bad.late.most_ns) = (25_000_000, 300_000_000);
         (bad.stolen, bad.open_files) = (Some(0.1), Some(1_024));
-        let found = findings("a", &bad);
+        let found = host_problems("a", &bad);
         let signs = ["SSD", "steal time is 10 %", "stalled for 300 ms", "ulimit -n"];
         assert_eq!(found.len(), signs.len());
         assert!(found.iter().zip(signs).all(|(line, sign)| line.contains(sign)), "{found:#?}");

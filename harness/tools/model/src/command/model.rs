@@ -26,7 +26,7 @@ use consensus_bench_command::failure::Failure;
 use consensus_bench_command::{Format, step_line, store};
 
 /// The folder of models within the store's home.
-const MODELS: &str = "models";
+const MODELS_FOLDER: &str = "models";
 const SEED: u64 = 1;
 
 /// The arguments of `model`.
@@ -40,9 +40,9 @@ pub struct ModelCommand {
     /// What to predict: clients=C or rate=R, with replicas=N and topology=T or delay_ms=D if they differ from
     /// the runs. CPU time per commit comes from the simulator with the costs of `consensus-bench calibrate`
     #[arg(long, value_name = "KEY=VALUE,…")]
-    predict: Vec<Wanted>,
+    predict: Vec<PredictionRequest>,
     /// Predicts for another value of a protocol's setting, by simulation
-    #[arg(long, value_name = "NAME=VALUE", value_parser = setting)]
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_setting)]
     set: Vec<(String, f64)>,
     /// Predicts with the simulator instead of formulas
     #[arg(long)]
@@ -57,20 +57,20 @@ pub struct ModelCommand {
 
 /// A parsed `--predict` argument.
 #[derive(Clone, Debug, PartialEq)]
-struct Wanted {
+struct PredictionRequest {
     load: Load,
     replicas: Option<usize>,
-    place: Option<Place>,
+    place: Option<TargetNetwork>,
 }
 
 /// The network to predict for, instead of the measured one.
 #[derive(Clone, Debug, PartialEq)]
-enum Place {
+enum TargetNetwork {
     Topology(String),
     DelayMs(f64),
 }
 
-impl FromStr for Wanted {
+impl FromStr for PredictionRequest {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
@@ -97,8 +97,8 @@ impl FromStr for Wanted {
                 "topology" | "delay_ms" if place.is_some() => {
                     return Err("give either topology or delay_ms, and only once".into());
                 }
-                "topology" => place = Some(Place::Topology(value.into())),
-                "delay_ms" => place = Some(Place::DelayMs(number(0.0)?)),
+                "topology" => place = Some(TargetNetwork::Topology(value.into())),
+                "delay_ms" => place = Some(TargetNetwork::DelayMs(number(0.0)?)),
                 _ => {
                     return Err(format!(
                         "no key `{key}`; available: clients, rate, replicas, topology, delay_ms"
@@ -107,11 +107,11 @@ impl FromStr for Wanted {
             }
         }
         let load = load.ok_or("clients=… or rate=… is missing")?;
-        Ok(Wanted { load, replicas, place })
+        Ok(PredictionRequest { load, replicas, place })
     }
 }
 
-fn setting(text: &str) -> Result<(String, f64), String> {
+fn parse_setting(text: &str) -> Result<(String, f64), String> {
     let parsed = text.split_once('=').and_then(|(name, value)| Some((name.to_string(), value.parse().ok()?)));
     parsed.ok_or_else(|| "not NAME=VALUE with a number as the value".into())
 }
@@ -139,7 +139,7 @@ impl ModelCommand {
         let path = self
             .output
             .clone()
-            .unwrap_or_else(|| store.home.join(MODELS).join(file_name(&self.protocol, "json")));
+            .unwrap_or_else(|| store.home.join(MODELS_FOLDER).join(file_name(&self.protocol, "json")));
         if let Some(folder) = path.parent().filter(|folder| !folder.as_os_str().is_empty()) {
             std::fs::create_dir_all(folder)
                 .map_err(|source| FileError::Unwritable { path: folder.into(), source })?;
@@ -180,14 +180,14 @@ impl ModelCommand {
     ) -> Result<Vec<(String, Prediction)>, Failure> {
         let line = step_line();
         let here = machine::describe().fingerprint;
-        let elsewhere = Some(model.machine.as_str()).filter(|machine| *machine != here);
+        let other_machine = Some(model.machine.as_str()).filter(|machine| *machine != here);
         let mut found = Vec::new();
-        for wanted in &self.predict {
+        for request in &self.predict {
             let before = found.len();
             let mut first_error = None;
             for place in &model.places {
                 line.set_message(place.surroundings.name());
-                match self.predict_in(registration, place, wanted, elsewhere)? {
+                match self.predict_in(registration, place, request, other_machine)? {
                     Ok(prediction) => found.push(prediction),
                     Err(error) => {
                         first_error.get_or_insert(error);
@@ -207,32 +207,32 @@ impl ModelCommand {
         &self,
         registration: &Registration,
         place: &PlaceModel,
-        wanted: &Wanted,
-        elsewhere: Option<&str>,
+        request: &PredictionRequest,
+        other_machine: Option<&str>,
     ) -> Result<Result<(String, Prediction), PredictError>, Failure> {
         let first = place.cells.first().map_or(1, |cell| cell.replicas);
-        let setting = Setting { replicas: wanted.replicas.unwrap_or(first), load: wanted.load };
+        let setting = Setting { replicas: request.replicas.unwrap_or(first), load: request.load };
         check_size(&registration.protocol.descriptor(), setting.replicas)?;
         let mut name = place.surroundings.name();
-        match &wanted.place {
-            Some(Place::Topology(topology)) => name += &format!(" → {topology}"),
-            Some(Place::DelayMs(delay)) => name += &format!(" → links of {delay} ms"),
+        match &request.place {
+            Some(TargetNetwork::Topology(topology)) => name += &format!(" → {topology}"),
+            Some(TargetNetwork::DelayMs(delay)) => name += &format!(" → links of {delay} ms"),
             None => {}
         }
         name.extend(self.set.iter().map(|(set, value)| format!(", {set}={value}")));
-        let simulator = || self.simulator(registration, place, wanted);
+        let simulator = || self.simulator(registration, place, request);
         let mut prediction = if self.simulate || !self.set.is_empty() {
             let known = Simulator::new(registration, &place.surroundings, None, &BTreeMap::new())?;
             by_simulation::predict(&known, &simulator()?, &place.cells, setting)?
         } else {
-            let by = wanted.place.as_ref();
-            let by = by.map(|to| moved(registration, &place.surroundings, to, setting.replicas));
+            let by = request.place.as_ref();
+            let by = by.map(|to| latency_change(registration, &place.surroundings, to, setting.replicas));
             match place.predict(setting, by.transpose()?) {
                 Ok(prediction) => prediction,
                 Err(error) => return Ok(Err(error)),
             }
         };
-        prediction.cost = Some(match elsewhere {
+        prediction.cost = Some(match other_machine {
             Some(machine) if place.surroundings.is_of_the_clock() => {
                 CommitCost::unknown(format!("the runs are from another machine ({machine})"))
             }
@@ -249,26 +249,26 @@ impl ModelCommand {
         &self,
         registration: &'a Registration,
         place: &PlaceModel,
-        wanted: &Wanted,
+        request: &PredictionRequest,
     ) -> Result<Simulator<'a>, RunError> {
         let set: BTreeMap<String, f64> = self.set.iter().cloned().collect();
-        let topology = match &wanted.place {
-            Some(Place::Topology(reference)) => Some(reference.as_str()),
-            Some(Place::DelayMs(_)) | None => None,
+        let topology = match &request.place {
+            Some(TargetNetwork::Topology(reference)) => Some(reference.as_str()),
+            Some(TargetNetwork::DelayMs(_)) | None => None,
         };
         let changed = Simulator::new(registration, &place.surroundings, topology, &set)?;
-        Ok(match wanted.place {
-            Some(Place::DelayMs(delay)) => changed.over_links_of(delay),
+        Ok(match request.place {
+            Some(TargetNetwork::DelayMs(delay)) => changed.over_links_of(delay),
             _ => changed,
         })
     }
 }
 
 /// Returns the change in a command's latency when the cluster moves to other links.
-fn moved(
+fn latency_change(
     registration: &Registration,
     from: &Surroundings,
-    to: &Place,
+    to: &TargetNetwork,
     replicas: usize,
 ) -> Result<Move, Failure> {
     let descriptor = registration.protocol.descriptor();
@@ -280,8 +280,8 @@ fn moved(
         None => uniform(from.network.delay_ms),
     };
     let after = match to {
-        Place::Topology(topology) => spec_at(topology, replicas, SEED)?,
-        Place::DelayMs(delay) => uniform(*delay),
+        TargetNetwork::Topology(topology) => spec_at(topology, replicas, SEED)?,
+        TargetNetwork::DelayMs(delay) => uniform(*delay),
     };
     let pattern = Pattern::of(&descriptor, &settings, replicas)?;
     Ok(pattern
@@ -294,11 +294,11 @@ mod tests {
 
     #[test]
     fn settings_are_read_or_refused_in_one_line() {
-        let wanted: Wanted = "clients=128,replicas=5,topology=wan3".parse().unwrap();
-        let topology = Some(Place::Topology("wan3".into()));
-        assert_eq!(wanted, Wanted { load: Load::Clients(128), replicas: Some(5), place: topology });
-        let wanted: Wanted = "rate=2.5e3,delay_ms=0".parse().unwrap();
-        assert_eq!((wanted.load, wanted.place), (Load::Rate(2_500.0), Some(Place::DelayMs(0.0))));
+        let request: PredictionRequest = "clients=128,replicas=5,topology=wan3".parse().unwrap();
+        let topology = Some(TargetNetwork::Topology("wan3".into()));
+        assert_eq!(request, PredictionRequest { load: Load::Clients(128), replicas: Some(5), place: topology });
+        let request: PredictionRequest = "rate=2.5e3,delay_ms=0".parse().unwrap();
+        assert_eq!((request.load, request.place), (Load::Rate(2_500.0), Some(TargetNetwork::DelayMs(0.0))));
         for (text, expected) in [
             ("replicas=3", "clients=… or rate=… is missing"),
             ("clients=0", "a number from 1"),
@@ -309,10 +309,10 @@ mod tests {
             ("speed=3", "no key `speed`; available: clients"),
             ("rate=inf", "a number from"),
         ] {
-            let error = text.parse::<Wanted>().unwrap_err();
+            let error = text.parse::<PredictionRequest>().unwrap_err();
             assert!(error.contains(expected) && error.lines().count() == 1, "{text}: {error}");
         }
-        assert_eq!(setting("a=2"), Ok(("a".into(), 2.0)));
-        assert!(setting("a").is_err() && setting("a=b").is_err());
+        assert_eq!(parse_setting("a=2"), Ok(("a".into(), 2.0)));
+        assert!(parse_setting("a").is_err() && parse_setting("a=b").is_err());
     }
 }

@@ -17,7 +17,7 @@ use consensus_bench_command::Format;
 use consensus_bench_command::failure::Failure;
 
 /// The default cluster size for a topology with one region.
-const USUAL_REPLICAS: usize = 3;
+const DEFAULT_REPLICAS: usize = 3;
 
 /// The arguments of `quorums`.
 #[derive(Args)]
@@ -51,14 +51,14 @@ pub struct QuorumsCommand {
 }
 
 /// The inputs of `--verify`.
-struct Wanted<'a> {
+struct Verifier<'a> {
     registration: &'a Registration,
     base: &'a Settings,
     spec: &'a SimulationSpec,
     wishes: Wishes,
 }
 
-impl Wanted<'_> {
+impl Verifier<'_> {
     /// Simulates the best and the default quorums. Pairs each result with the prediction for the replica that was the
     /// leader in that simulation.
     fn measure(&self, ranked: &Ranked) -> Result<Vec<(Choice, MeasuredLatency)>, QuorumError> {
@@ -87,7 +87,7 @@ impl QuorumsCommand {
         }
         let topology = topology::resolve(&self.topology)?;
         let regions = topology.placement.as_ref().map_or(topology.regions.len(), Vec::len);
-        let usual = if regions > 1 { regions } else { USUAL_REPLICAS };
+        let usual = if regions > 1 { regions } else { DEFAULT_REPLICAS };
         let replicas = self.replicas.unwrap_or_else(|| descriptor.size_for(usual));
         check_size(&descriptor, replicas)?;
         let base = Settings::checked(registration.settings.clone(), &descriptor)?;
@@ -104,8 +104,8 @@ impl QuorumsCommand {
         let Some(best) = ranked.choices.first() else { return Ok(EXIT_OK) };
         let region = |replica: usize| topology.region_of(replica).to_string();
         let at = at_replicas(&descriptor, &base, best, &sites, region, self.seed)?;
-        let wanted = Wanted { registration, base: &base, spec: &spec, wishes };
-        let measured = if self.verify { wanted.measure(&ranked)? } else { Vec::new() };
+        let verifier = Verifier { registration, base: &base, spec: &spec, wishes };
+        let measured = if self.verify { verifier.measure(&ranked)? } else { Vec::new() };
         match self.format {
             Format::Text => {
                 say!(

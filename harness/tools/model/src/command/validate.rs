@@ -20,8 +20,8 @@ use consensus_bench_command::step_line;
 
 /// The name of the file with a validation's results, in its run's folder.
 const VALIDATION_FILE: &str = "validation.json";
-const VALIDATION: Document = Document { what: "validation", version: 1 };
-const BRIEF: Effort = Effort { blocks: 2, block_s: 0.2 };
+const VALIDATION_DOCUMENT: Document = Document { what: "validation", version: 1 };
+const BRIEF_EFFORT: Effort = Effort { blocks: 2, block_s: 0.2 };
 
 /// The arguments of `calibrate validate`.
 #[derive(Args)]
@@ -65,7 +65,7 @@ impl Validate {
         let suite = suite.select(&self.protocol)?;
         let loads = self.chosen_loads()?;
         let effort = match self.brief {
-            true => BRIEF,
+            true => BRIEF_EFFORT,
             false => Effort { blocks: self.blocks as usize, block_s: self.block_s },
         };
         if !(0.05..=3_600.0).contains(&effort.block_s) {
@@ -83,7 +83,7 @@ impl Validate {
         let step = |what: &str| line.set_message(what.to_string());
         let found = validate(suite.all(), &loads, &costs, effort, &folder.path, step)?;
         line.finish_and_clear();
-        VALIDATION.write(&folder.path.join(VALIDATION_FILE), &found)?;
+        VALIDATION_DOCUMENT.write(&folder.path.join(VALIDATION_FILE), &found)?;
         self.print(&found, &serde_json::to_string_pretty(&found)?);
         Ok(EXIT_OK)
     }

@@ -6,10 +6,10 @@ use consensus_bench_data::scenario::Phase;
 use consensus_bench_run::job::Job;
 
 /// The name of the compaction setting, which all adapters with a log have.
-const COMPACTION: &str = "compaction_mib";
+const COMPACTION_SETTING: &str = "compaction_mib";
 
 /// Returns the job with this knob doubled, or `None` if the job does not have the knob.
-pub(super) fn doubled(job: &Job, knob: Knob) -> Option<Job> {
+pub(super) fn with_knob_doubled(job: &Job, knob: Knob) -> Option<Job> {
     let mut other = job.clone();
     match knob {
         Knob::FaultLength => double_faults(&mut other),
@@ -25,8 +25,8 @@ pub(super) fn doubled(job: &Job, knob: Knob) -> Option<Job> {
         }
         Knob::Compaction => {
             let tunable =
-                job.pair.protocol.descriptor().tunables.iter().find(|one| one.name == COMPACTION)?;
-            *other.pair.settings.entry(COMPACTION.into()).or_insert(tunable.default) *= 2.0;
+                job.pair.protocol.descriptor().tunables.iter().find(|one| one.name == COMPACTION_SETTING)?;
+            *other.pair.settings.entry(COMPACTION_SETTING.into()).or_insert(tunable.default) *= 2.0;
         }
         _ => {}
     }
@@ -45,7 +45,7 @@ fn has_timeout(work: &Work) -> bool {
 }
 
 /// Returns the phases that the job runs.
-fn phases(job: &mut Job) -> &mut [Phase] {
+fn phases_mut(job: &mut Job) -> &mut [Phase] {
     if job.work.needs_phases() { &mut job.pair.scenario.phases } else { &mut [] }
 }
 
@@ -80,7 +80,7 @@ fn double_rate(job: &mut Job) {
         | Work::Groups { .. }
         | Work::LongLife(_) => {}
     });
-    for phase in phases(job) {
+    for phase in phases_mut(job) {
         phase.rate_per_s *= 2.0;
         phase.ramp.iter_mut().for_each(|ramp| ramp.increment_per_s *= 2.0);
         double_requests(phase);
@@ -96,7 +96,7 @@ fn double_duration(job: &mut Job) {
         Work::Exact(plan) => plan.commits *= 2,
         Work::Load | Work::Latency | Work::Resources | Work::Groups { .. } | Work::LongLife(_) => {}
     });
-    for phase in phases(job) {
+    for phase in phases_mut(job) {
         phase.duration_s *= 2.0;
         double_requests(phase);
     }
@@ -142,7 +142,7 @@ mod tests {
         for (work, expected) in cases {
             let mut job = job_of(Suite::default().get("reference").unwrap(), &phases, Limits::default());
             job.change_work(|own| *own = work);
-            let knobs = Knob::ALL.into_iter().filter(|&knob| doubled(&job, knob).is_some());
+            let knobs = Knob::ALL.into_iter().filter(|&knob| with_knob_doubled(&job, knob).is_some());
             assert_eq!(Vec::from_iter(knobs), expected, "{:?}", job.work);
         }
     }

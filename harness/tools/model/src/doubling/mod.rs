@@ -16,9 +16,9 @@ use consensus_bench_table::missing_numbers;
 
 /// The factor, up or down, from which a number counts as following a knob. It is the geometric mean of no change and a
 /// proportional change.
-const FOLLOWS_FROM: f64 = std::f64::consts::SQRT_2;
+const MIN_CHANGE_FACTOR: f64 = std::f64::consts::SQRT_2;
 /// The count of lost commands, which is compared like a metric.
-const LOST: &str = "commands_lost";
+const COMMANDS_LOST: &str = "commands_lost";
 
 /// The outcome of doubling one row's knobs, apart from the marks in its result.
 #[derive(Debug, Default)]
@@ -48,26 +48,26 @@ pub fn mark_followers(
             return Err(refused.reason);
         }
         let mut other = job.run(own.path(), progress).result;
-        name_cells_as(result, &mut other);
+        align_cells_with(result, &mut other);
         let named = |what: &String| format!("in a run that checks {}: {what}", knob.in_words());
         violations.extend(other.safety.violations.iter().map(named));
         match missing_numbers(&other) {
             _ if interrupt::requested() => Err("it was interrupted".into()),
-            Some(why) if other.commands_lost().is_none() => Err(why),
+            Some(reason) if other.commands_lost().is_none() => Err(reason),
             _ => Ok(other),
         }
     };
     let (mut marks, mut again) = (Vec::new(), None);
     for &knob in knobs.iter().take_while(|_| !interrupt::requested()) {
-        let Some(doubled) = knobs::doubled(job, knob) else { continue };
+        let Some(doubled) = knobs::with_knob_doubled(job, knob) else { continue };
         let mut judge = || -> Result<Vec<Change>, String> {
-            let mut changes = changes(result, &run(&doubled, knob)?);
+            let mut changes = find_changes(result, &run(&doubled, knob)?);
             if changes.iter().any(|change| change.doubled.class != Class::Exact) {
                 let base = match &mut again {
                     Some(base) => base,
                     None => again.insert(run(job, knob)?),
                 };
-                let second = self::changes(base, &run(&doubled, knob)?);
+                let second = find_changes(base, &run(&doubled, knob)?);
                 changes.retain(|first| second.iter().any(|other| first.agrees_with(other)));
             }
             Ok(changes)
@@ -79,7 +79,7 @@ pub fn mark_followers(
                     |doubled: Metric| Metric { name: knob.name_of(shown_as(&doubled.name)), ..doubled };
                 marks.extend(changes.into_iter().map(|change| named(change.doubled)));
             }
-            Err(why) => found.failed.push((knob, why)),
+            Err(reason) => found.failed.push((knob, reason)),
         }
     }
     result.metrics.extend(marks);
@@ -92,7 +92,7 @@ pub fn mark_followers(
 
 /// Gives the cells of a virtual-time run the rates and names of the base's cells, in order. A metric's name includes
 /// its cell's rate, so a cell with a doubled rate would otherwise be compared with the wrong cell, or with none.
-fn name_cells_as(base: &ScenarioResult, other: &mut ScenarioResult) {
+fn align_cells_with(base: &ScenarioResult, other: &mut ScenarioResult) {
     let (Some(of_base), Some(of_other)) = (&base.exact, &mut other.exact) else { return };
     // Metrics are listed in the order of their cells.
     let mut listed = other.metrics.iter_mut();
@@ -118,7 +118,7 @@ impl Change {
 }
 
 /// Returns a row's metrics that have a better direction and can be compared, plus its count of lost commands.
-fn numbers(result: &ScenarioResult) -> Vec<Number> {
+fn comparable_numbers(result: &ScenarioResult) -> Vec<Number> {
     let is_judged = |metric: &&Metric| {
         let key = Key::of(&metric.name);
         let is_own =
@@ -126,23 +126,23 @@ fn numbers(result: &ScenarioResult) -> Vec<Number> {
         is_own && metric.better != Better::Neither && key.quantity.kind != Kind::Requests
     };
     let numbers = result.metrics.iter().filter(is_judged).filter_map(|metric| result.number(&metric.name));
-    let lost = result.commands_lost().map(|lost| Number::of(&Metric::measured(LOST, lost as f64, None, 1)));
+    let lost = result.commands_lost().map(|lost| Number::of(&Metric::measured(COMMANDS_LOST, lost as f64, None, 1)));
     numbers.chain(lost).collect()
 }
 
-fn changes(base: &ScenarioResult, doubled: &ScenarioResult) -> Vec<Change> {
-    let others = numbers(doubled);
+fn find_changes(base: &ScenarioResult, doubled: &ScenarioResult) -> Vec<Change> {
+    let others = comparable_numbers(doubled);
     let change = |number: Number| {
         let other =
             others.iter().find(|other| shown_as(&other.metric.name) == shown_as(&number.metric.name))?;
-        differs(&number, other).map(|rises| Change { doubled: other.metric.clone(), rises })
+        significant_change(&number, other).map(|rises| Change { doubled: other.metric.clone(), rises })
     };
-    numbers(base).into_iter().filter_map(change).collect()
+    comparable_numbers(base).into_iter().filter_map(change).collect()
 }
 
 /// Returns whether `other` is larger, or `None` unless the intervals are disjoint and the values differ by
-/// `FOLLOWS_FROM`. A bound stays true whatever the other run shows, so it never follows a knob.
-fn differs(number: &Number, other: &Number) -> Option<bool> {
+/// `MIN_CHANGE_FACTOR`. A bound stays true whatever the other run shows, so it never follows a knob.
+fn significant_change(number: &Number, other: &Number) -> Option<bool> {
     if !number.kind.is_value() || other.kind == NumberKind::Absent {
         return None;
     }
@@ -151,7 +151,7 @@ fn differs(number: &Number, other: &Number) -> Option<bool> {
     // An availability can't double when it is above a half, but the share of the time without commits can halve.
     let is_availability = Key::of(&number.metric.name).is("availability_ratio");
     let exceeds = |high: f64, low: f64| {
-        high >= FOLLOWS_FROM * low || (is_availability && 1.0 - low >= FOLLOWS_FROM * (1.0 - high))
+        high >= MIN_CHANGE_FACTOR * low || (is_availability && 1.0 - low >= MIN_CHANGE_FACTOR * (1.0 - high))
     };
     let rises = others_lower > upper && exceeds(others, value);
     let falls = others_upper < lower && exceeds(value, others);
@@ -168,7 +168,7 @@ mod tests {
             let bounds = Some((value * (1.0 - share), value * (1.0 + share)));
             Number::of(&Metric::measured("response_ns_p50", value, bounds, 1_000))
         };
-        let of = |value, share| differs(&number(100.0, share), &number(value, share));
+        let of = |value, share| significant_change(&number(100.0, share), &number(value, share));
         assert_eq!([of(200.0, 0.1), of(50.0, 0.1)], [Some(true), Some(false)]);
         assert_eq!([of(130.0, 0.01), of(200.0, 0.5)], [None, None]);
     }
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn an_availability_follows_a_knob_that_halves_the_time_without_commits() {
         let share = |value| Number::of(&Metric::measured("availability_ratio", value, None, 3));
-        assert_eq!(differs(&share(0.6), &share(0.8)), Some(true));
-        assert_eq!(differs(&share(0.6), &share(0.65)), None);
+        assert_eq!(significant_change(&share(0.6), &share(0.8)), Some(true));
+        assert_eq!(significant_change(&share(0.6), &share(0.65)), None);
     }
 }

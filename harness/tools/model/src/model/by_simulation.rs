@@ -25,18 +25,18 @@ const WARM_UP_COMMITS: u64 = 400;
 /// The length of a simulation: commits per client and in total at least for a closed loop, and requests for an open
 /// loop.
 const COMMITS_PER_CLIENT: u64 = 20;
-const COMMITS_AT_LEAST: u64 = 4_000;
-const REQUESTS: f64 = 12_000.0;
+const MIN_COMMITS: u64 = 4_000;
+const INITIAL_REQUESTS: f64 = 12_000.0;
 /// If a load is too short to show whether the cluster keeps up, it is repeated longer by this factor, up to
-/// `MOST_REQUESTS` requests.
-const LONGER: f64 = 4.0;
-const MOST_REQUESTS: f64 = 200_000.0;
+/// `MAX_REQUESTS` requests.
+const LENGTHENING_FACTOR: f64 = 4.0;
+const MAX_REQUESTS: f64 = 200_000.0;
 /// If the median grows by more than this factor when the load is lengthened, the cluster is not in a steady state.
-const GROWN: f64 = 2.0;
+const MAX_STEADY_GROWTH: f64 = 2.0;
 /// The time by which a request's timeout exceeds the load's duration, so that only a hung cluster leaves it unanswered.
-const TIMEOUT_S: f64 = 10.0;
+const TIMEOUT_MARGIN_S: f64 = 10.0;
 /// The maximum number of cells that are simulated for the correction. They are spread evenly over the measured cells.
-const MOST_CELLS: usize = 10;
+const MAX_CORRECTION_CELLS: usize = 10;
 
 /// A simulator of one environment in virtual time.
 pub struct Simulator<'a> {
@@ -49,7 +49,7 @@ pub struct Simulator<'a> {
 
 /// The result of simulating a setting.
 #[derive(Clone, Debug, PartialEq)]
-struct Simulated {
+struct SimulationResult {
     throughput_per_s: f64,
     quantiles_ns: (f64, f64),
     /// Whether the cluster sustains the offered load, which is always true in a closed loop. It is `None` if even the
@@ -62,10 +62,10 @@ struct Simulated {
     work: FittedCell,
 }
 
-impl Simulated {
+impl SimulationResult {
     /// Returns the median and the 99th percentile if the cluster keeps up. Otherwise they only reflect the length of
     /// the run.
-    fn times(&self) -> Option<(f64, f64)> {
+    fn steady_quantiles_ns(&self) -> Option<(f64, f64)> {
         (self.keeps_up == Some(true)).then_some(self.quantiles_ns)
     }
 }
@@ -128,9 +128,9 @@ impl<'a> Simulator<'a> {
         Ok(spec)
     }
 
-    fn run(&self, setting: Setting) -> Result<Simulated, RunError> {
+    fn run(&self, setting: Setting) -> Result<SimulationResult, RunError> {
         let LoadKind::Open { rate_per_s } = setting.load.into() else { return self.run_load(setting, 0.0) };
-        let mut requests = REQUESTS;
+        let mut requests = INITIAL_REQUESTS;
         let mut shorter_p50_ns = f64::INFINITY;
         loop {
             let found = self.run_load(setting, requests / rate_per_s)?;
@@ -138,19 +138,19 @@ impl<'a> Simulator<'a> {
             if found.keeps_up.is_some() {
                 return Ok(found);
             }
-            if p50_ns > GROWN * shorter_p50_ns {
+            if p50_ns > MAX_STEADY_GROWTH * shorter_p50_ns {
                 let throughput_per_s = found.drained_per_s;
-                return Ok(Simulated { keeps_up: Some(false), throughput_per_s, ..found });
+                return Ok(SimulationResult { keeps_up: Some(false), throughput_per_s, ..found });
             }
-            if requests * LONGER > MOST_REQUESTS {
+            if requests * LENGTHENING_FACTOR > MAX_REQUESTS {
                 return Ok(found);
             }
-            (shorter_p50_ns, requests) = (p50_ns, requests * LONGER);
+            (shorter_p50_ns, requests) = (p50_ns, requests * LENGTHENING_FACTOR);
         }
     }
 
     /// Runs one load on a fresh cluster. An open loop lasts `duration_s`.
-    fn run_load(&self, setting: Setting, duration_s: f64) -> Result<Simulated, RunError> {
+    fn run_load(&self, setting: Setting, duration_s: f64) -> Result<SimulationResult, RunError> {
         let spec = self.spec(setting.replicas)?;
         let payload = self.surroundings.payload_bytes;
         let mut cluster = VirtualCluster::start(&*self.registration.protocol, &spec, payload)?;
@@ -158,9 +158,9 @@ impl<'a> Simulator<'a> {
         let (before, sent) = (cluster.observe(), cluster.sent());
         let simulated = match setting.load.into() {
             LoadKind::Closed { clients } => {
-                let commits = (clients as u64 * COMMITS_PER_CLIENT).max(COMMITS_AT_LEAST);
+                let commits = (clients as u64 * COMMITS_PER_CLIENT).max(MIN_COMMITS);
                 let record = cluster.closed(clients, commits)?;
-                Simulated {
+                SimulationResult {
                     throughput_per_s: record.throughput_per_s(),
                     drained_per_s: record.throughput_per_s(),
                     quantiles_ns: (record.latencies.at_client(0.5), record.latencies.at_client(0.99)),
@@ -173,14 +173,14 @@ impl<'a> Simulator<'a> {
                     arrivals: Arrivals::Poisson,
                     rate_per_s,
                     duration_s,
-                    timeout: Duration::from_secs_f64(duration_s + TIMEOUT_S),
+                    timeout: Duration::from_secs_f64(duration_s + TIMEOUT_MARGIN_S),
                     seed: SEED,
                     lateness: None,
                 });
                 let at = |quantile| nearest_rank(&record.response_ns, quantile).unwrap_or(0) as f64;
                 let achieved_per_s = record.throughput_per_s();
                 let behind = falls_behind(rate_per_s, achieved_per_s, at(0.5), record.seconds);
-                Simulated {
+                SimulationResult {
                     // The throughput of a cluster that keeps up equals the offered rate.
                     throughput_per_s: if behind == Some(false) { rate_per_s } else { achieved_per_s },
                     quantiles_ns: (at(0.5), at(0.99)),
@@ -258,11 +258,11 @@ pub fn predict(
     cells: &[Cell],
     setting: Setting,
 ) -> Result<Prediction, RunError> {
-    let step = cells.len().div_ceil(MOST_CELLS).max(1);
+    let step = cells.len().div_ceil(MAX_CORRECTION_CELLS).max(1);
     let mut ratios: BTreeMap<Quantity, Vec<f64>> = BTreeMap::new();
     for cell in cells.iter().step_by(step) {
         let simulated = known.run(Setting { replicas: cell.replicas, load: cell.load })?;
-        let times = simulated.times();
+        let times = simulated.steady_quantiles_ns();
         let throughput = simulated.keeps_up.is_some().then_some(simulated.throughput_per_s);
         let pairs = [
             (Quantity::Throughput, Some(cell.throughput_per_s), throughput),
@@ -280,9 +280,9 @@ pub fn predict(
     }
     let simulated = changed.run(setting)?;
     let estimate =
-        |quantity, value: f64| corrected(value, ratios.get(&quantity).map_or(&[][..], Vec::as_slice));
-    let saturated = !simulated.keeps_up.ok_or_else(|| too_short(setting.load))?;
-    let times = simulated.times();
+        |quantity, value: f64| corrected_estimate(value, ratios.get(&quantity).map_or(&[][..], Vec::as_slice));
+    let saturated = !simulated.keeps_up.ok_or_else(|| too_short_error(setting.load))?;
+    let times = simulated.steady_quantiles_ns();
     let is_offered = matches!(setting.load, Load::Rate(_)) && !saturated;
     Ok(Prediction {
         setting,
@@ -300,16 +300,16 @@ pub fn predict(
 }
 
 /// Returns the error for an open loop that did not reach a steady state even in the longest run.
-fn too_short(load: Load) -> RunError {
+fn too_short_error(load: Load) -> RunError {
     RunError::Failed(format!(
-        "{} requests/s: {MOST_REQUESTS} requests finish before response times reach a steady state, so it is unclear \
+        "{} requests/s: {MAX_REQUESTS} requests finish before response times reach a steady state, so it is unclear \
          whether the cluster keeps up; predict a lower rate",
         load.size()
     ))
 }
 
 /// Multiplies a simulated value by the median ratio, and adds the jackknife+ interval of the ratios.
-fn corrected(simulated: f64, log_ratios: &[f64]) -> Estimate {
+fn corrected_estimate(simulated: f64, log_ratios: &[f64]) -> Estimate {
     let middle = |ratios: &[f64]| median(&mut ratios.to_vec()).unwrap_or(0.0);
     let pairs = log_ratios.iter().enumerate().map(|(index, ratio)| {
         let others: Vec<f64> =
@@ -331,10 +331,10 @@ mod tests {
 
     #[test]
     fn simulated_value_is_corrected_by_the_median_ratio() {
-        let found = corrected(100.0, &[0.5, 2.0, 4.0].map(f64::ln));
+        let found = corrected_estimate(100.0, &[0.5, 2.0, 4.0].map(f64::ln));
         assert!((found.value - 200.0).abs() < 1e-9);
         assert!(found.lower.unwrap() < 100.0 && found.upper.unwrap() > 200.0, "{found:?}");
-        assert_eq!(corrected(100.0, &[]), Estimate { value: 100.0, lower: None, upper: None });
-        assert_eq!(corrected(100.0, &[0.0]).lower, None, "one cell says nothing of the spread");
+        assert_eq!(corrected_estimate(100.0, &[]), Estimate { value: 100.0, lower: None, upper: None });
+        assert_eq!(corrected_estimate(100.0, &[0.0]).lower, None, "one cell says nothing of the spread");
     }
 }

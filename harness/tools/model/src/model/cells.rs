@@ -12,21 +12,21 @@ use serde::{Deserialize, Serialize};
 
 /// An open loop is saturated if the cluster acknowledged less than this share of the requests that it could have. Its
 /// latency then depends on the length of the run.
-const KEPT_UP: f64 = 0.97;
+const MIN_ACHIEVED_SHARE: f64 = 0.97;
 
 /// If the median latency exceeds this share of a load's duration, the load ended before a steady state, and its latency
 /// only reflects the length of the run.
-const TOO_SHORT: f64 = 0.05;
+const MAX_LATENCY_SHARE: f64 = 0.05;
 /// Above this share, not even the throughput is that of a steady state.
-const FAR_TOO_SHORT: f64 = 0.2;
+const MAX_LATENCY_SHARE_IF_BEHIND: f64 = 0.2;
 
 /// Returns whether a cluster that was offered `rate_per_s` for `seconds` fell behind, or `None` if the load was too
 /// short to tell. Even a cluster that keeps up answers the last requests after the load's end, so that shortfall is
 /// ignored.
 pub fn falls_behind(rate_per_s: f64, achieved_per_s: f64, p50_ns: f64, seconds: f64) -> Option<bool> {
     let late = p50_ns / 1e9 / seconds;
-    let behind = achieved_per_s < KEPT_UP * rate_per_s * (1.0 - late);
-    (late <= if behind { FAR_TOO_SHORT } else { TOO_SHORT }).then_some(behind)
+    let behind = achieved_per_s < MIN_ACHIEVED_SHARE * rate_per_s * (1.0 - late);
+    (late <= if behind { MAX_LATENCY_SHARE_IF_BEHIND } else { MAX_LATENCY_SHARE }).then_some(behind)
 }
 
 /// The environment of a measurement: everything that determines the numbers except cluster size and load. Only cells
@@ -59,7 +59,7 @@ impl Surroundings {
     /// Returns the name for display, such as `real, channel, memory, 128 bytes`.
     pub fn name(&self) -> String {
         let mut words = match &self.topology {
-            Some(topology) => vec!["virtual".into(), plain(topology)],
+            Some(topology) => vec!["virtual".into(), topology_name(topology)],
             None => vec!["real".into(), self.network.kind.name().into()],
         };
         if self.network.delay_ms > 0.0 {
@@ -86,7 +86,7 @@ impl Surroundings {
 }
 
 /// Returns a topology's name. A custom topology is named after its file.
-fn plain(topology: &str) -> String {
+fn topology_name(topology: &str) -> String {
     let stem = Path::new(topology).file_stem().map(|stem| stem.to_string_lossy().into_owned());
     stem.unwrap_or_else(|| topology.into())
 }
@@ -174,7 +174,7 @@ pub fn cells(protocol: &str, results: &[ScenarioResult]) -> Vec<Measured> {
         result.protocol == protocol && result.outcome == Outcome::Completed && result.safety.checked
     });
     for result in of_protocol {
-        for (surroundings, cell) in cells_of(result).into_iter().filter(|(_, cell)| cell.is_usable()) {
+        for (surroundings, cell) in cells_from_result(result).into_iter().filter(|(_, cell)| cell.is_usable()) {
             let index = places.iter().position(|place| place.surroundings == surroundings);
             let place = match index {
                 Some(index) => &mut places[index],
@@ -193,11 +193,11 @@ pub fn cells(protocol: &str, results: &[ScenarioResult]) -> Vec<Measured> {
             }
         }
     }
-    places.iter_mut().for_each(|place| place.cells = merged(std::mem::take(&mut place.cells)));
+    places.iter_mut().for_each(|place| place.cells = merge_equal_cells(std::mem::take(&mut place.cells)));
     places
 }
 
-fn cells_of(result: &ScenarioResult) -> Vec<(Surroundings, Cell)> {
+fn cells_from_result(result: &ScenarioResult) -> Vec<(Surroundings, Cell)> {
     let scenario = &result.scenario;
     let place = |topology: Option<&String>, costs, cores| Surroundings {
         topology: topology.cloned(),
@@ -212,17 +212,17 @@ fn cells_of(result: &ScenarioResult) -> Vec<(Surroundings, Cell)> {
         let cells = exact.cells.iter();
         let in_place = |cell: &ExactCell| {
             let place = place(Some(&cell.topology), plan.costs, plan.cores);
-            Some((place, of_exact(cell, plan.commits, &scenario.name)?))
+            Some((place, cell_from_exact(cell, plan.commits, &scenario.name)?))
         };
         return cells.filter_map(in_place).collect();
     }
-    let cells = of_sweep(result).chain(of_curve(result)).chain(of_phase(result));
+    let cells = cells_from_sweep(result).chain(cells_from_curve(result)).chain(cells_from_phase(result));
     cells.map(|cell| (place(None, CostsConfig::default(), 0), cell)).collect()
 }
 
 /// Converts a cell of virtual time. An open loop there sends as many requests as the plan has commits; the result is
 /// `None` if those were too few to reach a steady state.
-fn of_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Cell> {
+fn cell_from_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Cell> {
     let value = |name: &str| cell.metric(name).map(|metric| metric.value);
     let throughput_per_s = value("throughput_per_s").unwrap_or(0.0);
     let p50_ns = value("client_latency_ns_p50");
@@ -242,7 +242,7 @@ fn of_exact(cell: &ExactCell, requests: u64, scenario: &str) -> Option<Cell> {
     })
 }
 
-fn of_sweep(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
+fn cells_from_sweep(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
     result.scalability.iter().flat_map(|found| &found.cells).map(|cell| Cell {
         replicas: cell.replicas,
         load: Load::Clients(cell.clients),
@@ -256,7 +256,7 @@ fn of_sweep(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
 }
 
 /// Returns a cell for each probe of a search for the knee.
-fn of_curve(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
+fn cells_from_curve(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
     let points =
         result.throughput.iter().flat_map(|found| &found.curve).filter(|point| point.generator_kept_up);
     points.map(|point| Cell {
@@ -266,13 +266,13 @@ fn of_curve(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
         noise: None,
         p50_ns: Some(point.p50_ns as f64),
         p99_ns: Some(point.p99_ns as f64),
-        saturated: point.achieved_per_s < KEPT_UP * point.offered_per_s,
+        saturated: point.achieved_per_s < MIN_ACHIEVED_SHARE * point.offered_per_s,
         scenario: result.scenario.name.clone(),
     })
 }
 
 /// Returns a cell for the measured phase, if its rate is constant.
-fn of_phase(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
+fn cells_from_phase(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
     let phase = result.scenario.measured_phase().map(|index| &result.scenario.phases[index]);
     let constant = phase.filter(|phase| phase.ramp.is_none());
     let value = |name: &str| result.metric(name).map(|metric| metric.value);
@@ -283,7 +283,7 @@ fn of_phase(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
         Some(Cell {
             replicas: result.scenario.replicas,
             load: Load::Rate(phase.rate_per_s),
-            saturated: value("throughput_per_s")? < KEPT_UP * phase.rate_per_s,
+            saturated: value("throughput_per_s")? < MIN_ACHIEVED_SHARE * phase.rate_per_s,
             throughput_per_s: value("throughput_per_s")?,
             noise: None,
             p50_ns: Some(value("response_ns_p50")?),
@@ -295,7 +295,7 @@ fn of_phase(result: &ScenarioResult) -> impl Iterator<Item = Cell> {
 }
 
 /// Sorts the cells and merges those with the same size and load.
-fn merged(mut cells: Vec<Cell>) -> Vec<Cell> {
+fn merge_equal_cells(mut cells: Vec<Cell>) -> Vec<Cell> {
     let order = |cell: &Cell| (cell.replicas, matches!(cell.load, Load::Rate(_)));
     cells.sort_by(|a, b| order(a).cmp(&order(b)).then(a.load.size().total_cmp(&b.load.size())));
     let mut merged: Vec<Vec<Cell>> = Vec::new();
@@ -305,12 +305,12 @@ fn merged(mut cells: Vec<Cell>) -> Vec<Cell> {
             _ => merged.push(vec![cell]),
         }
     }
-    merged.iter().filter_map(|same| mean_of(same)).collect()
+    merged.iter().filter_map(|same| geometric_mean_cell(same)).collect()
 }
 
 /// Returns the geometric mean of equal cells. A saturated cluster's latencies are dropped, because they only reflect
 /// the length of the run.
-fn mean_of(same: &[Cell]) -> Option<Cell> {
+fn geometric_mean_cell(same: &[Cell]) -> Option<Cell> {
     let mean = |of: &dyn Fn(&Cell) -> Option<f64>| {
         let logarithms: Vec<f64> = same.iter().filter_map(|cell| Some(of(cell)?.ln())).collect();
         (!logarithms.is_empty()).then(|| (logarithms.iter().sum::<f64>() / logarithms.len() as f64).exp())
@@ -329,7 +329,7 @@ mod tests {
     use super::*;
 
     fn cell(replicas: usize, load: Load, throughput_per_s: f64, p99_ns: Option<f64>) -> Cell {
-        let saturated = matches!(load, Load::Rate(rate) if throughput_per_s < KEPT_UP * rate);
+        let saturated = matches!(load, Load::Rate(rate) if throughput_per_s < MIN_ACHIEVED_SHARE * rate);
         let (p50_ns, scenario) = (p99_ns, "s".into());
         Cell { replicas, load, throughput_per_s, noise: None, p50_ns, p99_ns, saturated, scenario }
     }
@@ -358,7 +358,7 @@ mod tests {
 
     #[test]
     fn equal_loads_become_one_cell_in_order() {
-        let cells = merged(vec![
+        let cells = merge_equal_cells(vec![
             cell(5, Load::Clients(4), 40.0, None),
             cell(3, Load::Rate(100.0), 100.0, Some(4e6)),
             cell(3, Load::Clients(16), 10.0, None),
@@ -374,7 +374,7 @@ mod tests {
 
     #[test]
     fn the_latency_of_a_saturated_cluster_is_none() {
-        let cells = merged(vec![
+        let cells = merge_equal_cells(vec![
             cell(3, Load::Rate(100.0), 96.0, Some(1e6)),
             cell(3, Load::Rate(90.0), 89.0, Some(1e6)),
         ]);

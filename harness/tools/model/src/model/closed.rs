@@ -10,15 +10,15 @@ use super::folds::{Candidate, Chosen, Move, Predicts, Quantity, choose, sizes_of
 /// Sharpness of the laws that are tried. 1 is the Universal Scalability Law.
 const SHARPNESS: [f64; 3] = [1.0, 2.0, 4.0];
 /// The minimum number of cells. With fewer, leave-one-out validation cannot distinguish the laws.
-const FEWEST_CELLS: usize = 4;
+const MIN_CELLS: usize = 4;
 /// The search for the peak throughput goes up to this multiple of the largest measured client count.
-const PEAK_WITHIN: f64 = 4.0;
+const PEAK_SEARCH_FACTOR: f64 = 4.0;
 /// The number of steps in that search.
-const PEAK_STEPS: u32 = 60;
+const PEAK_SEARCH_STEPS: u32 = 60;
 /// The search for the client count that gives a certain rate covers this number down to its reciprocal, because at low
 /// rates the average is below one client. Each step bisects the range on a logarithmic scale.
-const MOST_CLIENTS: f64 = 1e6;
-const RATE_STEPS: i32 = 30;
+const MAX_CLIENTS: f64 = 1e6;
+const RATE_SEARCH_STEPS: i32 = 30;
 
 /// A term of the cycle time: clients^`clients` · replicas^`replicas`.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
@@ -61,15 +61,15 @@ pub struct CycleLaw {
 }
 
 impl CycleLaw {
-    fn row(&self, replicas: usize, clients: f64) -> Vec<f64> {
+    fn term_values(&self, replicas: usize, clients: f64) -> Vec<f64> {
         self.terms.iter().map(|term| term.at(replicas, clients)).collect()
     }
 
     fn fit(cells: &[Cell], terms: &[Term], sharpness: f64) -> Option<CycleLaw> {
-        if cells.len() < FEWEST_CELLS - 1 {
+        if cells.len() < MIN_CELLS - 1 {
             return None;
         }
-        let terms = supported(terms, cells);
+        let terms = supported_terms(terms, cells);
         let rows = |cells: &[&Cell]| -> Vec<Vec<f64>> {
             let row =
                 |cell: &&Cell| terms.iter().map(|term| term.at(cell.replicas, cell.load.size())).collect();
@@ -78,7 +78,7 @@ impl CycleLaw {
         let fit = |of: &dyn Fn(&Cell) -> Option<f64>| {
             let known: Vec<&Cell> = cells.iter().filter(|cell| of(cell).is_some()).collect();
             let values: Vec<f64> = known.iter().filter_map(|cell| of(cell)).collect();
-            (known.len() + 1 >= FEWEST_CELLS).then(|| Posynomial::fit(&rows(&known), &values, sharpness))?
+            (known.len() + 1 >= MIN_CELLS).then(|| Posynomial::fit(&rows(&known), &values, sharpness))?
         };
         let mean = fit(&|cell| Some(cell.load.size() / cell.throughput_per_s * 1e9))?;
         let quantiles = fit(&|cell| cell.p50_ns).zip(fit(&|cell| cell.p99_ns));
@@ -87,9 +87,9 @@ impl CycleLaw {
 
     /// Returns the peak throughput of a cluster size in commits per second, searching up to four times `most_clients`.
     pub fn peak_per_s(&self, replicas: usize, most_clients: f64) -> f64 {
-        let last = most_clients.max(1.0) * PEAK_WITHIN;
-        let at = |step: u32| last.powf(f64::from(step) / f64::from(PEAK_STEPS));
-        (0..=PEAK_STEPS).map(at).map(|clients| self.throughput(replicas, clients)).fold(0.0, f64::max)
+        let last = most_clients.max(1.0) * PEAK_SEARCH_FACTOR;
+        let at = |step: u32| last.powf(f64::from(step) / f64::from(PEAK_SEARCH_STEPS));
+        (0..=PEAK_SEARCH_STEPS).map(at).map(|clients| self.throughput(replicas, clients)).fold(0.0, f64::max)
     }
 
     /// Returns the cycle time with a single client, in nanoseconds.
@@ -100,15 +100,15 @@ impl CycleLaw {
     /// Returns the cycle time in nanoseconds at the client count that achieves this rate, or `None` if no count does.
     /// By Little's law, an open loop at that rate has about as many commands in flight.
     pub fn cycle_at_rate(&self, replicas: usize, per_s: f64) -> Option<f64> {
-        let (mut few, mut many) = (MOST_CLIENTS.recip(), MOST_CLIENTS);
+        let (mut few, mut many) = (MAX_CLIENTS.recip(), MAX_CLIENTS);
         let is_enough = |clients: f64| self.throughput(replicas, clients) >= per_s;
         if !is_enough(many) {
             // Throughput may fall again with many clients.
-            many = (0..RATE_STEPS)
-                .map(|step| MOST_CLIENTS / 2f64.powi(step))
+            many = (0..RATE_SEARCH_STEPS)
+                .map(|step| MAX_CLIENTS / 2f64.powi(step))
                 .find(|&clients| is_enough(clients))?;
         }
-        for _ in 0..RATE_STEPS {
+        for _ in 0..RATE_SEARCH_STEPS {
             let middle = (few * many).sqrt();
             if is_enough(middle) { many = middle } else { few = middle }
         }
@@ -116,12 +116,12 @@ impl CycleLaw {
     }
 
     fn throughput(&self, replicas: usize, clients: f64) -> f64 {
-        clients * 1e9 / self.mean.at(&self.row(replicas, clients))
+        clients * 1e9 / self.mean.at(&self.term_values(replicas, clients))
     }
 
     /// Returns λ, σ and κ for a cluster size, if this law is the Universal Scalability Law.
-    fn parameters(&self, replicas: usize) -> Option<[f64; 3]> {
-        if self.mean.sharpness != 1.0 || self.terms.iter().any(|term| term.clients == BATCHES) {
+    fn usl_parameters(&self, replicas: usize) -> Option<[f64; 3]> {
+        if self.mean.sharpness != 1.0 || self.terms.iter().any(|term| term.clients == BATCHING_EXPONENT) {
             return None;
         }
         let part = |clients: f64| {
@@ -137,7 +137,7 @@ impl CycleLaw {
 
     /// Lengthens the fixed part of a sum by `longer_ns`. The fixed part moves into a new last term, which is 1 for
     /// every size.
-    fn moved_sum(&self, sum: &Posynomial, longer_ns: f64, replicas: usize) -> Posynomial {
+    fn lengthen_fixed_part(&self, sum: &Posynomial, longer_ns: f64, replicas: usize) -> Posynomial {
         let weighed = || self.terms.iter().zip(&sum.weights);
         let fixed = weighed().filter(|(term, _)| term.clients == 0.0);
         let before: f64 =
@@ -156,7 +156,7 @@ impl CycleLaw {
 
 /// Returns the terms that the cells can determine: c² needs four client counts, and n^j needs more than j cluster
 /// sizes.
-fn supported(terms: &[Term], cells: &[Cell]) -> Vec<Term> {
+fn supported_terms(terms: &[Term], cells: &[Cell]) -> Vec<Term> {
     let sizes = sizes_of(cells).len();
     let mut loads: Vec<f64> = cells.iter().map(|cell| cell.load.size()).collect();
     loads.sort_by(f64::total_cmp);
@@ -172,13 +172,13 @@ fn supported(terms: &[Term], cells: &[Cell]) -> Vec<Term> {
 }
 
 /// The exponent of the client count in the terms that model batching.
-const BATCHES: f64 = 0.5;
+const BATCHING_EXPONENT: f64 = 0.5;
 
 /// Returns the candidate terms. The fixed and per-client parts go up to n², because every replica may send to every
 /// other.
-fn terms(with_batches: bool) -> Vec<Term> {
+fn candidate_terms(with_batches: bool) -> Vec<Term> {
     let of = |clients: f64, most: u8| (0..=most).map(move |replicas| Term { clients, replicas });
-    let batches = of(BATCHES, 2).filter(move |_| with_batches);
+    let batches = of(BATCHING_EXPONENT, 2).filter(move |_| with_batches);
     of(0.0, 2).chain(of(1.0, 2)).chain(of(2.0, 1)).chain(batches).collect()
 }
 
@@ -191,7 +191,7 @@ impl Predicts for CycleLaw {
 
     fn predict(&self, replicas: usize, load: Load, quantity: Quantity) -> Option<f64> {
         let Load::Clients(clients) = load else { return None };
-        let row = self.row(replicas, clients as f64);
+        let row = self.term_values(replicas, clients as f64);
         let value = match quantity {
             Quantity::Throughput => self.throughput(replicas, clients as f64),
             Quantity::P50 => self.quantiles.as_ref()?.0.at(&row),
@@ -205,9 +205,9 @@ impl Predicts for CycleLaw {
         let one = Term { clients: 0.0, replicas: 0 };
         CycleLaw {
             terms: self.terms.iter().copied().chain([one]).collect(),
-            mean: self.moved_sum(&self.mean, by.p50_ns, replicas),
+            mean: self.lengthen_fixed_part(&self.mean, by.p50_ns, replicas),
             quantiles: self.quantiles.as_ref().map(|(p50, p99)| {
-                (self.moved_sum(p50, by.p50_ns, replicas), self.moved_sum(p99, by.p99_ns, replicas))
+                (self.lengthen_fixed_part(p50, by.p50_ns, replicas), self.lengthen_fixed_part(p99, by.p99_ns, replicas))
             }),
         }
     }
@@ -215,7 +215,7 @@ impl Predicts for CycleLaw {
 
 /// Returns the law that predicts closed loops best, or `None` if there are too few cells or no law fits.
 pub fn fit(cells: &[Cell]) -> Option<Chosen<CycleLaw>> {
-    if cells.len() < FEWEST_CELLS {
+    if cells.len() < MIN_CELLS {
         return None;
     }
     let candidate = |(with_batches, sharpness): (bool, f64)| Candidate {
@@ -225,7 +225,7 @@ pub fn fit(cells: &[Cell]) -> Option<Chosen<CycleLaw>> {
             (false, _) => format!("asymptotic bounds with a corner of sharpness {sharpness}"),
             (true, _) => format!("growing batches with a corner of sharpness {sharpness}"),
         },
-        fit: Box::new(move |cells: &[Cell]| CycleLaw::fit(cells, &terms(with_batches), sharpness)),
+        fit: Box::new(move |cells: &[Cell]| CycleLaw::fit(cells, &candidate_terms(with_batches), sharpness)),
     };
     let shapes =
         [false, true].into_iter().flat_map(|batches| SHARPNESS.map(|sharpness| (batches, sharpness)));
@@ -270,8 +270,8 @@ pub fn parameters(chosen: &Chosen<CycleLaw>, cells: &[Cell]) -> Vec<SizeParamete
         Some(SizeParameters {
             replicas,
             lambda_per_s: with_interval(&|law| Some(law.throughput(replicas, 1.0)))?,
-            sigma: with_interval(&|law| Some(law.parameters(replicas)?[1])),
-            kappa: with_interval(&|law| Some(law.parameters(replicas)?[2])),
+            sigma: with_interval(&|law| Some(law.usl_parameters(replicas)?[1])),
+            kappa: with_interval(&|law| Some(law.usl_parameters(replicas)?[2])),
             peak_per_s: with_interval(&|law| Some(law.peak_per_s(replicas, most)))?,
         })
     };

@@ -9,7 +9,7 @@ use super::Model;
 /// The version of the file format of [`Model`]. Files of a later version are refused.
 pub const SCHEMA_VERSION: u32 = 1;
 
-const MODEL: Document = Document { what: "performance model", version: SCHEMA_VERSION };
+const MODEL_DOCUMENT: Document = Document { what: "performance model", version: SCHEMA_VERSION };
 
 /// Writes a model atomically.
 pub fn write(path: &Path, model: &Model) -> Result<(), FileError> {
@@ -22,16 +22,16 @@ pub fn write(path: &Path, model: &Model) -> Result<(), FileError> {
 
 /// Reads a model.
 pub fn read(path: &Path) -> Result<Model, FileError> {
-    check(path, MODEL.read(path)?)
+    check_laws(path, MODEL_DOCUMENT.read(path)?)
 }
 
 /// Parses a model. `path` is used only in errors.
 pub fn parse(path: &Path, text: &[u8]) -> Result<Model, FileError> {
-    check(path, MODEL.parse(path, text)?)
+    check_laws(path, MODEL_DOCUMENT.parse(path, text)?)
 }
 
 /// Refuses laws that would predict an invalid time or panic.
-fn check(path: &Path, model: Model) -> Result<Model, FileError> {
+fn check_laws(path: &Path, model: Model) -> Result<Model, FileError> {
     for place in &model.places {
         let closed = place.closed.iter().all(|chosen| chosen.laws().all(|law| law.is_valid()));
         let open = place.open.iter().all(|chosen| chosen.laws().all(|law| law.is_valid()));
@@ -39,7 +39,7 @@ fn check(path: &Path, model: Model) -> Result<Model, FileError> {
         if !(closed && open && capacity) {
             let reason =
                 format!("{}: a law with impossible weights; fit it again", place.surroundings.name());
-            return Err(MODEL.wrong(path, reason));
+            return Err(MODEL_DOCUMENT.wrong(path, reason));
         }
     }
     Ok(model)

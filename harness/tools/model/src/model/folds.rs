@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::cells::{Cell, Load};
 
 /// The resolution at which mean errors are compared. Smaller differences count as ties.
-const INDIFFERENT: f64 = 1e-3;
+const ERROR_RESOLUTION: f64 = 1e-3;
 
 /// A quantity that a law predicts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -170,7 +170,7 @@ pub fn choose<L: Predicts + Clone>(cells: &[Cell], candidates: &[Candidate<L>]) 
     let mut found = Vec::new();
     for candidate in candidates {
         let Some(law) = (candidate.fit)(cells) else { continue };
-        let by_cell = folds(cells, candidate, (0..cells.len()).map(|index| move |at: usize| at == index));
+        let by_cell = fit_folds(cells, candidate, (0..cells.len()).map(|index| move |at: usize| at == index));
         let errors: Vec<f64> = held_out(&by_cell).map(|held| held.log_error().abs()).collect();
         if errors.is_empty() || errors.iter().any(|error| !error.is_finite()) {
             continue;
@@ -179,24 +179,24 @@ pub fn choose<L: Predicts + Clone>(cells: &[Cell], candidates: &[Candidate<L>]) 
         found.push((mean, candidate, law, by_cell));
     }
     // The sort is stable, so the simpler family, which comes first, wins a tie.
-    let coarse = |mean: f64| (mean / INDIFFERENT).round();
+    let coarse = |mean: f64| (mean / ERROR_RESOLUTION).round();
     found.sort_by(|a, b| coarse(a.0).total_cmp(&coarse(b.0)));
     let compared = found
         .iter()
         .map(|(mean, candidate, ..)| Compared { candidate: candidate.name.clone(), mean_log_error: *mean });
     let compared = compared.collect();
     let (_, candidate, law, by_cell) = found.into_iter().next()?;
-    let by_size = without_sizes(cells, candidate);
+    let by_size = folds_by_size(cells, candidate);
     Some(Chosen { candidate: candidate.name.clone(), law, by_cell, by_size, compared })
 }
 
-fn without_sizes<L: Predicts>(cells: &[Cell], candidate: &Candidate<L>) -> Vec<Fold<L>> {
+fn folds_by_size<L: Predicts>(cells: &[Cell], candidate: &Candidate<L>) -> Vec<Fold<L>> {
     let sizes = sizes_of(cells);
     if sizes.len() < 3 {
         return Vec::new();
     }
     let leave_out = sizes.iter().map(|&size| move |at: usize| cells[at].replicas == size);
-    let mut folds = folds(cells, candidate, leave_out);
+    let mut folds = fit_folds(cells, candidate, leave_out);
     for held in folds.iter_mut().flat_map(|fold| &mut fold.held_out) {
         let ends = [sizes.first(), sizes.last()];
         let beyond = ends.contains(&Some(&held.replicas));
@@ -213,7 +213,7 @@ pub fn sizes_of(cells: &[Cell]) -> Vec<usize> {
     sizes
 }
 
-fn folds<L: Predicts, F: Fn(usize) -> bool>(
+fn fit_folds<L: Predicts, F: Fn(usize) -> bool>(
     cells: &[Cell],
     candidate: &Candidate<L>,
     leave_out: impl Iterator<Item = F>,
@@ -227,13 +227,13 @@ fn folds<L: Predicts, F: Fn(usize) -> bool>(
             .collect();
         let law = (candidate.fit)(&known)?;
         let unknown = cells.iter().enumerate().filter(|(at, _)| leaves_out(*at)).map(|(_, cell)| cell);
-        let held_out = unknown.flat_map(|cell| held_out_of(&law, cell, cells)).collect();
+        let held_out = unknown.flat_map(|cell| predict_held_out(&law, cell, cells)).collect();
         Some(Fold { law, held_out })
     };
     leave_out.filter_map(fold).collect()
 }
 
-fn held_out_of<L: Predicts>(law: &L, cell: &Cell, all: &[Cell]) -> Vec<HeldOut> {
+fn predict_held_out<L: Predicts>(law: &L, cell: &Cell, all: &[Cell]) -> Vec<HeldOut> {
     let standing = standing(cell, all);
     let held_out = |(quantity, measured)| {
         let predicted = law.predict(cell.replicas, cell.load, quantity)?;

@@ -150,7 +150,7 @@ impl Model {
     /// run. Machine-dependent times must all come from one machine. Results of different commits are fitted together,
     /// with a note.
     pub fn fit(protocol: &str, runs: &[RunResults]) -> Result<Model, FitError> {
-        let mut of_the_clock = BTreeSet::new();
+        let mut timed_machines = BTreeSet::new();
         let mut commits = BTreeSet::new();
         for run in runs {
             let places = cells::cells(protocol, &run.results);
@@ -158,11 +158,11 @@ impl Model {
                 commits.insert(run.manifest.commit.clone().unwrap_or_else(|| "none known".into()));
             }
             if places.iter().any(|place| place.surroundings.is_of_the_clock()) {
-                of_the_clock.insert(run.manifest.machine.fingerprint.clone());
+                timed_machines.insert(run.manifest.machine.fingerprint.clone());
             }
         }
-        if of_the_clock.len() > 1 {
-            let machines = of_the_clock.into_iter().collect();
+        if timed_machines.len() > 1 {
+            let machines = timed_machines.into_iter().collect();
             return Err(FitError::SeveralMachines { protocol: protocol.into(), machines });
         }
         let commits: Vec<String> = commits.into_iter().collect();
@@ -175,7 +175,7 @@ impl Model {
             schema_version: file::SCHEMA_VERSION,
             protocol: protocol.into(),
             runs: runs.iter().map(|run| run.run_id.clone()).collect(),
-            machine: of_the_clock.pop_first().or_else(first).unwrap_or_default(),
+            machine: timed_machines.pop_first().or_else(first).unwrap_or_default(),
             places: places.into_iter().map(|measured| PlaceModel::fit(protocol, measured)).collect(),
         })
     }
@@ -247,14 +247,14 @@ impl PlaceModel {
     }
 
     fn predict_closed(&self, setting: Setting, by: Option<Move>) -> Result<Prediction, PredictError> {
-        let chosen = self.closed.as_ref().ok_or_else(|| self.no_law("closed loops"))?;
+        let chosen = self.closed.as_ref().ok_or_else(|| self.no_law_error("closed loops"))?;
         let moved = by.map(|by| chosen.moved(by, setting.replicas));
         let chosen = moved.as_ref().unwrap_or(chosen);
-        let (new_size, beyond) = self.beyond(setting);
+        let (new_size, beyond) = self.find_extrapolations(setting);
         let predict = |quantity| {
             chosen.predict((setting.replicas, setting.load), quantity, new_size, !beyond.is_empty())
         };
-        let throughput_per_s = predict(Quantity::Throughput).ok_or_else(|| self.no_value(setting))?;
+        let throughput_per_s = predict(Quantity::Throughput).ok_or_else(|| self.no_value_error(setting))?;
         let (p50_ns, p99_ns) = (predict(Quantity::P50), predict(Quantity::P99));
         let by = chosen.candidate.clone();
         Ok(Prediction { setting, by, throughput_per_s, p50_ns, p99_ns, saturated: false, beyond, cost: None })
@@ -267,15 +267,15 @@ impl PlaceModel {
         by: Option<Move>,
     ) -> Result<Prediction, PredictError> {
         let known = self.open.as_ref().zip(self.capacity.as_ref());
-        let (chosen, capacity) = known.ok_or_else(|| self.no_law("open loops"))?;
+        let (chosen, capacity) = known.ok_or_else(|| self.no_law_error("open loops"))?;
         let per_s = capacity.per_s(setting.replicas);
         let with_size = chosen.map(|law| law.with_size(setting.replicas, per_s));
         let chosen = with_size.moved(by.unwrap_or_default(), setting.replicas);
-        let (new_size, beyond) = self.beyond(setting);
+        let (new_size, beyond) = self.find_extrapolations(setting);
         let predict = |quantity| {
             chosen.predict((setting.replicas, setting.load), quantity, new_size, !beyond.is_empty())
         };
-        let throughput = predict(Quantity::Throughput).ok_or_else(|| self.no_value(setting))?;
+        let throughput = predict(Quantity::Throughput).ok_or_else(|| self.no_value_error(setting))?;
         let saturated = throughput.value < rate;
         // Below saturation the throughput equals the offered rate, so it has no interval.
         let throughput_per_s =
@@ -295,7 +295,7 @@ impl PlaceModel {
 
     /// Returns whether the cluster size was not measured, and the ways in which the setting lies outside the measured
     /// range.
-    fn beyond(&self, setting: Setting) -> (bool, Vec<String>) {
+    fn find_extrapolations(&self, setting: Setting) -> (bool, Vec<String>) {
         let alike =
             |cell: &&Cell| matches!(cell.load, Load::Rate(_)) == matches!(setting.load, Load::Rate(_));
         let cells: Vec<Cell> = self.cells.iter().filter(alike).cloned().collect();
@@ -317,13 +317,13 @@ impl PlaceModel {
         (!sizes.contains(&setting.replicas), beyond)
     }
 
-    fn no_law(&self, loads: &'static str) -> PredictError {
+    fn no_law_error(&self, loads: &'static str) -> PredictError {
         let about = |missing: &&String| missing.starts_with(loads);
         let missing = self.missing.iter().find(about).cloned().unwrap_or_default();
         PredictError::NoLaw { place: self.surroundings.name(), loads, missing }
     }
 
-    fn no_value(&self, setting: Setting) -> PredictError {
+    fn no_value_error(&self, setting: Setting) -> PredictError {
         PredictError::NoValue { place: self.surroundings.name(), replicas: setting.replicas }
     }
 }

@@ -9,18 +9,18 @@ use super::folds::{Candidate, Chosen, Fitter, Move, Predicts, Quantity, choose, 
 use super::shape::{QueueLoad, SHAPES, Shape, queue_load};
 
 /// The minimum number of cells with latencies. With fewer, a queue cannot be fitted when one is held out.
-const FEWEST_CELLS: usize = 5;
+const MIN_CELLS: usize = 5;
 /// The size of the grid of capacities that are tried between the lower and the upper bound, and the number of grids.
 /// Each further grid lies between the neighbours of the best capacity so far.
-const CAPACITIES: usize = 13;
-const NARROWINGS: usize = 3;
+const GRID_POINTS: usize = 13;
+const GRID_PASSES: usize = 3;
 /// The capacity corrections that are tried with [`Shape::ClosedLoop`], whose law already determines a capacity.
-const FEW_CORRECTIONS: [f64; 7] = [0.9, 1.0, 1.05, 1.15, 1.3, 1.6, 2.0];
+const CLOSED_LOOP_CORRECTIONS: [f64; 7] = [0.9, 1.0, 1.05, 1.15, 1.3, 1.6, 2.0];
 
 /// If no cell is saturated, capacities up to this multiple of the highest throughput are tried.
-const UNSEEN_CAPACITY: f64 = 8.0;
+const MAX_HEADROOM: f64 = 8.0;
 /// The capacity exceeds a sustained rate by at least this factor, because that rate was below saturation.
-const ABOVE_SHOWN: f64 = 1.005;
+const MIN_HEADROOM: f64 = 1.005;
 
 /// The capacity of each cluster size in commits per second, before it is corrected with open loops.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -114,21 +114,21 @@ impl QueueLaw {
         capacity: &[(usize, f64)],
         cycle: Option<&CycleLaw>,
     ) -> Option<QueueLaw> {
-        let cycle = cycle.filter(|_| shape.is_of_closed_loops());
+        let cycle = cycle.filter(|_| shape.uses_cycle_law());
         let of_size = |size: usize| capacity.iter().find(|known| known.0 == size).map(|known| known.1);
         let timed: Vec<&Cell> =
             cells.iter().filter(|cell| cell.p50_ns.is_some() && cell.p99_ns.is_some()).collect();
-        if timed.len() + 1 < FEWEST_CELLS {
+        if timed.len() + 1 < MIN_CELLS {
             return None;
         }
-        let (least, most) = bracket(cells, &of_size)?;
+        let (least, most) = capacity_bounds(cells, &of_size)?;
         let fit_at = |correction: f64| {
             let seen = |cell: &&Cell| {
                 queue_load(shape, cell.replicas, cell.load.size(), of_size(cell.replicas)?, correction, cycle)
             };
             let seen: Vec<QueueLoad> = timed.iter().map(seen).collect::<Option<_>>()?;
             let fit = |quantile, of: fn(&Cell) -> Option<f64>| {
-                let rows = seen.iter().map(|load| shape.row(load, quantile)).collect::<Option<Vec<_>>>()?;
+                let rows = seen.iter().map(|load| shape.term_values(load, quantile)).collect::<Option<Vec<_>>>()?;
                 let values: Vec<f64> = timed.iter().filter_map(|cell| of(cell)).collect();
                 let sum = Posynomial::fit(&rows, &values, 1.0)?;
                 let squares = |(row, value): (&Vec<f64>, &f64)| (sum.at(row) / value).ln().powi(2);
@@ -143,14 +143,14 @@ impl QueueLaw {
         };
         let better = |a: &(f64, QueueLaw), b: &(f64, QueueLaw)| a.0.total_cmp(&b.0);
         if shape == Shape::ClosedLoop {
-            let tried = FEW_CORRECTIONS.into_iter().filter(|correction| *correction >= least * 0.9);
+            let tried = CLOSED_LOOP_CORRECTIONS.into_iter().filter(|correction| *correction >= least * 0.9);
             return tried.filter_map(fit_at).min_by(better).map(|(_, law)| law);
         }
         let mut best: Option<(f64, QueueLaw)> = None;
         let (mut from, mut to) = (least, most.max(least));
-        for _ in 0..NARROWINGS {
-            let ratio = (to / from).powf(1.0 / (CAPACITIES - 1) as f64);
-            let tried = (0..CAPACITIES).filter_map(|step| fit_at(from * ratio.powi(step as i32)));
+        for _ in 0..GRID_PASSES {
+            let ratio = (to / from).powf(1.0 / (GRID_POINTS - 1) as f64);
+            let tried = (0..GRID_POINTS).filter_map(|step| fit_at(from * ratio.powi(step as i32)));
             best = best.into_iter().chain(tried).min_by(better);
             let correction = best.as_ref()?.1.correction;
             (from, to) = ((correction / ratio).max(least), (correction * ratio).min(most.max(least)));
@@ -174,7 +174,7 @@ impl QueueLaw {
 
     /// Returns whether the weights and capacities are valid. This is checked for laws read from a file.
     pub fn is_valid(&self) -> bool {
-        let terms = self.shape.terms();
+        let terms = self.shape.term_count();
         let cycles = self.cycle.iter().all(CycleLaw::is_valid);
         let sums = [&self.p50, &self.p99];
         cycles
@@ -185,21 +185,21 @@ impl QueueLaw {
 
 /// Returns the bounds of the true capacity, as factors of the estimate: above every rate that was sustained, and below
 /// every rate that saturated the cluster.
-fn bracket(cells: &[Cell], capacity: &impl Fn(usize) -> Option<f64>) -> Option<(f64, f64)> {
-    let mut shown: f64 = 0.0;
-    let mut refused = f64::INFINITY;
+fn capacity_bounds(cells: &[Cell], capacity: &impl Fn(usize) -> Option<f64>) -> Option<(f64, f64)> {
+    let mut lower: f64 = 0.0;
+    let mut upper = f64::INFINITY;
     for cell in cells {
         let known = capacity(cell.replicas)?;
         if cell.saturated {
-            shown = shown.max(cell.throughput_per_s / known * 0.9);
-            refused = refused.min(cell.load.size() / known);
+            lower = lower.max(cell.throughput_per_s / known * 0.9);
+            upper = upper.min(cell.load.size() / known);
         } else {
-            shown = shown.max(cell.load.size() / known * ABOVE_SHOWN);
+            lower = lower.max(cell.load.size() / known * MIN_HEADROOM);
         }
     }
-    let most = if refused.is_finite() { refused } else { (shown * UNSEEN_CAPACITY).max(1.0) };
+    let most = if upper.is_finite() { upper } else { (lower * MAX_HEADROOM).max(1.0) };
     // The bounds may cross, because a cluster may sustain more in one probe than in another.
-    (shown > 0.0).then_some((shown, most.max(shown * ABOVE_SHOWN)))
+    (lower > 0.0).then_some((lower, most.max(lower * MIN_HEADROOM)))
 }
 
 impl Predicts for QueueLaw {
@@ -219,7 +219,7 @@ impl Predicts for QueueLaw {
             let cycle = self.cycle.as_ref();
             let load =
                 queue_load(self.shape, replicas, rate, capacity / self.correction, self.correction, cycle)?;
-            self.shape.row(&load, quantile)
+            self.shape.term_values(&load, quantile)
         };
         let value = match quantity {
             Quantity::Throughput => rate.min(capacity),
@@ -247,7 +247,7 @@ impl Predicts for QueueLaw {
 
 /// Returns the law that predicts open loops best.
 pub fn fit(cells: &[Cell], capacity: &Capacity) -> Option<Chosen<QueueLaw>> {
-    if cells.len() < FEWEST_CELLS {
+    if cells.len() < MIN_CELLS {
         return None;
     }
     let sizes: Vec<(usize, f64)> =
@@ -319,8 +319,8 @@ mod tests {
     #[test]
     fn capacity_lies_between_sustained_and_saturating_rates() {
         let cells = [cell(9_000.0, 9_000.0, None), cell(12_000.0, 9_500.0, None)];
-        let (least, most) = bracket(&cells, &|_| Some(10_000.0)).unwrap();
-        assert!((least - 0.9 * ABOVE_SHOWN).abs() < 1e-9 && (most - 1.2).abs() < 1e-9);
-        assert!(bracket(&cells, &|_| None).is_none());
+        let (least, most) = capacity_bounds(&cells, &|_| Some(10_000.0)).unwrap();
+        assert!((least - 0.9 * MIN_HEADROOM).abs() < 1e-9 && (most - 1.2).abs() < 1e-9);
+        assert!(capacity_bounds(&cells, &|_| None).is_none());
     }
 }

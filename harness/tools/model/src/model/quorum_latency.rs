@@ -13,7 +13,7 @@ use rand_chacha::ChaCha8Rng;
 use super::folds::Move;
 
 /// The number of samples per leader or coordinator if links have jitter. Without jitter, one is enough.
-const DRAWS: usize = 2_000;
+const JITTER_SAMPLES: usize = 2_000;
 
 /// A protocol's communication pattern, with the quorums that a command's steps wait for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,7 +70,7 @@ impl<'a> Sites<'a> {
         Sites { links: &spec.links, client_delays: &spec.client_delays }
     }
 
-    fn client_ns(&self, replica: usize) -> f64 {
+    fn client_delay_ns(&self, replica: usize) -> f64 {
         self.client_delays.get(replica).map_or(0.0, |delay| delay.as_nanos() as f64)
     }
 
@@ -79,7 +79,7 @@ impl<'a> Sites<'a> {
     }
 
     /// Samples the one-way delay of a message, in nanoseconds.
-    fn way_ns(&self, from: usize, to: usize, random: &mut ChaCha8Rng) -> f64 {
+    fn sample_delay_ns(&self, from: usize, to: usize, random: &mut ChaCha8Rng) -> f64 {
         if from == to {
             return 0.0;
         }
@@ -107,7 +107,7 @@ impl Pattern {
                 write,
                 write_queries: true,
                 // A read quorum smaller than the write quorum cannot show that a write quorum has the value.
-                read_stores: read < write || !one_round_reads(protocol, settings),
+                read_stores: read < write || !has_one_round_reads(protocol, settings),
             }),
             (Order::Eventual, _) => of("read").zip(of("write")).map(|(read, write)| Pattern::Register {
                 read,
@@ -124,14 +124,14 @@ impl Pattern {
     /// replica `at` as the leader or coordinator. They exclude CPU work, queueing and waiting for a batch.
     pub fn times_ns(&self, access: Access, sites: &Sites, at: usize, seed: u64) -> Vec<f64> {
         let mut random = ChaCha8Rng::seed_from_u64(seed);
-        let draws = if sites.has_jitter() { DRAWS } else { 1 };
-        (0..draws).map(|_| self.draw(access, sites, at, &mut random)).collect()
+        let draws = if sites.has_jitter() { JITTER_SAMPLES } else { 1 };
+        (0..draws).map(|_| self.sample_latency_ns(access, sites, at, &mut random)).collect()
     }
 
-    fn draw(&self, access: Access, sites: &Sites, at: usize, random: &mut ChaCha8Rng) -> f64 {
-        let both_ways = 2.0 * sites.client_ns(at);
+    fn sample_latency_ns(&self, access: Access, sites: &Sites, at: usize, random: &mut ChaCha8Rng) -> f64 {
+        let both_ways = 2.0 * sites.client_delay_ns(at);
         match *self {
-            Pattern::Leader { commit } => both_ways + round_trip(commit, sites, at, random),
+            Pattern::Leader { commit } => both_ways + sample_round_trip(commit, sites, at, random),
             Pattern::Register { read, write, write_queries, read_stores } => {
                 let phases: &[usize] = match access {
                     Access::Write if write_queries => &[read, write],
@@ -139,15 +139,15 @@ impl Pattern {
                     Access::Read if read_stores => &[read, write],
                     Access::Read => &[read],
                 };
-                both_ways + phases.iter().map(|&quorum| round_trip(quorum, sites, at, random)).sum::<f64>()
+                both_ways + phases.iter().map(|&quorum| sample_round_trip(quorum, sites, at, random)).sum::<f64>()
             }
             Pattern::Agreement { prepare, commit, reply } => {
-                let asked = sites.client_ns(at);
+                let asked = sites.client_delay_ns(at);
                 let reported: Vec<f64> =
-                    (0..sites.links.len()).map(|to| asked + sites.way_ns(at, to, random)).collect();
-                let prepared = exchange(prepare, &reported, Some(at), sites, random);
-                let committed = exchange(commit, &prepared, None, sites, random);
-                let answered = committed.iter().enumerate().map(|(from, time)| time + sites.client_ns(from));
+                    (0..sites.links.len()).map(|to| asked + sites.sample_delay_ns(at, to, random)).collect();
+                let prepared = sample_exchange(prepare, &reported, Some(at), sites, random);
+                let committed = sample_exchange(commit, &prepared, None, sites, random);
+                let answered = committed.iter().enumerate().map(|(from, time)| time + sites.client_delay_ns(from));
                 kth_smallest(reply, answered.collect())
             }
         }
@@ -155,9 +155,9 @@ impl Pattern {
 
     /// Returns the median and the 99th percentile of a write. The leader is the replica nearest to the clients. Without
     /// a leader, every replica coordinates in turn.
-    fn usual(&self, sites: &Sites, seed: u64) -> Move {
+    fn write_latency(&self, sites: &Sites, seed: u64) -> Move {
         let nearest =
-            (0..sites.links.len()).min_by(|&a, &b| sites.client_ns(a).total_cmp(&sites.client_ns(b)));
+            (0..sites.links.len()).min_by(|&a, &b| sites.client_delay_ns(a).total_cmp(&sites.client_delay_ns(b)));
         let at: Vec<usize> = match self {
             Pattern::Register { .. } => (0..sites.links.len()).collect(),
             Pattern::Leader { .. } | Pattern::Agreement { .. } => nearest.into_iter().collect(),
@@ -169,28 +169,28 @@ impl Pattern {
 
     /// Returns the change in a command's latency between two networks, each with its usual leader.
     pub fn moved(&self, from: &Sites, to: &Sites, seed: u64) -> Move {
-        let (before, after) = (self.usual(from, seed), self.usual(to, seed));
+        let (before, after) = (self.write_latency(from, seed), self.write_latency(to, seed));
         Move { p50_ns: after.p50_ns - before.p50_ns, p99_ns: after.p99_ns - before.p99_ns }
     }
 }
 
 /// Returns whether the register's flag that lets a read end after one round is set. It is false if the protocol has no
 /// such flag.
-fn one_round_reads(protocol: &Descriptor, settings: &Settings) -> bool {
+fn has_one_round_reads(protocol: &Descriptor, settings: &Settings) -> bool {
     let flag = protocol.tunables.iter().find(|tunable| tunable.name == "one_round_read_flag");
     flag.is_some_and(|flag| settings.get(flag) != 0.0)
 }
 
 /// Samples the time until `quorum` replicas have answered replica `at`, counting `at` itself.
-fn round_trip(quorum: usize, sites: &Sites, at: usize, random: &mut ChaCha8Rng) -> f64 {
-    let trip = |to| sites.way_ns(at, to, random) + sites.way_ns(to, at, random);
+fn sample_round_trip(quorum: usize, sites: &Sites, at: usize, random: &mut ChaCha8Rng) -> f64 {
+    let trip = |to| sites.sample_delay_ns(at, to, random) + sites.sample_delay_ns(to, at, random);
     kth_smallest(quorum, (0..sites.links.len()).map(trip).collect())
 }
 
-/// Samples an all-to-all exchange, and returns the time at which each replica has `voices` messages, including its own.
+/// Samples an all-to-all exchange, and returns the time at which each replica has `quorum` messages, including its own.
 /// The proposer's message arrives with the proposal.
-fn exchange(
-    voices: usize,
+fn sample_exchange(
+    quorum: usize,
     ready: &[f64],
     proposer: Option<usize>,
     sites: &Sites,
@@ -199,9 +199,9 @@ fn exchange(
     let mut heard_by = |to: usize| {
         let voice = |(from, time): (usize, &f64)| match proposer == Some(from) {
             true => ready[to],
-            false => time + sites.way_ns(from, to, random),
+            false => time + sites.sample_delay_ns(from, to, random),
         };
-        kth_smallest(voices, ready.iter().enumerate().map(voice).collect()).max(ready[to])
+        kth_smallest(quorum, ready.iter().enumerate().map(voice).collect()).max(ready[to])
     };
     (0..ready.len()).map(&mut heard_by).collect()
 }
@@ -229,11 +229,11 @@ mod tests {
         LinkSpec { delay: millis(delay_ms), jitter: millis(jitter_ms), ..LinkSpec::default() }
     }
 
-    fn even(replicas: usize, delay_ms: f64, jitter_ms: f64) -> Vec<Vec<LinkSpec>> {
+    fn uniform_links(replicas: usize, delay_ms: f64, jitter_ms: f64) -> Vec<Vec<LinkSpec>> {
         vec![vec![link(delay_ms, jitter_ms); replicas]; replicas]
     }
 
-    fn one(pattern: Pattern, access: Access, links: &[Vec<LinkSpec>], at: usize) -> f64 {
+    fn latency_ms(pattern: Pattern, access: Access, links: &[Vec<LinkSpec>], at: usize) -> f64 {
         let client_delays = vec![Duration::ZERO; links.len()];
         let sites = Sites { links, client_delays: &client_delays };
         let times = pattern.times_ns(access, &sites, at, 1);
@@ -243,8 +243,8 @@ mod tests {
 
     #[test]
     fn uniform_links_give_each_patterns_minimum_latency() {
-        let links = even(4, 10.0, 0.0);
-        let write = |pattern| one(pattern, Access::Write, &links, 0);
+        let links = uniform_links(4, 10.0, 0.0);
+        let write = |pattern| latency_ms(pattern, Access::Write, &links, 0);
         assert_eq!(write(Pattern::Leader { commit: 3 }), 20.0);
         assert_eq!(write(Pattern::Leader { commit: 1 }), 0.0, "the leader alone");
         assert_eq!(write(Pattern::Agreement { prepare: 3, commit: 3, reply: 2 }), 30.0);
@@ -252,18 +252,18 @@ mod tests {
             |write_queries, read_stores| Pattern::Register { read: 3, write: 3, write_queries, read_stores };
         assert_eq!(write(register(true, false)), 40.0);
         assert_eq!(write(register(false, false)), 20.0);
-        assert_eq!(one(register(true, false), Access::Read, &links, 1), 20.0);
-        assert_eq!(one(register(true, true), Access::Read, &links, 1), 40.0);
+        assert_eq!(latency_ms(register(true, false), Access::Read, &links, 1), 20.0);
+        assert_eq!(latency_ms(register(true, true), Access::Read, &links, 1), 40.0);
     }
 
     #[test]
     fn a_leader_waits_for_the_kth_nearest() {
         // Replica 0 is 1, 5 and 50 ms from the others, and the way back takes twice as long.
-        let mut links = even(4, 100.0, 0.0);
+        let mut links = uniform_links(4, 100.0, 0.0);
         for (to, delay) in [(1, 1.0), (2, 5.0), (3, 50.0)] {
             (links[0][to], links[to][0]) = (link(delay, 0.0), link(2.0 * delay, 0.0));
         }
-        let commit = |commit| one(Pattern::Leader { commit }, Access::Write, &links, 0);
+        let commit = |commit| latency_ms(Pattern::Leader { commit }, Access::Write, &links, 0);
         assert_eq!([1, 2, 3, 4].map(commit), [0.0, 3.0, 15.0, 150.0]);
         let client_delays = [2.0, 0.0, 0.0, 0.0].map(|ms: f64| Duration::from_secs_f64(ms / 1e3));
         let sites = Sites { links: &links, client_delays: &client_delays };
@@ -275,7 +275,7 @@ mod tests {
     fn jitter_gives_the_order_statistics_of_uniform_times() {
         // Only one direction has jitter, so the k-th of m round trips is distributed like the k-th of m uniform times.
         // The median of 3 has mean 1/2, and is below t with probability 3t² − 2t³.
-        let mut links = even(4, 1.0, 0.0);
+        let mut links = uniform_links(4, 1.0, 0.0);
         (1..4).for_each(|to| links[0][to] = link(1.0, 10.0));
         let sites = Sites { links: &links, client_delays: &[Duration::ZERO; 4] };
         let times = Pattern::Leader { commit: 3 }.times_ns(Access::Write, &sites, 0, 7);
@@ -288,7 +288,7 @@ mod tests {
 
     #[test]
     fn moving_adds_the_difference_in_link_delays() {
-        let (near, far) = (even(3, 1.0, 0.0), even(3, 25.0, 0.0));
+        let (near, far) = (uniform_links(3, 1.0, 0.0), uniform_links(3, 25.0, 0.0));
         let client_delays = [Duration::ZERO; 3];
         let sites = |links| Sites { links, client_delays: &client_delays };
         let by = Pattern::Leader { commit: 2 }.moved(&sites(&near), &sites(&far), 1);
@@ -302,7 +302,7 @@ mod tests {
         ) {
             let links: Vec<Vec<LinkSpec>> =
                 (0..5).map(|from| (0..5).map(|to| link(delays[5 * from + to], 0.0)).collect()).collect();
-            let take = |pattern| one(pattern, Access::Write, &links, at);
+            let take = |pattern| latency_ms(pattern, Access::Write, &links, at);
             let leader = |commit| Pattern::Leader { commit };
             prop_assert!(take(leader(k)) <= take(leader(k + 1)));
             let agreement = |prepare, reply| Pattern::Agreement { prepare, commit: 4, reply };

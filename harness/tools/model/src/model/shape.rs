@@ -53,18 +53,18 @@ impl Shape {
     }
 
     /// Returns whether the shape is based on the law of closed loops.
-    pub(super) fn is_of_closed_loops(self) -> bool {
+    pub(super) fn uses_cycle_law(self) -> bool {
         matches!(self, Shape::ClosedLoop | Shape::BatchesOfFew)
     }
 
     /// Returns the number of weights in a law of this shape.
-    pub(super) fn terms(self) -> usize {
+    pub(super) fn term_count(self) -> usize {
         if self == Shape::Mm1 { 3 } else { 4 }
     }
 
     /// Returns the terms of a quantile's response time, in nanoseconds. Each is of the order of 1 or of a service time,
     /// so that the weights are comparable.
-    pub(super) fn row(self, load: &QueueLoad, quantile: f64) -> Option<Vec<f64>> {
+    pub(super) fn term_values(self, load: &QueueLoad, quantile: f64) -> Option<Vec<f64>> {
         let QueueLoad { replicas, service_ns, utilisation, .. } = *load;
         let n = replicas as f64;
         let row = match self {

@@ -15,17 +15,17 @@ pub fn text(model: &Model) -> String {
     let mut lines = vec![format!("{}, from {}", model.protocol, model.runs.join(", "))];
     for place in &model.places {
         lines.push(String::new());
-        lines.extend(lines_of_place(place));
+        lines.extend(place_lines(place));
     }
     lines.join("\n")
 }
 
 /// Formats the model of one environment.
 pub fn place_text(protocol: &str, place: &PlaceModel) -> String {
-    format!("{protocol}, {}", lines_of_place(place).join("\n"))
+    format!("{protocol}, {}", place_lines(place).join("\n"))
 }
 
-fn lines_of_place(place: &PlaceModel) -> Vec<String> {
+fn place_lines(place: &PlaceModel) -> Vec<String> {
     let closed = place.cells.iter().filter(|cell| matches!(cell.load, Load::Clients(_))).count();
     let mut lines = vec![format!(
         "{}: {closed} cells of closed loops, {} of open loops",
@@ -34,11 +34,11 @@ fn lines_of_place(place: &PlaceModel) -> Vec<String> {
     )];
     lines.extend(place.disturbed.iter().map(|reason| format!("  disturbed: {reason}")));
     if let Some(chosen) = &place.closed {
-        lines.push(format!("  closed loops: {}", family(chosen)));
-        lines.extend(place.parameters.iter().map(size_text));
+        lines.push(format!("  closed loops: {}", format_family(chosen)));
+        lines.extend(place.parameters.iter().map(format_size_parameters));
     }
     if let Some(chosen) = &place.open {
-        lines.push(format!("  open loops: {}", family(chosen)));
+        lines.push(format!("  open loops: {}", format_family(chosen)));
         let capacities = chosen.law.capacity_per_s.iter();
         let capacities: Vec<String> =
             capacities.map(|(size, rate)| format!("{size} replicas {}/s", quantity::count(*rate))).collect();
@@ -56,7 +56,7 @@ fn lines_of_place(place: &PlaceModel) -> Vec<String> {
 }
 
 /// Formats the chosen family and the other candidates, with their mean errors.
-fn family<L>(chosen: &Chosen<L>) -> String {
+fn format_family<L>(chosen: &Chosen<L>) -> String {
     let error = |compared: &Compared| format!("{:.1} %", compared.mean_log_error * 100.0);
     let rivals: Vec<String> = chosen
         .compared
@@ -73,11 +73,11 @@ fn family<L>(chosen: &Chosen<L>) -> String {
     }
 }
 
-fn size_text(of: &SizeParameters) -> String {
-    let rate = |estimate: Estimate| with_interval(estimate, "1/s");
+fn format_size_parameters(of: &SizeParameters) -> String {
+    let rate = |estimate: Estimate| format_estimate(estimate, "1/s");
     let mut parts = vec![format!("λ {}", rate(of.lambda_per_s))];
-    parts.extend(of.sigma.map(|sigma| format!("σ {}", with_interval(sigma, "1"))));
-    parts.extend(of.kappa.map(|kappa| format!("κ {}", with_interval(kappa, "1"))));
+    parts.extend(of.sigma.map(|sigma| format!("σ {}", format_estimate(sigma, "1"))));
+    parts.extend(of.kappa.map(|kappa| format!("κ {}", format_estimate(kappa, "1"))));
     parts.push(format!("peak {}", rate(of.peak_per_s)));
     format!("    {} replicas: {}", of.replicas, parts.join(", "))
 }
@@ -118,7 +118,7 @@ pub fn predictions(found: &[(String, Prediction)]) -> String {
 
 fn prediction_row(place: &str, prediction: &Prediction) -> Vec<String> {
     let time = |estimate: &Option<Estimate>| {
-        estimate.map_or_else(|| quantity::NOTHING.into(), |estimate| with_interval(estimate, "ns"))
+        estimate.map_or_else(|| quantity::NOTHING.into(), |estimate| format_estimate(estimate, "ns"))
     };
     vec![
         place.into(),
@@ -127,7 +127,7 @@ fn prediction_row(place: &str, prediction: &Prediction) -> Vec<String> {
             Load::Clients(clients) => format!("{clients} clients"),
             Load::Rate(rate) => format!("{}/s", quantity::count(rate)),
         },
-        with_interval(prediction.throughput_per_s, "1"),
+        format_estimate(prediction.throughput_per_s, "1"),
         time(&prediction.p50_ns),
         time(&prediction.p99_ns),
         time(&prediction.cost.as_ref().and_then(|cost| cost.cpu_ns)),
@@ -136,7 +136,7 @@ fn prediction_row(place: &str, prediction: &Prediction) -> Vec<String> {
 }
 
 /// Formats an estimate, as in `1.20k (1.10k to 1.31k)`.
-fn with_interval(estimate: Estimate, unit: &str) -> String {
+fn format_estimate(estimate: Estimate, unit: &str) -> String {
     let shown = |value| quantity::in_unit(value, unit);
     match estimate.lower.zip(estimate.upper) {
         Some((lower, upper)) => format!("{} ({} to {})", shown(estimate.value), shown(lower), shown(upper)),

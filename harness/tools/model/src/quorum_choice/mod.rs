@@ -155,25 +155,25 @@ pub fn rank(
     if let Some(leader) = wishes.leader.filter(|&leader| leader >= n) {
         return Err(QuorumError::NoSuchLeader { leader, replicas: n });
     }
-    let (read, write) = tunables(protocol)?;
+    let (read, write) = quorum_tunables(protocol)?;
     let is_led = !matches!(Pattern::of(protocol, base, n)?, Some(Pattern::Register { .. }));
     if let (Some(leader), false) = (wishes.leader, is_led) {
         return Err(QuorumError::Leaderless { protocol: protocol.name.into(), leader });
     }
-    let usual = sizes(protocol, base, n)?;
+    let usual = quorum_sizes(protocol, base, n)?;
     let mut choices = Vec::new();
     for (r, w) in (1..=n).flat_map(|r| (1..=n).map(move |w| (r, w))) {
         let set = BTreeMap::from([(read.name.to_string(), r as f64), (write.name.to_string(), w as f64)]);
         let values = base.values().clone().into_iter().chain(set.clone()).collect();
         let settings = Settings::checked(values, protocol)?;
         // Skip the pairs that the protocol itself refuses.
-        if sizes(protocol, &settings, n).is_ok_and(|sizes| sizes == (r, w)) {
+        if quorum_sizes(protocol, &settings, n).is_ok_and(|sizes| sizes == (r, w)) {
             let pattern = Pattern::of(protocol, &settings, n)?;
             if let Some(pattern) = pattern {
                 choices.push(Choice {
                     is_default: (r, w) == usual,
                     settings: set,
-                    ..choice(pattern, (r, w), sites, wishes)
+                    ..evaluate_quorums(pattern, (r, w), sites, wishes)
                 });
             }
         }
@@ -201,7 +201,7 @@ pub fn rank(
 }
 
 /// Returns the protocol's tunables for the read and the write quorum.
-fn tunables(protocol: &Descriptor) -> Result<(&'static Tunable, &'static Tunable), QuorumError> {
+fn quorum_tunables(protocol: &Descriptor) -> Result<(&'static Tunable, &'static Tunable), QuorumError> {
     let find = |begin: &str| protocol.tunables.iter().find(|tunable| tunable.name.starts_with(begin));
     find("read_quorum")
         .zip(find("write_quorum"))
@@ -209,13 +209,13 @@ fn tunables(protocol: &Descriptor) -> Result<(&'static Tunable, &'static Tunable
 }
 
 /// Returns the read and write quorums that the protocol reports, or for a log its election and commit quorums.
-fn sizes(protocol: &Descriptor, settings: &Settings, replicas: usize) -> Result<(usize, usize), LaunchError> {
+fn quorum_sizes(protocol: &Descriptor, settings: &Settings, replicas: usize) -> Result<(usize, usize), LaunchError> {
     let quorums = (protocol.quorums)(replicas, settings)?;
     let of = |first: &str, second: &str| quorums.get(first).or(quorums.get(second)).copied().unwrap_or(0);
     Ok((of("read", "election"), of("write", "commit")))
 }
 
-fn choice(pattern: Pattern, (read, write): (usize, usize), sites: &Sites, wishes: &Wishes) -> Choice {
+fn evaluate_quorums(pattern: Pattern, (read, write): (usize, usize), sites: &Sites, wishes: &Wishes) -> Choice {
     let n = wishes.replicas;
     let at: Vec<usize> = match (pattern, wishes.leader) {
         (Pattern::Leader { .. }, Some(leader)) => vec![leader],
@@ -232,20 +232,20 @@ fn choice(pattern: Pattern, (read, write): (usize, usize), sites: &Sites, wishes
         reads,
         writes,
         mean_ns: wishes.read_share * reads.mean_ns + (1.0 - wishes.read_share) * writes.mean_ns,
-        reads_survive: n - if reads_need_both(pattern) { read.max(write) } else { read },
-        writes_survive: n - if writes_need_both(pattern) { read.max(write) } else { write },
+        reads_survive: n - if reads_need_write_quorum(pattern) { read.max(write) } else { read },
+        writes_survive: n - if writes_need_read_quorum(pattern) { read.max(write) } else { write },
         may_be_stale: read + write <= n,
         is_default: false,
     }
 }
 
 /// Returns whether a read writes its value back, and so needs a write quorum as well.
-fn reads_need_both(pattern: Pattern) -> bool {
+fn reads_need_write_quorum(pattern: Pattern) -> bool {
     matches!(pattern, Pattern::Register { read_stores: true, .. })
 }
 
 /// Returns whether a write queries the latest value first, and so needs a read quorum as well.
-fn writes_need_both(pattern: Pattern) -> bool {
+fn writes_need_read_quorum(pattern: Pattern) -> bool {
     matches!(pattern, Pattern::Register { write_queries: true, .. })
 }
 

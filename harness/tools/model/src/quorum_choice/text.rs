@@ -5,29 +5,29 @@ use consensus_bench_table::{Table, quantity};
 use super::{AtReplica, Choice, MeasuredLatency, Ranked};
 
 /// The number of choices that are shown.
-const SHOWN: usize = 8;
+const MAX_CHOICES_SHOWN: usize = 8;
 
 /// Formats the ranking, the trade-offs of the best choice, and any simulated latencies.
 pub fn text(ranked: &Ranked, at_replicas: &[AtReplica], measured: &[(Choice, MeasuredLatency)]) -> String {
-    let mut lines = vec![table_of(ranked)];
-    lines.extend(price(ranked));
+    let mut lines = vec![format_ranking(ranked)];
+    lines.extend(describe_best_choice(ranked));
     if !at_replicas.is_empty() {
         lines.push(String::new());
-        lines.push(sites_of(ranked, at_replicas));
+        lines.push(format_replica_latencies(ranked, at_replicas));
     }
     if !measured.is_empty() {
         lines.push(String::new());
-        lines.push(measured_of(measured));
+        lines.push(format_simulated_latencies(measured));
     }
     lines.join("\n")
 }
 
-fn names(ranked: &Ranked) -> [&'static str; 2] {
+fn quorum_names(ranked: &Ranked) -> [&'static str; 2] {
     if ranked.is_log { ["election", "commit"] } else { ["read", "write"] }
 }
 
-fn table_of(ranked: &Ranked) -> String {
-    let [read, write] = names(ranked);
+fn format_ranking(ranked: &Ranked) -> String {
+    let [read, write] = quorum_names(ranked);
     let heads = match ranked.is_log {
         true => {
             ["", read, write, "command mean", "command p99", "elections\nsurvive", "commits\nsurvive", ""]
@@ -72,7 +72,7 @@ fn table_of(ranked: &Ranked) -> String {
             last,
         ]
     };
-    let shown = |(index, choice): &(usize, &Choice)| *index < SHOWN || choice.is_default;
+    let shown = |(index, choice): &(usize, &Choice)| *index < MAX_CHOICES_SHOWN || choice.is_default;
     table.add_rows(ranked.choices.iter().enumerate().filter(shown).map(row));
     let hidden = ranked.choices.iter().enumerate().filter(|entry| !shown(entry)).count();
     let mut lines = vec![table.terminal()];
@@ -86,8 +86,8 @@ fn table_of(ranked: &Ranked) -> String {
 }
 
 /// Describes the best choice's fault tolerance and its gain over the default.
-fn price(ranked: &Ranked) -> Vec<String> {
-    let [read, write] = names(ranked);
+fn describe_best_choice(ranked: &Ranked) -> Vec<String> {
+    let [read, write] = quorum_names(ranked);
     let Some(best) = ranked.choices.first() else { return Vec::new() };
     let settings: Vec<String> =
         best.settings.iter().map(|(name, value)| format!("--set {name}={value}")).collect();
@@ -126,7 +126,7 @@ fn price(ranked: &Ranked) -> Vec<String> {
     lines
 }
 
-fn sites_of(ranked: &Ranked, at: &[AtReplica]) -> String {
+fn format_replica_latencies(ranked: &Ranked, at: &[AtReplica]) -> String {
     let time = |ns| quantity::in_unit(ns, "ns");
     if ranked.is_log {
         let mut table = Table::new(&["leader at", "region", "command p50, client beside it"]);
@@ -144,7 +144,7 @@ fn sites_of(ranked: &Ranked, at: &[AtReplica]) -> String {
     table.terminal()
 }
 
-fn measured_of(measured: &[(Choice, MeasuredLatency)]) -> String {
+fn format_simulated_latencies(measured: &[(Choice, MeasuredLatency)]) -> String {
     let heads =
         ["quorums", "command", "predicted mean/p99", "simulated mean/p99", "mean is off by", "leader"];
     let mut table = Table::new(&heads);

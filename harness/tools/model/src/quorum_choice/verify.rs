@@ -9,15 +9,15 @@ use serde::Serialize;
 use super::{Choice, Latency, QuorumError};
 
 /// The number of commands that are measured, one at a time.
-const COMMANDS: u64 = 2_000;
+const MEASURED_COMMANDS: u64 = 2_000;
 /// The number of warm-up commands, after which every register has been written.
-const WARM_UP: u64 = 400;
+const WARM_UP_COMMANDS: u64 = 400;
 /// The number of registers. It is small, so that reads find written values.
 const KEYS: f64 = 16.0;
 /// The largest share of reads that protocols accept, in per cent.
-const MOST_READS: f64 = 99.0;
+const MAX_READ_PERCENT: f64 = 99.0;
 /// The timeout of a command, in virtual seconds.
-const STALLED_AFTER_S: u64 = 600;
+const COMMAND_TIMEOUT_S: u64 = 600;
 const SECOND_NS: u64 = 1_000_000_000;
 const PAYLOAD_BYTES: usize = 128;
 
@@ -44,7 +44,7 @@ pub fn verify(
     let mut values = base.values().clone();
     values.extend(choice.settings.clone());
     if descriptor.tunables.contains(&Operation::READ_PERCENT) {
-        values.insert(Operation::READ_PERCENT.name.into(), (read_share * 100.0).min(MOST_READS));
+        values.insert(Operation::READ_PERCENT.name.into(), (read_share * 100.0).min(MAX_READ_PERCENT));
         values.insert(Operation::KEYS.name.into(), KEYS);
     }
     let settings = Settings::checked(values, &descriptor)?;
@@ -52,16 +52,16 @@ pub fn verify(
     let workload = Workload::of(&descriptor, &settings, PAYLOAD_BYTES);
     let (mut reads, mut writes) = (Vec::new(), Vec::new());
     let mut claims = Claims { submitted: 0, acknowledged: IdSet::default() };
-    for id in (0..WARM_UP + COMMANDS).map(CommandId) {
+    for id in (0..WARM_UP_COMMANDS + MEASURED_COMMANDS).map(CommandId) {
         let now = simulation.now();
         simulation.submit(now, workload.command(id), Time(u64::MAX));
         claims.submitted += 1;
-        if !simulation.run_until_answer(Time(now.0 + STALLED_AFTER_S * SECOND_NS)) {
-            return Err(RunError::Stalled(STALLED_AFTER_S).into());
+        if !simulation.run_until_answer(Time(now.0 + COMMAND_TIMEOUT_S * SECOND_NS)) {
+            return Err(RunError::Stalled(COMMAND_TIMEOUT_S).into());
         }
         for answered in simulation.take_answers().into_iter().filter(|answered| answered.outcome.is_ok()) {
             claims.acknowledged.insert(answered.id);
-            if id.0 >= WARM_UP {
+            if id.0 >= WARM_UP_COMMANDS {
                 let took = (answered.answered.0 - answered.submitted.0) as f64;
                 match (descriptor.operation)(answered.id, &settings) {
                     Operation::Read { .. } => reads.push(took),

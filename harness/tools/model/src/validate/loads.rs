@@ -5,16 +5,16 @@ use std::f64::consts::LN_2;
 use std::time::Duration;
 
 use consensus_bench_data::scenario::{NetworkConfig, Scenario, StorageConfig, TransportKind};
-use consensus_bench_load::load_kind::LoadKind as Requests;
+use consensus_bench_load::load_kind::LoadKind as LoopKind;
 use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::Registration;
 
 use super::Quantity;
 
 /// The largest acceptable relative errors of virtual time.
-const AIM_P50: f64 = 0.10;
-const AIM_P99: f64 = 0.25;
-const AIM_THROUGHPUT: f64 = 0.20;
+const MAX_P50_ERROR: f64 = 0.10;
+const MAX_P99_ERROR: f64 = 0.25;
+const MAX_THROUGHPUT_ERROR: f64 = 0.20;
 
 /// The way in which requests arrive.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -44,10 +44,10 @@ pub struct Load {
 
 impl Load {
     /// Returns the load as an open or a closed loop.
-    pub(super) fn requests(&self) -> Requests {
+    pub(super) fn loop_kind(&self) -> LoopKind {
         match self.kind {
-            LoadKind::Open(rate_per_s) | LoadKind::LeaderCrash(rate_per_s) => Requests::Open { rate_per_s },
-            LoadKind::Closed(clients) => Requests::Closed { clients },
+            LoadKind::Open(rate_per_s) | LoadKind::LeaderCrash(rate_per_s) => LoopKind::Open { rate_per_s },
+            LoadKind::Closed(clients) => LoopKind::Closed { clients },
         }
     }
 
@@ -59,10 +59,10 @@ impl Load {
     /// Returns the largest acceptable error of a quantity under this load, or `None` if there is no limit. The
     /// throughput of an open loop is not compared, because below saturation it equals the offered rate.
     pub fn aim(&self, quantity: Quantity) -> Option<f64> {
-        match (quantity, self.requests()) {
-            (Quantity::Throughput | Quantity::PerCpuSecond, Requests::Closed { .. }) => Some(AIM_THROUGHPUT),
-            (Quantity::P50, _) => Some(AIM_P50),
-            (Quantity::P99, _) => Some(AIM_P99),
+        match (quantity, self.loop_kind()) {
+            (Quantity::Throughput | Quantity::PerCpuSecond, LoopKind::Closed { .. }) => Some(MAX_THROUGHPUT_ERROR),
+            (Quantity::P50, _) => Some(MAX_P50_ERROR),
+            (Quantity::P99, _) => Some(MAX_P99_ERROR),
             (Quantity::Throughput | Quantity::PerCpuSecond | Quantity::Recovery, _) => None,
         }
     }
@@ -70,17 +70,17 @@ impl Load {
     /// Returns whether the load is light enough for servers, whose commits take a thousand times as long as those of
     /// libraries.
     pub fn is_for_servers(&self) -> bool {
-        match self.requests() {
-            Requests::Open { rate_per_s } => rate_per_s <= 1_000.0,
-            Requests::Closed { clients } => clients <= 64,
+        match self.loop_kind() {
+            LoopKind::Open { rate_per_s } => rate_per_s <= 1_000.0,
+            LoopKind::Closed { clients } => clients <= 64,
         }
     }
 
     /// Returns the median idle time between requests.
     pub fn pause(&self) -> Duration {
-        match self.requests() {
-            Requests::Open { rate_per_s } => Duration::from_secs_f64(LN_2 / rate_per_s),
-            Requests::Closed { .. } => Duration::ZERO,
+        match self.loop_kind() {
+            LoopKind::Open { rate_per_s } => Duration::from_secs_f64(LN_2 / rate_per_s),
+            LoopKind::Closed { .. } => Duration::ZERO,
         }
     }
 

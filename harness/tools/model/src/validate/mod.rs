@@ -162,10 +162,10 @@ pub fn validate(
     };
     for registration in protocols {
         let name = &registration.name;
-        let core = core_of(registration, protocols);
+        let core = stand_in_library(registration, protocols);
         let suits = |load: &&Load| core.is_none() || load.is_for_servers();
         let loads: Vec<&Load> = loads.iter().filter(suits).collect();
-        if let Err(error) = simulated::check(core.unwrap_or(registration), calibration) {
+        if let Err(error) = simulated::check_can_simulate(core.unwrap_or(registration), calibration) {
             if !is_not_simulated(&error) {
                 return Err(error);
             }
@@ -186,8 +186,8 @@ pub fn validate(
             step(&format!("{name}, virtual: {}", load.name));
             for (quantity, value) in simulated::run(registration, core, load, calibration, blocks)? {
                 if quantity == Quantity::P99 && load.scenario(registration).storage == StorageConfig::Wal {
-                    let why = "virtual time draws from a few dozen measured flushes, too few for a p99";
-                    validation.not_compared.push((format!("{name}, {}, p99", load.name), why.into()));
+                    let reason = "virtual time draws from a few dozen measured flushes, too few for a p99";
+                    validation.not_compared.push((format!("{name}, {}, p99", load.name), reason.into()));
                     continue;
                 }
                 match compare(name, load, quantity, value, blocks) {
@@ -212,7 +212,7 @@ pub fn validate(
 
 /// Returns the library that stands in for a server in virtual time: the one with the server's protocol, if it is being
 /// validated too.
-fn core_of<'a>(one: &Registration, protocols: &'a [Registration]) -> Option<&'a Registration> {
+fn stand_in_library<'a>(one: &Registration, protocols: &'a [Registration]) -> Option<&'a Registration> {
     let core = place::core_of(&*one.protocol)?;
     protocols.iter().find(|other| other.name == core)
 }

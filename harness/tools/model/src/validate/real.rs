@@ -19,15 +19,15 @@ use crate::calibration::{Calibration, measure_rare_flushes, slowness};
 
 const WARM_UP: Duration = Duration::from_millis(300);
 /// The size of the probe that estimates a closed loop's speed: commands per client, and a minimum in total.
-const PROBE_PER_CLIENT: u64 = 8;
-const PROBE_AT_LEAST: u64 = 200;
+const PROBE_COMMANDS_PER_CLIENT: u64 = 8;
+const MIN_PROBE_COMMANDS: u64 = 200;
 /// The number of rounds of flushes that are timed before and after a block with logs.
-const FLUSHES: usize = 30;
+const FLUSH_ROUNDS: usize = 30;
 /// The number of crashes per block, and the time for which the leader stays down, which is longer than its replacement
 /// takes.
 const CRASHES: usize = 2;
-const OUTAGE_S: f64 = 0.9;
-const OUTAGE_OF_SERVERS_S: f64 = 3.0;
+const LIBRARY_DOWNTIME_S: f64 = 0.9;
+const SERVER_DOWNTIME_S: f64 = 3.0;
 
 /// The results of one block.
 #[derive(Clone, Debug)]
@@ -54,11 +54,11 @@ pub(super) fn run(
     let scenario = Scenario { seed: number as u64 + 1, ..load.scenario(registration) };
     let resume_ns = calibration.machine_times.resume.median();
     let has_logs = scenario.storage == StorageConfig::Wal;
-    let flushes = || measure_rare_flushes(folder, FLUSHES, resume_ns, load.pause());
+    let flushes = || measure_rare_flushes(folder, FLUSH_ROUNDS, resume_ns, load.pause());
     let before = has_logs.then(flushes).transpose()?;
     let simulated = core.unwrap_or(registration);
     let slowness = slowness(simulated, calibration.of(&simulated.name)?, folder)?;
-    let (values, disturbed) = match load.requests() {
+    let (values, disturbed) = match load.loop_kind() {
         LoadKind::Open { rate_per_s } if load.has_crash() => {
             crash_block(registration, scenario, rate_per_s, folder)
         }
@@ -70,16 +70,16 @@ pub(super) fn run(
 }
 
 /// A block's values, and whether the machine disturbed it.
-type Measured = (Vec<(Quantity, f64)>, bool);
+type BlockValues = (Vec<(Quantity, f64)>, bool);
 
 fn crash_block(
     registration: &Registration,
     mut scenario: Scenario,
     rate_per_s: f64,
     folder: &Path,
-) -> Result<Measured, RunError> {
-    let lasts_s = if is_server(&*registration.protocol) { OUTAGE_OF_SERVERS_S } else { OUTAGE_S };
-    crashes(rate_per_s, lasts_s).write_into(&mut scenario);
+) -> Result<BlockValues, RunError> {
+    let lasts_s = if is_server(&*registration.protocol) { SERVER_DOWNTIME_S } else { LIBRARY_DOWNTIME_S };
+    leader_crash_work(rate_per_s, lasts_s).write_into(&mut scenario);
     let result =
         complete(registration.pair(&scenario, Default::default()).run(folder, &Progress::default()))?;
     let cycles = result.faults.iter().flat_map(|fault| &fault.cycles);
@@ -95,7 +95,7 @@ fn open_block(
     rate_per_s: f64,
     effort: Effort,
     folder: &Path,
-) -> Result<Measured, RunError> {
+) -> Result<BlockValues, RunError> {
     let pair = registration.pair(scenario, Default::default());
     let result = measure_open(&pair, rate_per_s, WARM_UP, Duration::from_secs_f64(effort.block_s), folder)?;
     let value = |name: &str| result.metric(name).map(|metric| metric.value);
@@ -110,10 +110,10 @@ fn closed_block(
     clients: usize,
     effort: Effort,
     folder: &Path,
-) -> Result<Measured, RunError> {
+) -> Result<BlockValues, RunError> {
     let pair = registration.pair(scenario, Default::default());
     let closed = launch_serving(&pair, scenario, folder)?;
-    let probe = BlockShape::round(clients, (clients as u64 * PROBE_PER_CLIENT).max(PROBE_AT_LEAST));
+    let probe = BlockShape::round(clients, (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS));
     let block =
         measure_closed(&closed, probe.sized_to(&closed, Duration::from_secs_f64(effort.block_s), 2)?)?;
     require_safe(&closed.check()?)?;
@@ -122,7 +122,7 @@ fn closed_block(
     Ok((values, block.run_delay.is_some_and(|share| share > RUN_DELAY_AT_MOST)))
 }
 
-fn crashes(rate_per_s: f64, for_s: f64) -> Work {
+fn leader_crash_work(rate_per_s: f64, for_s: f64) -> Work {
     let load =
         EventLoad { clock: Clock::Real, rate_per_s, before_s: 0.3, for_s, after_s: 0.3, repeats: CRASHES };
     Work::apart(load, [Event::new(EventKind::Fault(FaultKind::Crash), Some(FaultTarget::Leader))])

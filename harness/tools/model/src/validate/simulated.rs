@@ -20,16 +20,16 @@ const TIMES_PER_SPREAD: usize = 200;
 /// loop.
 const REQUESTS: f64 = 20_000.0;
 const COMMITS_PER_CLIENT: u64 = 40;
-const COMMITS_AT_LEAST: u64 = 5_000;
+const MIN_COMMITS: u64 = 5_000;
 /// The number of crashes, each with its own seed. The mean is used, as in real time.
 const CRASHES: u64 = 12;
 /// The time of the leader's crash, and the length of the observation after it.
 const CRASH_AFTER_S: f64 = 0.3;
-const WATCHED_S: f64 = 5.0;
+const OBSERVATION_S: f64 = 5.0;
 
 /// Checks that a protocol can be simulated, and then that its costs were measured. The order matters, because a
 /// protocol without virtual time has no costs either.
-pub(super) fn check(registration: &Registration, calibration: &Calibration) -> Result<(), RunError> {
+pub(super) fn check_can_simulate(registration: &Registration, calibration: &Calibration) -> Result<(), RunError> {
     registration.simulates()?;
     calibration.of(&registration.name)?;
     Ok(())
@@ -47,10 +47,10 @@ pub(super) fn run(
     let registration = core.unwrap_or(real);
     let mut slowness: Vec<f64> = blocks.iter().map(|block| block.slowness).collect();
     let slowness = median(&mut slowness).unwrap_or(1.0);
-    let flushes: Vec<u64> = blocks.iter().flat_map(|block| &block.flushes).flat_map(times).collect();
+    let flushes: Vec<u64> = blocks.iter().flat_map(|block| &block.flushes).flat_map(representative_times).collect();
     let lateness = calibration.machine_times.hand_over.longer(slowness);
     let start = |seed: u64| {
-        let mut spec = spec(registration, load, calibration, (seed, slowness))?;
+        let mut spec = simulation_spec(registration, load, calibration, (seed, slowness))?;
         if core.is_some() {
             let settings = Settings::checked(real.settings.clone(), &real.protocol.descriptor())?;
             spec.timing = real.protocol.timing(spec.timing, &settings);
@@ -69,7 +69,7 @@ pub(super) fn run(
         seed,
         lateness: Some(&lateness),
     };
-    match load.requests() {
+    match load.loop_kind() {
         LoadKind::Open { rate_per_s } if !load.has_crash() => {
             let mut cluster = start(1)?;
             let record = cluster.open(&open(rate_per_s, REQUESTS / rate_per_s, 1));
@@ -79,7 +79,7 @@ pub(super) fn run(
         }
         LoadKind::Closed { clients } => {
             let mut cluster = start(1)?;
-            let commits = (clients as u64 * COMMITS_PER_CLIENT).max(COMMITS_AT_LEAST);
+            let commits = (clients as u64 * COMMITS_PER_CLIENT).max(MIN_COMMITS);
             let record = cluster.closed(clients, commits)?;
             check_safety(&mut cluster)?;
             let throughput = (Quantity::Throughput, record.throughput_per_s());
@@ -92,9 +92,9 @@ pub(super) fn run(
             let mut sum = 0.0;
             for seed in 0..CRASHES {
                 let mut cluster = start(seed)?;
-                let load = open(rate_per_s, CRASH_AFTER_S + WATCHED_S, seed);
+                let load = open(rate_per_s, CRASH_AFTER_S + OBSERVATION_S, seed);
                 let took = cluster.crash_leader(&load, CRASH_AFTER_S)?;
-                sum += took.ok_or(RunError::NotServed(Duration::from_secs_f64(WATCHED_S)))? as f64;
+                sum += took.ok_or(RunError::NotServed(Duration::from_secs_f64(OBSERVATION_S)))? as f64;
             }
             Ok(vec![(Quantity::Recovery, sum / CRASHES as f64)])
         }
@@ -102,12 +102,12 @@ pub(super) fn run(
 }
 
 /// Returns equally likely times with the distribution of `spread`.
-fn times(spread: &Spread) -> impl Iterator<Item = u64> {
+fn representative_times(spread: &Spread) -> impl Iterator<Item = u64> {
     let middle = |index: usize| (index as f64 + 0.5) / TIMES_PER_SPREAD as f64;
     (0..TIMES_PER_SPREAD).map(move |index| spread.undisturbed_at(middle(index)) as u64)
 }
 
-fn spec(
+fn simulation_spec(
     registration: &Registration,
     load: &Load,
     calibration: &Calibration,

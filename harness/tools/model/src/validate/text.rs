@@ -19,10 +19,10 @@ pub fn markdown(validation: &Validation) -> String {
 }
 
 fn table(validation: &Validation) -> Table {
-    Table::new(&HEADS).with_rows(validation.comparisons.iter().map(cells))
+    Table::new(&HEADS).with_rows(validation.comparisons.iter().map(comparison_row))
 }
 
-fn cells(row: &Comparison) -> Vec<String> {
+fn comparison_row(row: &Comparison) -> Vec<String> {
     let value = |value| quantity::in_unit(value, row.quantity.unit());
     let verdict = match row.is_met() {
         None => "",
@@ -58,9 +58,9 @@ fn summary(validation: &Validation) -> Vec<String> {
         validation.effort.blocks, validation.effort.block_s
     )];
     lines.extend(validation.loads.iter().map(|(name, about)| format!("{name}: {about}.")));
-    lines.extend(validation.not_compared.iter().map(|(what, why)| format!("{what}: not compared: {why}")));
+    lines.extend(validation.not_compared.iter().map(|(what, reason)| format!("{what}: not compared: {reason}")));
     lines.extend(
-        validation.calibration_disturbed.iter().map(|why| format!("the calibration was disturbed: {why}")),
+        validation.calibration_disturbed.iter().map(|reason| format!("the calibration was disturbed: {reason}")),
     );
     lines
 }

@@ -5,7 +5,7 @@ use super::*;
 
 const REGISTRY: &str = "/c/registry/src/index-1";
 const STD: &str = "/rustc/1/library";
-const OURS: &str = "/w/protocols";
+const PROTOCOLS: &str = "/w/protocols";
 
 fn frames(of: &[(&str, &str)]) -> Vec<Frame> {
     of.iter()
@@ -20,7 +20,7 @@ fn stack(of: &[(&str, &str)], samples: u64) -> Stack {
 /// Returns a replica's stack: `inner`, followed by the driver and the runtime's task.
 fn in_a_replica(inner: &[(&str, String)]) -> Stack {
     let outer = [
-        ("Driver::run", format!("{OURS}/consensus-bench-protocol/src/replica_cluster/driver.rs")),
+        ("Driver::run", format!("{PROTOCOLS}/consensus-bench-protocol/src/replica_cluster/driver.rs")),
         ("block_on", format!("{REGISTRY}/tokio-1.54.1/src/runtime/scheduler/current_thread/mod.rs")),
         ("start", format!("{STD}/std/src/thread/mod.rs")),
         ("clone3", String::new()),
@@ -30,45 +30,45 @@ fn in_a_replica(inner: &[(&str, String)]) -> Stack {
     stack(&all, 1)
 }
 
-fn given_to(stack: &Stack) -> (Kind, String, String) {
-    let Whose { kind, krate, function } = whose(stack);
+fn owner_of(stack: &Stack) -> (Kind, String, String) {
+    let StackOwner { kind, krate, function } = attribute_stack(stack);
     (kind, krate, function)
 }
 
-fn is(kind: Kind, krate: &str, function: &str) -> (Kind, String, String) {
+fn expected_owner(kind: Kind, krate: &str, function: &str) -> (Kind, String, String) {
     (kind, krate.into(), function.into())
 }
 
 #[test]
 fn a_lock_belongs_to_the_function_that_takes_it() {
     let lock = ("lock", format!("{STD}/std/src/sync/poison/mutex.rs"));
-    let locked = ("locked", format!("{OURS}/consensus-bench-protocol/src/lock.rs"));
-    let log = ("log", format!("{OURS}/protocol-omnipaxos/src/storage.rs"));
+    let locked = ("locked", format!("{PROTOCOLS}/consensus-bench-protocol/src/lock.rs"));
+    let log = ("log", format!("{PROTOCOLS}/protocol-omnipaxos/src/storage.rs"));
     assert_eq!(
-        given_to(&in_a_replica(&[lock, locked, log])),
-        is(Kind::Storage, "protocol-omnipaxos", "protocol-omnipaxos/src/storage.rs: log")
+        owner_of(&in_a_replica(&[lock, locked, log])),
+        expected_owner(Kind::Storage, "protocol-omnipaxos", "protocol-omnipaxos/src/storage.rs: log")
     );
 }
 
 #[test]
 fn the_innermost_function_that_is_known_decides_the_kind() {
     let raft = ("step", format!("{REGISTRY}/raft-0.7.0/src/raft.rs"));
-    let adapter = ("Replica::step", format!("{OURS}/protocol-raft-rs/src/lib.rs"));
+    let adapter = ("Replica::step", format!("{PROTOCOLS}/protocol-raft-rs/src/lib.rs"));
     let copied = ("__memmove_avx_unaligned_erms", String::new());
     let encoder = ("write_to", format!("{REGISTRY}/protobuf-2.28.0/src/stream.rs"));
     let grown = ("realloc", String::new());
     let vec = ("push", format!("{STD}/alloc/src/vec/mod.rs"));
 
     let logic = in_a_replica(&[raft.clone(), adapter.clone()]);
-    assert_eq!(given_to(&logic), is(Kind::ProtocolLogic, "raft", "raft/src/raft.rs: step"));
+    assert_eq!(owner_of(&logic), expected_owner(Kind::ProtocolLogic, "raft", "raft/src/raft.rs: step"));
     let encoding = in_a_replica(&[copied.clone(), encoder.clone(), raft.clone()]);
-    assert_eq!(given_to(&encoding), is(Kind::Encoding, "protobuf", "protobuf/src/stream.rs: write_to"));
+    assert_eq!(owner_of(&encoding), expected_owner(Kind::Encoding, "protobuf", "protobuf/src/stream.rs: write_to"));
     // Allocation is its own kind of work, but it is attributed to the caller, which could change it.
     let allocation = in_a_replica(&[copied, grown, vec, encoder, raft]);
-    assert_eq!(given_to(&allocation), is(Kind::Allocation, "protobuf", "protobuf/src/stream.rs: write_to"));
+    assert_eq!(owner_of(&allocation), expected_owner(Kind::Allocation, "protobuf", "protobuf/src/stream.rs: write_to"));
     assert_eq!(
-        given_to(&in_a_replica(&[])),
-        is(Kind::Runtime, "protocol-core", "protocol-core/src/replica_cluster/driver.rs: Driver::run")
+        owner_of(&in_a_replica(&[])),
+        expected_owner(Kind::Runtime, "protocol-core", "protocol-core/src/replica_cluster/driver.rs: Driver::run")
     );
 }
 
@@ -76,8 +76,8 @@ fn the_innermost_function_that_is_known_decides_the_kind() {
 fn crate_from_a_function_name_matches_its_package() {
     let deliver = stack(&[("protocol_core::applied::Applied::deliver", "")], 1);
     assert_eq!(
-        given_to(&deliver),
-        is(Kind::Harness, "protocol-core", "protocol_core::applied::Applied::deliver")
+        owner_of(&deliver),
+        expected_owner(Kind::Harness, "protocol-core", "protocol_core::applied::Applied::deliver")
     );
 }
 
@@ -90,8 +90,8 @@ fn counting_allocator_is_attributed_to_its_caller() {
         ("Entry::clone", format!("{REGISTRY}/raft-proto-0.7.0/src/protos.rs")),
     ];
     assert_eq!(
-        given_to(&in_a_replica(&counted)),
-        is(Kind::Allocation, "raft-proto", "raft-proto/src/protos.rs: Entry::clone")
+        owner_of(&in_a_replica(&counted)),
+        expected_owner(Kind::Allocation, "raft-proto", "raft-proto/src/protos.rs: Entry::clone")
     );
 }
 
@@ -100,33 +100,33 @@ fn hashing_inside_of_a_map_counts_as_hashing_of_its_owner() {
     let hashed = [
         ("c_rounds", format!("{STD}/core/src/hash/sip.rs")),
         ("make_hash", "/rust/deps/hashbrown-0.16.1/src/map.rs".to_string()),
-        ("Log::entry", format!("{OURS}/protocol-pbft/src/log.rs")),
+        ("Log::entry", format!("{PROTOCOLS}/protocol-pbft/src/log.rs")),
     ];
     assert_eq!(
-        given_to(&in_a_replica(&hashed)),
-        is(Kind::HashingAndCrypto, "protocol-pbft", "protocol-pbft/src/log.rs: Log::entry")
+        owner_of(&in_a_replica(&hashed)),
+        expected_owner(Kind::HashingAndCrypto, "protocol-pbft", "protocol-pbft/src/log.rs: Log::entry")
     );
 }
 
 #[test]
 fn unlisted_library_takes_its_callers_kind_unless_polled_directly() {
     let bytes = ("slice", format!("{REGISTRY}/bytes-1.11.0/src/bytes.rs"));
-    let adapter = ("take", format!("{OURS}/protocol-swim/src/updates.rs"));
+    let adapter = ("take", format!("{PROTOCOLS}/protocol-swim/src/updates.rs"));
     let called = in_a_replica(&[bytes.clone(), adapter]);
     let slice = "bytes/src/bytes.rs: slice";
-    assert_eq!(given_to(&called), is(Kind::ProtocolLogic, "bytes", slice));
+    assert_eq!(owner_of(&called), expected_owner(Kind::ProtocolLogic, "bytes", slice));
     // The driver calls libraries itself, whereas a runtime only polls the tasks that it is given.
     let driver = in_a_replica(std::slice::from_ref(&bytes));
-    assert_eq!(given_to(&driver), is(Kind::Runtime, "bytes", slice));
+    assert_eq!(owner_of(&driver), expected_owner(Kind::Runtime, "bytes", slice));
     let poll = ("poll", format!("{REGISTRY}/tokio-1.54.1/src/runtime/task/core.rs"));
     let polled = in_a_replica(&[bytes, poll]);
-    assert_eq!(given_to(&polled), is(Kind::Unknown, "bytes", slice));
+    assert_eq!(owner_of(&polled), expected_owner(Kind::Unknown, "bytes", slice));
 }
 
 #[test]
 fn a_stack_without_names_is_unknown_and_says_so() {
-    assert_eq!(given_to(&stack(&[], 1)), is(Kind::Unknown, NO_CRATE, NO_CRATE));
-    assert_eq!(given_to(&stack(&[("", ""), ("clone3", "")], 1)), is(Kind::Unknown, NO_CRATE, "clone3"));
+    assert_eq!(owner_of(&stack(&[], 1)), expected_owner(Kind::Unknown, NO_CRATE, NO_CRATE));
+    assert_eq!(owner_of(&stack(&[("", ""), ("clone3", "")], 1)), expected_owner(Kind::Unknown, NO_CRATE, "clone3"));
 }
 
 fn samples() -> Samples {
@@ -205,7 +205,7 @@ fn third_party_library_is_protocol_logic_despite_inlined_adapter() {
     let named = |inner: &[(&str, String)]| {
         let all: Vec<(&str, &str)> =
             inner.iter().chain([&outer]).map(|(name, file)| (*name, file.as_str())).collect();
-        given_to(&stack(&all, 1)).0
+        owner_of(&stack(&all, 1)).0
     };
     assert_eq!(named(std::slice::from_ref(&library)), Kind::ProtocolLogic);
     assert_eq!(named(&[copied.clone(), library.clone()]), Kind::ProtocolLogic);

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::ticks::Tick;
-use super::{Lines, Named, Stack};
+use super::{Lines, Symbolizer, Stack};
 
 /// A kind of event that is counted in addition to CPU time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -40,67 +40,67 @@ impl Counted {
 }
 
 /// The initial sampling interval of each kind of event. Frequent kinds are sampled less often.
-const FIRST_EVERY: [u64; 4] = [32, 8, 1, 4];
+const INITIAL_INTERVALS: [u64; 4] = [32, 8, 1, 4];
 /// The sampling rate halves after this many samples.
-const LOOKS: u64 = 500;
+const SAMPLES_PER_HALVING: u64 = 500;
 /// The maximum number of frames kept of a stack.
-const DEEPEST: usize = 128;
+const MAX_FRAMES: usize = 128;
 
 /// Whether a `Causes` is active in this process.
-static TAKEN: AtomicBool = AtomicBool::new(false);
-static KINDS: [Kind; 4] = [const { Kind::new() }; 4];
-static LOOKED: Mutex<Vec<Look>> = Mutex::new(Vec::new());
+static ACTIVE: AtomicBool = AtomicBool::new(false);
+static COUNTERS: [EventCounter; 4] = [const { EventCounter::new() }; 4];
+static SAMPLES: Mutex<Vec<EventSample>> = Mutex::new(Vec::new());
 
 thread_local! {
     /// Whether this thread is taking a sample. Sampling allocates too, and must not recurse.
-    static LOOKS_NOW: Cell<bool> = const { Cell::new(false) };
+    static IS_SAMPLING: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The counters of one kind of event.
-struct Kind {
+struct EventCounter {
     all: AtomicU64,
     bytes: AtomicU64,
-    looks: AtomicU64,
+    sample_count: AtomicU64,
     /// The mean number of events per sample.
-    every: AtomicU64,
+    interval: AtomicU64,
     /// The number of events until the next sample.
-    left: AtomicI64,
+    until_next_sample: AtomicI64,
 }
 
-impl Kind {
-    const fn new() -> Kind {
-        Kind {
+impl EventCounter {
+    const fn new() -> EventCounter {
+        EventCounter {
             all: AtomicU64::new(0),
             bytes: AtomicU64::new(0),
-            looks: AtomicU64::new(0),
-            every: AtomicU64::new(1),
-            left: AtomicI64::new(1),
+            sample_count: AtomicU64::new(0),
+            interval: AtomicU64::new(1),
+            until_next_sample: AtomicI64::new(1),
         }
     }
 
     /// Counts an event. If it is to be sampled, returns the number of events that the sample represents. The interval
     /// is pseudo-random, because replicas produce events in a fixed order.
-    fn counts(&self, bytes: u64) -> Option<u64> {
+    fn count_event(&self, bytes: u64) -> Option<u64> {
         let all = self.all.fetch_add(1, Relaxed);
         self.bytes.fetch_add(bytes, Relaxed);
-        if self.left.fetch_sub(1, Relaxed) != 1 {
+        if self.until_next_sample.fetch_sub(1, Relaxed) != 1 {
             return None;
         }
-        let stands_for = self.every.load(Relaxed);
-        if (self.looks.fetch_add(1, Relaxed) + 1).is_multiple_of(LOOKS) {
-            self.every.fetch_add(self.every.load(Relaxed), Relaxed);
+        let weight = self.interval.load(Relaxed);
+        if (self.sample_count.fetch_add(1, Relaxed) + 1).is_multiple_of(SAMPLES_PER_HALVING) {
+            self.interval.fetch_add(self.interval.load(Relaxed), Relaxed);
         }
         let mixed = (all + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15) >> 33;
-        self.left.store(1 + (mixed % (2 * self.every.load(Relaxed) - 1)) as i64, Relaxed);
-        Some(stands_for)
+        self.until_next_sample.store(1 + (mixed % (2 * self.interval.load(Relaxed) - 1)) as i64, Relaxed);
+        Some(weight)
     }
 }
 
 /// A sampled event with its stack.
-struct Look {
+struct EventSample {
     kind: usize,
     /// The number of events that this sample represents.
-    stands_for: u64,
+    weight: u64,
     bytes: u64,
     addresses: Vec<usize>,
 }
@@ -126,27 +126,27 @@ pub struct SeenCauses {
 impl Causes {
     /// Starts sampling, or returns `None` if events are already being observed.
     pub fn start() -> Option<Causes> {
-        if TAKEN.swap(true, SeqCst) {
+        if ACTIVE.swap(true, SeqCst) {
             return None;
         }
-        for (kind, every) in KINDS.iter().zip(FIRST_EVERY) {
-            for count in [&kind.all, &kind.bytes, &kind.looks] {
+        for (kind, interval) in COUNTERS.iter().zip(INITIAL_INTERVALS) {
+            for count in [&kind.all, &kind.bytes, &kind.sample_count] {
                 count.store(0, Relaxed);
             }
-            kind.every.store(every, Relaxed);
-            kind.left.store(every as i64, Relaxed);
+            kind.interval.store(interval, Relaxed);
+            kind.until_next_sample.store(interval as i64, Relaxed);
         }
         let watching = Causes(());
-        watch_causes(look).then_some(watching)
+        watch_causes(on_event).then_some(watching)
     }
 
     /// Stops sampling, and returns the results for each kind of event that has samples.
     pub fn stop(self) -> Vec<SeenCauses> {
         ignore_causes();
-        let looks = std::mem::take(&mut *locked(&LOOKED));
+        let samples = std::mem::take(&mut *locked(&SAMPLES));
         let totals: Vec<[u64; 2]> =
-            KINDS.iter().map(|kind| [kind.all.load(Relaxed), kind.bytes.load(Relaxed)]).collect();
-        let mut named = Named::default();
+            COUNTERS.iter().map(|kind| [kind.all.load(Relaxed), kind.bytes.load(Relaxed)]).collect();
+        let mut symbolizer = Symbolizer::default();
         let mut seen = |of: Counted| {
             let (kind, is_bytes) = match of {
                 Counted::Allocations => (0, false),
@@ -155,20 +155,20 @@ impl Causes {
                 Counted::Flushes => (2, false),
                 Counted::Signatures => (3, false),
             };
-            let ticks: Vec<(Tick, u64)> = looks
+            let ticks: Vec<(Tick, u64)> = samples
                 .iter()
-                .filter(|look| look.kind == kind)
-                .map(|look| {
+                .filter(|sample| sample.kind == kind)
+                .map(|sample| {
                     let tick = Tick {
                         thread: String::new(),
-                        addresses: look.addresses.clone(),
-                        begins_where_it_was: false,
+                        addresses: sample.addresses.clone(),
+                        starts_at_interrupt: false,
                     };
-                    (tick, look.stands_for * if is_bytes { look.bytes } else { 1 })
+                    (tick, sample.weight * if is_bytes { sample.bytes } else { 1 })
                 })
                 .collect();
             let looks = ticks.len() as u64;
-            let (stacks, lines) = named.stacks(ticks);
+            let (stacks, lines) = symbolizer.stacks(ticks);
             SeenCauses { of, all: totals[kind][usize::from(is_bytes)], stacks, lines, looks }
         };
         Counted::ALL.into_iter().map(&mut seen).filter(|seen| !seen.stacks.is_empty()).collect()
@@ -178,14 +178,14 @@ impl Causes {
 impl Drop for Causes {
     fn drop(&mut self) {
         ignore_causes();
-        TAKEN.store(false, SeqCst);
+        ACTIVE.store(false, SeqCst);
     }
 }
 
 /// Handles an event. It is called on the stack of the code that causes the event, even inside the allocator.
-fn look(what: Caused) {
+fn on_event(what: Caused) {
     // The thread-local variable is gone if the thread is exiting.
-    if LOOKS_NOW.try_with(|looks| looks.replace(true)).unwrap_or(true) {
+    if IS_SAMPLING.try_with(|is_sampling| is_sampling.replace(true)).unwrap_or(true) {
         return;
     }
     let (kind, bytes) = match what {
@@ -194,15 +194,15 @@ fn look(what: Caused) {
         Caused::Flush => (2, 0),
         _ => (3, 0),
     };
-    if let Some(stands_for) = KINDS[kind].counts(bytes) {
-        let mut addresses = Vec::with_capacity(DEEPEST);
+    if let Some(weight) = COUNTERS[kind].count_event(bytes) {
+        let mut addresses = Vec::with_capacity(MAX_FRAMES);
         backtrace::trace(|frame| {
             addresses.push(frame.ip() as usize);
-            addresses.len() < DEEPEST
+            addresses.len() < MAX_FRAMES
         });
-        locked(&LOOKED).push(Look { kind, stands_for, bytes, addresses });
+        locked(&SAMPLES).push(EventSample { kind, weight, bytes, addresses });
     }
-    LOOKS_NOW.with(|looks| looks.set(false));
+    IS_SAMPLING.with(|is_sampling| is_sampling.set(false));
 }
 
 #[cfg(test)]

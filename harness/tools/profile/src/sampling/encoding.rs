@@ -10,15 +10,15 @@ use super::messages::{Function, Label, Line, Location, Profile, Sample, ValueTyp
 
 /// The string table, as a map from each string to its index. Index 0 is the empty string.
 #[derive(Default)]
-struct Texts(BTreeMap<String, i64>);
+struct StringTable(BTreeMap<String, i64>);
 
-impl Texts {
-    fn place(&mut self, text: &str) -> i64 {
+impl StringTable {
+    fn intern(&mut self, text: &str) -> i64 {
         let next = self.0.len() as i64 + 1;
         if text.is_empty() { 0 } else { *self.0.entry(text.into()).or_insert(next) }
     }
 
-    fn table(self) -> Vec<String> {
+    fn into_vec(self) -> Vec<String> {
         let mut table = vec![String::new(); self.0.len() + 1];
         for (text, place) in self.0 {
             table[place as usize] = text;
@@ -28,7 +28,7 @@ impl Texts {
 }
 
 /// Encodes stacks. Each sample represents an equal part of the measured CPU time.
-pub(super) fn encoded(
+pub(super) fn encode_pprof(
     stacks: &[Stack],
     lines: &Lines,
     cpu: Option<Duration>,
@@ -36,10 +36,10 @@ pub(super) fn encoded(
 ) -> Vec<u8> {
     let samples: u64 = stacks.iter().map(|stack| stack.samples).sum();
     let each_ns = cpu.map_or(0.0, |cpu| cpu.as_nanos() as f64) / samples.max(1) as f64;
-    let mut texts = Texts::default();
-    let mut unit = |ty: &str, unit: &str| ValueType { ty: texts.place(ty), unit: texts.place(unit) };
+    let mut strings = StringTable::default();
+    let mut unit = |ty: &str, unit: &str| ValueType { ty: strings.intern(ty), unit: strings.intern(unit) };
     let (count, time) = (unit("samples", "count"), unit("cpu", "nanoseconds"));
-    let thread = texts.place("thread");
+    let thread = strings.intern("thread");
     let mut functions: BTreeMap<&Frame, u64> = BTreeMap::new();
     let mut locations: BTreeMap<(u64, u32), u64> = BTreeMap::new();
     let mut sample = Vec::with_capacity(stacks.len());
@@ -52,15 +52,15 @@ pub(super) fn encoded(
             let line = lines.at(index, depth).unwrap_or(0);
             location_id.push(*locations.entry((function, line)).or_insert(next));
         }
-        let label = vec![Label { key: thread, str: texts.place(&stack.thread) }];
+        let label = vec![Label { key: thread, str: strings.intern(&stack.thread) }];
         let value = vec![stack.samples as i64, (stack.samples as f64 * each_ns) as i64];
         sample.push(Sample { location_id, value, label });
     }
     let mut function: Vec<Function> = functions
         .into_iter()
         .map(|(frame, id)| {
-            let name = texts.place(&frame.function);
-            Function { id, name, system_name: name, filename: texts.place(&frame.file) }
+            let name = strings.intern(&frame.function);
+            Function { id, name, system_name: name, filename: strings.intern(&frame.file) }
         })
         .collect();
     function.sort_by_key(|function| function.id);
@@ -78,7 +78,7 @@ pub(super) fn encoded(
         sample,
         location,
         function,
-        string_table: texts.table(),
+        string_table: strings.into_vec(),
         time_nanos: since_1970.as_nanos() as i64,
         duration_nanos: length.as_nanos() as i64,
         period_type: Some(time),
@@ -102,7 +102,7 @@ mod tests {
         let stacks = [stack("a", &["raft.rs", "adapter.rs"], 30), stack("b", &["raft.rs"], 10)];
         let lines = Lines::of(vec![vec![7, 12], vec![9]]);
         let when = (SystemTime::UNIX_EPOCH + Duration::from_nanos(5), Duration::from_secs(1));
-        let encoded = encoded(&stacks, &lines, Some(Duration::from_secs(2)), when);
+        let encoded = encode_pprof(&stacks, &lines, Some(Duration::from_secs(2)), when);
         // The `pprof` crate, whose types are generated from `profile.proto`, reads these bytes as the assertions below say.
         insta::assert_snapshot!(encoded.escape_ascii());
         let profile = Profile::decode(&encoded[..]).unwrap();

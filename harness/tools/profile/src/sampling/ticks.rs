@@ -11,7 +11,7 @@ pub(super) struct Tick {
     /// The addresses, innermost first. All but the first are return addresses.
     pub(super) addresses: Vec<usize>,
     /// Whether the first address is the interrupted instruction, rather than one inside the profiler.
-    pub(super) begins_where_it_was: bool,
+    pub(super) starts_at_interrupt: bool,
 }
 
 pub(super) use system::Ticks;
@@ -33,33 +33,33 @@ mod system {
     use super::Tick;
 
     /// The maximum number of addresses in a stack. Outer frames beyond it are dropped.
-    const DEEPEST: usize = 192;
+    const MAX_FRAMES: usize = 192;
     /// The size of the buffer for all stacks, in words. Only the used part of these 64 MB becomes resident. It is
     /// enough for some hours at usual tick rates.
-    const ROOM: usize = 8 << 20;
+    const BUFFER_WORDS: usize = 8 << 20;
     /// The size of a thread's name in bytes, including the terminating zero.
-    const NAME: usize = 16;
+    const THREAD_NAME_BYTES: usize = 16;
     /// The words in a stack's header: the number of addresses, the interrupted address, and the thread's name.
-    const HEAD: usize = 2 + NAME / size_of::<usize>();
+    const HEADER_WORDS: usize = 2 + THREAD_NAME_BYTES / size_of::<usize>();
 
     /// Whether sampling is active in this process.
-    static TAKEN: AtomicBool = AtomicBool::new(false);
+    static ACTIVE: AtomicBool = AtomicBool::new(false);
     /// Whether handlers may write.
-    static OPEN: AtomicBool = AtomicBool::new(false);
+    static BUFFER_OPEN: AtomicBool = AtomicBool::new(false);
     /// The number of handlers that may be writing.
-    static WRITING: AtomicUsize = AtomicUsize::new(0);
-    /// The buffer that handlers write to. `USED` is the number of words reserved in it.
-    static WORDS: AtomicPtr<usize> = AtomicPtr::new(null_mut());
-    static USED: AtomicUsize = AtomicUsize::new(0);
+    static RUNNING_HANDLERS: AtomicUsize = AtomicUsize::new(0);
+    /// The buffer that handlers write to. `USED_WORDS` is the number of words reserved in it.
+    static BUFFER: AtomicPtr<usize> = AtomicPtr::new(null_mut());
+    static USED_WORDS: AtomicUsize = AtomicUsize::new(0);
     /// The address range of the unwinder's code. A thread interrupted there cannot be unwound, because it may hold the
     /// lock that the unwinder needs.
-    static UNWINDER: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
+    static UNWINDER_CODE: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
     /// The address range of the C library's code, if the unwinder locks its list of libraries, as it does before glibc
     /// 2.35.
-    static LOCKING_LIBC: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
-    /// The address range of the program's code. `IMAGE` is the range of the whole program, including its data.
-    static PROGRAM: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
-    static IMAGE: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
+    static LOCKING_LIBC_CODE: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
+    /// The address range of the program's code. `PROGRAM_IMAGE` is the range of the whole program, including its data.
+    static PROGRAM_CODE: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
+    static PROGRAM_IMAGE: [AtomicUsize; 2] = [AtomicUsize::new(0), AtomicUsize::new(0)];
 
     /// Sampling that runs until it is stopped or dropped.
     pub(in super::super) struct Ticks(Vec<usize>, Option<WallTimer>);
@@ -80,7 +80,7 @@ mod system {
         }
 
         fn prepare() -> Result<Ticks, Error> {
-            if TAKEN.swap(true, SeqCst) {
+            if ACTIVE.swap(true, SeqCst) {
                 return Err(Error::Running);
             }
             // Loads the unwinder, which must not happen in the handler.
@@ -88,63 +88,63 @@ mod system {
             let program = std::env::current_exe().unwrap_or_default();
             let program = program.to_string_lossy();
             let parts =
-                [(&UNWINDER, "libgcc_s", "r-x"), (&PROGRAM, &*program, "r-x"), (&IMAGE, &*program, "r")];
-            for (place, file, rights) in parts {
-                let [from, to] = parts_of(file, rights);
+                [(&UNWINDER_CODE, "libgcc_s", "r-x"), (&PROGRAM_CODE, &*program, "r-x"), (&PROGRAM_IMAGE, &*program, "r")];
+            for (place, file, permissions) in parts {
+                let [from, to] = mapped_range(file, permissions);
                 place[0].store(from, SeqCst);
                 place[1].store(to, SeqCst);
             }
             // SAFETY: the name is NUL-terminated, and the returned address is not dereferenced.
             let finds_without_lock =
                 !unsafe { libc::dlsym(libc::RTLD_DEFAULT, c"_dl_find_object".as_ptr()) }.is_null();
-            let [from, to] = if finds_without_lock { [0, 0] } else { parts_of("/libc", "r-x") };
-            LOCKING_LIBC[0].store(from, SeqCst);
-            LOCKING_LIBC[1].store(to, SeqCst);
-            let mut ticks = Ticks(vec![0; ROOM], None);
-            WORDS.store(ticks.0.as_mut_ptr(), SeqCst);
-            USED.store(0, SeqCst);
-            OPEN.store(true, SeqCst);
-            let handler: extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) = look;
+            let [from, to] = if finds_without_lock { [0, 0] } else { mapped_range("/libc", "r-x") };
+            LOCKING_LIBC_CODE[0].store(from, SeqCst);
+            LOCKING_LIBC_CODE[1].store(to, SeqCst);
+            let mut ticks = Ticks(vec![0; BUFFER_WORDS], None);
+            BUFFER.store(ticks.0.as_mut_ptr(), SeqCst);
+            USED_WORDS.store(0, SeqCst);
+            BUFFER_OPEN.store(true, SeqCst);
+            let handler: extern "C" fn(c_int, *mut libc::siginfo_t, *mut c_void) = on_tick;
             set_handler(handler as libc::sighandler_t)?;
             Ok(ticks)
         }
 
         /// Stops sampling and returns the captured stacks.
         pub(in super::super) fn stop(mut self) -> Result<Vec<Tick>, Error> {
-            self.end()?;
-            let used = USED.load(SeqCst).min(ROOM);
+            self.disarm()?;
+            let used = USED_WORDS.load(SeqCst).min(BUFFER_WORDS);
             let mut words = &self.0[..used];
             let mut seen = Vec::new();
             while let [length, at, rest @ ..] = words
                 && *length > 0
-                && rest.len() >= HEAD - 2 + length
+                && rest.len() >= HEADER_WORDS - 2 + length
             {
-                let (name, rest) = rest.split_at(HEAD - 2);
+                let (name, rest) = rest.split_at(HEADER_WORDS - 2);
                 let (addresses, rest) = rest.split_at(*length);
                 let begin = addresses.iter().position(|address| address == at);
                 seen.push(Tick {
-                    thread: text_of(name),
+                    thread: decode_thread_name(name),
                     addresses: addresses[begin.unwrap_or(0)..].to_vec(),
-                    begins_where_it_was: begin.is_some(),
+                    starts_at_interrupt: begin.is_some(),
                 });
                 words = rest;
             }
             Ok(seen)
         }
 
-        fn end(&mut self) -> io::Result<()> {
-            if !OPEN.swap(false, SeqCst) {
+        fn disarm(&mut self) -> io::Result<()> {
+            if !BUFFER_OPEN.swap(false, SeqCst) {
                 return Ok(());
             }
             self.1 = None;
             let ended = set_timer(0);
             // Ignore the signal: a tick may still be pending, and its default action would terminate the process.
             let ignored = set_handler(libc::SIG_IGN);
-            while WRITING.load(SeqCst) > 0 {
+            while RUNNING_HANDLERS.load(SeqCst) > 0 {
                 std::thread::yield_now();
             }
-            WORDS.store(null_mut(), SeqCst);
-            TAKEN.store(false, SeqCst);
+            BUFFER.store(null_mut(), SeqCst);
+            ACTIVE.store(false, SeqCst);
             ended.and(ignored)
         }
     }
@@ -152,52 +152,52 @@ mod system {
     impl Drop for Ticks {
         fn drop(&mut self) {
             // Nothing can be done if the timer does not stop, and its signals are ignored by now.
-            self.end().ok();
+            self.disarm().ok();
         }
     }
 
     /// The signal handler. It is async-signal-safe: it takes no lock and does not allocate.
-    extern "C" fn look(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
+    extern "C" fn on_tick(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
         // SAFETY: the address is that of this thread's own `errno`, which the interrupted code may be about to read.
         let errno = unsafe { libc::__errno_location() };
         // SAFETY: as above.
         let before = unsafe { *errno };
-        WRITING.fetch_add(1, SeqCst);
-        let words = WORDS.load(SeqCst);
-        if OPEN.load(SeqCst) && !words.is_null() {
-            write(words, context.cast());
+        RUNNING_HANDLERS.fetch_add(1, SeqCst);
+        let words = BUFFER.load(SeqCst);
+        if BUFFER_OPEN.load(SeqCst) && !words.is_null() {
+            record_stack(words, context.cast());
         }
-        WRITING.fetch_sub(1, SeqCst);
+        RUNNING_HANDLERS.fetch_sub(1, SeqCst);
         // SAFETY: as above.
         unsafe { *errno = before };
     }
 
-    fn write(words: *mut usize, context: *const libc::ucontext_t) {
+    fn record_stack(words: *mut usize, context: *const libc::ucontext_t) {
         let at = interrupted_at(context);
-        if is_within(&UNWINDER, at) {
+        if is_within(&UNWINDER_CODE, at) {
             return;
         }
-        let mut stack = [0_usize; HEAD + DEEPEST];
+        let mut stack = [0_usize; HEADER_WORDS + MAX_FRAMES];
         // A thread inside the C library may be taking the unwinder's lock, so find its callers by scanning the stack
         // instead.
-        let mut length = if is_within(&LOCKING_LIBC, at) { 0 } else { trace(&mut stack[HEAD..]) };
-        if stack[HEAD..HEAD + length]
+        let mut length = if is_within(&LOCKING_LIBC_CODE, at) { 0 } else { trace(&mut stack[HEADER_WORDS..]) };
+        if stack[HEADER_WORDS..HEADER_WORDS + length]
             .iter()
             .position(|address| *address == at)
             .is_none_or(|place| place + 1 == length)
         {
             // The unwinder stopped at code without unwind information, such as assembly.
-            length = callers::trace_beyond(&mut stack[HEAD..], at, context).unwrap_or(length);
+            length = callers::scan_stack(&mut stack[HEADER_WORDS..], at, context).unwrap_or(length);
         }
         if length == 0 {
             return;
         }
         (stack[0], stack[1]) = (length, at);
         // SAFETY: the buffer has room for a name, and a thread may query its own name.
-        unsafe { libc::pthread_getname_np(libc::pthread_self(), stack[2..].as_mut_ptr().cast(), NAME) };
-        let size = HEAD + length;
-        let from = USED.fetch_add(size, SeqCst);
-        if from + size <= ROOM {
+        unsafe { libc::pthread_getname_np(libc::pthread_self(), stack[2..].as_mut_ptr().cast(), THREAD_NAME_BYTES) };
+        let size = HEADER_WORDS + length;
+        let from = USED_WORDS.fetch_add(size, SeqCst);
+        if from + size <= BUFFER_WORDS {
             // SAFETY: these words are inside the buffer and reserved for this handler alone, and the buffer lives until
             // no handler is running.
             unsafe { std::ptr::copy_nonoverlapping(stack.as_ptr(), words.add(from), size) };
@@ -230,23 +230,23 @@ mod system {
         use std::ffi::c_void;
         use std::ptr::null_mut;
 
-        use super::{IMAGE, PROGRAM, is_within};
+        use super::{PROGRAM_IMAGE, PROGRAM_CODE, is_within};
 
         /// The number of stack words that are scanned. A hash function may keep kilobytes on the stack.
-        const WORDS: usize = 2048;
-        const PAGE: usize = 4096;
+        const SCANNED_WORDS: usize = 2048;
+        const PAGE_BYTES: usize = 4096;
         /// The maximum size of a function in bytes.
-        const LONGEST: usize = 1 << 16;
+        const MAX_FUNCTION_BYTES: usize = 1 << 16;
         /// The opcodes of a direct call and of a call through a table. Both take an offset from the next instruction.
         const CALL: u8 = 0xE8;
         const CALL_BY_TABLE: [u8; 2] = [0xFF, 0x15];
         /// The opcode of a call through a register. The next byte selects the register.
         const CALL_BY_REGISTER: u8 = 0xFF;
         /// The maximum number of calls collected from a stack.
-        const MOST_CALLS: usize = 192;
+        const MAX_CALLS: usize = 192;
 
         #[derive(Clone, Copy, PartialEq, Eq)]
-        enum Called {
+        enum CallTarget {
             At(usize),
             ByRegister,
         }
@@ -256,7 +256,7 @@ mod system {
         ///
         /// A function that was reached by a jump returns to the caller of another function. The innermost call is then
         /// used as an approximation.
-        pub(super) fn trace_beyond(
+        pub(super) fn scan_stack(
             addresses: &mut [usize],
             at: usize,
             context: *const libc::ucontext_t,
@@ -266,18 +266,18 @@ mod system {
             }
             // SAFETY: the system created the context for this handler.
             let stack = unsafe { (*context).uc_mcontext.gregs[libc::REG_RSP as usize] as usize };
-            let mut words = [0; WORDS];
-            let copied = copy(stack, &mut words);
-            let (mut calls, mut known) = ([(Called::ByRegister, 0_usize); MOST_CALLS], 0);
-            let found = words[..copied].iter().filter_map(|&next| Some((called_before(next)?, next)));
+            let mut words = [0; SCANNED_WORDS];
+            let copied = copy_memory(stack, &mut words);
+            let (mut calls, mut known) = ([(CallTarget::ByRegister, 0_usize); MAX_CALLS], 0);
+            let found = words[..copied].iter().filter_map(|&next| Some((call_ending_at(next)?, next)));
             for (place, call) in calls.iter_mut().zip(found) {
                 *place = call;
                 known += 1;
             }
             let leads_to = |inner: usize| {
-                move |call: &(Called, usize)| match call.0 {
-                    Called::At(start) => start <= inner && inner - start < LONGEST,
-                    Called::ByRegister => false,
+                move |call: &(CallTarget, usize)| match call.0 {
+                    CallTarget::At(start) => start <= inner && inner - start < MAX_FUNCTION_BYTES,
+                    CallTarget::ByRegister => false,
                 }
             };
             let mut rest = &calls[..known];
@@ -289,7 +289,7 @@ mod system {
             while length < addresses.len() {
                 let next = rest.iter().position(leads_to(addresses[length - 1]));
                 // Fall back to a call through a register. These are common in loops, and their target is unknown.
-                let next = next.or_else(|| rest.iter().position(|call| call.0 == Called::ByRegister));
+                let next = next.or_else(|| rest.iter().position(|call| call.0 == CallTarget::ByRegister));
                 let Some(next) = next else { break };
                 addresses[length] = rest[next].1;
                 length += 1;
@@ -300,13 +300,13 @@ mod system {
 
         /// Copies memory starting at `from`, and returns the number of words copied. It uses a system call, because the
         /// stack may end earlier and reading beyond it would crash the process.
-        fn copy(from: usize, words: &mut [usize; WORDS]) -> usize {
+        fn copy_memory(from: usize, words: &mut [usize; SCANNED_WORDS]) -> usize {
             let mut parts =
-                [libc::iovec { iov_base: null_mut(), iov_len: 0 }; size_of::<[usize; WORDS]>() / PAGE + 1];
+                [libc::iovec { iov_base: null_mut(), iov_len: 0 }; size_of::<[usize; SCANNED_WORDS]>() / PAGE_BYTES + 1];
             let (mut at, end) = (from, from.saturating_add(size_of_val(words)));
             for part in &mut parts {
                 // Split at page boundaries, because unmapped memory always begins at one.
-                let next = ((at / PAGE + 1) * PAGE).min(end);
+                let next = ((at / PAGE_BYTES + 1) * PAGE_BYTES).min(end);
                 *part = libc::iovec { iov_base: at as *mut c_void, iov_len: next - at };
                 at = next;
             }
@@ -319,17 +319,17 @@ mod system {
         }
 
         /// Returns the target of the call instruction that ends at `next`, or `None` if there is no such call.
-        fn called_before(next: usize) -> Option<Called> {
+        fn call_ending_at(next: usize) -> Option<CallTarget> {
             const LENGTH: usize = CALL_BY_TABLE.len() + size_of::<i32>();
             let start = next
                 .checked_sub(LENGTH)
-                .filter(|start| is_within(&PROGRAM, *start) && is_within(&PROGRAM, next))?;
+                .filter(|start| is_within(&PROGRAM_CODE, *start) && is_within(&PROGRAM_CODE, next))?;
             // SAFETY: the address is within the program's code, which is readable.
             let bytes = unsafe { std::ptr::read_unaligned(start as *const [u8; LENGTH]) };
             let [first, second, distance @ ..] = bytes;
             let target = next.wrapping_add_signed(i32::from_le_bytes(distance) as isize);
             let called = match [first, second] {
-                CALL_BY_TABLE if target.is_multiple_of(align_of::<usize>()) && is_within(&IMAGE, target) => {
+                CALL_BY_TABLE if target.is_multiple_of(align_of::<usize>()) && is_within(&PROGRAM_IMAGE, target) => {
                     // SAFETY: this is an aligned word within the program's image, which the call instruction itself
                     // reads.
                     Some(unsafe { std::ptr::read_volatile(target as *const usize) })
@@ -337,9 +337,9 @@ mod system {
                 [_, CALL] => Some(target),
                 _ => None,
             };
-            match (called.filter(|called| is_within(&PROGRAM, *called)), distance) {
-                (Some(called), _) => Some(Called::At(called)),
-                (None, [.., CALL_BY_REGISTER, 0xD0..=0xD7]) => Some(Called::ByRegister),
+            match (called.filter(|called| is_within(&PROGRAM_CODE, *called)), distance) {
+                (Some(called), _) => Some(CallTarget::At(called)),
+                (None, [.., CALL_BY_REGISTER, 0xD0..=0xD7]) => Some(CallTarget::ByRegister),
                 _ => None,
             }
         }
@@ -347,7 +347,7 @@ mod system {
 
     #[cfg(not(target_arch = "x86_64"))]
     mod callers {
-        pub(super) fn trace_beyond(_: &mut [usize], _: usize, _: *const libc::ucontext_t) -> Option<usize> {
+        pub(super) fn scan_stack(_: &mut [usize], _: usize, _: *const libc::ucontext_t) -> Option<usize> {
             None
         }
     }
@@ -375,7 +375,7 @@ mod system {
         action.sa_sigaction = handler;
         action.sa_flags = libc::SA_SIGINFO | libc::SA_RESTART;
         // SAFETY: the action outlives the call, and its handler either has the `SA_SIGINFO` signature or is `SIG_IGN`.
-        result_of(unsafe { libc::sigaction(libc::SIGPROF, &action, null_mut()) })
+        check_errno(unsafe { libc::sigaction(libc::SIGPROF, &action, null_mut()) })
     }
 
     /// Sets the timer to tick every `every_us` microseconds of CPU time. 0 turns it off.
@@ -385,7 +385,7 @@ mod system {
         timer.it_interval.tv_usec = every_us as libc::suseconds_t;
         timer.it_value = timer.it_interval;
         // SAFETY: `timer` outlives the call.
-        result_of(unsafe { libc::setitimer(libc::ITIMER_PROF, &timer, null_mut()) })
+        check_errno(unsafe { libc::setitimer(libc::ITIMER_PROF, &timer, null_mut()) })
     }
 
     /// A wall-clock timer that signals one thread until it is dropped. It also samples a sleeping thread, and is not
@@ -404,10 +404,10 @@ mod system {
             every.it_value = every.it_interval;
             let mut id = null_mut();
             // SAFETY: `event` and `id` outlive the call.
-            result_of(unsafe { libc::timer_create(libc::CLOCK_MONOTONIC, &mut event, &mut id) })?;
+            check_errno(unsafe { libc::timer_create(libc::CLOCK_MONOTONIC, &mut event, &mut id) })?;
             let timer = WallTimer(id as usize);
             // SAFETY: the timer exists, and `every` outlives the call.
-            result_of(unsafe { libc::timer_settime(id, 0, &every, null_mut()) }).map(|()| timer)
+            check_errno(unsafe { libc::timer_settime(id, 0, &every, null_mut()) }).map(|()| timer)
         }
     }
 
@@ -418,11 +418,11 @@ mod system {
         }
     }
 
-    fn result_of(code: c_int) -> io::Result<()> {
+    fn check_errno(code: c_int) -> io::Result<()> {
         if code == 0 { Ok(()) } else { Err(io::Error::last_os_error()) }
     }
 
-    fn text_of(name: &[usize]) -> String {
+    fn decode_thread_name(name: &[usize]) -> String {
         let bytes: Vec<u8> = name.iter().flat_map(|word| word.to_ne_bytes()).collect();
         CStr::from_bytes_until_nul(&bytes)
             .map_or_else(|_| String::new(), |name| name.to_string_lossy().into_owned())
@@ -430,11 +430,11 @@ mod system {
 
     /// Returns the address range from the first to the last mapping of a file with these permissions. The range is
     /// empty if the file is not loaded, as with a statically linked library.
-    fn parts_of(file: &str, rights: &str) -> [usize; 2] {
+    fn mapped_range(file: &str, permissions: &str) -> [usize; 2] {
         let maps = std::fs::read_to_string("/proc/self/maps").unwrap_or_default();
-        let rights = format!(" {rights}");
+        let permissions = format!(" {permissions}");
         let parts =
-            maps.lines().filter(|line| line.contains(&rights) && line.contains(file)).filter_map(|line| {
+            maps.lines().filter(|line| line.contains(&permissions) && line.contains(file)).filter_map(|line| {
                 let (from, to) = line.split_whitespace().next()?.split_once('-')?;
                 Some([usize::from_str_radix(from, 16).ok()?, usize::from_str_radix(to, 16).ok()?])
             });
@@ -470,7 +470,7 @@ mod system {
                 let tick = Tick {
                     thread: String::from_utf8_lossy(name).into_owned(),
                     addresses: stack.frames.iter().map(|frame| frame.ip() as usize).collect(),
-                    begins_where_it_was: false,
+                    starts_at_interrupt: false,
                 };
                 std::iter::repeat_n(tick, usize::try_from(count).unwrap_or(0))
             });
