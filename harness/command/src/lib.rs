@@ -74,13 +74,13 @@ pub fn step_line() -> ProgressBar {
 
 /// Returns a [`step_line`] that also appears in logs: without a terminal, the current step is printed once a minute.
 pub fn logged_step_line() -> ProgressBar {
-    const EVERY: Duration = Duration::from_secs(60);
+    const LOG_INTERVAL: Duration = Duration::from_secs(60);
     let line = step_line();
     let shown = line.downgrade();
     if line.is_hidden() {
         std::thread::spawn(move || {
             for minutes in 1.. {
-                std::thread::sleep(EVERY);
+                std::thread::sleep(LOG_INTERVAL);
                 let Some(line) = shown.upgrade().filter(|line| !line.is_finished()) else { return };
                 eprintln!("after {minutes} min: {}", line.message());
             }

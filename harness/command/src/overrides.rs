@@ -33,10 +33,10 @@ pub struct Overrides {
     #[arg(long, help_heading = help::OVERRIDES)]
     pub seed: Option<u64>,
     /// Speeds up the load phases by this factor, from 0.01 to 100
-    #[arg(long, value_name = "TIMES", value_parser = speed, help_heading = help::OVERRIDES)]
+    #[arg(long, value_name = "TIMES", value_parser = parse_speed, help_heading = help::OVERRIDES)]
     pub speed: Option<f64>,
     /// Requests per second in the steady phase and under faults; other phases change in proportion
-    #[arg(long, value_name = "PER_S", value_parser = rate, help_heading = help::OVERRIDES)]
+    #[arg(long, value_name = "PER_S", value_parser = parse_rate, help_heading = help::OVERRIDES)]
     pub rate: Option<f64>,
     /// Injections per fault; in virtual time, the number of seeds
     #[arg(long, value_name = "TIMES", value_parser = clap::value_parser!(u32).range(1..=10_000), help_heading = help::OVERRIDES)]
@@ -46,12 +46,12 @@ pub struct Overrides {
     pub size: Option<u64>,
 }
 
-fn speed(text: &str) -> Result<f64, String> {
+fn parse_speed(text: &str) -> Result<f64, String> {
     let speed = text.trim().parse().ok().filter(|speed| (0.01..=100.0).contains(speed));
     speed.ok_or_else(|| "not a number from 0.01 to 100".into())
 }
 
-fn rate(text: &str) -> Result<f64, String> {
+fn parse_rate(text: &str) -> Result<f64, String> {
     let rate = text.trim().trim_end_matches("/s").parse().ok().filter(|rate| (0.1..=1e7).contains(rate));
     rate.ok_or_else(|| "not a number of requests per second from 0.1 to 10000000".into())
 }
@@ -60,7 +60,7 @@ impl Overrides {
     /// Applies the overrides to a plan.
     pub fn apply(&self, plan: &mut Plan) {
         if let Some(cycles) = self.cycles {
-            repeat_events(plan, cycles as usize);
+            set_cycles(plan, cycles as usize);
         }
         match self.size.map(|size| plan.resized(size)) {
             Some(Some(sized)) => *plan = sized,
@@ -104,7 +104,7 @@ impl Overrides {
     /// effect.
     pub fn check<'a>(&self, pairs: impl IntoIterator<Item = &'a Pair>) -> Result<(), Failure> {
         let pairs = Vec::from_iter(pairs);
-        let of_pair = |pair: &&Pair| Some(format!("{}: {}", pair.name, self.idle(pair)?));
+        let of_pair = |pair: &&Pair| Some(format!("{}: {}", pair.name, self.ineffective_flag(pair)?));
         let idle: Vec<String> = pairs.iter().filter_map(of_pair).collect();
         match idle.first() {
             Some(first) if idle.len() == pairs.len() => Err(Failure::usage(first)),
@@ -117,7 +117,7 @@ impl Overrides {
 
     /// Returns a message that names a flag without effect on this pair and gives the reason, or `None` if there is no
     /// such flag.
-    fn idle(&self, pair: &Pair) -> Option<&'static str> {
+    fn ineffective_flag(&self, pair: &Pair) -> Option<&'static str> {
         let (is_server, has_port) = (is_server(&*pair.protocol), self.base_port.is_some());
         if is_server && self.network == Some(TransportKind::Channel) {
             return Some("servers talk over sockets, so `--network channel` changes nothing: leave it out");
@@ -126,8 +126,8 @@ impl Overrides {
             return Some("servers get free ports, so `--base-port` changes nothing: leave it out");
         }
         let is_channel = pair.scenario.network.kind == TransportKind::Channel;
-        let why = "channels have no ports, so `--base-port` changes nothing: add `--network tcp`";
-        (has_port && is_channel).then_some(why)
+        let reason = "channels have no ports, so `--base-port` changes nothing: add `--network tcp`";
+        (has_port && is_channel).then_some(reason)
     }
 
     /// Formats these flags for use in another command line.
@@ -177,7 +177,7 @@ fn set_rate(plan: &mut Plan, rate_per_s: f64) {
 }
 
 /// Sets the number of cycles for every event, including events that specify their own.
-fn repeat_events(plan: &mut Plan, cycles: usize) {
+fn set_cycles(plan: &mut Plan, cycles: usize) {
     let name = plan.scenario.name.clone();
     plan.change_work(|work| match work {
         Work::Events { load, faults, .. } => {

@@ -34,8 +34,8 @@ pub fn parse(settings: &[String]) -> Result<SettingValues, Failure> {
 
 /// Reads a settings file. Fails if the file does not exist.
 fn read(path: &Path) -> Result<SettingsFile, Failure> {
-    let text = text::read(path).map_err(|error| refused(path, error))?;
-    text::parse(&text).map_err(|reason| refused(path, reason))
+    let text = text::read(path).map_err(|error| file_error(path, error))?;
+    text::parse(&text).map_err(|reason| file_error(path, reason))
 }
 
 /// Returns the settings, by protocol, in a file that is about to be written. The map is empty if the file does not
@@ -54,33 +54,33 @@ pub fn applied(
     file: Option<&Path>,
     set: &[String],
 ) -> Result<Suite, Failure> {
-    let suite = file.map_or(Ok(suite.clone()), |path| from_file(suite, path))?;
+    let suite = file.map_or(Ok(suite.clone()), |path| apply_file(suite, path))?;
     Ok(suite.select(names)?.with_settings(&parse(set)?)?)
 }
 
 /// Returns the suite with a file's settings applied. Fails if the file names a protocol or tunable that the suite
 /// lacks.
-fn from_file(suite: &Suite, path: &Path) -> Result<Suite, Failure> {
+fn apply_file(suite: &Suite, path: &Path) -> Result<Suite, Failure> {
     let file = read(path)?;
     let mut suite = suite.clone();
     for (protocol, settings) in &file.settings {
-        suite.set(protocol, settings).map_err(|error| refused(path, error))?;
+        suite.set(protocol, settings).map_err(|error| file_error(path, error))?;
     }
     Ok(suite)
 }
 
-/// Writes a protocol's settings to a file that `from_file` can read, and keeps the settings of other protocols. The
+/// Writes a protocol's settings to a file that `apply_file` can read, and keeps the settings of other protocols. The
 /// protocol's previous settings are replaced, not merged, because only this exact combination was verified.
 pub fn write(path: &Path, protocol: &str, settings: &SettingValues) -> Result<(), Failure> {
     let mut all = kept(path)?;
     all.insert(protocol.into(), settings.clone());
     let file = SettingsFile { settings: all };
-    let text = toml::to_string(&file).map_err(|error| refused(path, error))?;
+    let text = toml::to_string(&file).map_err(|error| file_error(path, error))?;
     let head = "# Written by `cargo consensus-bench tune --output`; `cargo consensus-bench run --settings` reads it.\n\n";
-    write_atomically(path, format!("{head}{text}").as_bytes()).map_err(|error| refused(path, error))
+    write_atomically(path, format!("{head}{text}").as_bytes()).map_err(|error| file_error(path, error))
 }
 
-fn refused(path: &Path, reason: impl Display) -> Failure {
+fn file_error(path: &Path, reason: impl Display) -> Failure {
     Failure::usage(format!("{}: {reason}", path.display()))
 }
 

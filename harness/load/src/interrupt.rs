@@ -11,7 +11,7 @@ pub const EXIT_INTERRUPTED: u8 = 130;
 static REQUESTED: AtomicBool = AtomicBool::new(false);
 static REQUESTED_AT: OnceLock<Instant> = OnceLock::new();
 /// The interval at which a wait checks for an interrupt.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Installs a handler for Ctrl-C, termination and hang-up, except for signals that were ignored when this process
 /// started. A second signal ends the process immediately.
@@ -39,12 +39,12 @@ mod dispositions {
     use nix::libc::{SIG_IGN, SIGHUP, SIGINT, SIGTERM, c_int, sigaction, signal};
 
     /// The signals that `ctrlc` handles.
-    const HEARD: [c_int; 3] = [SIGINT, SIGTERM, SIGHUP];
+    const HANDLED_SIGNALS: [c_int; 3] = [SIGINT, SIGTERM, SIGHUP];
 
     /// Installs the handler. Ignored signals stay ignored: `nohup` ignores hang-ups, and a shell script ignores Ctrl-C
     /// for its background jobs.
     pub(super) fn listen(handler: impl FnMut() + Send + 'static) -> Result<(), ctrlc::Error> {
-        let ignored = HEARD.map(|heard| (heard, is_ignored(heard)));
+        let ignored = HANDLED_SIGNALS.map(|heard| (heard, is_ignored(heard)));
         ctrlc::set_handler(handler)?;
         for (heard, _) in ignored.into_iter().filter(|(_, is_ignored)| *is_ignored) {
             // SAFETY: no handler of ours runs when a signal is ignored.
@@ -83,7 +83,7 @@ pub fn receive<T>(from: &Receiver<T>, limit: Duration, grace: Duration) -> Resul
     let started = Instant::now();
     loop {
         let left = limit.saturating_sub(started.elapsed());
-        match from.recv_timeout(left.min(LOOK_EVERY)) {
+        match from.recv_timeout(left.min(POLL_INTERVAL)) {
             Err(RecvTimeoutError::Timeout) if !left.is_zero() && !is_overdue(grace) => {}
             received => return received,
         }
@@ -99,11 +99,11 @@ mod tests {
     use super::*;
 
     /// The environment variable that is set when this test re-executes itself.
-    const STARTED: &str = "CONSENSUS_BENCH_TEST_HANG_UP";
+    const CHILD_VARIABLE: &str = "CONSENSUS_BENCH_TEST_HANG_UP";
 
     #[test]
     fn what_was_ignored_at_the_start_stays_ignored() {
-        if std::env::var_os(STARTED).is_some() {
+        if std::env::var_os(CHILD_VARIABLE).is_some() {
             listen().unwrap();
             let status = std::fs::read_to_string("/proc/self/status").unwrap();
             let has = |mask: &str, signal: i32| {
@@ -118,7 +118,7 @@ mod tests {
         let script =
             "trap '' HUP; exec \"$0\" --exact interrupt::tests::what_was_ignored_at_the_start_stays_ignored";
         let mut again = Command::new("sh");
-        again.args(["-c", script]).arg(std::env::current_exe().unwrap()).env(STARTED, "1");
+        again.args(["-c", script]).arg(std::env::current_exe().unwrap()).env(CHILD_VARIABLE, "1");
         let ended = again.output().unwrap();
         assert!(ended.status.success(), "{}", String::from_utf8_lossy(&ended.stdout));
         assert!(String::from_utf8_lossy(&ended.stdout).contains("1 passed"));

@@ -43,7 +43,7 @@ impl Protocol for NoOp {
     async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
         let has_socket = spec.network.kind != NetworkKind::Channel;
         let has_log = spec.storage != StorageSpec::Memory;
-        let make = move |_: Boot<Command>| Ok(Floor { has_socket, has_log, ..Floor::default() });
+        let make = move |_: Boot<Command>| Ok(NoOpReplica { has_socket, has_log, ..NoOpReplica::default() });
         let replicas = Replicas::new(DriverOptions::of(&self.descriptor()), make);
         replicas.launch(&LaunchSpec { replicas: 1 + usize::from(has_socket), ..spec }).await
     }
@@ -51,7 +51,7 @@ impl Protocol for NoOp {
 
 /// The no-op replica. Its counters count commands since the launch.
 #[derive(Default)]
-struct Floor {
+struct NoOpReplica {
     has_socket: bool,
     has_log: bool,
     /// Commands that wait for the follower's answer or for the flush.
@@ -61,13 +61,13 @@ struct Floor {
     applied: u64,
 }
 
-impl Floor {
+impl NoOpReplica {
     fn apply(&mut self, command: Command, effects: &mut Effects<Self>) {
         effects.deliver(Slot(self.applied), command);
         self.applied += 1;
     }
 
-    fn take_up(&mut self, commands: Vec<Command>, effects: &mut Effects<Self>) {
+    fn accept_commands(&mut self, commands: Vec<Command>, effects: &mut Effects<Self>) {
         effects.proposed();
         if !self.has_socket && !self.has_log {
             return commands.into_iter().for_each(|command| self.apply(command, effects));
@@ -87,7 +87,7 @@ impl Floor {
     }
 }
 
-impl Replica for Floor {
+impl Replica for NoOpReplica {
     type Message = RoundTrip;
     type Record = Command;
     const FIFO: bool = true;
@@ -95,7 +95,7 @@ impl Replica for Floor {
     fn step(&mut self, _now: Time, input: Input<RoundTrip>, effects: &mut Effects<Self>) {
         match input {
             Input::Start => effects.new_view(View(0), Some(LEADER)),
-            Input::Requests(commands) => self.take_up(commands, effects),
+            Input::Requests(commands) => self.accept_commands(commands, effects),
             Input::Message { message: RoundTrip(Some(command)), .. } => {
                 self.apply(command, effects);
                 effects.send(LEADER, RoundTrip(None));

@@ -16,10 +16,10 @@ pub struct Pacer {
 impl Pacer {
     /// Creates a pacer whose offsets count from now, and minimises this thread's timer slack.
     pub fn start() -> Self {
-        make_timers_fine();
+        minimise_timer_slack();
         #[cfg(target_os = "linux")]
         {
-            let (epoch, epoch_on_monotonic) = one_instant(|| (monotonic(), Instant::now(), monotonic()));
+            let (epoch, epoch_on_monotonic) = synchronise_clocks(|| (monotonic(), Instant::now(), monotonic()));
             Pacer { epoch, epoch_on_monotonic }
         }
         #[cfg(not(target_os = "linux"))]
@@ -28,7 +28,7 @@ impl Pacer {
 
     /// Returns a pacer with the same epoch for the calling thread, and minimises that thread's timer slack.
     pub fn on_this_thread(&self) -> Self {
-        make_timers_fine();
+        minimise_timer_slack();
         self.clone()
     }
 
@@ -77,7 +77,7 @@ fn monotonic() -> Duration {
 /// Returns the same instant on both clocks. On a busy machine the thread may lose its core for milliseconds between two
 /// readings, so the fastest of a few tries is used. Its later reading is returned, so that no sleep ends early.
 #[cfg(target_os = "linux")]
-fn one_instant(mut read: impl FnMut() -> (Duration, Instant, Duration)) -> (Instant, Duration) {
+fn synchronise_clocks(mut read: impl FnMut() -> (Duration, Instant, Duration)) -> (Instant, Duration) {
     const TRIES: usize = 10;
     let mut best = read();
     for _ in 1..TRIES {
@@ -89,7 +89,7 @@ fn one_instant(mut read: impl FnMut() -> (Duration, Instant, Duration)) -> (Inst
     (best.1, best.2)
 }
 
-fn make_timers_fine() {
+fn minimise_timer_slack() {
     // Only seccomp refuses this call. Sleeps are then 50 µs coarser, which shows in the generator's lateness.
     #[cfg(target_os = "linux")]
     rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1)).ok();
@@ -104,7 +104,7 @@ mod tests {
         let start = Instant::now();
         let micros = Duration::from_micros;
         let mut readings = 0;
-        let (epoch, on_monotonic) = one_instant(|| {
+        let (epoch, on_monotonic) = synchronise_clocks(|| {
             readings += 1;
             // Every try except the third is interrupted for 5 ms, before or after reading the `Instant`.
             let at = micros(10_000 * readings);

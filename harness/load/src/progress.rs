@@ -18,18 +18,18 @@ use crate::quantity;
 use crate::recorder::Recorder;
 
 /// The interval at which the line is redrawn.
-const DRAW_EVERY: Duration = Duration::from_millis(200);
+const REDRAW_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The handle through which a measurement reports its progress. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub struct Progress {
-    state: Arc<Mutex<State>>,
+    state: Arc<Mutex<ProgressState>>,
     /// Whether the current step's name is kept instead of the less informative names of the load's phases.
     keeps_step: bool,
 }
 
 #[derive(Clone, Debug, Default)]
-struct State {
+struct ProgressState {
     ends: Option<Instant>,
     seen: Seen,
 }
@@ -138,12 +138,12 @@ impl Progress {
         state.seen.failed += recorder.failed();
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, ProgressState> {
         locked(&self.state)
     }
 
     fn text(&self) -> String {
-        let State { ends, seen: Seen { phase, last, .. } } = self.state().clone();
+        let ProgressState { ends, seen: Seen { phase, last, .. } } = self.state().clone();
         let left = ends.map(|ends| ends.saturating_duration_since(Instant::now()).as_secs_f64());
         let left = left.map_or_else(String::new, |left| format!(", {left:.0} s left"));
         let rates = last.map_or_else(String::new, |last| {
@@ -219,7 +219,7 @@ fn draw(id: String, progress: &Progress, done: &AtomicBool) {
     while !done.load(Relaxed) {
         bar.set_message(progress.text());
         bar.tick();
-        std::thread::park_timeout(DRAW_EVERY);
+        std::thread::park_timeout(REDRAW_INTERVAL);
     }
     bar.finish_and_clear();
 }

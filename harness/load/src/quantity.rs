@@ -2,20 +2,20 @@
 //! unit.
 
 /// The scale factors and suffixes for a time in nanoseconds, smallest first.
-const TIMES: [(f64, &str); 4] = [(1.0, " ns"), (1e3, " µs"), (1e6, " ms"), (1e9, " s")];
+const TIME_UNITS: [(f64, &str); 4] = [(1.0, " ns"), (1e3, " µs"), (1e6, " ms"), (1e9, " s")];
 
 /// The scale factors and suffixes for a number of bytes, smallest first.
-const BYTES: [(f64, &str); 5] = [(1.0, " B"), (1e3, " kB"), (1e6, " MB"), (1e9, " GB"), (1e12, " TB")];
+const BYTE_UNITS: [(f64, &str); 5] = [(1.0, " B"), (1e3, " kB"), (1e6, " MB"), (1e9, " GB"), (1e12, " TB")];
 
 /// The scale factors and suffixes for a count, smallest first.
-const COUNTS: [(f64, &str); 4] = [(1.0, ""), (1e3, "k"), (1e6, "M"), (1e9, "G")];
+const COUNT_UNITS: [(f64, &str); 4] = [(1.0, ""), (1e3, "k"), (1e6, "M"), (1e9, "G")];
 
 /// The text of a cell that has no number.
 pub const NOTHING: &str = "-";
 
 /// Formats a number with three significant digits: `1.23k`.
 pub fn count(value: f64) -> String {
-    scaled(value, &COUNTS)
+    format_scaled(value, &COUNT_UNITS)
 }
 
 /// Formats a count with its noun: `1 result`, `2 results`.
@@ -26,10 +26,10 @@ pub fn counted(count: usize, what: &str) -> String {
 /// Formats a number in its metric's unit, suitably scaled: `12.3 µs`, `24.0k/s`, `390 B`.
 pub fn in_unit(value: f64, unit: &str) -> String {
     match unit {
-        "ns" => scaled(value, &TIMES),
+        "ns" => format_scaled(value, &TIME_UNITS),
         "1/s" => format!("{}/s", count(value)),
-        "bytes" => scaled(value, &BYTES),
-        "bytes/s" => format!("{}/s", scaled(value, &BYTES)),
+        "bytes" => format_scaled(value, &BYTE_UNITS),
+        "bytes/s" => format!("{}/s", format_scaled(value, &BYTE_UNITS)),
         // Ratios and counts per commit need no unit, because the metric's name explains them.
         "" | "1" => count(value),
         other => format!("{} {other}", count(value)),
@@ -86,7 +86,7 @@ pub fn spread(value: f64, lower: f64, upper: f64) -> Option<String> {
     }
     let (narrow, wide) = (below.min(above), below.max(above));
     Some(if narrow >= 0.0 && narrow * 2.0 >= wide {
-        format!("±{} %", percent(wide))
+        format!("±{} %", format_percent(wide))
     } else {
         // The signs are explicit, because a bootstrap interval may exclude the estimate.
         format!("{:+.0} {:+.0} %", -below * 100.0, above * 100.0)
@@ -96,11 +96,11 @@ pub fn spread(value: f64, lower: f64, upper: f64) -> Option<String> {
 /// Formats a relative change with its sign: `+1.6 %`.
 pub fn change(value: f64) -> String {
     let sign = if value < 0.0 { '-' } else { '+' };
-    format!("{sign}{} %", percent(value.abs()))
+    format!("{sign}{} %", format_percent(value.abs()))
 }
 
 /// Formats a percentage without sign or `%`. Two digits are all the precision that an interval has.
-fn percent(value: f64) -> String {
+fn format_percent(value: f64) -> String {
     match value * 100.0 {
         0.0 => "0".into(),
         small if small < 0.05 => "<0.1".into(),
@@ -109,7 +109,7 @@ fn percent(value: f64) -> String {
     }
 }
 
-fn scaled(value: f64, factors: &[(f64, &str)]) -> String {
+fn format_scaled(value: f64, factors: &[(f64, &str)]) -> String {
     let size = value.abs();
     // From 999.5 upwards, three digits round to 1000, so the next factor is used.
     let fits = |(factor, _): &&(f64, &str)| size / factor < 999.5;

@@ -11,7 +11,7 @@ use protocol_core::{
     Boot, ClusterSpec, Command, Descriptor, DriverOptions, Family, LaunchError, Protocol, Replicas, Tunable,
 };
 
-use replica::{Planted, ReferenceReplica};
+use replica::{PlantedProperties, ReferenceReplica};
 
 /// The name of the protocol with planted properties.
 pub const REFERENCE: &str = "reference";
@@ -89,7 +89,7 @@ impl Protocol for Reference {
         let ns = |tunable: &Tunable, unit_ns: f64| (spec.settings.get(tunable) * unit_ns).round() as u64;
         let ageing = spec.settings.get(&AGEING) / 100.0;
         let work_ns = if spec.virtual_time && ageing == 0.0 { 0 } else { ns(&WORK, 1e3) };
-        let planted = Planted {
+        let planted = PlantedProperties {
             work_ns: [work_ns, (work_ns as f64 * (1.0 + ageing)) as u64],
             computes: spec.virtual_time,
             pause_ns: ns(&PAUSE, 1e6),

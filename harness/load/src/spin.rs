@@ -25,14 +25,14 @@ pub const SPINS_UP_TO_PER_S: f64 = 5_000.0;
 /// The time by which the generator wakes up early. It is enough for both threads to wake up in sequence.
 const LEAD_NS: u64 = 200_000;
 /// The CPU clock is not read if a request is due sooner than this. A reading takes less time than this.
-const LAST_READING_NS: u64 = 2_000;
+const CLOCK_READ_MARGIN_NS: u64 = 2_000;
 /// The number of times that the cluster's thread checks for the request between two readings of its CPU clock.
 const CHECKS_PER_READING: usize = 128;
 /// If one batch of checks takes longer than this, the thread has lost its core.
-const LONGEST_CHECKS: Duration = Duration::from_micros(15);
+const MAX_CHECK_BATCH_TIME: Duration = Duration::from_micros(15);
 
 /// The idle capacity, in cores, from which two cores count as free.
-const IDLE_CORES: f64 = 1.5;
+const MIN_IDLE_CORES: f64 = 1.5;
 
 /// Returns whether this process spins. It does if two cores are free, unless [`SPIN_VARIABLE`] overrides that. On a
 /// busy machine a spinning thread would wait behind other programs, which a sleeping thread would preempt. The decision
@@ -44,7 +44,7 @@ pub fn spins() -> bool {
         match std::env::var(SPIN_VARIABLE).as_deref() {
             Ok("0") => false,
             Ok("1") => thread_cpu_ns().is_some(),
-            _ => !has_quota() && idle_cores().is_some_and(|cores| cores >= IDLE_CORES),
+            _ => !has_quota() && idle_cores().is_some_and(|cores| cores >= MIN_IDLE_CORES),
         }
     })
 }
@@ -86,13 +86,13 @@ impl Spin {
                 (spent, read_at) = (thread_cpu_ns().map_or(LEAD_NS, |now| now - begin), Instant::now());
             }
             // Another reading of the CPU clock would delay the request.
-            let last_checks = read_at.elapsed().min(LONGEST_CHECKS);
+            let last_checks = read_at.elapsed().min(MAX_CHECK_BATCH_TIME);
             self.cluster_ns.fetch_add(spent + last_checks.as_nanos() as u64, Relaxed);
         }
     }
 
     /// Waits until a request is due. The cluster's thread also spins if it `is_idle`; otherwise it has work to do.
-    pub(crate) fn until(&self, pacer: &Pacer, due_ns: u64, is_idle: impl FnOnce() -> bool) {
+    pub(crate) fn wait_until(&self, pacer: &Pacer, due_ns: u64, is_idle: impl FnOnce() -> bool) {
         pacer.sleep_until(due_ns.saturating_sub(LEAD_NS));
         if is_idle() {
             self.is_expected.store(true, Release);
@@ -100,7 +100,7 @@ impl Spin {
         }
         let (begin, mut spent) = (thread_cpu_ns().unwrap_or(0), 0);
         while let Some(left_ns) = due_ns.checked_sub(pacer.now_ns()) {
-            if left_ns > LAST_READING_NS {
+            if left_ns > CLOCK_READ_MARGIN_NS {
                 spent = thread_cpu_ns().map_or(0, |now| now - begin);
             }
         }
@@ -108,7 +108,7 @@ impl Spin {
     }
 
     /// Tells the cluster's thread to stop spinning, because the request has been handed over.
-    pub(crate) fn handed_over(&self) {
+    pub(crate) fn mark_handed_over(&self) {
         self.is_expected.store(false, Release);
     }
 
@@ -128,13 +128,13 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
         let (spin, pacer) = (Arc::new(Spin::default()), Pacer::start());
         runtime.spawn(spin.clone().await_requests());
-        spin.until(&pacer, 1_000_000, || true);
+        spin.wait_until(&pacer, 1_000_000, || true);
         assert!(pacer.now_ns() >= 1_000_000);
         let before = thread_cpu_ns().unwrap();
         runtime.block_on(async { tokio::spawn(async {}).await }).unwrap();
         let (spun, all) = (spin.spent().others_ns(), thread_cpu_ns().unwrap() - before);
         assert!(
-            (LEAD_NS..=all + LONGEST_CHECKS.as_nanos() as u64).contains(&spun),
+            (LEAD_NS..=all + MAX_CHECK_BATCH_TIME.as_nanos() as u64).contains(&spun),
             "{spun} ns of {all} ns were counted as spinning"
         );
     }

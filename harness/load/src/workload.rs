@@ -16,9 +16,9 @@ const FILLER: u8 = 0x5A;
 #[derive(Clone, Debug)]
 pub struct Workload {
     payload: Vec<u8>,
-    sizes: Sizes,
+    sizes: PayloadSizes,
     /// The sizes that replicas apply. They differ from the sent sizes if the protocol truncates payloads itself.
-    applied_sizes: Sizes,
+    applied_sizes: PayloadSizes,
     /// Whether clients may append a proof to their commands.
     may_be_sealed: bool,
     registers: Option<Registers>,
@@ -26,17 +26,17 @@ pub struct Workload {
 
 /// The rule for payload sizes: every command has the largest payload, or a part of it that depends on its id.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Sizes {
+pub(crate) enum PayloadSizes {
     Equal,
     Varied,
 }
 
-impl Sizes {
+impl PayloadSizes {
     #[inline]
     pub(crate) fn payload_of(self, id: CommandId, largest: &[u8]) -> &[u8] {
         match self {
-            Sizes::Equal => largest,
-            Sizes::Varied => Operation::payload_of(id, largest),
+            PayloadSizes::Equal => largest,
+            PayloadSizes::Varied => Operation::payload_of(id, largest),
         }
     }
 }
@@ -45,9 +45,9 @@ impl Workload {
     /// Creates the workload that `settings` define for a protocol.
     pub fn of(protocol: &Descriptor, settings: &Settings, payload_bytes: usize) -> Workload {
         // The clients of servers truncate payloads by the same rule, even for programs that submit commands themselves.
-        let applied_sizes = if settings.get(&Operation::SIZES) != 0.0 { Sizes::Varied } else { Sizes::Equal };
+        let applied_sizes = if settings.get(&Operation::SIZES) != 0.0 { PayloadSizes::Varied } else { PayloadSizes::Equal };
         Workload {
-            sizes: if protocol.lists(&Operation::SIZES) { Sizes::Equal } else { applied_sizes },
+            sizes: if protocol.lists(&Operation::SIZES) { PayloadSizes::Equal } else { applied_sizes },
             applied_sizes,
             may_be_sealed: protocol.fault_model == FaultModel::Byzantine,
             registers: Registers::of(protocol, settings),
@@ -59,8 +59,8 @@ impl Workload {
     pub fn plain(payload_bytes: usize) -> Workload {
         Workload {
             payload: vec![FILLER; payload_bytes],
-            sizes: Sizes::Equal,
-            applied_sizes: Sizes::Equal,
+            sizes: PayloadSizes::Equal,
+            applied_sizes: PayloadSizes::Equal,
             may_be_sealed: false,
             registers: None,
         }
@@ -71,7 +71,7 @@ impl Workload {
         Workload { payload: payload.into(), ..self }
     }
 
-    pub(crate) fn checked_by(self, registers: Option<Registers>) -> Workload {
+    pub(crate) fn with_registers(self, registers: Option<Registers>) -> Workload {
         Workload { registers, ..self }
     }
 
@@ -80,7 +80,7 @@ impl Workload {
         &self.payload
     }
 
-    pub(crate) fn sizes(&self) -> Sizes {
+    pub(crate) fn sizes(&self) -> PayloadSizes {
         self.sizes
     }
 
@@ -100,14 +100,14 @@ impl Workload {
         let (id, bytes, digest) = log.sample()?;
         let sent = self.applied_sizes.payload_of(id, &self.payload);
         let is_sealed = self.may_be_sealed && bytes > sent.len();
-        (!is_sealed && Command::new(id, sent).digest() != digest).then(|| not_sent(id, bytes, sent.len()))
+        (!is_sealed && Command::new(id, sent).digest() != digest).then(|| describe_payload_mismatch(id, bytes, sent.len()))
     }
 
     /// Describes the violation if the payload of `applied` differs from the payload that the client sent.
     pub fn other_payload_of(&self, applied: &Command) -> Option<String> {
         let (payload, sent) = (applied.payload(), self.applied_sizes.payload_of(applied.id(), &self.payload));
         let is_sent = payload == sent || self.may_be_sealed && payload.starts_with(sent);
-        (!is_sent).then(|| not_sent(applied.id(), payload.len(), sent.len()))
+        (!is_sent).then(|| describe_payload_mismatch(applied.id(), payload.len(), sent.len()))
     }
 
     /// Returns the command with this id in a shared buffer, for loads that send many commands.
@@ -117,7 +117,7 @@ impl Workload {
     }
 }
 
-fn not_sent(CommandId(id): CommandId, bytes: usize, sent_bytes: usize) -> String {
+fn describe_payload_mismatch(CommandId(id): CommandId, bytes: usize, sent_bytes: usize) -> String {
     let how = match bytes == sent_bytes {
         true => format!("its {bytes} bytes have another content"),
         false => format!("{bytes} bytes, where {sent_bytes} were sent"),

@@ -17,7 +17,7 @@ pub const FEWEST_VALUES: usize = 2 * FEWEST_BETWEEN + 2;
 pub const PERMUTATIONS: usize = 999;
 
 /// The relative tolerance for sums of the same distances in a different order.
-const ROUNDING: f64 = 1e-9;
+const ROUNDING_TOLERANCE: f64 = 1e-9;
 
 /// A place where a series changes.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -30,7 +30,7 @@ pub struct ChangePoint {
 
 /// The best position at which to split a segment.
 #[derive(Clone, Copy)]
-struct Division {
+struct Split {
     /// The index of the first value of the right side.
     at: usize,
     /// The scaled energy statistic, the paper's Q.
@@ -56,10 +56,10 @@ pub fn change_points(values: &[f64], significance: f64, seed: u64) -> Vec<Change
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     // The segment boundaries: the ends of the series and the change points found so far.
     let mut ends = vec![0, values.len()];
-    while let Some(division) = best_division(&values, &ends) {
-        let Some(p) = p_value(&values, &ends, division.statistic, significance, &mut random) else { break };
-        found.push(ChangePoint { index: division.at, p });
-        ends.push(division.at);
+    while let Some(split) = best_split(&values, &ends) {
+        let Some(p) = p_value(&values, &ends, split.statistic, significance, &mut random) else { break };
+        found.push(ChangePoint { index: split.at, p });
+        ends.push(split.at);
         ends.sort_unstable();
     }
     found.sort_by_key(|change| change.index);
@@ -79,12 +79,12 @@ fn normalised(values: &[f64]) -> Option<Vec<f64>> {
 }
 
 /// Returns the best split among all segments, or `None` if all are too short or constant.
-fn best_division(values: &[f64], ends: &[usize]) -> Option<Division> {
-    let mut best: Option<Division> = None;
+fn best_split(values: &[f64], ends: &[usize]) -> Option<Split> {
+    let mut best: Option<Split> = None;
     for segment in ends.windows(2) {
-        let Some(division) = divide(&values[segment[0]..segment[1]]) else { continue };
-        if best.is_none_or(|best| exceeds(division.statistic, best.statistic)) {
-            best = Some(Division { at: segment[0] + division.at, ..division });
+        let Some(split) = split_segment(&values[segment[0]..segment[1]]) else { continue };
+        if best.is_none_or(|best| exceeds(split.statistic, best.statistic)) {
+            best = Some(Split { at: segment[0] + split.at, ..split });
         }
     }
     best
@@ -92,13 +92,13 @@ fn best_division(values: &[f64], ends: &[usize]) -> Option<Division> {
 
 /// Returns the split of a segment with the largest statistic (equations 6 and 7 of the paper). The left side has `left`
 /// values. The right side stops at `end`, because later values may belong to another change.
-fn divide(segment: &[f64]) -> Option<Division> {
+fn split_segment(segment: &[f64]) -> Option<Split> {
     let count = segment.len();
     // Sums of the distances within `segment[start..end]`, for each start, as the end moves on.
     let mut within = vec![0.0; count];
     // Sums of the distances within `segment[..left]`, for each `left`.
     let mut within_left = vec![0.0; count + 1];
-    let mut best: Option<Division> = None;
+    let mut best: Option<Split> = None;
     for end in 1..=count {
         let last = segment[end - 1];
         let mut to_last = 0.0;
@@ -111,7 +111,7 @@ fn divide(segment: &[f64]) -> Option<Division> {
             let between = within[0] - within_left[left] - within[left];
             let statistic = energy(left, end - left, within_left[left], within[left], between);
             if statistic > 0.0 && best.is_none_or(|best| exceeds(statistic, best.statistic)) {
-                best = Some(Division { at: left, statistic });
+                best = Some(Split { at: left, statistic });
             }
         }
     }
@@ -129,7 +129,7 @@ fn energy(left: usize, right: usize, within_left: f64, within_right: f64, betwee
 
 /// Returns whether `statistic` exceeds `other` by more than a rounding error.
 fn exceeds(statistic: f64, other: f64) -> bool {
-    statistic > other * (1.0 + ROUNDING)
+    statistic > other * (1.0 + ROUNDING_TOLERANCE)
 }
 
 /// Returns the p value of a statistic, or `None` as soon as it is certain to exceed `significance`.
@@ -146,7 +146,7 @@ fn p_value(
     let mut as_large = 1;
     for _ in 0..PERMUTATIONS {
         ends.windows(2).for_each(|segment| shuffled[segment[0]..segment[1]].shuffle(random));
-        let largest = best_division(&shuffled, ends).map_or(0.0, |division| division.statistic);
+        let largest = best_split(&shuffled, ends).map_or(0.0, |split| split.statistic);
         if !exceeds(statistic, largest) {
             as_large += 1;
         }

@@ -6,7 +6,7 @@ use rand_chacha::ChaCha8Rng;
 use super::*;
 
 const TRIALS: u64 = 1_000;
-const AT_LEAST: f64 = 0.93;
+const MIN_COVERAGE: f64 = 0.93;
 
 /// Draws a standard normal value with the Box–Muller transform.
 fn normal(random: &mut ChaCha8Rng) -> f64 {
@@ -27,7 +27,7 @@ fn assert_covers(what: &str, truth: f64, mut interval: impl FnMut(&mut ChaCha8Rn
     };
     let share = (0..TRIALS).filter(holds).count() as f64 / TRIALS as f64;
     println!("{what}: {:.1} %", share * 100.0);
-    assert!(share >= AT_LEAST, "{what}: {share}");
+    assert!(share >= MIN_COVERAGE, "{what}: {share}");
 }
 
 fn mean(values: &[&f64]) -> f64 {

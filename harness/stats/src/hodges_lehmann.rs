@@ -2,10 +2,10 @@
 
 use super::bootstrap::INTERVAL_LEVEL;
 use super::median::median;
-use super::paired::{EXACT_UP_TO, ways_to_sign};
+use super::paired::{MAX_EXACT_DIFFERENCES, rank_sum_counts};
 
 /// The normal quantile for a two-sided interval at [`INTERVAL_LEVEL`].
-const Z_OF_LEVEL: f64 = 1.959_963_985;
+const Z_95: f64 = 1.959_963_985;
 
 /// Returns the median of the means of all pairs of differences, including each difference paired with itself (Hodges
 /// and Lehmann 1963). This is the estimate of the shift that corresponds to the signed-rank test. One outlier in thirty
@@ -22,11 +22,11 @@ pub fn hodges_lehmann_interval(differences: &[f64]) -> Option<(f64, f64)> {
     let count = differences.len();
     let tail = (1.0 - INTERVAL_LEVEL) / 2.0;
     // The number of sums of positive ranks in the rejection tail determines the rank of each end.
-    let left_out = if count <= EXACT_UP_TO {
+    let left_out = if count <= MAX_EXACT_DIFFERENCES {
         let ranks: Vec<usize> = (1..=count).collect();
         let all = (1u64 << count) as f64;
         let mut share = 0.0;
-        let rare = ways_to_sign(&ranks).into_iter().take_while(|&ways| {
+        let rare = rank_sum_counts(&ranks).into_iter().take_while(|&ways| {
             share += ways as f64 / all;
             share <= tail
         });
@@ -34,7 +34,7 @@ pub fn hodges_lehmann_interval(differences: &[f64]) -> Option<(f64, f64)> {
     } else {
         let n = count as f64;
         let variance = n * (n + 1.0) * (2.0 * n + 1.0) / 24.0;
-        (n * (n + 1.0) / 4.0 - Z_OF_LEVEL * variance.sqrt()) as usize
+        (n * (n + 1.0) / 4.0 - Z_95 * variance.sqrt()) as usize
     };
     let mut means = walsh_averages(differences);
     means.sort_by(f64::total_cmp);

@@ -4,7 +4,7 @@ use super::Interval;
 use super::student::t_quantile;
 
 /// The share of two-sided intervals that miss the true value.
-const MISSED: f64 = 0.05;
+const ALPHA: f64 = 0.05;
 
 /// Returns the jackknife+ interval of a prediction (Barber, Candès, Ramdas and Tibshirani, *Predictive inference with
 /// the jackknife+*, Annals of Statistics 2021).
@@ -21,7 +21,7 @@ pub fn jackknife_plus(without_each: &[(f64, f64)]) -> Option<Interval> {
         ends
     };
     let last = without_each.len().checked_sub(1)?;
-    let beyond = (MISSED * (without_each.len() + 1) as f64).floor() as usize;
+    let beyond = (ALPHA * (without_each.len() + 1) as f64).floor() as usize;
     let rank = beyond.saturating_sub(1).min(last);
     Some((ends(-1.0)[rank], ends(1.0)[last - rank]))
 }

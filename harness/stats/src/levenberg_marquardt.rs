@@ -5,10 +5,10 @@
 use crate::cholesky::{Cholesky, dot};
 
 /// The maximum number of steps. Most fits converge long before; the limit stops those that drift along a flat valley.
-const MOST_STEPS: usize = 400;
+const MAX_STEPS: usize = 400;
 
 /// A step that is shorter than this share of the parameters' length changes only their last digits.
-const SHORTEST_STEP: f64 = 1e-14;
+const MIN_RELATIVE_STEP: f64 = 1e-14;
 
 /// A deviation from one measured value, and its derivative by each parameter.
 pub(crate) type Residual<const N: usize> = (f64, [f64; N]);
@@ -19,19 +19,19 @@ pub(crate) fn minimise<const N: usize, R: Iterator<Item = Residual<N>>>(
     start: [f64; N],
     residuals: impl Fn([f64; N]) -> R,
 ) -> ([f64; N], f64) {
-    let (mut parameters, mut here) = (start, Linearised::of(residuals(start)));
+    let (mut parameters, mut here) = (start, Linearised::from_residuals(residuals(start)));
     let mut damping = 1e-3 * (0..N).map(|index| here.normal[index][index]).fold(0.0, f64::max);
     let mut growth = 2.0;
-    for _ in 0..MOST_STEPS {
+    for _ in 0..MAX_STEPS {
         let damped =
             |row: usize, column: usize| here.normal[row][column] + if row == column { damping } else { 0.0 };
         if let Some(factors) = Cholesky::new(N, damped) {
             let step = factors.solve(&here.descent);
-            if dot(&step, &step) <= SHORTEST_STEP.powi(2) * dot(&parameters, &parameters) {
+            if dot(&step, &step) <= MIN_RELATIVE_STEP.powi(2) * dot(&parameters, &parameters) {
                 break;
             }
             let next = std::array::from_fn(|index| parameters[index] + step[index]);
-            let there = Linearised::of(residuals(next));
+            let there = Linearised::from_residuals(residuals(next));
             // The decrease of the cost, as a share of what the linear model predicts.
             let gain = (here.cost - there.cost) / (damping * dot(&step, &step) + dot(&step, &here.descent));
             if gain > 0.0 {
@@ -54,7 +54,7 @@ struct Linearised<const N: usize> {
 }
 
 impl<const N: usize> Linearised<N> {
-    fn of(residuals: impl Iterator<Item = Residual<N>>) -> Self {
+    fn from_residuals(residuals: impl Iterator<Item = Residual<N>>) -> Self {
         let mut sums = Linearised { cost: 0.0, normal: [[0.0; N]; N], descent: [0.0; N] };
         for (deviation, slopes) in residuals {
             sums.cost += deviation * deviation;

@@ -57,9 +57,9 @@ pub(super) fn non_negative_least_squares(rows: &[Vec<f64>], measured: &[f64]) ->
     let mut active = vec![false; columns];
     // Each round adds a column. The method normally ends well before the limit, which guards against rounding errors.
     for _ in 0..3 * columns {
-        let Some(best) = steepest(&normal, &target, &solution, &active) else { break };
+        let Some(best) = steepest_column(&normal, &target, &solution, &active) else { break };
         active[best] = true;
-        settle(&normal, &target, &mut solution, &mut active)?;
+        solve_active_columns(&normal, &target, &mut solution, &mut active)?;
     }
     let unscaled = solution.iter().zip(&scales);
     Some(unscaled.map(|(value, scale)| if *scale > 0.0 { value / scale } else { 0.0 }).collect())
@@ -93,7 +93,7 @@ fn normal_equations(rows: &[Vec<f64>], measured: &[f64]) -> (Vec<Vec<f64>>, Vec<
 }
 
 /// Returns the inactive column that would lower the sum of squares most, or `None` if no column would.
-fn steepest(normal: &[Vec<f64>], target: &[f64], solution: &[f64], active: &[bool]) -> Option<usize> {
+fn steepest_column(normal: &[Vec<f64>], target: &[f64], solution: &[f64], active: &[bool]) -> Option<usize> {
     let slope = |column: usize| target[column] - dot(&normal[column], solution);
     let outside = (0..solution.len()).filter(|&column| !active[column]).map(|column| (column, slope(column)));
     let best = outside.max_by(|(_, a), (_, b)| a.total_cmp(b))?;
@@ -101,7 +101,7 @@ fn steepest(normal: &[Vec<f64>], target: &[f64], solution: &[f64], active: &[boo
 }
 
 /// Solves for the active columns, and deactivates those whose coefficients would become negative.
-fn settle(normal: &[Vec<f64>], target: &[f64], solution: &mut [f64], active: &mut [bool]) -> Option<()> {
+fn solve_active_columns(normal: &[Vec<f64>], target: &[f64], solution: &mut [f64], active: &mut [bool]) -> Option<()> {
     loop {
         let chosen: Vec<usize> = (0..solution.len()).filter(|&column| active[column]).collect();
         if chosen.is_empty() {

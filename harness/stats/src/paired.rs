@@ -7,7 +7,7 @@ use super::bootstrap::bootstrap_interval;
 pub const FEWEST_PAIRS: usize = 5;
 
 /// The maximum number of differences for which the signed-rank test is computed exactly, over all assignments of signs.
-pub(super) const EXACT_UP_TO: usize = 25;
+pub(super) const MAX_EXACT_DIFFERENCES: usize = 25;
 
 /// The result of comparing two paired series.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -84,7 +84,7 @@ pub fn signed_rank_p(differences: &[f64]) -> f64 {
     }
     let positive: usize =
         differing.iter().zip(&ranks).filter(|(value, _)| **value > 0.0).map(|(_, r)| r).sum();
-    if differing.len() <= EXACT_UP_TO {
+    if differing.len() <= MAX_EXACT_DIFFERENCES {
         exact_p(&ranks, positive)
     } else {
         approximate_p(differing.len() as f64, positive as f64 / 2.0, tie_correction)
@@ -93,7 +93,7 @@ pub fn signed_rank_p(differences: &[f64]) -> f64 {
 
 /// Returns twice the smaller tail probability of the sum of positive ranks, over all assignments of signs.
 fn exact_p(ranks: &[usize], positive: usize) -> f64 {
-    let ways = ways_to_sign(ranks);
+    let ways = rank_sum_counts(ranks);
     // The sums are symmetric about the middle.
     let rarer = positive.min(ways.len() - 1 - positive);
     let at_most: u64 = ways[..=rarer].iter().sum();
@@ -101,7 +101,7 @@ fn exact_p(ranks: &[usize], positive: usize) -> f64 {
 }
 
 /// Returns the number of assignments of signs for each possible sum of the positive ranks.
-pub(super) fn ways_to_sign(ranks: &[usize]) -> Vec<u64> {
+pub(super) fn rank_sum_counts(ranks: &[usize]) -> Vec<u64> {
     let total: usize = ranks.iter().sum();
     let mut ways = vec![0u64; total + 1];
     ways[0] = 1;

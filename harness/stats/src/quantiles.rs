@@ -4,12 +4,12 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The probabilities whose quantiles are stored. They are denser towards the tail.
-const KEPT: [f64; 16] =
+const STORED_PROBABILITIES: [f64; 16] =
     [0.0, 0.05, 0.1, 0.2, 0.3, 0.4, 0.5, 0.6, 0.7, 0.8, 0.9, 0.95, 0.98, 0.99, 0.995, 1.0];
 
 /// The share of waits that is attributed to the machine itself. Longer waits were caused by other programs, at a
 /// frequency that does not depend on the load.
-const OWN_SHARE: f64 = 0.98;
+const UNDISTURBED_SHARE: f64 = 0.98;
 
 /// Returns the nearest-rank quantile of ascending values, or `None` if there are none.
 pub fn nearest_rank(ascending: &[u64], quantile: f64) -> Option<u64> {
@@ -33,7 +33,7 @@ impl Spread {
     pub fn of(mut times: Vec<u64>) -> Spread {
         times.sort_unstable();
         let at = |probability| (probability, nearest_rank(&times, probability).unwrap_or(0) as f64);
-        Spread { n: times.len() as u64, quantiles_ns: KEPT.map(at).into() }
+        Spread { n: times.len() as u64, quantiles_ns: STORED_PROBABILITIES.map(at).into() }
     }
 
     /// Returns whether the probabilities ascend from 0 to 1, and the times are finite, non-negative and in order.
@@ -62,7 +62,7 @@ impl Spread {
 
     /// Returns the quantile among the times that no other program prolonged.
     pub fn undisturbed_at(&self, probability: f64) -> f64 {
-        self.at(OWN_SHARE * probability)
+        self.at(UNDISTURBED_SHARE * probability)
     }
 
     /// Returns the median in nanoseconds.

@@ -4,11 +4,11 @@
 pub(super) const Z: f64 = 1.959_963_984_540_054;
 
 /// The quantiles for one to four degrees of freedom, where the series below is not accurate.
-const OF_FEW: [f64; 4] = [12.706_205, 4.302_653, 3.182_446, 2.776_445];
+const SMALL_SAMPLE_QUANTILES: [f64; 4] = [12.706_205, 4.302_653, 3.182_446, 2.776_445];
 
 /// Returns the 97.5 % quantile for the mean of `count` observations (Abramowitz and Stegun 26.7.5).
 pub(super) fn t_quantile(count: usize) -> f64 {
-    if let Some(&quantile) = OF_FEW.get(count.saturating_sub(2)) {
+    if let Some(&quantile) = SMALL_SAMPLE_QUANTILES.get(count.saturating_sub(2)) {
         return quantile;
     }
     let freedom = (count - 1) as f64;

@@ -17,22 +17,22 @@ use super::levenberg_marquardt::{Residual, minimise};
 pub const BEYOND_DATA: f64 = 100.0;
 
 /// Three parameters need three different loads.
-const FEWEST_LOADS: usize = 3;
+const MIN_LOADS: usize = 3;
 
 /// A term that changes the throughput at the largest load by less than this share is treated as zero.
-const WITHOUT_EFFECT: f64 = 1e-9;
+const NEGLIGIBLE_SHARE: f64 = 1e-9;
 
 /// The maximum κ, at which two clients achieve a thousandth of the throughput of one. Without a limit, loads that are
 /// all far from 1 would determine only λ/κ, and both could grow without bound.
-const LARGEST_KAPPA: f64 = 1e3;
+const MAX_KAPPA: f64 = 1e3;
 
 /// The starting points of the fits: σ, and κ times the square of the largest load. They range from nearly linear to
 /// falling curves. No start is at the extremes of a parameter's scale, where its gradient vanishes.
-const STARTS: [(f64, f64); 7] =
+const STARTING_POINTS: [(f64, f64); 7] =
     [(0.01, 0.01), (0.01, 1.0), (0.1, 0.1), (0.1, 10.0), (0.5, 1.0), (0.9, 0.1), (0.9, 100.0)];
 
 /// The logit of a starting σ is clamped to ± this value.
-const START_SCALE: f64 = 7.0;
+const MAX_START_LOGIT: f64 = 7.0;
 
 /// The law with its parameters: X(c) = λc / (1 + σ(c − 1) + κc(c − 1)).
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -117,7 +117,7 @@ impl Usl {
     }
 
     /// Returns the load at which throughput is highest (at least 1), or `None` if throughput rises forever.
-    fn top(&self) -> Option<f64> {
+    fn peak_load(&self) -> Option<f64> {
         if self.sigma >= 1.0 {
             // All work is serial: no load does better than one.
             Some(1.0)
@@ -130,12 +130,12 @@ impl Usl {
     /// distant peak.
     fn simplified(mut self, largest: f64) -> Self {
         let more = largest - 1.0;
-        if 1.0 - self.sigma < WITHOUT_EFFECT {
+        if 1.0 - self.sigma < NEGLIGIBLE_SHARE {
             self.sigma = 1.0;
-        } else if self.sigma * more < WITHOUT_EFFECT {
+        } else if self.sigma * more < NEGLIGIBLE_SHARE {
             self.sigma = 0.0;
         }
-        if self.kappa * largest * more < WITHOUT_EFFECT * (1.0 + self.sigma * more) {
+        if self.kappa * largest * more < NEGLIGIBLE_SHARE * (1.0 + self.sigma * more) {
             self.kappa = 0.0;
         }
         self
@@ -157,11 +157,11 @@ pub fn fit_usl(points: &[LoadPoint], resamples: usize, seed: u64) -> Result<UslF
     let mut loads: Vec<f64> = points.iter().map(|point| point.clients).collect();
     loads.sort_by(f64::total_cmp);
     loads.dedup();
-    if loads.len() < FEWEST_LOADS {
+    if loads.len() < MIN_LOADS {
         return Err(UslError::TooFewLoads { distinct: loads.len() });
     }
-    let starts: Vec<Start> = STARTS.map(|(sigma, kappa)| Start::new(sigma, kappa)).into();
-    let data = Data { clients: points.iter().map(|point| point.clients).collect(), throughput: measured };
+    let starts: Vec<StartingPoint> = STARTING_POINTS.map(|(sigma, kappa)| StartingPoint::new(sigma, kappa)).into();
+    let data = Measurements { clients: points.iter().map(|point| point.clients).collect(), throughput: measured };
     let law = data.fit(&starts).ok_or(UslError::NoFit)?;
     Ok(UslFit {
         law,
@@ -180,7 +180,7 @@ fn throughput(point: &LoadPoint) -> Result<f64, UslError> {
 
 fn intervals(
     points: &[LoadPoint],
-    data: &Data,
+    data: &Measurements,
     law: &Usl,
     resamples: usize,
     seed: u64,
@@ -189,8 +189,8 @@ fn intervals(
         return None;
     }
     // Most resamples have a fit close to the original one. The second start is for the others.
-    let largest = data.largest();
-    let starts = [Start::new(law.sigma, law.kappa * largest * largest), Start::new(0.1, 0.1)];
+    let largest = data.max_load();
+    let starts = [StartingPoint::new(law.sigma, law.kappa * largest * largest), StartingPoint::new(0.1, 0.1)];
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let mut draw = |point: &LoadPoint| {
         let rates = point.rates;
@@ -200,7 +200,7 @@ fn intervals(
     let mut fits = Vec::with_capacity(resamples);
     for _ in 0..resamples {
         let drawn = points.iter().map(&mut draw).collect::<Option<Vec<_>>>()?;
-        let resampled = Data { clients: data.clients.clone(), throughput: drawn };
+        let resampled = Measurements { clients: data.clients.clone(), throughput: drawn };
         fits.extend(resampled.fit(&starts).map(|law| {
             let infinite = |value: Option<f64>| value.unwrap_or(f64::INFINITY);
             (law, infinite(resampled.peak(&law)), infinite(resampled.highest(&law)))
@@ -220,46 +220,46 @@ fn intervals(
 
 /// The starting point of a fit. λ is derived from the data.
 #[derive(Clone, Copy)]
-struct Start {
+struct StartingPoint {
     logit_sigma: f64,
     /// κ times the square of the largest load, which is roughly the size of the κ term at that load.
     kappa_at_largest: f64,
 }
 
-impl Start {
+impl StartingPoint {
     fn new(sigma: f64, kappa_at_largest: f64) -> Self {
-        let logit_sigma = (sigma / (1.0 - sigma)).ln().clamp(-START_SCALE, START_SCALE);
-        Start { logit_sigma, kappa_at_largest: kappa_at_largest.clamp(1e-4, 1e4) }
+        let logit_sigma = (sigma / (1.0 - sigma)).ln().clamp(-MAX_START_LOGIT, MAX_START_LOGIT);
+        StartingPoint { logit_sigma, kappa_at_largest: kappa_at_largest.clamp(1e-4, 1e4) }
     }
 }
 
 /// Throughput by load.
-struct Data {
+struct Measurements {
     clients: Vec<f64>,
     throughput: Vec<f64>,
 }
 
-impl Data {
-    fn largest(&self) -> f64 {
+impl Measurements {
+    fn max_load(&self) -> f64 {
         self.clients.iter().copied().fold(1.0, f64::max)
     }
 
     /// Returns the best fit over all starts, or `None` if no start gives a finite result.
-    fn fit(&self, starts: &[Start]) -> Option<Usl> {
+    fn fit(&self, starts: &[StartingPoint]) -> Option<Usl> {
         let ends = starts.iter().map(|start| {
-            let (parameters, cost) = minimise(self.parameters(start), |at| self.residuals(law_of(at)));
-            (cost, law_of(parameters))
+            let (parameters, cost) = minimise(self.parameters(start), |at| self.residuals(law_from_parameters(at)));
+            (cost, law_from_parameters(parameters))
         });
         let usable =
             ends.filter(|(cost, law)| cost.is_finite() && law.lambda.is_finite() && law.lambda > 0.0);
         let best = usable.min_by(|(a, _), (b, _)| a.total_cmp(b));
-        best.map(|(_, law)| law.simplified(self.largest()))
+        best.map(|(_, law)| law.simplified(self.max_load()))
     }
 
     /// Returns the parameters of a start, with λ chosen so that the law passes through the first point.
-    fn parameters(&self, start: &Start) -> [f64; 3] {
-        let ln_kappa = start.kappa_at_largest.ln() - 2.0 * self.largest().ln();
-        let unscaled = law_of([0.0, start.logit_sigma, ln_kappa]);
+    fn parameters(&self, start: &StartingPoint) -> [f64; 3] {
+        let ln_kappa = start.kappa_at_largest.ln() - 2.0 * self.max_load().ln();
+        let unscaled = law_from_parameters([0.0, start.logit_sigma, ln_kappa]);
         let lambda = match (self.clients.first(), self.throughput.first()) {
             (Some(&clients), Some(&throughput)) => throughput / unscaled.throughput(clients),
             _ => 1.0,
@@ -267,25 +267,25 @@ impl Data {
         [lambda.ln(), start.logit_sigma, ln_kappa]
     }
 
-    /// Returns ln(law / measured) at each load, with its derivatives by the parameters of [`law_of`].
+    /// Returns ln(law / measured) at each load, with its derivatives by the parameters of [`law_from_parameters`].
     fn residuals(&self, law: Usl) -> impl Iterator<Item = Residual<3>> {
         self.clients.iter().zip(&self.throughput).map(move |(&clients, measured)| {
             let more = clients - 1.0;
             let below = 1.0 + law.sigma * more + law.kappa * clients * more;
             let by_sigma = -more / below * law.sigma * (1.0 - law.sigma);
-            let by_kappa = if law.kappa == LARGEST_KAPPA { 0.0 } else { -clients * more / below * law.kappa };
+            let by_kappa = if law.kappa == MAX_KAPPA { 0.0 } else { -clients * more / below * law.kappa };
             (law.throughput(clients).ln() - measured.ln(), [1.0, by_sigma, by_kappa])
         })
     }
 
     fn peak(&self, law: &Usl) -> Option<f64> {
-        law.top().filter(|top| *top <= BEYOND_DATA * self.largest())
+        law.peak_load().filter(|top| *top <= BEYOND_DATA * self.max_load())
     }
 
     fn highest(&self, law: &Usl) -> Option<f64> {
         let most = self.throughput.iter().copied().fold(0.0, f64::max);
         // Without a peak the law rises towards λ/σ, which is infinite if σ and κ are both zero.
-        let highest = law.top().map_or(law.lambda / law.sigma, |top| law.throughput(top));
+        let highest = law.peak_load().map_or(law.lambda / law.sigma, |top| law.throughput(top));
         (highest <= BEYOND_DATA * most).then_some(highest)
     }
 
@@ -297,17 +297,17 @@ impl Data {
         let left: f64 = pairs().map(|(&clients, value)| square(value - law.throughput(clients))).sum();
         let total: f64 = pairs().map(|(_, value)| square(value - mean)).sum();
         // Below this, the variation is only rounding error.
-        let nothing = n * WITHOUT_EFFECT.powi(2);
+        let nothing = n * NEGLIGIBLE_SHARE.powi(2);
         if total > nothing { 1.0 - left / total } else { f64::from(u8::from(left <= nothing)) }
     }
 }
 
 /// Builds the law from ln λ, logit σ and ln κ.
-fn law_of(parameters: [f64; 3]) -> Usl {
+fn law_from_parameters(parameters: [f64; 3]) -> Usl {
     Usl {
         lambda: parameters[0].exp(),
         sigma: (1.0 + (-parameters[1]).exp()).recip(),
-        kappa: parameters[2].exp().min(LARGEST_KAPPA),
+        kappa: parameters[2].exp().min(MAX_KAPPA),
     }
 }
 

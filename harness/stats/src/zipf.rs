@@ -1,8 +1,8 @@
 //! Estimates the skew of a usage distribution by Zipf's law.
 
 /// Steps of the search; each halves the interval.
-const STEPS: usize = 30;
-const HIGHEST: f64 = 3.0;
+const BISECTION_STEPS: usize = 30;
+const MAX_EXPONENT: f64 = 3.0;
 
 /// Returns the maximum-likelihood exponent of Zipf's law for these counts, from 0 (uniform use) up to 3. Counts that
 /// differ only by chance give slightly more than 0.
@@ -20,8 +20,8 @@ pub fn zipf_exponent(mut counts: Vec<u64>) -> f64 {
     // Under the most likely law, the mean logarithm of the rank equals the observed one. Steeper laws have a lower
     // mean.
     let seen = mean(&|index| counts[index] as f64);
-    let (mut low, mut high) = (0.0, HIGHEST);
-    for _ in 0..STEPS {
+    let (mut low, mut high) = (0.0, MAX_EXPONENT);
+    for _ in 0..BISECTION_STEPS {
         let middle = (low + high) / 2.0;
         if mean(&|index| (-middle * logarithms[index]).exp()) > seen {
             low = middle;

@@ -9,10 +9,10 @@ use consensus_bench_data::row::Row;
 pub struct Column {
     /// The heading, on one line.
     pub head: String,
-    cell: Box<CellOf>,
+    cell: Box<CellFn>,
 }
 
-type CellOf = dyn Fn(&Row) -> Option<Shown>;
+type CellFn = dyn Fn(&Row) -> Option<Shown>;
 
 /// The content of a cell.
 #[derive(Clone, Debug, PartialEq)]
@@ -47,7 +47,7 @@ impl Column {
     }
 
     /// Replaces the heading.
-    pub(crate) fn headed(self, head: impl Into<String>) -> Column {
+    pub(crate) fn with_heading(self, head: impl Into<String>) -> Column {
         Column { head: head.into(), ..self }
     }
 

@@ -4,9 +4,9 @@ use consensus_bench_data::plan::Topic;
 use consensus_bench_data::results::{FaultResult, Metric, Number};
 use consensus_bench_data::row::Row;
 
-use super::numbers::{of_cycles, of_fault};
+use super::numbers::{with_cycle_count, fault_number};
 use super::quantity;
-use super::sheet::{Sheet, by_fault, violation};
+use super::sheet::{Sheet, fault_lines, describe_violation};
 
 const HEADS: [&str; 8] = [
     "fault",
@@ -32,12 +32,12 @@ pub(super) const DISKS: Sheet = Sheet {
     title: "When a disk fails",
     legend: LEGEND,
     heads: &HEADS,
-    lines: |result| by_fault(result, (&[Topic::Disks], "stopped_share"), cells),
+    lines: |result| fault_lines(result, (&[Topic::Disks], "stopped_share"), cells),
 };
 
 fn cells(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {
-    let seen = DiskSights::of_row(result, fault);
-    let available = of_fault(result, fault, "availability_ratio").map(|number| number.value_text());
+    let seen = DiskSights::from_row(result, fault);
+    let available = fault_number(result, fault, "availability_ratio").map(|number| number.value_text());
     vec![
         seen.unavailable,
         available,
@@ -66,17 +66,17 @@ pub struct DiskSights {
 impl DiskSights {
     /// Describes a measured fault.
     pub fn of(fault: &FaultResult) -> Self {
-        DiskSights::with(fault, |name| fault.number(name))
+        DiskSights::from_numbers(fault, |name| fault.number(name))
     }
 
     /// Describes a measured fault, using its row to qualify the numbers.
-    pub(crate) fn of_row(result: &Row, fault: &FaultResult) -> Self {
-        DiskSights::with(fault, |name| of_fault(result, fault, name))
+    pub(crate) fn from_row(result: &Row, fault: &FaultResult) -> Self {
+        DiskSights::from_numbers(fault, |name| fault_number(result, fault, name))
     }
 
-    fn with(fault: &FaultResult, number: impl Fn(&str) -> Option<Number>) -> Self {
+    fn from_numbers(fault: &FaultResult, number: impl Fn(&str) -> Option<Number>) -> Self {
         let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
-        let time = |name: &str| number(name).map(|number| of_cycles(number.to_string(), &number, fault));
+        let time = |name: &str| number(name).map(|number| with_cycle_count(number.to_string(), &number, fault));
         let witness = ["flushes_held", "flushes_failed"].into_iter().filter_map(metric);
         let witness = witness.map(|metric| metric.value).fold(0.0, f64::max);
         DiskSights {
@@ -84,18 +84,18 @@ impl DiskSights {
             another_leads: metric("leader_rotates_share")
                 .map(|_| "rotates".into())
                 .or_else(|| time("new_leader_ns"))
-                .or_else(|| metric("replaced_share").map(|share| answer(share, "yes", "never"))),
-            answers_reads: metric("reads_answered_share").map(|share| answer(share, "yes", "no")),
-            replica: violation(fault)
-                .or_else(|| replica(metric("stopped_share"), metric("restart_needed_share")))
-                .unwrap_or_else(|| survivor(fault, metric("flushes_failed")).into()),
+                .or_else(|| metric("replaced_share").map(|share| format_cycle_share(share, "yes", "never"))),
+            answers_reads: metric("reads_answered_share").map(|share| format_cycle_share(share, "yes", "no")),
+            replica: describe_violation(fault)
+                .or_else(|| describe_failed_replica(metric("stopped_share"), metric("restart_needed_share")))
+                .unwrap_or_else(|| describe_surviving_replica(fault, metric("flushes_failed")).into()),
             witness: (witness > 0.0).then(|| quantity::count(witness)),
         }
     }
 }
 
 /// Formats a share of the cycles as `all` or `none`, or as `all` with a count if only some cycles are included.
-fn answer(share: &Metric, all: &str, none: &str) -> String {
+fn format_cycle_share(share: &Metric, all: &str, none: &str) -> String {
     let happened = (share.value * share.n as f64).round() as u64;
     match happened {
         0 => none.into(),
@@ -105,9 +105,9 @@ fn answer(share: &Metric, all: &str, none: &str) -> String {
 }
 
 /// Describes a replica that stopped or needed a restart, or returns `None` if neither happened.
-fn replica(stopped: Option<&Metric>, restart_needed: Option<&Metric>) -> Option<String> {
+fn describe_failed_replica(stopped: Option<&Metric>, restart_needed: Option<&Metric>) -> Option<String> {
     let of = |share: Option<&Metric>, what: &str| {
-        share.map(|share| answer(share, what, "")).filter(|said| !said.is_empty())
+        share.map(|share| format_cycle_share(share, what, "")).filter(|said| !said.is_empty())
     };
     let said = [of(stopped, "stops"), of(restart_needed, "stays dead")];
     let said = said.into_iter().flatten().collect::<Vec<_>>().join(", ");
@@ -116,7 +116,7 @@ fn replica(stopped: Option<&Metric>, restart_needed: Option<&Metric>) -> Option<
 
 /// Describes a replica that stayed in service. A replica that reacts to an error attempts only a few fsyncs. A replica
 /// that ignores the error keeps calling fsync for later writes, although it may batch several writes into one call.
-fn survivor(fault: &FaultResult, flushes_failed: Option<&Metric>) -> &'static str {
+fn describe_surviving_replica(fault: &FaultResult, flushes_failed: Option<&Metric>) -> &'static str {
     const WRITES_PER_FLUSH: f64 = 10.0;
     let writes = fault.cycles.iter().map(|cycle| cycle.acknowledged_during).max().unwrap_or(0) as f64;
     match flushes_failed.map_or(0.0, |failed| failed.value) {

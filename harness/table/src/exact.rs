@@ -9,27 +9,27 @@ use super::Table;
 use super::quantity::{self, NOTHING};
 
 /// A column's heading, and the function that formats its value if a row has one.
-type Column = (&'static str, fn(&ExactCell) -> Option<String>);
+type ExactColumn = (&'static str, fn(&ExactCell) -> Option<String>);
 
-const PLACE: [&str; 3] = ["protocol", "topology", "n"];
+const KEY_HEADS: [&str; 3] = ["protocol", "topology", "n"];
 
-const COSTS: [Column; 8] = [
-    ("messages/\ncommit\n(÷ floor)", |cell| over_floor(cell, "messages_per_commit")),
-    ("bytes/\ncommit", |cell| number(cell, "bytes_per_commit")),
+const COST_COLUMNS: [ExactColumn; 8] = [
+    ("messages/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, "messages_per_commit")),
+    ("bytes/\ncommit", |cell| format_count(cell, "bytes_per_commit")),
     ("leader's\nshare", |cell| {
         cell.metric("leader_bytes_share").map(|metric| format!("{:.0} %", metric.value * 100.0))
     }),
-    ("alloc-\nations/\ncommit", |cell| number(cell, "allocations_per_commit")),
-    ("rounds\n(÷ floor)", |cell| over_floor(cell, "rounds_per_commit")),
-    ("leader\np50", |cell| time(cell, "leader_latency_ns_p50")),
-    ("client\np99", |cell| time(cell, "client_latency_ns_p99")),
-    ("recovery", |cell| time(cell, "recovery_ns")),
+    ("alloc-\nations/\ncommit", |cell| format_count(cell, "allocations_per_commit")),
+    ("rounds\n(÷ floor)", |cell| format_over_floor(cell, "rounds_per_commit")),
+    ("leader\np50", |cell| format_time(cell, "leader_latency_ns_p50")),
+    ("client\np99", |cell| format_time(cell, "client_latency_ns_p99")),
+    ("recovery", |cell| format_time(cell, "recovery_ns")),
 ];
 
-const CRYPTOGRAPHY: [Column; 3] = [
-    ("signatures/\ncommit\n(÷ floor)", |cell| over_floor(cell, "signatures_per_commit")),
-    ("verifications/\ncommit\n(÷ floor)", |cell| over_floor(cell, "verifications_per_commit")),
-    ("MACs/\ncommit\n(÷ floor)", |cell| over_floor(cell, "macs_per_commit")),
+const CRYPTOGRAPHY_COLUMNS: [ExactColumn; 3] = [
+    ("signatures/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, "signatures_per_commit")),
+    ("verifications/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, "verifications_per_commit")),
+    ("MACs/\ncommit\n(÷ floor)", |cell| format_over_floor(cell, "macs_per_commit")),
 ];
 
 const LEGEND: &str = "\
@@ -55,14 +55,14 @@ pub fn exact_table(rows: &[&Row]) -> String {
         legend += "\nRecovery: time from a leader crash to the next commit. In a leaderless protocol, the replica that\n\
                    received the command counts as the leader. It is that of one seed; `virtual_fault_tolerance` shows the range.";
     }
-    let mut parts = vec![shown(cells(), &COSTS) + "\n" + &legend];
+    let mut parts = vec![render_columns(cells(), &COST_COLUMNS) + "\n" + &legend];
     let signs = |(_, cell): &(_, &ExactCell)| {
         let names = ["signatures_per_commit", "verifications_per_commit", "macs_per_commit"];
         names.iter().any(|name| cell.metric(name).is_some_and(|metric| metric.value > 0.0))
     };
     let signing: Vec<_> = cells().filter(signs).collect();
     if !signing.is_empty() {
-        parts.push(shown(signing.into_iter(), &CRYPTOGRAPHY));
+        parts.push(render_columns(signing.into_iter(), &CRYPTOGRAPHY_COLUMNS));
     }
     let growth: Vec<Vec<String>> = rows
         .iter()
@@ -75,13 +75,13 @@ pub fn exact_table(rows: &[&Row]) -> String {
 }
 
 /// Renders a table with the columns for which at least one row has a value.
-fn shown<'a>(cells: impl Iterator<Item = (&'a Row, &'a ExactCell)>, columns: &[Column]) -> String {
+fn render_columns<'a>(cells: impl Iterator<Item = (&'a Row, &'a ExactCell)>, columns: &[ExactColumn]) -> String {
     let cells: Vec<_> = cells.collect();
-    let columns: Vec<&Column> =
+    let columns: Vec<&ExactColumn> =
         columns.iter().filter(|(_, show)| cells.iter().any(|(_, cell)| show(cell).is_some())).collect();
     let has_rates = cells.iter().any(|(_, cell)| cell.offered_per_s.is_some());
     let load = if has_rates { "clients\nor rate" } else { "clients" };
-    let heads = PLACE.into_iter().chain([load]).chain(columns.iter().map(|(head, _)| *head));
+    let heads = KEY_HEADS.into_iter().chain([load]).chain(columns.iter().map(|(head, _)| *head));
     let heads: Vec<&str> = heads.collect();
     let mut table = Table::new(&heads);
     for (result, cell) in cells {
@@ -120,18 +120,18 @@ fn growth_row(protocol: &str, fit: &GrowthFit) -> Vec<String> {
     ]
 }
 
-fn number(cell: &ExactCell, name: &str) -> Option<String> {
+fn format_count(cell: &ExactCell, name: &str) -> Option<String> {
     cell.metric(name).map(|metric| quantity::count(metric.value))
 }
 
-fn time(cell: &ExactCell, name: &str) -> Option<String> {
+fn format_time(cell: &ExactCell, name: &str) -> Option<String> {
     cell.metric(name).map(|metric| quantity::in_unit(metric.value, "ns"))
 }
 
 /// Formats a number, followed by its ratio to the floor if it has one.
-fn over_floor(cell: &ExactCell, name: &str) -> Option<String> {
-    let value = number(cell, name)?;
-    let over = number(cell, &Key::new(name).with(Variant::OverFloor).name());
+fn format_over_floor(cell: &ExactCell, name: &str) -> Option<String> {
+    let value = format_count(cell, name)?;
+    let over = format_count(cell, &Key::new(name).with(Variant::OverFloor).name());
     Some(over.map_or_else(|| value.clone(), |over| format!("{value} ({over})")))
 }
 

@@ -5,7 +5,7 @@ use consensus_bench_data::results::{FaultResult, ScenarioResult};
 use consensus_bench_data::row::Row;
 
 use super::Table;
-use super::numbers::{of_cycles, of_fault, two_lines, value_only};
+use super::numbers::{with_cycle_count, fault_number, format_with_bounds, format_value};
 use super::quantity::{self, NOTHING};
 
 const HEADS: [&str; 11] = [
@@ -27,22 +27,22 @@ pub fn faults_table(rows: &[&Row]) -> String {
     let Some(first) = rows.iter().find(|result| !result.faults.is_empty()) else { return String::new() };
     let mut table = Table::new(&HEADS);
     let mut notes = Vec::new();
-    for name in names_of(rows) {
+    for name in fault_names(rows) {
         for result in rows {
             let Some(fault) = result.faults.iter().find(|fault| fault.fault == name) else { continue };
             // A protocol without any measured fault gets only a note below the table.
             if result.faults.iter().any(|fault| fault.not_measured.is_none()) {
                 table.add_row(row(result, fault));
             }
-            notes.extend(note(result, fault));
-            notes.extend(restart(result, fault));
-            notes.extend(worst(result, fault));
+            notes.extend(tolerance_note(result, fault));
+            notes.extend(restart_note(result, fault));
+            notes.extend(worst_outage_note(result, fault));
         }
     }
     notes.extend(rows.iter().flat_map(|result| faults_not_measured(result)));
     let cycles = first.faults.iter().map(|fault| fault.cycles.len()).max().unwrap_or(0);
     let measured = |result: &&&Row| result.faults.iter().any(|fault| fault.not_measured.is_none());
-    let lost: Vec<String> = rows.iter().filter(measured).map(|result| verdict(result)).collect();
+    let lost: Vec<String> = rows.iter().filter(measured).map(|result| safety_summary(result)).collect();
     let legend = format!(
         "Medians of up to {cycles} cycles, timed from the start of the fault (from its end if a majority fails).\n\
          Outage: the longest time without a commit, during or after the fault. Available: the share of the fault's time with\n\
@@ -50,7 +50,7 @@ pub fn faults_table(rows: &[&Row]) -> String {
          protocol, replica 0 counts as the leader."
     );
     let mut parts = vec![table.terminal(), legend];
-    parts.extend(fault_lengths(rows, &names_of(rows)));
+    parts.extend(fault_lengths(rows, &fault_names(rows)));
     parts.extend(notes);
     parts.extend(lost);
     parts.join("\n")
@@ -85,7 +85,7 @@ pub fn fault_lengths(rows: &[&Row], names: &[&str]) -> Option<String> {
 }
 
 /// Returns the names of all faults, in order of first appearance.
-pub(super) fn names_of<'a>(rows: &[&'a Row]) -> Vec<&'a str> {
+pub(super) fn fault_names<'a>(rows: &[&'a Row]) -> Vec<&'a str> {
     let mut names: Vec<&str> = Vec::new();
     for fault in rows.iter().flat_map(|result| &result.faults) {
         if !names.contains(&fault.fault.as_str()) {
@@ -96,29 +96,29 @@ pub(super) fn names_of<'a>(rows: &[&'a Row]) -> Vec<&'a str> {
 }
 
 fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
-    let number = |name: &str| of_fault(result, fault, name);
+    let number = |name: &str| fault_number(result, fault, name);
     let time = |name: &str| match number(name) {
-        Some(number) => of_cycles(number.value_text(), &number, fault).replace(" (", "\n("),
+        Some(number) => with_cycle_count(number.value_text(), &number, fault).replace(" (", "\n("),
         None => NOTHING.into(),
     };
     let name = if fault.tolerated { fault.fault.clone() } else { format!("{} !", fault.fault) };
     vec![
         name,
         result.protocol.clone(),
-        two_lines(number("unavailability_ns")),
-        value_only(number("availability_ratio")),
+        format_with_bounds(number("unavailability_ns")),
+        format_value(number("availability_ratio")),
         time("new_leader_ns"),
         time("first_commit_ns"),
         time("recovered_ns"),
         time("backlog_drain_ns"),
         time("response_ns_p99_before"),
         time("response_ns_p99_during"),
-        value_only(number("failed_requests")),
+        format_value(number("failed_requests")),
     ]
 }
 
 /// Returns the note for a measured fault that exceeds the protocol's tolerance, or `None` for any other fault.
-pub(super) fn note(result: &Row, fault: &FaultResult) -> Option<String> {
+pub(super) fn tolerance_note(result: &Row, fault: &FaultResult) -> Option<String> {
     let about = format!("{}, {}", fault.fault, result.protocol);
     if fault.tolerated || fault.not_measured.is_some() {
         return None;
@@ -142,7 +142,7 @@ pub(super) fn note(result: &Row, fault: &FaultResult) -> Option<String> {
 }
 
 /// Returns a note on how long the restart from the log took.
-fn restart(result: &Row, fault: &FaultResult) -> Option<String> {
+fn restart_note(result: &Row, fault: &FaultResult) -> Option<String> {
     let took = fault.metrics.iter().find(|metric| metric.name == "restart_ns")?;
     Some(format!(
         "{}, {}: the restart took {}",
@@ -153,7 +153,7 @@ fn restart(result: &Row, fault: &FaultResult) -> Option<String> {
 }
 
 /// Returns a note on the p90 and the longest outage, if the fault was injected often enough.
-fn worst(result: &Row, fault: &FaultResult) -> Option<String> {
+fn worst_outage_note(result: &Row, fault: &FaultResult) -> Option<String> {
     let [most, longest] = ["unavailability_ns_p90", "unavailability_ns_max"].map(|name| fault.number(name));
     let [most, longest] = [most?, longest?].map(|number| number.value_text());
     let count = fault.cycles.len();
@@ -182,7 +182,7 @@ pub fn faults_not_measured(result: &ScenarioResult) -> Vec<String> {
 }
 
 /// Summarizes how many of a row's acknowledged commands were lost or applied twice, over all its faults.
-pub(super) fn verdict(result: &Row) -> String {
+pub(super) fn safety_summary(result: &Row) -> String {
     let sum = |of: fn(&FaultResult) -> u64| result.faults.iter().map(of).sum::<u64>();
     let cycles: usize = result.faults.iter().map(|fault| fault.cycles.len()).sum();
     if result.commands_lost().is_none() && result.reads_missed_writes() {

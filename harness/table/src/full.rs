@@ -7,13 +7,13 @@ use consensus_bench_data::scenario::Scenario;
 use crate::column::Column;
 use crate::grouping::{OTHER_WORK, by_table, share_a_table};
 use crate::layout::Layout;
-use crate::no_numbers;
+use crate::omission_reason;
 use crate::notes::notes;
-use crate::numbers::{QUEUEING_MARK, in_halves};
+use crate::numbers::{QUEUEING_MARK, render_wide_table};
 use crate::quantity::{self, NOTHING};
 
 /// The length above which a column heading is split into several lines.
-const LONG_HEAD: usize = 9;
+const MAX_UNSPLIT_HEADING: usize = 9;
 
 /// Renders the full tables of each scenario, in order of first appearance.
 ///
@@ -25,15 +25,15 @@ pub fn full_tables(rows: &[Row]) -> String {
         let is_namesake =
             |other: &&Row| other.scenario.name == rows[0].scenario.name && !share_a_table(other, rows[0]);
         let warning = tables[..index].iter().flatten().any(is_namesake).then(|| format!("\n{OTHER_WORK}"));
-        format!("{}{}\n{}{}", heading(rows[0]), warning.unwrap_or_default(), body(rows), notes(rows))
+        format!("{}{}\n{}{}", heading(rows[0]), warning.unwrap_or_default(), render_body(rows), notes(rows))
     };
     Vec::from_iter(tables.iter().enumerate().map(shown)).join("\n\n")
 }
 
-fn body(rows: &[&Row]) -> String {
+fn render_body(rows: &[&Row]) -> String {
     let Layout { full, details, .. } = Layout::of(rows);
-    let first = (!full.is_empty()).then(|| table(&full, rows));
-    let parts = first.into_iter().chain(details.iter().map(|table| table(rows)));
+    let first = (!full.is_empty()).then(|| render_table(&full, rows));
+    let parts = first.into_iter().chain(details.iter().map(|render| render(rows)));
     Vec::from_iter(parts.filter(|part| !part.is_empty())).join("\n\n")
 }
 
@@ -46,11 +46,11 @@ fn heading(row: &Row) -> String {
         let rate = quantity::count(phase.rate_per_s);
         heading += &format!("; {} {} s {from}{rate}/s", phase.kind.name(), phase.duration_s);
     }
-    heading + &links(scenario)
+    heading + &describe_links(scenario)
 }
 
 /// Describes the links' delay, jitter, loss, duplication and bandwidth. Returns an empty string for ideal links.
-fn links(scenario: &Scenario) -> String {
+fn describe_links(scenario: &Scenario) -> String {
     let network = &scenario.network;
     let mut traits = Vec::new();
     if network.delay_ms > 0.0 {
@@ -71,17 +71,17 @@ fn links(scenario: &Scenario) -> String {
     if traits.is_empty() { String::new() } else { format!("; links: {}", traits.join(", ")) }
 }
 
-fn table(columns: &[Column], rows: &[&Row]) -> String {
-    let head = |column: &Column| match column.head.len() > LONG_HEAD {
+fn render_table(columns: &[Column], rows: &[&Row]) -> String {
+    let head = |column: &Column| match column.head.len() > MAX_UNSPLIT_HEADING {
         true => column.head.replace('/', "/\n").replace(" (", "\n("),
         false => column.head.clone(),
     };
     let heads = Vec::from_iter(columns.iter().map(head));
     let heads = Vec::from_iter(["protocol"].into_iter().chain(heads.iter().map(String::as_str)));
-    in_halves(&heads, &Vec::from_iter(rows.iter().map(|row| line(columns, row))))
+    render_wide_table(&heads, &Vec::from_iter(rows.iter().map(|row| row_cells(columns, row))))
 }
 
-fn line(columns: &[Column], row: &Row) -> Vec<String> {
+fn row_cells(columns: &[Column], row: &Row) -> Vec<String> {
     let mut name = row.row_name();
     if !row.disturbed.is_empty() {
         name += " *";
@@ -94,8 +94,8 @@ fn line(columns: &[Column], row: &Row) -> Vec<String> {
     }
     let cell = |column: &Column| column.of(row).map_or_else(|| NOTHING.into(), |shown| shown.text_with("\n"));
     let mut cells = vec![name];
-    match no_numbers(row) {
-        Some(why) => cells.push(why.word().into()),
+    match omission_reason(row) {
+        Some(why) => cells.push(why.label().into()),
         None => cells.extend(columns.iter().map(cell)),
     }
     cells.resize(1 + columns.len(), NOTHING.into());

@@ -50,18 +50,18 @@ mod tests {
     const CUT: &str = "{ kind = 'cut', target = 'follower', at_s = 0.2, for_s = 0.5 }";
     const PAUSE: &str = "{ kind = 'pause', target = 'leader', at_s = 0.2, for_s = 0.3 }";
 
-    fn with(list: &str, events: &[&str]) -> Row {
+    fn row_with_events(list: &str, events: &[&str]) -> Row {
         planned(&format!("{{ kind = 'virtual_fault_tolerance', {list} = [{}] }}", events.join(", ")))
     }
 
     #[test]
     fn only_the_same_events_share_a_table() {
-        let usual = with("event", &[CUT, PAUSE]);
-        let swapped = with("event", &[PAUSE, CUT]);
-        let later = with("event", &[CUT, &PAUSE.replace("0.2", "0.4")]);
+        let usual = row_with_events("event", &[CUT, PAUSE]);
+        let swapped = row_with_events("event", &[PAUSE, CUT]);
+        let later = row_with_events("event", &[CUT, &PAUSE.replace("0.2", "0.4")]);
         assert!(share_a_table(&usual, &swapped));
-        assert!(!share_a_table(&usual, &later) && !share_a_table(&usual, &with("event", &[CUT])));
-        let loss = |keys: &str| with("fault", &[&format!("{{ kind = 'loss', target = 'leader', {keys} }}")]);
+        assert!(!share_a_table(&usual, &later) && !share_a_table(&usual, &row_with_events("event", &[CUT])));
+        let loss = |keys: &str| row_with_events("fault", &[&format!("{{ kind = 'loss', target = 'leader', {keys} }}")]);
         assert!(share_a_table(&loss("loss = 0.2"), &loss("loss = 0.2, replicas = 4")));
         assert!(!share_a_table(&loss("loss = 0.2"), &loss("loss = 0.6")));
 

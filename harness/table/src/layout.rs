@@ -70,18 +70,18 @@ impl Layout {
 }
 
 impl Headline {
-    fn of(metric: &str) -> Headline {
+    fn for_metric(metric: &str) -> Headline {
         Headline { metric: metric.into(), head: head_of(metric).into() }
     }
 }
 
 /// Returns the scenario's description, or `otherwise` if it has none.
-fn about(row: &Row, otherwise: &str) -> String {
+fn description_or(row: &Row, otherwise: &str) -> String {
     if row.scenario.about.is_empty() { otherwise.into() } else { row.scenario.about.clone() }
 }
 
 /// Describes the cluster and the requests of an open loop.
-fn open_loop(row: &Row) -> String {
+fn describe_open_loop(row: &Row) -> String {
     let arrivals = match row.scenario.arrivals {
         Arrivals::Constant => "constant",
         Arrivals::Poisson => "Poisson",
@@ -93,6 +93,6 @@ fn open_loop(row: &Row) -> String {
 }
 
 /// Describes the requests of work that defines its own cluster sizes and loads.
-fn closed_loop(row: &Row) -> String {
+fn describe_closed_loop(row: &Row) -> String {
     format!("{}-byte payloads, closed loop", row.scenario.payload_bytes)
 }

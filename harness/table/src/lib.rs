@@ -63,7 +63,7 @@ pub use {
     machines::machines_note,
     notes::read_notes,
     series::{in_terminal, sheets_about},
-    sheet::{Filled, filled},
+    sheet::{FilledLine, filled},
     throughput::limit_of_search,
     timeline::timeline_departures,
 };
@@ -83,7 +83,7 @@ pub fn results_of<'a>(rows: &[&'a Row]) -> Vec<&'a ScenarioResult> {
 }
 
 /// The reason why a result's numbers are not shown.
-enum NoNumbers {
+enum OmissionReason {
     /// The safety check failed, or did not run.
     Withheld(&'static str),
     /// The run failed before its end.
@@ -93,36 +93,36 @@ enum NoNumbers {
 }
 
 /// Returns the reason why a result's numbers must not be shown, or `None` if they may be.
-fn no_numbers(result: &ScenarioResult) -> Option<NoNumbers> {
+fn omission_reason(result: &ScenarioResult) -> Option<OmissionReason> {
     if let Some(why) = result.exact.as_ref().and_then(|exact| exact.not_simulated.clone()) {
-        return Some(NoNumbers::NotMeasured(why));
+        return Some(OmissionReason::NotMeasured(why));
     }
     match &result.outcome {
         // Each fault runs on its own cluster, so its numbers are valid even if another fault's run failed.
         Outcome::Unsafe | Outcome::Failed { .. } if has_measured_fault(result) => None,
         // Older versions stored no numbers for a documented loss of writes.
         Outcome::Unsafe if verdict_of(result).is_documented_loss() => {
-            Some(NoNumbers::Withheld("writes were lost, as documented"))
+            Some(OmissionReason::Withheld("writes were lost, as documented"))
         }
-        Outcome::Unsafe => Some(NoNumbers::Withheld("safety violation")),
-        Outcome::Failed { reason } => Some(NoNumbers::Failed(reason.clone())),
+        Outcome::Unsafe => Some(OmissionReason::Withheld("safety violation")),
+        Outcome::Failed { reason } => Some(OmissionReason::Failed(reason.clone())),
         Outcome::Completed | Outcome::Interrupted if !result.safety.violations.is_empty() => {
-            Some(NoNumbers::Withheld("safety violation"))
+            Some(OmissionReason::Withheld("safety violation"))
         }
         Outcome::Completed | Outcome::Interrupted if !result.safety.checked => {
-            Some(NoNumbers::Withheld("safety was not checked"))
+            Some(OmissionReason::Withheld("safety was not checked"))
         }
         Outcome::Completed | Outcome::Interrupted => None,
     }
 }
 
-impl NoNumbers {
+impl OmissionReason {
     /// Returns the word that replaces the row's first number.
-    fn word(&self) -> &'static str {
+    fn label(&self) -> &'static str {
         match self {
-            NoNumbers::Withheld(_) => "withheld",
-            NoNumbers::Failed(_) => "failed",
-            NoNumbers::NotMeasured(_) => "not measured",
+            OmissionReason::Withheld(_) => "withheld",
+            OmissionReason::Failed(_) => "failed",
+            OmissionReason::NotMeasured(_) => "not measured",
         }
     }
 }
@@ -133,14 +133,14 @@ fn has_measured_fault(result: &ScenarioResult) -> bool {
 
 /// Returns whether a result's numbers may be shown.
 pub fn shows_numbers(result: &ScenarioResult) -> bool {
-    no_numbers(result).is_none()
+    omission_reason(result).is_none()
 }
 
 /// Describes why a result has no numbers to show, or returns `None` if it has some.
 pub fn missing_numbers(result: &ScenarioResult) -> Option<String> {
-    no_numbers(result).map(|reason| match reason {
-        NoNumbers::Withheld(why) => format!("withheld: {why}"),
-        NoNumbers::Failed(why) => format!("failed: {why}"),
-        NoNumbers::NotMeasured(why) => format!("not measured: {why}"),
+    omission_reason(result).map(|reason| match reason {
+        OmissionReason::Withheld(why) => format!("withheld: {why}"),
+        OmissionReason::Failed(why) => format!("failed: {why}"),
+        OmissionReason::NotMeasured(why) => format!("not measured: {why}"),
     })
 }

@@ -7,8 +7,8 @@ use consensus_bench_data::topology;
 use crate::{election_time_out, quantity};
 
 /// The number of commits per client that a closed loop needs for its rate to be accurate within 10 %.
-const FEWEST_ROUNDS: u64 = 10;
-const OWN_LINKS: &str = "Links do not share bandwidth, and client traffic uses none. This favours large clusters and \
+const MIN_COMMITS_PER_CLIENT: u64 = 10;
+const UNSHARED_LINKS_NOTE: &str = "Links do not share bandwidth, and client traffic uses none. This favours large clusters and \
                          protocols whose clients send to every replica; `[scenario.deployment]` gives each replica one network card";
 
 /// Describes a row's deployment, and warns if links without a shared network card are unrealistically fast.
@@ -16,32 +16,32 @@ pub fn machines_note(row: &Row) -> Option<String> {
     let has_card = row.deployment.as_ref().is_some_and(|deployment| deployment.card().is_some());
     let has_limit =
         |name: &&str| topology::resolve(name).is_ok_and(|known| known.bandwidth_bytes_per_s.is_some());
-    let warning = (!has_card && row.work.topologies().iter().any(has_limit)).then(|| OWN_LINKS.to_string());
+    let warning = (!has_card && row.work.topologies().iter().any(has_limit)).then(|| UNSHARED_LINKS_NOTE.to_string());
     // State the timeouts, because they may have been raised to allow for the network card's backlog.
     let is_stated = has_card && row.scenario.timing.is_some() && row.work.event_load().is_none();
     let time_outs =
         election_time_out(row).filter(|_| is_stated).map(|span| format!("Election time-outs are {span}"));
     row.deployment
         .iter()
-        .map(in_words)
+        .map(describe_deployment)
         .chain(time_outs)
-        .chain(few_commits(row))
+        .chain(few_commits_warning(row))
         .chain(warning)
         .reduce(|one, other| format!("{one}. {other}"))
 }
 
 /// Returns a warning if too few commits were counted. When counting begins and ends, each client has a command in
 /// flight, so the relative error is up to clients ÷ commits.
-fn few_commits(row: &Row) -> Option<String> {
+fn few_commits_warning(row: &Row) -> Option<String> {
     let (Some(_), Work::Exact(plan)) = (&row.deployment, &row.work) else { return None };
     let clients = *plan.clients.iter().max()? as u64;
-    (plan.commits < FEWEST_ROUNDS * clients).then(|| {
-        let (error, enough) = (100 * clients / plan.commits.max(1), FEWEST_ROUNDS * clients);
+    (plan.commits < MIN_COMMITS_PER_CLIENT * clients).then(|| {
+        let (error, enough) = (100 * clients / plan.commits.max(1), MIN_COMMITS_PER_CLIENT * clients);
         format!("Rates with {clients} clients may be off by {error} %: set `commits` to {enough} or more")
     })
 }
 
-fn in_words(deployment: &Deployment) -> String {
+fn describe_deployment(deployment: &Deployment) -> String {
     let rate = |bytes_per_s: f64| quantity::in_unit(bytes_per_s, "bytes") + "/s";
     let card = match deployment.card() {
         None => "an unlimited network card".into(),

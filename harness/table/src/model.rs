@@ -23,7 +23,7 @@ pub struct Table {
     right: Option<Vec<usize>>,
     is_ruled: bool,
     is_compact: bool,
-    most_columns: Option<u16>,
+    max_width: Option<u16>,
     class: Option<&'static str>,
     label: Option<String>,
 }
@@ -84,7 +84,7 @@ impl Table {
 
     /// Wraps cells so that the text for a terminal has at most this many columns, also in a file.
     pub fn wrapped_at(self, columns: u16) -> Table {
-        Table { most_columns: Some(columns), ..self }
+        Table { max_width: Some(columns), ..self }
     }
 
     /// Sets the table's CSS class.
@@ -138,7 +138,7 @@ impl Table {
 
     /// Renders each heading as text and the rows between headings as separate tables, for formats whose cells can't
     /// span columns.
-    fn in_groups(
+    fn render_groups(
         &self,
         heading: impl Fn(&str) -> String,
         table: impl Fn(&[&[Cell]]) -> String,

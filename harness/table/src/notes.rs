@@ -7,10 +7,10 @@ use consensus_bench_data::results::{
 use consensus_bench_data::row::Row;
 
 use super::quantity::{self, NOTHING};
-use super::timeline::{timeline_as_it_ran, timeline_departures};
-use super::{legend, missing_numbers, no_numbers, response_notes, results_of, shown_rows};
+use super::timeline::{describe_timeline, timeline_departures};
+use super::{legend, missing_numbers, omission_reason, response_notes, results_of, shown_rows};
 
-const CPU_PER_COMMIT: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core.";
+const CPU_PER_COMMIT_NOTE: &str = "CPU time per commit holds at this rate only: it is mostly wake-ups at a low rate, and 1 ÷ rate on a saturated core.";
 
 /// Returns the notes for a table of these rows.
 pub(super) fn notes(rows: &[&Row]) -> String {
@@ -23,10 +23,10 @@ pub(super) fn notes(rows: &[&Row]) -> String {
     if loads && !shown.is_empty() {
         note("Times are response times; - is not measured.".into());
         if shown.iter().any(|row| row.metric("cpu_ns_per_commit").is_some()) {
-            note(CPU_PER_COMMIT.into());
+            note(CPU_PER_COMMIT_NOTE.into());
         }
         response_notes(&results_of(&shown)).into_iter().for_each(&mut note);
-        let batches: Vec<String> = rows.iter().filter_map(|result| batches(result)).collect();
+        let batches: Vec<String> = rows.iter().filter_map(|result| format_batch_sizes(result)).collect();
         if !batches.is_empty() {
             note(format!("Commands per proposal, messages per wake-up: {}", batches.join("; ")));
         }
@@ -38,7 +38,7 @@ pub(super) fn notes(rows: &[&Row]) -> String {
     crate::machines_note(rows[0]).into_iter().for_each(&mut note);
     for result in rows {
         let name = result.row_name();
-        timeline_as_it_ran(result).into_iter().chain(timeline_departures(result)).for_each(&mut note);
+        describe_timeline(result).into_iter().chain(timeline_departures(result)).for_each(&mut note);
         if !result.disturbed.is_empty() {
             note(format!("* {name}: disturbed: {}", result.disturbed.join("; ")));
         }
@@ -78,7 +78,7 @@ pub(super) fn notes(rows: &[&Row]) -> String {
             note(format!("{name}: its outages and response times count the lost writes as served"));
         }
         if let Some(registers) = &result.safety.registers {
-            note(format!("{name}: {}", linearizability(registers)));
+            note(format!("{name}: {}", describe_linearizability(registers)));
         }
         if !result.settings.is_empty() {
             let settings: Vec<String> =
@@ -102,8 +102,8 @@ pub(super) fn guarantee_notes(rows: &[&Row]) -> Vec<String> {
     };
     let commit = |result: &ScenarioResult| Some(guarantee_in_words(&result.commit_means));
     let lists = [
-        ("These rows have different guarantees", said_of_each(rows, promise)),
-        ("A commit means", said_of_each(rows, commit)),
+        ("These rows have different guarantees", group_by_text(rows, promise)),
+        ("A commit means", group_by_text(rows, commit)),
     ];
     let mut notes = Vec::new();
     for (heading, said) in lists.into_iter().filter(|(_, said)| said.len() > 1) {
@@ -119,7 +119,7 @@ pub fn election_time_out(result: &ScenarioResult) -> Option<String> {
     let ends =
         [own_min.unwrap_or(result.timing.election_min_ms), own_max.unwrap_or(result.timing.election_max_ms)];
     let elects = result.quorums.iter().all(|quorums| !quorums.steps.contains_key("write"));
-    (ends[1] > 0.0 && elects && result.family != "gossip").then(|| span(ends))
+    (ends[1] > 0.0 && elects && result.family != "gossip").then(|| format_range_ms(ends))
 }
 
 /// Returns notes on the rows that count reads as commits, with one line for each share of reads. This matters because a
@@ -134,7 +134,7 @@ pub fn read_notes(rows: &[&ScenarioResult]) -> Vec<String> {
         Some(format!("{} % of the requests are reads{counted}", result.read_percent()?))
     };
     let line = |(said, names)| format!("{names}: {said}");
-    said_of_each(rows, percent).into_iter().map(line).collect()
+    group_by_text(rows, percent).into_iter().map(line).collect()
 }
 
 /// Describes the throttling of a run that used up its CPU quota in this share of the quota's periods.
@@ -149,7 +149,7 @@ pub fn held_back(share: f64) -> String {
 pub(super) fn quorum_notes(rows: &[&Row]) -> Vec<String> {
     let words =
         |result: &ScenarioResult| (!result.quorums.is_empty()).then(|| quorums_in_words(&result.quorums));
-    let said = said_of_each(&results_of(rows), words).into_iter();
+    let said = group_by_text(&results_of(rows), words).into_iter();
     said.map(|(words, names)| format!("Quorums of {names}, in replicas: {words}")).collect()
 }
 
@@ -160,7 +160,7 @@ fn timing_notes(rows: &[&Row]) -> Vec<String> {
         let elections = election_time_out(result).map(|span| format!(", elections after {span} of silence"));
         Some(format!("heartbeats every {} ms{}", result.timing.heartbeat_ms, elections.unwrap_or_default()))
     };
-    let said = said_of_each(&results_of(rows), words);
+    let said = group_by_text(&results_of(rows), words);
     if let [(words, _)] = &said[..] {
         return vec![format!("Failure detection: {words}")];
     }
@@ -168,7 +168,7 @@ fn timing_notes(rows: &[&Row]) -> Vec<String> {
 }
 
 /// Groups protocols by the text that `words` returns for them. Returns each text with the protocols' names.
-fn said_of_each(
+fn group_by_text(
     rows: &[&ScenarioResult],
     words: impl Fn(&ScenarioResult) -> Option<String>,
 ) -> Vec<(String, String)> {
@@ -184,14 +184,14 @@ fn said_of_each(
     said.into_iter().map(|(words, names)| (words, names.join(", "))).collect()
 }
 
-fn span(ends_ms: [f64; 2]) -> String {
+fn format_range_ms(ends_ms: [f64; 2]) -> String {
     // Round to whole nanoseconds, because stored milliseconds may have a rounding error.
     let [shortest, longest] = ends_ms.map(|ms| (ms * 1e6).round() / 1e6);
     if shortest == longest { format!("{longest} ms") } else { format!("{shortest} to {longest} ms") }
 }
 
 /// Describes the result of the registers' linearizability check.
-fn linearizability(found: &RegisterCheck) -> String {
+fn describe_linearizability(found: &RegisterCheck) -> String {
     let RegisterCheck { linearizable, operations, keys, violated_keys, stale_reads } = found;
     match (violated_keys, linearizable) {
         (0, true) => format!("linearizable: yes ({operations} operations on {keys} keys)"),
@@ -208,9 +208,9 @@ fn linearizability(found: &RegisterCheck) -> String {
 
 /// Formats a row's commands per proposal and messages per wake-up. A library with its own runtime reports only the
 /// former.
-fn batches(result: &Row) -> Option<String> {
+fn format_batch_sizes(result: &Row) -> Option<String> {
     let shown = |name: &str| result.metric(name).map(|metric| quantity::count(metric.value));
-    let commands = shown("commands_per_proposal").filter(|_| no_numbers(result).is_none())?;
+    let commands = shown("commands_per_proposal").filter(|_| omission_reason(result).is_none())?;
     let messages = shown("messages_per_wake_up").unwrap_or_else(|| NOTHING.into());
     Some(format!("{} {commands}, {messages}", result.protocol))
 }
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn a_time_out_has_no_rounding_error() {
-        assert_eq!(span([0.25, 8.059 * 1e3]), "0.25 to 8059 ms");
+        assert_eq!(format_range_ms([0.25, 8.059 * 1e3]), "0.25 to 8059 ms");
     }
 
     #[test]
@@ -231,7 +231,7 @@ mod tests {
         let shown = |linearizable, violated_keys| {
             let check =
                 RegisterCheck { linearizable, operations: 90, keys: 7, violated_keys, stale_reads: 5 };
-            linearizability(&check)
+            describe_linearizability(&check)
         };
         assert_eq!(shown(true, 0), "linearizable: yes (90 operations on 7 keys)");
         assert_eq!(shown(true, 2), "linearizable: NO (2 of 7 keys violated)");

@@ -47,7 +47,7 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     if !queueing.is_empty() {
         notes.push(format!("{QUEUEING_MARK} mostly queueing at this rate: {queueing}"));
     }
-    notes.extend(rows.iter().filter_map(|row| overload(row)));
+    notes.extend(rows.iter().filter_map(|row| overload_note(row)));
     if let Some(floor) = rows.iter().find(|row| row.protocol == NO_OP) {
         let has = |name| floor.metric(name).is_some_and(|metric| metric.value > 0.0);
         let does = match (has("messages_per_commit"), has("syncs_per_commit")) {
@@ -79,7 +79,7 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
 
 /// Returns a note if a row could not sustain its constant load. Its response times then reflect the overload rather
 /// than the protocol.
-fn overload(row: &ScenarioResult) -> Option<String> {
+fn overload_note(row: &ScenarioResult) -> Option<String> {
     let phase =
         row.scenario.phases.get(row.scenario.measured_phase()?).filter(|phase| phase.ramp.is_none())?;
     let success =
@@ -94,38 +94,38 @@ fn overload(row: &ScenarioResult) -> Option<String> {
 
 /// Renders a ruled table of numbers with their bounds below them. A table that is too wide is split into two halves,
 /// each with the names of the rows.
-pub(super) fn in_halves(heads: &[&str], rows: &[Vec<String>]) -> String {
-    const WIDEST: usize = 120;
+pub(super) fn render_wide_table(heads: &[&str], rows: &[Vec<String>]) -> String {
+    const MAX_WIDTH: usize = 120;
     let part = |columns: std::ops::Range<usize>| {
         let heads = [&heads[..1], &heads[columns.clone()]].concat();
         let rows = rows.iter().map(|row| [&row[..1], &row[columns.clone()]].concat());
         Table::new(&heads).ruled(true).with_rows(rows).terminal()
     };
     let (whole, half) = (part(1..heads.len()), heads.len() / 2 + 1);
-    match whole.lines().all(|line| line.chars().count() <= WIDEST) {
+    match whole.lines().all(|line| line.chars().count() <= MAX_WIDTH) {
         true => whole,
         false => format!("{}\n{}", part(1..half), part(half..heads.len())),
     }
 }
 
 /// Formats a number with its bounds on a second line.
-pub(super) fn two_lines(number: Option<Number>) -> String {
+pub(super) fn format_with_bounds(number: Option<Number>) -> String {
     number.map_or_else(|| NOTHING.into(), |number| number.text_with("\n"))
 }
 
 /// Formats a number without its bounds.
-pub(super) fn value_only(number: Option<Number>) -> String {
+pub(super) fn format_value(number: Option<Number>) -> String {
     number.map_or_else(|| NOTHING.into(), |number| number.value_text())
 }
 
 /// Returns a metric of one of a row's faults, or `None` if the fault was not measured.
-pub(super) fn of_fault(result: &Row, fault: &FaultResult, name: &str) -> Option<Number> {
+pub(super) fn fault_number(result: &Row, fault: &FaultResult, name: &str) -> Option<Number> {
     let in_row = result.number(&Key::of(name).at(Part::Episode(fault.fault.clone())).name());
     in_row.or_else(|| fault.number(name)).filter(|_| fault.not_measured.is_none())
 }
 
 /// Appends the number of cycles that had a value to the text of a median, unless all cycles had one.
-pub(super) fn of_cycles(text: String, number: &Number, fault: &FaultResult) -> String {
+pub(super) fn with_cycle_count(text: String, number: &Number, fault: &FaultResult) -> String {
     let (reached, all) = (number.metric.n as usize, fault.cycles.len());
     if reached == all || number.kind == NumberKind::Absent {
         text

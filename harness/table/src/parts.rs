@@ -6,77 +6,77 @@ use comfy_table::{ColumnConstraint, ContentArrangement, Row, Table, Width};
 use textwrap::core::display_width;
 
 /// The width up to which a line of a cell, such as `8.08 (2.02)`, is never broken.
-const SHORT: usize = 16;
+const MAX_UNBROKEN_WIDTH: usize = 16;
 /// The number of spaces before a column's text: one separator, which the first column lacks, and one of padding.
 const GAP: usize = 2;
 
 /// The minimum and maximum width of a column's text.
 #[derive(Clone, Copy)]
-struct Room {
-    least: usize,
-    most: usize,
+struct WidthRange {
+    min_width: usize,
+    max_width: usize,
 }
 
 /// Splits a table into tables that are at most `columns` characters wide. Each part begins with the key columns, which
 /// identify the rows.
-pub(super) fn in_parts(table: &Table, columns: usize) -> Vec<Table> {
+pub(super) fn split_table(table: &Table, columns: usize) -> Vec<Table> {
     let texts = |row: &Row| row.cell_iter().map(|cell| cell.content()).collect::<Vec<String>>();
     let Some(heads) = table.header().map(texts).filter(|heads| !heads.is_empty()) else {
         return vec![table.clone()];
     };
     let rows: Vec<Vec<String>> = table.row_iter().map(texts).collect();
     let cells = |at: usize| rows.iter().filter_map(move |row| row.get(at));
-    let mut rooms: Vec<Room> = heads.iter().enumerate().map(|(at, head)| room(head, cells(at))).collect();
+    let mut ranges: Vec<WidthRange> = heads.iter().enumerate().map(|(at, head)| column_width_range(head, cells(at))).collect();
 
     // Key columns get at most half of the width. Any other column must fit beside them, with broken words if necessary.
-    let mut keys = Vec::from_iter(0..key_columns(&rows, heads.len()));
-    while keys.len() > 1 && taken(&keys, &rooms) > columns / 2 {
+    let mut keys = Vec::from_iter(0..count_key_columns(&rows, heads.len()));
+    while keys.len() > 1 && min_table_width(&keys, &ranges) > columns / 2 {
         keys.pop();
     }
-    rooms[0].least = rooms[0].least.min((columns / 2).saturating_sub(1).max(1));
-    let widest = columns.saturating_sub(taken(&keys, &rooms) + GAP).max(1);
-    rooms[keys.len()..].iter_mut().for_each(|room| room.least = room.least.min(widest));
+    ranges[0].min_width = ranges[0].min_width.min((columns / 2).saturating_sub(1).max(1));
+    let widest = columns.saturating_sub(min_table_width(&keys, &ranges) + GAP).max(1);
+    ranges[keys.len()..].iter_mut().for_each(|range| range.min_width = range.min_width.min(widest));
 
     let mut parts = vec![keys.clone()];
-    for (at, room) in rooms.iter().enumerate().skip(keys.len()) {
+    for (at, range) in ranges.iter().enumerate().skip(keys.len()) {
         match parts.last_mut() {
-            Some(part) if *part == keys || taken(part, &rooms) + GAP + room.least <= columns => part.push(at),
+            Some(part) if *part == keys || min_table_width(part, &ranges) + GAP + range.min_width <= columns => part.push(at),
             _ => parts.push([&keys[..], &[at]].concat()),
         }
     }
-    parts.iter().map(|part| only(table, part, &rooms, columns.saturating_sub(taken(part, &rooms)))).collect()
+    parts.iter().map(|part| select_columns(table, part, &ranges, columns.saturating_sub(min_table_width(part, &ranges)))).collect()
 }
 
 /// Returns the minimum width of a table with these columns.
-fn taken(part: &[usize], rooms: &[Room]) -> usize {
-    part.iter().map(|&at| rooms[at].least + GAP).sum::<usize>() - 1
+fn min_table_width(part: &[usize], ranges: &[WidthRange]) -> usize {
+    part.iter().map(|&at| ranges[at].min_width + GAP).sum::<usize>() - 1
 }
 
-fn room<'a>(head: &'a str, cells: impl Iterator<Item = &'a String>) -> Room {
+fn column_width_range<'a>(head: &'a str, cells: impl Iterator<Item = &'a String>) -> WidthRange {
     let longest_word = |text: &str| text.split_whitespace().map(display_width).max().unwrap_or(0);
-    let most = head.lines().map(display_width).max().unwrap_or(0);
-    let mut room = Room { least: longest_word(head).max(1), most };
+    let max_width = head.lines().map(display_width).max().unwrap_or(0);
+    let mut range = WidthRange { min_width: longest_word(head).max(1), max_width };
     for line in cells.flat_map(|cell| cell.lines()) {
         let width = display_width(line);
-        room.least = room.least.max(if width <= SHORT { width } else { longest_word(line).max(SHORT) });
-        room.most = room.most.max(width);
+        range.min_width = range.min_width.max(if width <= MAX_UNBROKEN_WIDTH { width } else { longest_word(line).max(MAX_UNBROKEN_WIDTH) });
+        range.max_width = range.max_width.max(width);
     }
-    room
+    range
 }
 
 /// Returns the number of leading columns needed to distinguish the rows.
-fn key_columns(rows: &[Vec<String>], all: usize) -> usize {
+fn count_key_columns(rows: &[Vec<String>], all: usize) -> usize {
     let distinct = |count| BTreeSet::from_iter(rows.iter().map(|row| &row[..row.len().min(count)])).len();
     (1..all).find(|&count| distinct(count) == rows.len()).unwrap_or(1)
 }
 
 /// Returns the table with only the columns in `part`. The `spare` width is shared among the columns that need more.
-fn only(table: &Table, part: &[usize], rooms: &[Room], mut spare: usize) -> Table {
-    let mut widths: Vec<usize> = rooms.iter().map(|room| room.least).collect();
+fn select_columns(table: &Table, part: &[usize], ranges: &[WidthRange], mut spare: usize) -> Table {
+    let mut widths: Vec<usize> = ranges.iter().map(|range| range.min_width).collect();
     let mut by_need = part.to_vec();
-    by_need.sort_by_key(|&at| rooms[at].most.saturating_sub(rooms[at].least));
+    by_need.sort_by_key(|&at| ranges[at].max_width.saturating_sub(ranges[at].min_width));
     for (served, &at) in by_need.iter().enumerate() {
-        let more = rooms[at].most.saturating_sub(widths[at]).min(spare / (part.len() - served));
+        let more = ranges[at].max_width.saturating_sub(widths[at]).min(spare / (part.len() - served));
         widths[at] += more;
         spare -= more;
     }
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn each_part_repeats_key_columns_and_keeps_values_whole() {
-        let parts: Vec<Vec<String>> = in_parts(&costs(), 45).iter().map(words).collect();
+        let parts: Vec<Vec<String>> = split_table(&costs(), 45).iter().map(words).collect();
         assert_eq!(
             parts[0],
             [
@@ -131,7 +131,7 @@ mod tests {
     #[test]
     fn no_part_is_too_wide_and_no_value_is_lost() {
         for columns in 8..100 {
-            let text: Vec<String> = in_parts(&costs(), columns).iter().flat_map(Table::lines).collect();
+            let text: Vec<String> = split_table(&costs(), columns).iter().flat_map(Table::lines).collect();
             let text = text.join("\n");
             assert!(text.lines().all(|line| display_width(line) <= columns), "{columns}:\n{text}");
             let is_whole =

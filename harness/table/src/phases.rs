@@ -5,7 +5,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::PhaseKind;
 use consensus_bench_run::measure::generator_kept_up;
 
-use super::numbers::value_only;
+use super::numbers::format_value;
 use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
 
@@ -25,14 +25,14 @@ pub fn phases_table(rows: &[&Row]) -> String {
     for result in &rows {
         table.add_rows(result.phases.iter().map(|phase| row(result, phase)));
     }
-    let findings: Vec<String> = rows.iter().map(|result| findings(result)).collect();
+    let findings: Vec<String> = rows.iter().map(|result| describe_stress_result(result)).collect();
     format!("Phases\n{}\n{}", table.terminal(), findings.join("\n"))
 }
 
 fn row(result: &Row, phase: &PhaseResult) -> Vec<String> {
     let metric = |name: &str| phase.metrics.iter().find(|metric| metric.name == name);
     let count = |name: &str| metric(name).map_or_else(|| NOTHING.into(), |one| quantity::count(one.value));
-    let time = |name: &str| value_only(phase.headline(name).map(|metric| result.number_of(metric)));
+    let time = |name: &str| format_value(phase.headline(name).map(|metric| result.number_of(metric)));
     let offered = phase.intervals.iter().map(|interval| interval.offered_per_s);
     let (low, high) =
         offered.fold((f64::INFINITY, 0.0), |(low, high): (f64, f64), rate| (low.min(rate), high.max(rate)));
@@ -53,7 +53,7 @@ fn row(result: &Row, phase: &PhaseResult) -> Vec<String> {
     ]
 }
 
-fn findings(result: &Row) -> String {
+fn describe_stress_result(result: &Row) -> String {
     let target = &result.scenario.target;
     let broke = match result.metric("breaking_point_per_s") {
         Some(point) => format!(

@@ -8,7 +8,7 @@ use super::Table;
 use super::quantity::{self, NOTHING};
 
 /// The maximum number of ranks for single-line cells. With more, the table would be too wide, so cells get two lines.
-const PLACES_ON_ONE_LINE: usize = 3;
+const MAX_SINGLE_LINE_RANKS: usize = 3;
 
 const LEGEND: &str = "\
 ×: ratio to the first row [bounds from both intervals or ranges]. = tied: the order is not certain.
@@ -17,14 +17,14 @@ Judged by blocks (ratio of the same requests, with its 95 % interval), by the ro
 /// Renders one ranking table for each scenario, network and storage, in order of first appearance. Returns an empty
 /// string if nothing was compared.
 pub fn ranking_table(analysis: &Analysis) -> String {
-    let mut scenarios: Vec<Key> = Vec::new();
+    let mut scenarios: Vec<TableKey> = Vec::new();
     let of_rankings = analysis.rankings.iter().map(key_of_ranking);
     for key in of_rankings.chain(analysis.crossings.iter().map(key_of_curves)) {
         if !scenarios.contains(&key) {
             scenarios.push(key);
         }
     }
-    let mut parts: Vec<String> = scenarios.into_iter().map(|key| of_scenario(analysis, key)).collect();
+    let mut parts: Vec<String> = scenarios.into_iter().map(|key| render_scenario(analysis, key)).collect();
     if !analysis.rankings.is_empty() {
         parts.push(LEGEND.into());
     }
@@ -32,17 +32,17 @@ pub fn ranking_table(analysis: &Analysis) -> String {
 }
 
 /// The scenario, network, storage and guarantee.
-type Key<'a> = [&'a str; 4];
+type TableKey<'a> = [&'a str; 4];
 
-fn key_of_ranking(ranking: &Ranking) -> Key<'_> {
+fn key_of_ranking(ranking: &Ranking) -> TableKey<'_> {
     [&ranking.scenario, &ranking.network, &ranking.storage, &ranking.promise]
 }
 
-fn key_of_curves(curves: &CurveComparison) -> Key<'_> {
+fn key_of_curves(curves: &CurveComparison) -> TableKey<'_> {
     [&curves.scenario, &curves.network, &curves.storage, &curves.promise]
 }
 
-fn of_scenario(analysis: &Analysis, key: Key) -> String {
+fn render_scenario(analysis: &Analysis, key: TableKey) -> String {
     let [scenario, network, storage, promise] = key;
     // The heading names the network and the storage, so remove them from the protocols' names.
     let suffix = format!(" [{network}, {storage}]");
@@ -59,17 +59,17 @@ fn of_scenario(analysis: &Analysis, key: Key) -> String {
     };
     let mut lines = vec![format!("{scenario}{suffix}: protocols in order{among}")];
     if !rankings.is_empty() {
-        lines.push(table(&rankings, short));
+        lines.push(render_table(&rankings, short));
     }
     lines.extend(notes(&rankings, short));
     let curves = analysis.crossings.iter().filter(|curves| key_of_curves(curves) == key);
-    lines.extend(curves.map(|curves| short(&of_curves(curves))));
+    lines.extend(curves.map(|curves| short(&describe_curves(curves))));
     lines.join("\n")
 }
 
-fn table(rankings: &[&Ranking], short: impl Fn(&str) -> String) -> String {
+fn render_table(rankings: &[&Ranking], short: impl Fn(&str) -> String) -> String {
     let columns = rankings.iter().map(|ranking| ranking.places.len()).max().unwrap_or(0);
-    let one_line = columns <= PLACES_ON_ONE_LINE;
+    let one_line = columns <= MAX_SINGLE_LINE_RANKS;
     let heads: Vec<String> = (1..=columns).map(ordinal).collect();
     let mut all_heads = vec!["metric", "judged by"];
     all_heads.extend(heads.iter().map(String::as_str));
@@ -78,9 +78,9 @@ fn table(rankings: &[&Ranking], short: impl Fn(&str) -> String) -> String {
         let cells = ranking.places.iter().enumerate().map(|(index, place)| {
             // The first protocol has no ratio, nor does one that can't be compared with it.
             let value = || quantity::of_metric(&ranking.metric, place.value, &ranking.unit);
-            let second = place.ratio_to_best.map_or_else(value, of_ratio);
+            let second = place.ratio_to_best.map_or_else(value, format_ratio);
             let separator = if one_line { " " } else { "\n" };
-            format!("{}{}{separator}{second}", mark(ranking, index, place), short(&place.protocol))
+            format!("{}{}{separator}{second}", tie_mark(ranking, index, place), short(&place.protocol))
         });
         let mut row = vec![ranking.metric.clone(), judged_by(ranking).into()];
         row.extend(cells);
@@ -91,7 +91,7 @@ fn table(rankings: &[&Ranking], short: impl Fn(&str) -> String) -> String {
 }
 
 /// Returns the mark for a protocol that is tied with the previous one, or an empty string.
-fn mark(ranking: &Ranking, index: usize, place: &Place) -> &'static str {
+fn tie_mark(ranking: &Ranking, index: usize, place: &Place) -> &'static str {
     let before = index.checked_sub(1).and_then(|before| ranking.places.get(before));
     if before.is_some_and(|before| before.place == place.place) { "= " } else { "" }
 }
@@ -105,12 +105,12 @@ fn judged_by(ranking: &Ranking) -> &'static str {
     }
 }
 
-fn of_ratio(ratio: Ratio) -> String {
-    let value = format!("×{}", factor(ratio.value));
+fn format_ratio(ratio: Ratio) -> String {
+    let value = format!("×{}", format_factor(ratio.value));
     match (ratio.lower, ratio.upper) {
         (None, None) => value,
         (lower, upper) => {
-            let end = |end: Option<f64>| end.map_or_else(|| "…".into(), factor);
+            let end = |end: Option<f64>| end.map_or_else(|| "…".into(), format_factor);
             format!("{value} [{}, {}]", end(lower), end(upper))
         }
     }
@@ -118,7 +118,7 @@ fn of_ratio(ratio: Ratio) -> String {
 
 /// Formats a ratio with three digits, or more if three would hide a difference. Differences below 0.0001 count as
 /// rounding.
-fn factor(value: f64) -> String {
+fn format_factor(value: f64) -> String {
     let difference = (value - 1.0).abs();
     if (0.000_1..0.005).contains(&difference) { format!("{value:.4}") } else { quantity::count(value) }
 }
@@ -157,7 +157,7 @@ fn notes(rankings: &[&Ranking], short: impl Fn(&str) -> String) -> Vec<String> {
     notes.into_iter().map(shown).collect()
 }
 
-fn of_curves(curves: &CurveComparison) -> String {
+fn describe_curves(curves: &CurveComparison) -> String {
     let CurveComparison { metric, a, b, from_per_s, to_per_s, .. } = curves;
     let rate = |rate: f64| quantity::in_unit(rate, "1/s");
     let what = match &curves.outcome {
@@ -310,7 +310,7 @@ mod tests {
             (1.34, "1.34"),
             (12.0, "12.0"),
         ] {
-            assert_eq!(factor(value), expected);
+            assert_eq!(format_factor(value), expected);
         }
     }
 

@@ -7,7 +7,7 @@ use consensus_bench_data::scenario::Scenario;
 
 use crate::disks::DiskSights;
 use crate::full::full_tables;
-use crate::series::{sheet_about, sheets_about};
+use crate::series::{sheet_for_topic, sheets_about};
 use crate::sheet::Sheet;
 use crate::throughput::limit_of_search;
 
@@ -36,18 +36,18 @@ pub fn search_ended_by(result: &ScenarioResult) -> Option<&'static str> {
 
 /// Returns the sheet of a scenario that runs a built-in series.
 pub fn sheet_of(scenario: &Scenario) -> Option<&'static Sheet> {
-    sheet_about(Topic::of_work(&Work::from(scenario)))
+    sheet_for_topic(Topic::of_work(&Work::from(scenario)))
 }
 
 /// Returns the sheet that covers all of these rows, or `None` if they use another kind of table.
 pub fn sheet_of_rows(rows: &[&ScenarioResult]) -> Option<&'static Sheet> {
-    sheet_about(topic(rows))
+    sheet_for_topic(common_topic(rows))
 }
 
 /// Returns all sheets that may have lines for these rows. Events of several topics get one sheet for disks and one for
 /// members.
 pub fn sheets_of_rows(rows: &[&ScenarioResult]) -> Vec<&'static Sheet> {
-    sheets_about(topic(rows))
+    sheets_about(common_topic(rows))
 }
 
 /// Renders a sheet as a table, or returns `None` if it has no lines.
@@ -74,7 +74,7 @@ impl Sheet {
 impl DiskSights {
     /// Describes a fault, using its result to qualify the numbers.
     pub fn in_row(result: &ScenarioResult, fault: &FaultResult) -> Self {
-        DiskSights::of_row(&row(result), fault)
+        DiskSights::from_row(&row(result), fault)
     }
 }
 
@@ -82,7 +82,7 @@ fn row(result: &ScenarioResult) -> Row {
     result.clone().into()
 }
 
-fn topic(results: &[&ScenarioResult]) -> Topic {
+fn common_topic(results: &[&ScenarioResult]) -> Topic {
     let mut topics = results.iter().map(|result| row(result).topic());
     let first = topics.next().unwrap_or(Topic::Loads);
     if topics.all(|other| other == first) { first } else { Topic::Events }

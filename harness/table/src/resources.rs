@@ -3,11 +3,11 @@
 use consensus_bench_data::results::{Bottleneck, MemoryLevel, ScenarioResult};
 use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
 
-use super::numbers::{in_halves, two_lines};
-use super::{no_numbers, quantity};
+use super::numbers::{render_wide_table, format_with_bounds};
+use super::{omission_reason, quantity};
 
 /// The headings of the first table, which shows usage over time.
-const PER_SECOND: [&str; 10] = [
+const PER_SECOND_HEADS: [&str; 10] = [
     "protocol",
     "cores,\nprocess",
     "cores,\ncluster",
@@ -21,7 +21,7 @@ const PER_SECOND: [&str; 10] = [
 ];
 
 /// The headings of the second table, which shows usage per commit.
-const PER_COMMIT: [&str; 7] =
+const PER_COMMIT_HEADS: [&str; 7] =
     ["per commit", "CPU", "allocations", "allocated\nbytes", "sent\nbytes", "syncs", "log\nbytes"];
 
 /// Renders the resource usage of one scenario's rows as two tables, with the bottlenecks below. Returns an empty string
@@ -30,9 +30,9 @@ pub fn resources_table(rows: &[&ScenarioResult]) -> String {
     if rows.is_empty() {
         return String::new();
     }
-    let mut text = table(&PER_SECOND, rows, per_second) + "\n\n" + &table(&PER_COMMIT, rows, per_commit);
+    let mut text = render_table(&PER_SECOND_HEADS, rows, per_second_cells) + "\n\n" + &render_table(&PER_COMMIT_HEADS, rows, per_commit_cells);
     let mut note = |line: &str| text += &format!("\n{line}");
-    if rows.iter().any(|result| no_numbers(result).is_none()) {
+    if rows.iter().any(|result| omission_reason(result).is_none()) {
         note("Means of the measured phase; - is not measured.");
         note(
             "Cores are CPU time per wall time, for this process, the thread that runs all replicas, and the",
@@ -51,56 +51,56 @@ pub fn resources_table(rows: &[&ScenarioResult]) -> String {
     text
 }
 
-fn table(heads: &[&str], rows: &[&ScenarioResult], cells: fn(&ScenarioResult) -> Vec<String>) -> String {
+fn render_table(heads: &[&str], rows: &[&ScenarioResult], cells: fn(&ScenarioResult) -> Vec<String>) -> String {
     let mut table = Vec::new();
     for result in rows {
         let mut row = vec![result.row_name()];
-        match no_numbers(result) {
+        match omission_reason(result) {
             None => row.extend(cells(result)),
-            Some(why) => row.push(why.word().into()),
+            Some(why) => row.push(why.label().into()),
         }
         row.resize(heads.len(), quantity::NOTHING.into());
         table.push(row);
     }
-    in_halves(heads, &table)
+    render_wide_table(heads, &table)
 }
 
-fn per_second(result: &ScenarioResult) -> Vec<String> {
+fn per_second_cells(result: &ScenarioResult) -> Vec<String> {
     vec![
-        shown(result, "cpu_process_cores"),
-        shown(result, "cluster_thread_cores"),
-        shown(result, "generator_thread_cores"),
-        shown(result, "rss_bytes_max"),
-        shown(result, OWN_MEMORY),
-        shown(result, "memory_growth_bytes_per_s"),
-        shown(result, "transport_bytes_per_s"),
-        shown(result, "log_bytes_per_s"),
-        shown(result, "syncs_per_s"),
+        format_without_unit(result, "cpu_process_cores"),
+        format_without_unit(result, "cluster_thread_cores"),
+        format_without_unit(result, "generator_thread_cores"),
+        format_without_unit(result, "rss_bytes_max"),
+        format_without_unit(result, OWN_MEMORY),
+        format_without_unit(result, "memory_growth_bytes_per_s"),
+        format_without_unit(result, "transport_bytes_per_s"),
+        format_without_unit(result, "log_bytes_per_s"),
+        format_without_unit(result, "syncs_per_s"),
     ]
 }
 
-fn per_commit(result: &ScenarioResult) -> Vec<String> {
+fn per_commit_cells(result: &ScenarioResult) -> Vec<String> {
     vec![
-        two_lines(result.number("cpu_ns_per_commit")),
-        shown(result, "allocations_per_commit"),
-        shown(result, "allocated_bytes_per_commit"),
-        shown(result, "bytes_per_commit"),
-        shown(result, "syncs_per_commit"),
-        shown(result, "log_bytes_per_commit"),
+        format_with_bounds(result.number("cpu_ns_per_commit")),
+        format_without_unit(result, "allocations_per_commit"),
+        format_without_unit(result, "allocated_bytes_per_commit"),
+        format_without_unit(result, "bytes_per_commit"),
+        format_without_unit(result, "syncs_per_commit"),
+        format_without_unit(result, "log_bytes_per_commit"),
     ]
 }
 
 /// Formats a number without its unit, which is in the heading.
-fn shown(result: &ScenarioResult, name: &str) -> String {
+fn format_without_unit(result: &ScenarioResult, name: &str) -> String {
     let mut number = result.number(name);
     number.iter_mut().for_each(|number| number.metric.unit.clear());
-    two_lines(number)
+    format_with_bounds(number)
 }
 
 /// Returns the notes for a row, starting with its bottlenecks.
 fn notes(result: &ScenarioResult) -> Vec<String> {
     let name = result.row_name();
-    let (None, Some(resources)) = (no_numbers(result), &result.resources) else { return Vec::new() };
+    let (None, Some(resources)) = (omission_reason(result), &result.resources) else { return Vec::new() };
     let mut notes = Vec::new();
     if resources.bottlenecks.is_empty() {
         notes.push(format!("{name}: no known bottleneck"));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use consensus_bench_data::results::{Estimate, Scalability, ScalabilityCell, ScenarioResult, UslFit};
 
 use super::quantity::{self, NOTHING};
-use super::{Table, no_numbers};
+use super::{Table, omission_reason};
 
 const FIT_HEADS: [&str; 7] = ["replicas", "λ", "σ", "κ", "peak clients", "peak commits/s", "r²"];
 
@@ -15,9 +15,9 @@ Below each throughput are its 95 % interval and its efficiency: throughput per c
 
 /// Renders the throughput grid and the fits of each protocol. Returns an empty string if no row has them.
 pub fn scalability_table(rows: &[&ScenarioResult]) -> String {
-    let shown = rows.iter().filter(|result| no_numbers(result).is_none());
+    let shown = rows.iter().filter(|result| omission_reason(result).is_none());
     let mut parts: Vec<String> = shown
-        .filter_map(|result| Some(of_protocol(&result.row_name(), result.scalability.as_ref()?)))
+        .filter_map(|result| Some(render_protocol(&result.row_name(), result.scalability.as_ref()?)))
         .collect();
     if parts.is_empty() {
         return String::new();
@@ -26,17 +26,17 @@ pub fn scalability_table(rows: &[&ScenarioResult]) -> String {
     parts.join("\n\n")
 }
 
-fn of_protocol(name: &str, found: &Scalability) -> String {
-    let mut lines = vec![format!("{name}: commits/s by replicas and clients"), grid(found)];
+fn render_protocol(name: &str, found: &Scalability) -> String {
+    let mut lines = vec![format!("{name}: commits/s by replicas and clients"), throughput_grid(found)];
     if !found.fits.is_empty() {
-        lines.extend(["Fitted law".into(), fits(found)]);
+        lines.extend(["Fitted law".into(), fits_table(found)]);
     }
     let not_fitted = found.not_fitted.iter();
     lines.extend(not_fitted.map(|size| format!("{} replicas: no fit: {}", size.replicas, size.reason)));
     lines.join("\n")
 }
 
-fn grid(found: &Scalability) -> String {
+fn throughput_grid(found: &Scalability) -> String {
     let clients: BTreeSet<usize> = found.cells.iter().map(|cell| cell.clients).collect();
     let sizes: BTreeSet<usize> = found.cells.iter().map(|cell| cell.replicas).collect();
     let heads: Vec<String> = clients.iter().map(|clients| format!("c = {clients}")).collect();
@@ -46,7 +46,7 @@ fn grid(found: &Scalability) -> String {
     for size in sizes {
         let of = |clients: &usize| {
             let found = found.cells.iter().find(|cell| cell.replicas == size && cell.clients == *clients);
-            found.map_or_else(|| NOTHING.into(), of_cell)
+            found.map_or_else(|| NOTHING.into(), format_cell)
         };
         let mut row = vec![size.to_string()];
         row.extend(clients.iter().map(of));
@@ -55,7 +55,7 @@ fn grid(found: &Scalability) -> String {
     table.terminal()
 }
 
-fn of_cell(cell: &ScalabilityCell) -> String {
+fn format_cell(cell: &ScalabilityCell) -> String {
     let ends = cell.lower.zip(cell.upper);
     let spread = ends.and_then(|(lower, upper)| quantity::interval(cell.throughput_per_s, lower, upper, "1"));
     let efficiency = cell.efficiency.map(|efficiency| format!("eff. {:.0} %", efficiency * 100.0));
@@ -65,25 +65,25 @@ fn of_cell(cell: &ScalabilityCell) -> String {
     lines.join("\n")
 }
 
-fn fits(found: &Scalability) -> String {
+fn fits_table(found: &Scalability) -> String {
     let mut table = Table::new(&FIT_HEADS).ruled(true);
     for fit in &found.fits {
-        table.add_row(of_fit(fit));
+        table.add_row(fit_row(fit));
     }
     table.terminal()
 }
 
-fn of_fit(fit: &UslFit) -> Vec<String> {
+fn fit_row(fit: &UslFit) -> Vec<String> {
     vec![
         fit.replicas.to_string(),
-        of_estimate(fit.lambda_per_s),
-        of_estimate(fit.sigma),
-        of_estimate(fit.kappa),
-        fit.peak_clients.map_or_else(|| "rises on".into(), of_estimate),
+        format_estimate(fit.lambda_per_s),
+        format_estimate(fit.sigma),
+        format_estimate(fit.kappa),
+        fit.peak_clients.map_or_else(|| "rises on".into(), format_estimate),
         match (fit.peak_clients, fit.peak_per_s) {
             (_, None) => "no limit seen".into(),
-            (None, Some(limit)) => format!("towards {}", of_estimate(limit)),
-            (Some(_), Some(peak)) => of_estimate(peak),
+            (None, Some(limit)) => format!("towards {}", format_estimate(limit)),
+            (Some(_), Some(peak)) => format_estimate(peak),
         },
         // Round down, as for any share, so that 1 appears only for a perfect fit.
         format!("{:.3}", (fit.r_squared * 1e3).floor() / 1e3),
@@ -91,17 +91,17 @@ fn of_fit(fit: &UslFit) -> Vec<String> {
 }
 
 /// Formats a value above its confidence interval, whose upper end may be open.
-fn of_estimate(estimate: Estimate) -> String {
-    let value = small(estimate.value);
+fn format_estimate(estimate: Estimate) -> String {
+    let value = format_number(estimate.value);
     match (estimate.lower, estimate.upper) {
-        (Some(lower), Some(upper)) => format!("{value}\n[{}, {}]", small(lower), small(upper)),
-        (Some(lower), None) => format!("{value}\n[{}, …]", small(lower)),
+        (Some(lower), Some(upper)) => format!("{value}\n[{}, {}]", format_number(lower), format_number(upper)),
+        (Some(lower), None) => format!("{value}\n[{}, …]", format_number(lower)),
         (None, _) => value,
     }
 }
 
 /// Formats a value with three digits. Very small values, which are common for κ, use scientific notation.
-fn small(value: f64) -> String {
+fn format_number(value: f64) -> String {
     if value != 0.0 && value.abs() < 1e-3 { format!("{value:.2e}") } else { quantity::count(value) }
 }
 

@@ -7,10 +7,10 @@ use consensus_bench_data::row::Row;
 
 use super::Table;
 use super::disks::DISKS;
-use super::faults::{faults_not_measured, verdict};
-use super::numbers::of_fault;
+use super::faults::{faults_not_measured, safety_summary};
+use super::numbers::fault_number;
 use super::quantity::in_unit;
-use super::sheet::{Line, Sheet, by_fault, filled, violation};
+use super::sheet::{Line, Sheet, fault_lines, filled, describe_violation};
 
 const MEMBERS: Sheet = Sheet {
     title: "When members change",
@@ -32,7 +32,7 @@ const MEMBERS: Sheet = Sheet {
         "leader's\nCPU time",
         "safety",
     ],
-    lines: |result| by_fault(result, (&[Topic::Members, Topic::Joining], "changed_ns"), procedure),
+    lines: |result| fault_lines(result, (&[Topic::Members, Topic::Joining], "changed_ns"), membership_cells),
 };
 
 const JOINING: Sheet = Sheet {
@@ -51,7 +51,7 @@ pub(crate) const GROUPS: Sheet = Sheet {
         "groups", "protocol", "heap", "resident", "CPU time", "busy p50", "busy p99", "idle p50", "idle p99",
         "not run",
     ],
-    lines: groups,
+    lines: group_lines,
 };
 
 /// Returns all sheets that may have lines for rows with this topic. Events of several topics get one sheet for disks
@@ -59,12 +59,12 @@ pub(crate) const GROUPS: Sheet = Sheet {
 pub fn sheets_about(topic: Topic) -> Vec<&'static Sheet> {
     match topic {
         Topic::Events => vec![&DISKS, &MEMBERS],
-        topic => Vec::from_iter(sheet_about(topic)),
+        topic => Vec::from_iter(sheet_for_topic(topic)),
     }
 }
 
 /// Returns the sheet that covers a whole topic, or `None` if the topic uses another kind of table.
-pub(crate) fn sheet_about(topic: Topic) -> Option<&'static Sheet> {
+pub(crate) fn sheet_for_topic(topic: Topic) -> Option<&'static Sheet> {
     match topic {
         Topic::Disks => Some(&DISKS),
         Topic::Members => Some(&MEMBERS),
@@ -90,19 +90,19 @@ pub(super) fn series_table(sheet: &Sheet, rows: &[&Row]) -> String {
         Vec::from_iter(in_terminal(sheet, rows).map(|table| format!("{table}\n{}", sheet.legend)));
     parts.extend(rows.iter().flat_map(|result| faults_not_measured(result)));
     let measured = |result: &&&Row| result.faults.iter().any(|fault| fault.not_measured.is_none());
-    parts.extend(rows.iter().filter(measured).map(|result| verdict(result)));
+    parts.extend(rows.iter().filter(measured).map(|result| safety_summary(result)));
     parts.join("\n")
 }
 
 /// Renders the sheets that accompany the table of faults if some events affect disks or members.
-pub(crate) fn sheets_beside(rows: &[&Row]) -> String {
+pub(crate) fn extra_sheet_tables(rows: &[&Row]) -> String {
     let shown = |sheet: &Sheet| Some(format!("{}\n{}", in_terminal(sheet, rows)?, sheet.legend));
     Vec::from_iter(sheets_about(Topic::Events).into_iter().filter_map(shown)).join("\n\n")
 }
 
-fn procedure(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {
+fn membership_cells(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {
     let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
-    let number = |name: &str| of_fault(result, fault, name);
+    let number = |name: &str| fault_number(result, fault, name);
     let shown = |name: &str| number(name).map(|number| number.value_text());
     let times = ["changed_ns_floor", "unavailability_ns", "response_ns_p99_before", "response_ns_p99_during"];
     let costs = ["messages_per_change", "messages_per_change_floor", "snapshot_bytes_sent", "leader_cpu_ns"];
@@ -110,7 +110,7 @@ fn procedure(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {
         metric("failed_requests").map(|_| fault.cycles.iter().map(|cycle| cycle.failed).sum::<u64>());
     let others =
         times.map(shown).into_iter().chain([failed.map(|all| all.to_string())]).chain(costs.map(shown));
-    let safety = violation(fault).unwrap_or_else(|| "ok".into());
+    let safety = describe_violation(fault).unwrap_or_else(|| "ok".into());
     [number("changed_ns").map(|number| number.text_with("\n"))]
         .into_iter()
         .chain(others)
@@ -118,7 +118,7 @@ fn procedure(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {
         .collect()
 }
 
-fn groups(result: &Row) -> Vec<Line> {
+fn group_lines(result: &Row) -> Vec<Line> {
     let line = |count: u64| {
         let metric = |name: &str| result.metric(&Part::Groups(count).name_of(name));
         let of_all = |name: &str| metric(name).map(|each| each.value * count as f64);

@@ -21,7 +21,7 @@ pub struct Sheet {
 }
 
 /// One line of a sheet, filled in.
-pub struct Filled {
+pub struct FilledLine {
     /// The name of the fault, change or group count.
     pub name: String,
     /// The index of the row that the line belongs to.
@@ -32,9 +32,9 @@ pub struct Filled {
 
 /// Returns a sheet's column headings, and the lines of all rows grouped by name. Columns without any value are left
 /// out.
-pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<Filled>) {
-    let of_row = |(index, row): (usize, &&Row)| (sheet.lines)(row).into_iter().map(move |line| (line, index));
-    let mut lines: Vec<(Line, usize)> = rows.iter().enumerate().flat_map(of_row).collect();
+pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<FilledLine>) {
+    let lines_of_row = |(index, row): (usize, &&Row)| (sheet.lines)(row).into_iter().map(move |line| (line, index));
+    let mut lines: Vec<(Line, usize)> = rows.iter().enumerate().flat_map(lines_of_row).collect();
     let names: Vec<String> = lines.iter().map(|((name, _), _)| name.clone()).collect();
     lines.sort_by_cached_key(|((name, _), _)| names.iter().position(|first| first == name));
     let (first, others) = sheet.heads.split_at(2);
@@ -42,13 +42,13 @@ pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<Filled>) 
         (0..others.len()).filter(|&at| lines.iter().any(|((_, cells), _)| cells[at].is_some())).collect();
     let shown = lines.into_iter().map(|((name, cells), row)| {
         let cells = used.iter().map(|&at| cells[at].as_deref().unwrap_or(NOTHING).into()).collect();
-        Filled { name, row, cells }
+        FilledLine { name, row, cells }
     });
     (first.iter().copied().chain(used.iter().map(|&at| others[at])).collect(), shown.collect())
 }
 
 /// Returns a line for each measured episode that has one of these topics or has the given metric.
-pub(super) fn by_fault(
+pub(super) fn fault_lines(
     result: &Row,
     (topics, metric): (&[Topic], &str),
     cells: fn(&Row, &FaultResult) -> Vec<Option<String>>,
@@ -64,7 +64,7 @@ pub(super) fn by_fault(
 }
 
 /// Describes the safety violation found after a fault, if any.
-pub(super) fn violation(fault: &FaultResult) -> Option<String> {
+pub(super) fn describe_violation(fault: &FaultResult) -> Option<String> {
     match (fault.lost, fault.applied_twice) {
         (0, 0) => (fault.metrics.is_empty() && !fault.cycles.is_empty()).then(|| "safety violation".into()),
         (0, twice) => Some(format!("{twice} commands twice")),

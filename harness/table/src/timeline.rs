@@ -4,13 +4,13 @@ use consensus_bench_data::plan::{TIMELINE, nanos};
 use consensus_bench_data::row::{CycleRecord, Demand, Row, Strike};
 
 /// The maximum number of events in a list.
-const MOST_LISTED: usize = 12;
+const MAX_LISTED: usize = 12;
 /// The delay below which an event counts as on time.
-const PUNCTUAL_NS: u64 = 20_000_000;
+const MAX_ON_TIME_DELAY_NS: u64 = 20_000_000;
 
 /// Returns a line for each event of the cycle with the median outage. The list is empty if the row has no recorded
 /// timeline.
-pub(crate) fn timeline_as_it_ran(row: &Row) -> Vec<String> {
+pub(crate) fn describe_timeline(row: &Row) -> Vec<String> {
     let cycles = row.faults.iter().filter(|fault| fault.fault == TIMELINE).flat_map(|fault| &fault.cycles);
     let mut cycles = cycles.zip(row.record.cycles_of(TIMELINE)).enumerate();
     let Some((index, (cycle, record))) = cycles.find(|(_, (cycle, _))| cycle.timeline.is_some()) else {
@@ -18,10 +18,10 @@ pub(crate) fn timeline_as_it_ran(row: &Row) -> Vec<String> {
     };
     let which = cycle.seed.map_or(format!("in cycle {}", index + 1), |seed| format!("under seed {seed}"));
     let mut lines = vec![format!("{TIMELINE}, {}, as it ran {which}:", row.protocol)];
-    lines.extend(listed(events(record).collect()).into_iter().map(|line| format!("  {line}")));
+    lines.extend(truncate_list(describe_events(record).collect()).into_iter().map(|line| format!("  {line}")));
     let beyond = record.stretches(Demand::MayStop).into_iter();
-    let beyond = beyond.map(|time| format!("{}: more than is tolerated", span(time.start, time.end)));
-    lines.extend(listed(beyond.collect()).into_iter().map(|line| format!("  {line}")));
+    let beyond = beyond.map(|time| format!("{}: more than is tolerated", format_time_span(time.start, time.end)));
+    lines.extend(truncate_list(beyond.collect()).into_iter().map(|line| format!("  {line}")));
     lines
 }
 
@@ -29,63 +29,63 @@ pub(crate) fn timeline_as_it_ran(row: &Row) -> Vec<String> {
 pub fn timeline_departures(row: &Row) -> Vec<String> {
     let cycles = row.record.cycles_of(TIMELINE);
     let mut strikes =
-        Vec::from_iter(cycles.iter().flat_map(numbered).filter(|(_, one)| remark(one).is_some()));
+        Vec::from_iter(cycles.iter().flat_map(numbered_strikes).filter(|(_, one)| describe_deviation(one).is_some()));
     strikes.sort_by(|(a, one), (b, other)| {
         one.event.order(&other.event).then(a.cmp(b)).then(other.began_ns.cmp(&one.began_ns))
     });
     strikes.dedup_by_key(|(number, strike)| (*number, strike.event));
-    let mut lines = Vec::from_iter(strikes.into_iter().map(|(_, strike)| ran(strike)));
+    let mut lines = Vec::from_iter(strikes.into_iter().map(|(_, strike)| describe_strike(strike)));
     let worst = cycles.iter().max_by_key(|cycle| cycle.missed.len());
-    lines.extend(worst.into_iter().flat_map(missed));
-    listed(lines).into_iter().map(|line| format!("{TIMELINE}, {}: {line}", row.protocol)).collect()
+    lines.extend(worst.into_iter().flat_map(describe_missed_events));
+    truncate_list(lines).into_iter().map(|line| format!("{TIMELINE}, {}: {line}", row.protocol)).collect()
 }
 
 /// Returns the strikes of a cycle, each with the number of equal events before it.
-fn numbered(record: &CycleRecord) -> impl Iterator<Item = (usize, &Strike)> {
+fn numbered_strikes(record: &CycleRecord) -> impl Iterator<Item = (usize, &Strike)> {
     let before = |index: usize, one: &Strike| {
         record.strikes[..index].iter().filter(|other| other.event == one.event).count()
     };
     record.strikes.iter().enumerate().map(move |(index, one)| (before(index, one), one))
 }
 
-fn events(record: &CycleRecord) -> impl Iterator<Item = String> {
-    record.strikes.iter().map(ran).chain(missed(record))
+fn describe_events(record: &CycleRecord) -> impl Iterator<Item = String> {
+    record.strikes.iter().map(describe_strike).chain(describe_missed_events(record))
 }
 
-fn ran(strike: &Strike) -> String {
+fn describe_strike(strike: &Strike) -> String {
     let replicas = Vec::from_iter(strike.replicas.iter().map(u32::to_string));
     let whom = match &replicas[..] {
         [one] => format!("replica {one}"),
-        several if several.len() > MOST_LISTED => format!("{} replicas", several.len()),
+        several if several.len() > MAX_LISTED => format!("{} replicas", several.len()),
         several => format!("replicas {}", several.join(", ")),
     };
-    let (when, remark) = (span(strike.began_ns, strike.lifted_ns), remark(strike).unwrap_or_default());
+    let (when, remark) = (format_time_span(strike.began_ns, strike.lifted_ns), describe_deviation(strike).unwrap_or_default());
     format!("{when}: {}, {whom}{remark}", strike.event.name())
 }
 
-fn missed(record: &CycleRecord) -> impl Iterator<Item = String> {
+fn describe_missed_events(record: &CycleRecord) -> impl Iterator<Item = String> {
     record.missed.iter().map(|event| {
         format!("{}, due at {} s, found no replica to hit", event.name(), event.at_s.unwrap_or(0.0))
     })
 }
 
 /// Describes how a strike differed from the plan, if it did.
-fn remark(strike: &Strike) -> Option<String> {
+fn describe_deviation(strike: &Strike) -> Option<String> {
     let due_s = strike.event.at_s.unwrap_or(0.0);
-    let late = (strike.began_ns >= nanos(due_s) + PUNCTUAL_NS).then(|| format!("due at {due_s} s"));
+    let late = (strike.began_ns >= nanos(due_s) + MAX_ON_TIME_DELAY_NS).then(|| format!("due at {due_s} s"));
     let idle = strike.met_no_flush.then(|| "no effect, as nothing was flushed".to_string());
     let remarks = Vec::from_iter(late.into_iter().chain(idle));
     (!remarks.is_empty()).then(|| format!(" ({})", remarks.join("; ")))
 }
 
-fn span(from_ns: u64, until_ns: u64) -> String {
+fn format_time_span(from_ns: u64, until_ns: u64) -> String {
     let [from, until] = [from_ns, until_ns].map(|ns| (ns as f64 / 1e6).round() / 1e3);
     format!("{from} s to {until} s")
 }
 
-fn listed(mut lines: Vec<String>) -> Vec<String> {
-    if lines.len() > MOST_LISTED {
-        let more = lines.split_off(MOST_LISTED).len();
+fn truncate_list(mut lines: Vec<String>) -> Vec<String> {
+    if lines.len() > MAX_LISTED {
+        let more = lines.split_off(MAX_LISTED).len();
         lines.push(format!("and {more} more, in results.json"));
     }
     lines

@@ -4,8 +4,8 @@ use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
 
 use super::Table;
-use super::faults::{fault_lengths, faults_not_measured, names_of, note, verdict};
-use super::numbers::{of_cycles, of_fault};
+use super::faults::{fault_lengths, faults_not_measured, fault_names, tolerance_note, safety_summary};
+use super::numbers::{with_cycle_count, fault_number};
 use super::quantity::NOTHING;
 
 const HEADS: [&str; 10] = [
@@ -26,24 +26,24 @@ pub fn virtual_faults_table(rows: &[&Row]) -> String {
     let Some(first) = rows.iter().find(|result| !result.faults.is_empty()) else { return String::new() };
     let mut table = Table::new(&HEADS);
     let mut notes = Vec::new();
-    for name in names_of(rows) {
+    for name in fault_names(rows) {
         for result in rows {
             let Some(fault) = result.faults.iter().find(|fault| fault.fault == name) else { continue };
             // A protocol without any measured fault gets only a note below the table.
             if result.faults.iter().any(|fault| fault.not_measured.is_none()) {
                 table.add_row(row(result, fault));
             }
-            notes.extend(note(result, fault));
+            notes.extend(tolerance_note(result, fault));
         }
     }
     notes.extend(rows.iter().flat_map(|result| faults_not_measured(result)));
     let seeds =
         rows.iter().flat_map(|result| &result.faults).map(|fault| fault.cycles.len()).max().unwrap_or(0);
     let measured = |result: &&&Row| result.faults.iter().any(|fault| fault.not_measured.is_none());
-    let verdicts = rows.iter().filter(measured).map(|result| verdict(result));
+    let verdicts = rows.iter().filter(measured).map(|result| safety_summary(result));
     let mut parts = vec![table.terminal(), legend(seeds, first.scenario.timeout_ms)];
-    parts.extend(fault_lengths(rows, &names_of(rows)));
-    parts.extend(other_sizes(first));
+    parts.extend(fault_lengths(rows, &fault_names(rows)));
+    parts.extend(cluster_size_note(first));
     parts.extend(notes);
     parts.extend(verdicts);
     parts.join("\n")
@@ -61,7 +61,7 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
 }
 
 /// Returns a note on the faults whose cluster size differs from the scenario's.
-fn other_sizes(row: &Row) -> Option<String> {
+fn cluster_size_note(row: &Row) -> Option<String> {
     let episodes = row.episodes().into_iter().filter(|episode| episode.members != row.scenario.replicas);
     let others = Vec::from_iter(episodes.map(|episode| format!("{} of {}", episode.name, episode.members)));
     (!others.is_empty()).then(|| format!("In clusters of another size: {}", others.join(", ")))
@@ -70,8 +70,8 @@ fn other_sizes(row: &Row) -> Option<String> {
 fn row(result: &Row, fault: &FaultResult) -> Vec<String> {
     let measured = fault.not_measured.is_none();
     let metric = |name: &str| fault.metrics.iter().find(|metric| measured && metric.name == name);
-    let time = |name: &str| match of_fault(result, fault, name) {
-        Some(number) => of_cycles(number.value_text(), &number, fault).replace(" (", "\n("),
+    let time = |name: &str| match fault_number(result, fault, name) {
+        Some(number) => with_cycle_count(number.value_text(), &number, fault).replace(" (", "\n("),
         None => NOTHING.into(),
     };
     // These are whole numbers, so they are shown without decimals.

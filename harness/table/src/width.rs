@@ -6,16 +6,16 @@ use comfy_table::{Row, Table};
 use textwrap::core::display_width;
 use textwrap::{Options, WordSplitter};
 
-use super::parts::in_parts;
+use super::parts::split_table;
 
 /// The terminal's width in columns. If it is unset, the width of tables is unlimited.
-static COLUMNS: OnceLock<u16> = OnceLock::new();
+static TERMINAL_WIDTH: OnceLock<u16> = OnceLock::new();
 
 /// Limits all later tables to the terminal's width, if standard output is a terminal. In files and pipes, tables stay
 /// whole.
 pub fn fit_terminal() {
     if let Some((width, _)) = terminal_size::terminal_size_of(std::io::stdout()) {
-        COLUMNS.set(width.0).ok();
+        TERMINAL_WIDTH.set(width.0).ok();
     }
 }
 
@@ -25,16 +25,16 @@ pub const NO_BREAK: &str = "\u{a0}";
 /// Wraps text into lines of at most `columns` characters, or fewer in a narrower terminal. All lines begin with
 /// `indent`, and all but the first with two more spaces. A longer word, such as a path, is not broken.
 pub fn wrapped(text: &str, indent: &str, columns: usize) -> Vec<String> {
-    broken(text, (indent, &format!("{indent}  ")), columns)
+    wrap_with_indents(text, (indent, &format!("{indent}  ")), columns)
 }
 
 /// Formats text after a label. Text that is too wide for the terminal wraps, aligned with its first line.
 pub fn labelled(label: &str, text: &str) -> String {
-    broken(text, (label, &" ".repeat(display_width(label))), u16::MAX.into()).join("\n")
+    wrap_with_indents(text, (label, &" ".repeat(display_width(label))), u16::MAX.into()).join("\n")
 }
 
-fn broken(text: &str, (first, later): (&str, &str), columns: usize) -> Vec<String> {
-    let columns = COLUMNS.get().map_or(columns, |&terminal| columns.min(terminal.into()));
+fn wrap_with_indents(text: &str, (first, later): (&str, &str), columns: usize) -> Vec<String> {
+    let columns = TERMINAL_WIDTH.get().map_or(columns, |&terminal| columns.min(terminal.into()));
     let options = Options::new(columns)
         .initial_indent(first)
         .subsequent_indent(later)
@@ -44,13 +44,13 @@ fn broken(text: &str, (first, later): (&str, &str), columns: usize) -> Vec<Strin
 }
 
 /// Returns the table whole if it fits the terminal, and otherwise in parts to be printed below each other.
-pub(super) fn fitting(table: &Table) -> Vec<Table> {
-    COLUMNS.get().map_or_else(|| vec![table.clone()], |&columns| narrowed(table, columns.into()))
+pub(super) fn fit_to_terminal(table: &Table) -> Vec<Table> {
+    TERMINAL_WIDTH.get().map_or_else(|| vec![table.clone()], |&columns| narrow_table(table, columns.into()))
 }
 
 /// Narrows a table in steps: it first drops the confidence intervals, which the HTML report also has, then wraps
 /// headings and text, and finally moves columns to further tables.
-fn narrowed(table: &Table, columns: usize) -> Vec<Table> {
+fn narrow_table(table: &Table, columns: usize) -> Vec<Table> {
     let mut table = table.clone();
     let is_too_wide = |table: &Table| table.lines().any(|line| display_width(line.trim_end()) > columns);
     if is_too_wide(&table) {
@@ -59,7 +59,7 @@ fn narrowed(table: &Table, columns: usize) -> Vec<Table> {
             *row = Row::from(cells.map(|text| without_intervals(&text)).collect::<Vec<String>>());
         });
     }
-    if is_too_wide(&table) { in_parts(&table, columns) } else { vec![table] }
+    if is_too_wide(&table) { split_table(&table, columns) } else { vec![table] }
 }
 
 /// Removes confidence intervals and ranges, such as `[356, 546]` and `(356 to 546, n=3)`, from a cell.
@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn wrapped_text_aligns_after_its_label() {
-        assert_eq!(broken("one two three", ("  a  ", "     "), 12), ["  a  one two", "     three"]);
+        assert_eq!(wrap_with_indents("one two three", ("  a  ", "     "), 12), ["  a  one two", "     three"]);
         assert_eq!(labelled("  a  ", "one two three"), "  a  one two three", "in a pipe it stays whole");
     }
 
@@ -125,9 +125,9 @@ mod tests {
         table.add_row(["raft-rs", "37.7 µs [35.6, 39.8]", "84.8 µs [78.9, 101]"]);
         let width = |table: &Table| table.lines().map(|line| line.trim_end().chars().count()).max().unwrap();
         let whole = width(&table);
-        assert_eq!(width(&narrowed(&table, whole)[0]), whole);
-        let short = &narrowed(&table, whole - 1)[0];
+        assert_eq!(width(&narrow_table(&table, whole)[0]), whole);
+        let short = &narrow_table(&table, whole - 1)[0];
         assert!(short.to_string().contains(" 84.8 µs\n") && !short.to_string().contains('['), "{short}");
-        assert!(narrowed(&table, 20).iter().all(|part| width(part) <= 20));
+        assert!(narrow_table(&table, 20).iter().all(|part| width(part) <= 20));
     }
 }

@@ -52,7 +52,7 @@ impl Schedule {
     }
 
     /// Returns the next offset if it is due by `now_ns`.
-    pub(super) fn next_by(&mut self, now_ns: u64) -> Option<u64> {
+    pub(super) fn next_due_by(&mut self, now_ns: u64) -> Option<u64> {
         if self.next_ns <= now_ns as f64 { self.next() } else { None }
     }
 

@@ -8,15 +8,15 @@ use std::time::{Duration, Instant};
 use hdrhistogram::Histogram;
 use protocol_core::{Answers, CommandId, Committed, IdSet, SubmitError, locked};
 
-use super::outside_stalls::{OutsideStalls, Response, Windows};
+use super::outside_stalls::{OutsideStalls, Response, StallWindows};
 use super::share::Share;
 use super::trace::{Ended, Trace};
 use crate::machine::CpuTimes;
 use crate::machine::stalls::{Stalls, stalled_ns};
-use crate::recorder::{Recorder, response_times};
+use crate::recorder::{Recorder, new_histogram};
 use crate::safety::Registers;
 use crate::spin::Spin;
-use crate::workload::{Sizes, Workload};
+use crate::workload::{PayloadSizes, Workload};
 
 /// The times of the requests in flight, indexed by consecutive ids.
 #[derive(Debug, Default)]
@@ -64,50 +64,50 @@ impl Window {
     }
 }
 
-struct Pages {
+struct BookState {
     window: Window,
     recorder: Recorder,
     acknowledged: IdSet,
     writes_acknowledged: u64,
     trace: Option<Trace>,
     registers: Option<Registers>,
-    outside_stalls: Option<Windows>,
+    outside_stalls: Option<StallWindows>,
     reads: ReadTimes,
 }
 
 /// The response times of reads, in one histogram for each recorder. It stays empty without registers.
 #[derive(Default)]
 struct ReadTimes {
-    now: Option<Histogram<u64>>,
-    before: Vec<Histogram<u64>>,
+    current: Option<Histogram<u64>>,
+    finished: Vec<Histogram<u64>>,
 }
 
-impl Pages {
+impl BookState {
     fn is_read(&self, id: CommandId) -> bool {
         self.registers.as_ref().is_some_and(|registers| registers.is_read(id))
     }
 
     /// Records the end of a request whose response time is already in the recorder. A request that was never sent has
     /// no id and counts as a write.
-    fn ended(&mut self, id: Option<CommandId>, end: Ended, counts_as_ns: u64) {
-        let is_asked = self.trace.is_some() || self.reads.now.is_some();
-        let is_read = is_asked && id.is_some_and(|id| self.is_read(id));
-        if let Some(reads) = self.reads.now.as_mut().filter(|_| is_read) {
-            reads.saturating_record(counts_as_ns);
+    fn record_end(&mut self, id: Option<CommandId>, end: Ended, response_ns: u64) {
+        let tracks_reads = self.trace.is_some() || self.reads.current.is_some();
+        let is_read = tracks_reads && id.is_some_and(|id| self.is_read(id));
+        if let Some(reads) = self.reads.current.as_mut().filter(|_| is_read) {
+            reads.saturating_record(response_ns);
         }
         if let Some(trace) = &mut self.trace {
-            trace.enter(end, is_read);
+            trace.record(end, is_read);
         }
         let Ended { intended_ns, ended_ns, acknowledged } = end;
         if let Some(windows) = &mut self.outside_stalls {
-            windows.enter(Response { intended_ns, ended_ns, counts_as_ns, acknowledged });
+            windows.record(Response { intended_ns, ended_ns, response_ns, acknowledged });
         }
     }
 
     /// Records the response time and the end of a failed request.
-    fn failed(&mut self, id: Option<CommandId>, intended_ns: u64, ended_ns: u64, counts_as_ns: u64) {
-        self.recorder.response.saturating_record(counts_as_ns);
-        self.ended(id, Ended { intended_ns, ended_ns, acknowledged: false }, counts_as_ns);
+    fn record_failure(&mut self, id: Option<CommandId>, intended_ns: u64, ended_ns: u64, response_ns: u64) {
+        self.recorder.response.saturating_record(response_ns);
+        self.record_end(id, Ended { intended_ns, ended_ns, acknowledged: false }, response_ns);
     }
 }
 
@@ -116,20 +116,20 @@ pub struct Book {
     epoch: Instant,
     timeout: Duration,
     max_in_flight: usize,
-    pages: Mutex<Pages>,
+    state: Mutex<BookState>,
     submitted: AtomicU64,
     stalls: Option<Arc<Stalls>>,
     /// This generator's share of the load, or `None` if it sends all requests.
     share: Option<Share>,
     spin: Mutex<Option<Arc<Spin>>>,
     records_parts: bool,
-    sizes: Sizes,
+    sizes: PayloadSizes,
 }
 
 impl Book {
     /// Creates an empty book whose times count from `epoch`.
     pub fn new(epoch: Instant, timeout: Duration, max_in_flight: usize) -> Self {
-        let pages = Pages {
+        let state = BookState {
             window: Window::default(),
             recorder: Recorder::new(timeout),
             acknowledged: IdSet::default(),
@@ -143,13 +143,13 @@ impl Book {
             epoch,
             timeout,
             max_in_flight,
-            pages: Mutex::new(pages),
+            state: Mutex::new(state),
             submitted: AtomicU64::new(0),
             stalls: None,
             share: None,
             spin: Mutex::default(),
             records_parts: true,
-            sizes: Sizes::Equal,
+            sizes: PayloadSizes::Equal,
         }
     }
 
@@ -183,7 +183,7 @@ impl Book {
         *locked(&self.spin) = spin;
     }
 
-    pub(super) fn sizes(&self) -> Sizes {
+    pub(super) fn sizes(&self) -> PayloadSizes {
         self.sizes
     }
 
@@ -192,8 +192,8 @@ impl Book {
     }
 
     /// Returns whether this generator sends the request with this number in the schedule.
-    pub(super) fn sends(&self, number: u64) -> bool {
-        self.share.is_none_or(|share| share.sends(number))
+    pub(super) fn owns_request(&self, number: u64) -> bool {
+        self.share.is_none_or(|share| share.owns_request(number))
     }
 
     pub(super) fn is_shared(&self) -> bool {
@@ -201,22 +201,22 @@ impl Book {
     }
 
     /// Converts this generator's sequence number of a request to its global id.
-    fn id(&self, counted: CommandId) -> CommandId {
-        self.share.map_or(counted, |share| share.id(counted.0))
+    fn global_id(&self, sequence: CommandId) -> CommandId {
+        self.share.map_or(sequence, |share| share.id(sequence.0))
     }
 
     /// Makes the book keep the end of every request, for [`take_trace`](Book::take_trace).
     pub fn traced(self) -> Self {
-        self.pages().trace = Some(Trace::default());
+        self.state().trace = Some(Trace::default());
         self
     }
 
     /// Makes the book report every operation to `registers`, for [`take_registers`](Book::take_registers).
     pub fn watched(self, registers: Option<Registers>) -> Self {
-        let reads = registers.is_some().then(|| response_times(self.timeout));
+        let reads = registers.is_some().then(|| new_histogram(self.timeout));
         {
-            let mut pages = self.pages();
-            (pages.registers, pages.reads.now) = (registers, reads);
+            let mut state = self.state();
+            (state.registers, state.reads.current) = (registers, reads);
         }
         self
     }
@@ -224,31 +224,31 @@ impl Book {
     /// Makes the book also record response times without the requests that a machine stall affected, for
     /// [`take_outside_stalls`](Book::take_outside_stalls).
     pub fn beside(mut self, stalls: Option<Arc<Stalls>>) -> Self {
-        self.pages().outside_stalls = stalls.clone().map(|stalls| Windows::new(stalls, self.timeout));
+        self.state().outside_stalls = stalls.clone().map(|stalls| StallWindows::new(stalls, self.timeout));
         self.stalls = stalls;
         self
     }
 
     /// Reports the generator thread's CPU time to the stall detector.
     pub fn generator_ran(&self) {
-        if let (Some(stalls), Some(cpu)) = (&self.stalls, CpuTimes::as_of_last_ticks()) {
-            stalls.generator_ran(cpu.thread_ns);
+        if let (Some(stalls), Some(cpu)) = (&self.stalls, CpuTimes::now_coarse()) {
+            stalls.set_generator_cpu_ns(cpu.thread_ns);
         }
     }
 
     /// Pauses or resumes the stall detector, which is paused while this load waits for its turn.
     pub fn rest(&self, rests: bool) {
-        self.stalls.iter().for_each(|stalls| stalls.rest(rests));
+        self.stalls.iter().for_each(|stalls| stalls.set_paused(rests));
     }
 
     /// Returns how long the machine is known to have stalled between `from_ns` and `to_ns`.
     pub fn stalled_ns(&self, from_ns: u64, to_ns: u64) -> u64 {
-        self.stalls.as_ref().map_or(0, |stalls| stalled_ns(&stalls.after(from_ns), from_ns, to_ns))
+        self.stalls.as_ref().map_or(0, |stalls| stalled_ns(&stalls.ending_after(from_ns), from_ns, to_ns))
     }
 
     /// Preallocates `count` recording windows. A window is the time between two calls of `turn`.
     pub fn reserve_windows(&self, count: usize) {
-        if let Some(windows) = &mut self.pages().outside_stalls {
+        if let Some(windows) = &mut self.state().outside_stalls {
             windows.reserve(count);
         }
     }
@@ -256,12 +256,12 @@ impl Book {
     /// Takes the response times outside stalls of the windows that ended since the last call. The list is empty without
     /// a stall detector.
     pub fn take_outside_stalls(&self) -> Vec<OutsideStalls> {
-        self.pages().outside_stalls.as_mut().map(Windows::take).unwrap_or_default()
+        self.state().outside_stalls.as_mut().map(StallWindows::take).unwrap_or_default()
     }
 
     /// Takes the registers with all operations so far, or returns `None` if the protocol has no registers.
     pub fn take_registers(&self) -> Option<Registers> {
-        self.pages().registers.take()
+        self.state().registers.take()
     }
 
     /// Takes the ends of requests so far, in chronological order. The list is empty unless tracing is on.
@@ -271,35 +271,35 @@ impl Book {
 
     /// Takes the ends of requests so far, with reads separate from writes.
     pub fn take_trace_apart(&self) -> Trace {
-        self.pages().trace.as_mut().map(std::mem::take).unwrap_or_default()
+        self.state().trace.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
     /// Records a request that is sent now and returns its id. If too many requests are in flight, counts it as failed
     /// and returns `None`. Times are in nanoseconds since the epoch.
     pub fn send(&self, intended: u64, now: u64) -> Option<CommandId> {
-        self.enter(&mut self.pages(), intended, now)
+        self.record_send(&mut self.state(), intended, now)
     }
 
     /// Records several requests and appends their ids to `ids`. The lock is taken only once, because it moves between
     /// two cores.
     pub(super) fn send_all(&self, intended: &[u64], now: u64, ids: &mut Vec<CommandId>) {
-        let mut pages = self.pages();
-        ids.extend(intended.iter().filter_map(|&intended| self.enter(&mut pages, intended, now)));
+        let mut state = self.state();
+        ids.extend(intended.iter().filter_map(|&intended| self.record_send(&mut state, intended, now)));
     }
 
-    fn enter(&self, pages: &mut Pages, intended: u64, now: u64) -> Option<CommandId> {
+    fn record_send(&self, state: &mut BookState, intended: u64, now: u64) -> Option<CommandId> {
         let late = now.saturating_sub(intended);
-        pages.recorder.queue_delay.saturating_record(late);
-        if pages.window.open >= self.max_in_flight {
-            pages.recorder.shed += 1;
-            pages.failed(None, intended, now, late + self.timeout_ns());
+        state.recorder.queue_delay.saturating_record(late);
+        if state.window.open >= self.max_in_flight {
+            state.recorder.shed += 1;
+            state.record_failure(None, intended, now, late + self.timeout_ns());
             return None;
         }
-        pages.recorder.sent += 1;
-        let counted = pages.window.push(intended, now);
-        self.submitted.store(counted.0 + 1, Relaxed);
-        let id = self.id(counted);
-        if let Some(registers) = &mut pages.registers {
+        state.recorder.sent += 1;
+        let sequence = state.window.push(intended, now);
+        self.submitted.store(sequence.0 + 1, Relaxed);
+        let id = self.global_id(sequence);
+        if let Some(registers) = &mut state.registers {
             registers.invoke(id, now);
         }
         Some(id)
@@ -309,45 +309,45 @@ impl Book {
     pub fn give_up_overdue(&self) {
         let now = self.now_ns();
         let Some(limit) = now.checked_sub(self.timeout_ns()) else { return };
-        let mut pages = self.pages();
-        while let Some((counted, intended)) = pages.window.take_sent_before(limit) {
-            let id = self.id(counted);
-            if let Some(registers) = &mut pages.registers {
+        let mut state = self.state();
+        while let Some((sequence, intended)) = state.window.take_sent_before(limit) {
+            let id = self.global_id(sequence);
+            if let Some(registers) = &mut state.registers {
                 registers.answer(id, now, None);
             }
-            pages.recorder.timed_out += 1;
-            pages.failed(Some(id), intended, now, now - intended);
+            state.recorder.timed_out += 1;
+            state.record_failure(Some(id), intended, now, now - intended);
         }
     }
 
     /// Takes the read response times of the recorders that ended since the last call. The list is empty if the workload
     /// has no reads.
     pub fn take_reads(&self) -> Vec<Histogram<u64>> {
-        std::mem::take(&mut self.pages().reads.before)
+        std::mem::take(&mut self.state().reads.finished)
     }
 
     /// Switches to the recorder `fresh` and returns the previous recorder.
     pub fn turn(&self, fresh: Recorder) -> Recorder {
-        let mut pages = self.pages();
-        if let Some(windows) = &mut pages.outside_stalls {
-            windows.turn();
+        let mut state = self.state();
+        if let Some(windows) = &mut state.outside_stalls {
+            windows.start_window();
         }
-        if let Some(reads) = &mut pages.reads.now {
-            let ended = std::mem::replace(reads, response_times(self.timeout));
-            pages.reads.before.push(ended);
+        if let Some(reads) = &mut state.reads.current {
+            let ended = std::mem::replace(reads, new_histogram(self.timeout));
+            state.reads.finished.push(ended);
         }
-        std::mem::replace(&mut pages.recorder, fresh)
+        std::mem::replace(&mut state.recorder, fresh)
     }
 
     /// Returns the current recorder's counts of sent, successful and failed requests.
     pub fn counts(&self) -> (u64, u64, u64) {
-        let pages = self.pages();
-        (pages.recorder.sent, pages.recorder.succeeded, pages.recorder.failed())
+        let state = self.state();
+        (state.recorder.sent, state.recorder.succeeded, state.recorder.failed())
     }
 
     /// Returns the current recorder's count of answers that arrived after the timeout.
     pub fn late(&self) -> u64 {
-        self.pages().recorder.late
+        self.state().recorder.late
     }
 
     /// Returns the request timeout.
@@ -357,23 +357,23 @@ impl Book {
 
     /// Returns the number of requests in flight.
     pub fn open(&self) -> usize {
-        self.pages().window.open
+        self.state().window.open
     }
 
     /// Returns the exclusive upper bound of the ids assigned so far.
     pub fn submitted(&self) -> u64 {
-        let counted = self.submitted.load(Relaxed);
-        self.share.map_or(counted, |share| share.reach(counted))
+        let sequence = self.submitted.load(Relaxed);
+        self.share.map_or(sequence, |share| share.id_bound(sequence))
     }
 
     /// Returns the ids of the acknowledged commands.
     pub fn acknowledged(&self) -> IdSet {
-        self.pages().acknowledged.clone()
+        self.state().acknowledged.clone()
     }
 
     /// Returns the number of acknowledged writes.
     pub fn writes_acknowledged(&self) -> u64 {
-        self.pages().writes_acknowledged
+        self.state().writes_acknowledged
     }
 
     fn timeout_ns(&self) -> u64 {
@@ -384,24 +384,24 @@ impl Book {
         self.epoch.elapsed().as_nanos() as u64
     }
 
-    fn pages(&self) -> MutexGuard<'_, Pages> {
-        locked(&self.pages)
+    fn state(&self) -> MutexGuard<'_, BookState> {
+        locked(&self.state)
     }
 }
 
 impl Answers for Book {
     fn answer(&self, id: CommandId, outcome: Result<Committed, SubmitError>) {
         let now = self.now_ns();
-        let mut pages = self.pages();
-        if outcome.is_ok() && pages.acknowledged.insert(id) && !pages.is_read(id) {
-            pages.writes_acknowledged += 1;
+        let mut state = self.state();
+        if outcome.is_ok() && state.acknowledged.insert(id) && !state.is_read(id) {
+            state.writes_acknowledged += 1;
         }
-        if let Some(registers) = &mut pages.registers {
+        if let Some(registers) = &mut state.registers {
             registers.answer(id, now, outcome.as_ref().ok().map(|committed| committed.output));
         }
-        let counted = self.share.map_or(id, |share| CommandId(share.counted(id)));
-        let Some((intended, sent)) = pages.window.take(counted) else {
-            pages.recorder.late += 1;
+        let sequence = self.share.map_or(id, |share| CommandId(share.sequence_of(id)));
+        let Some((intended, sent)) = state.window.take(sequence) else {
+            state.recorder.late += 1;
             return;
         };
         let response = now.saturating_sub(intended);
@@ -410,26 +410,26 @@ impl Answers for Book {
         match outcome {
             Ok(committed) if in_time => {
                 match self.records_parts {
-                    true => pages.recorder.succeed(intended, sent, now, &committed.phases),
-                    false => pages.recorder.succeed_without_parts(intended, sent, now),
+                    true => state.recorder.succeed(intended, sent, now, &committed.phases),
+                    false => state.recorder.succeed_without_parts(intended, sent, now),
                 }
                 let end = Ended { intended_ns: intended, ended_ns: now, acknowledged: true };
-                pages.ended(Some(id), end, response);
+                state.record_end(Some(id), end, response);
             }
             Ok(_) => {
-                pages.recorder.timed_out += 1;
-                pages.recorder.late += 1;
-                pages.failed(Some(id), intended, now, response);
+                state.recorder.timed_out += 1;
+                state.recorder.late += 1;
+                state.record_failure(Some(id), intended, now, response);
             }
             Err(error) => {
                 match error {
-                    SubmitError::TimedOut => pages.recorder.timed_out += 1,
-                    _ => pages.recorder.refused += 1,
+                    SubmitError::TimedOut => state.recorder.timed_out += 1,
+                    _ => state.recorder.refused += 1,
                 }
                 // An unsupported request is refused without reaching a replica, and must not count as a fast response.
                 let was_asked = !matches!(error, SubmitError::Unsupported(_));
                 let counts_as = if was_asked { response } else { response + self.timeout_ns() };
-                pages.failed(Some(id), intended, now, counts_as);
+                state.record_failure(Some(id), intended, now, counts_as);
             }
         }
     }

@@ -37,11 +37,11 @@ pub enum ClosedLoopError {
 
 /// A closed loop on one cluster. It can run several rounds, and ids continue from one round to the next.
 pub struct ClosedLoop {
-    shared: Arc<Shared>,
+    shared: Arc<Clients>,
 }
 
-struct Shared {
-    me: Weak<Shared>,
+struct Clients {
+    me: Weak<Clients>,
     cluster: Arc<dyn Cluster>,
     runtime: Handle,
     workload: Workload,
@@ -61,28 +61,28 @@ struct Round {
     acknowledged: IdSet,
     last_error: Option<SubmitError>,
     /// The latencies of commands, if they were requested.
-    timed: Option<Timed>,
+    timed: Option<Latencies>,
     /// The total time in each part of the service time, if it was requested.
     spans: Option<SpanTotals>,
     /// The number of busy-loop iterations to run for every acknowledged command.
     burn: u64,
     /// The number of iterations that have not been run yet.
-    burn_later: u64,
+    pending_burn: u64,
     /// The registers with the epoch of their timestamps, or `None` if the protocol has no registers.
     registers: Option<(Instant, Registers)>,
 }
 
 /// The send times of commands, and the latencies of the acknowledged commands.
 #[derive(Default)]
-struct Timed {
+struct Latencies {
     /// The id of the first command.
     first: u64,
     sent: Vec<Instant>,
     took: Vec<Duration>,
 }
 
-impl Timed {
-    fn acknowledged(&mut self, id: CommandId) {
+impl Latencies {
+    fn record_acknowledgement(&mut self, id: CommandId) {
         // Commands left over from an earlier round are ignored.
         let index = id.0.checked_sub(self.first).and_then(|index| usize::try_from(index).ok());
         if let Some(sent) = index.and_then(|index| self.sent.get(index)) {
@@ -95,10 +95,10 @@ impl Round {
     /// Runs the busy loop for many commands at once, because the processor would overlap a few iterations with the
     /// command's own work.
     fn burn(&mut self) {
-        const AT_ONCE: u64 = 5_000;
-        self.burn_later += self.burn;
-        if self.burn_later >= AT_ONCE {
-            burn(std::mem::take(&mut self.burn_later));
+        const MIN_BATCH_ITERATIONS: u64 = 5_000;
+        self.pending_burn += self.burn;
+        if self.pending_burn >= MIN_BATCH_ITERATIONS {
+            burn(std::mem::take(&mut self.pending_burn));
         }
     }
 
@@ -114,7 +114,7 @@ impl Round {
         workload.command_from(&mut self.commands, id)
     }
 
-    fn answered(&mut self, id: CommandId, outcome: &Result<Committed, SubmitError>) {
+    fn record_answer(&mut self, id: CommandId, outcome: &Result<Committed, SubmitError>) {
         if let Some((epoch, registers)) = &mut self.registers {
             let output = outcome.as_ref().ok().map(|committed| committed.output);
             registers.answer(id, epoch.elapsed().as_nanos() as u64, output);
@@ -135,7 +135,7 @@ impl ClosedLoop {
         deadline: Duration,
         registers: Option<Registers>,
     ) -> Self {
-        Self::of_workload(cluster, runtime, Workload::plain(payload_bytes).checked_by(registers), deadline)
+        Self::of_workload(cluster, runtime, Workload::plain(payload_bytes).with_registers(registers), deadline)
     }
 
     /// Creates clients that send the commands of `workload` and check the values that they read.
@@ -148,7 +148,7 @@ impl ClosedLoop {
     ) -> Self {
         let registers = workload.registers().map(|registers| (Instant::now(), registers));
         ClosedLoop {
-            shared: Arc::new_cyclic(|me| Shared {
+            shared: Arc::new_cyclic(|me| Clients {
                 me: me.clone(),
                 cluster,
                 runtime,
@@ -203,7 +203,7 @@ impl ClosedLoop {
     ) -> Result<(Duration, Vec<Duration>), ClosedLoopError> {
         {
             let mut round = self.shared.round();
-            round.timed = Some(Timed { first: round.next_id, ..Timed::default() });
+            round.timed = Some(Latencies { first: round.next_id, ..Latencies::default() });
         }
         let ended = self.round(clients, commands, timeout).await;
         let timed = self.shared.round().timed.take();
@@ -243,7 +243,7 @@ impl ClosedLoop {
     }
 }
 
-impl Shared {
+impl Clients {
     fn round(&self) -> MutexGuard<'_, Round> {
         locked(&self.round)
     }
@@ -273,11 +273,11 @@ impl Shared {
     }
 }
 
-impl Answers for Shared {
+impl Answers for Clients {
     fn answer(&self, id: CommandId, outcome: Result<Committed, SubmitError>) {
         let (next, over) = {
             let mut round = self.round();
-            round.answered(id, &outcome);
+            round.record_answer(id, &outcome);
             if let Err(error) = outcome {
                 round.last_error = Some(error);
                 drop(round);
@@ -286,7 +286,7 @@ impl Answers for Shared {
             round.acknowledged.insert(id);
             round.burn();
             if let Some(timed) = &mut round.timed {
-                timed.acknowledged(id);
+                timed.record_acknowledgement(id);
             }
             let over = round.to_acknowledge == 1;
             round.to_acknowledge = round.to_acknowledge.saturating_sub(1);

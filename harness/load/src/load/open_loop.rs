@@ -16,29 +16,29 @@ use crate::recorder::Recorder;
 use crate::resources::{HeapCounts, HeapSpent};
 
 /// The number of intervals in a phase without a ramp. The statistics treat each interval as a block.
-const BLOCKS: f64 = 12.0;
+const DEFAULT_INTERVALS: f64 = 12.0;
 /// The number of intervals in a phase that is defined by a request count. Such a phase exists to measure percentiles,
 /// and its requests divide evenly among this many intervals.
-const BLOCKS_OF_REQUESTS: f64 = 20.0;
+const COUNTED_PHASE_INTERVALS: f64 = 20.0;
 /// The number of intervals in a recovery phase. Short intervals give the recovery time a finer resolution.
-const BLOCKS_OF_RECOVERY: f64 = 40.0;
+const RECOVERY_INTERVALS: f64 = 40.0;
 /// The maximum number of due requests that are sent together.
-const BURST: usize = 64;
+const MAX_BURST: usize = 64;
 /// The interval at which the generator checks for timeouts and reads its own CPU time.
-const LOOK_EVERY_NS: u64 = 1_000_000;
+const TIMEOUT_CHECK_INTERVAL_NS: u64 = 1_000_000;
 /// The interval at which the generator checks whether the cluster still accepts requests.
-const ASK_EVERY_NS: u64 = 500_000_000;
+const REFUSAL_CHECK_INTERVAL_NS: u64 = 500_000_000;
 /// The longest wait for an interval's last requests before the next load's turn, as a share of the interval.
-const PATIENCE: f64 = 0.1;
+const MAX_DRAIN_SHARE: f64 = 0.1;
 /// A steady phase is extended until the time outside machine stalls reaches this share of its planned length.
-const ENOUGH_OUTSIDE_STALLS: f64 = 0.9;
+const MIN_UNSTALLED_SHARE: f64 = 0.9;
 /// The maximum extension for stalls, as a share of the planned length.
-const MORE_FOR_STALLS: f64 = 0.5;
+const MAX_EXTENSION_SHARE: f64 = 0.5;
 /// The success ratios above which the ramp raises the rate and below which it lowers the rate.
 const RAMP_UP_ABOVE: f64 = 0.95;
 const RAMP_DOWN_BELOW: f64 = 0.8;
 /// The ramp of a stress phase ends after this many overloaded intervals in a row.
-const OVERLOADED_FOR: usize = 3;
+const MAX_OVERLOADED_INTERVALS: usize = 3;
 
 /// The measurements of one interval.
 pub struct IntervalRecord {
@@ -129,17 +129,17 @@ fn run(
     mut turns: Option<&mut dyn Turns>,
     mut others: Option<&mut dyn Others>,
 ) -> PhaseRecord {
-    let mut intervals = Intervals::of(phase);
+    let mut intervals = Intervals::for_phase(phase);
     if load.book.is_shared() {
         // All generators must end together, so the phase is not extended for stalls.
-        intervals.most = intervals.planned;
+        intervals.max_count = intervals.planned;
     }
     load.progress.phase(phase.kind.name(), Duration::from_secs_f64(phase.duration_s));
     // Preallocate the recorders, so that no interval begins with a page fault.
     let mut spare: Vec<Recorder> = (0..=intervals.planned).map(|_| Recorder::new(load.timeout)).collect();
     let mut fresh = || spare.pop().unwrap_or_else(|| Recorder::new(load.timeout));
     load.book.reserve_windows(intervals.planned + 1);
-    let mut sending = Sending {
+    let mut sender = Sender {
         pacer,
         load,
         commands: CommandSource::default(),
@@ -147,43 +147,43 @@ fn run(
         origin_ns: 0,
         due: 0,
         // Loads that take turns, and generators that share a load, must end together.
-        ask_at_ns: if turns.is_none() && others.is_none() { Some(0) } else { None },
+        refusal_check_ns: if turns.is_none() && others.is_none() { Some(0) } else { None },
         is_refused: false,
         lateness: Recorder::new(load.timeout).queue_delay,
     };
     let mut records: Vec<IntervalRecord> = Vec::with_capacity(intervals.planned);
     let (mut rate, mut overloaded) = (phase.rate_per_s, 0);
     let run_delay = run_delay_ns();
-    let mut start = Moment::now(pacer, load);
+    let mut start = Snapshot::now(pacer, load);
     let mut waited_for_turns_ns = 0;
-    sending.origin_ns = start.at_ns;
+    sender.origin_ns = start.at_ns;
     let phase_start_ns = start.at_ns;
     load.book.turn(fresh());
-    while records.len() < intervals.planned || intervals.goes_on(&records, load.book) {
+    while records.len() < intervals.planned || intervals.needs_extension(&records, load.book) {
         // A warm-up takes a single turn, because its results are not used.
         if let Some(turns) = turns.as_mut().filter(|_| phase.kind != PhaseKind::WarmUp || records.is_empty())
         {
-            if intervals.is_idle(pacer, load.book) {
+            if intervals.wait_until_idle(pacer, load.book) {
                 load.book.rest(true);
                 turns.wait();
                 load.book.rest(false);
             }
-            let now = Moment::now(pacer, load);
+            let now = Snapshot::now(pacer, load);
             // The schedule is paused during the wait.
-            sending.origin_ns += now.at_ns - start.at_ns;
+            sender.origin_ns += now.at_ns - start.at_ns;
             waited_for_turns_ns += now.at_ns - start.at_ns;
             start = now;
         }
         let (from_ns, to_ns) = intervals.bounds(records.len());
-        sending.schedule.go_on(rate, to_ns);
-        let covered_ns = sending.send(from_ns, to_ns);
-        if !sending.is_over() {
-            pacer.sleep_until(sending.origin_ns + to_ns);
+        sender.schedule.go_on(rate, to_ns);
+        let covered_ns = sender.send(from_ns, to_ns);
+        if !sender.should_stop() {
+            pacer.sleep_until(sender.origin_ns + to_ns);
         }
         load.book.give_up_overdue();
         let recorder = load.book.turn(fresh());
-        let end = Moment::now(pacer, load);
-        sending.forgive(end.at_ns, (from_ns, to_ns));
+        let end = Snapshot::now(pacer, load);
+        sender.shift_if_late(end.at_ns, (from_ns, to_ns));
         let asked = (recorder.succeeded, recorder.sent + recorder.shed);
         load.progress.interval(rate, &recorder, end.at_ns - start.at_ns);
         load.progress.led_by(end.observed.leader);
@@ -198,22 +198,22 @@ fn run(
             heap: end.heap.zip(start.heap).map(|(now, before)| now - before),
         });
         start = end;
-        if sending.is_over() {
+        if sender.should_stop() {
             break;
         }
-        let adapts = phase.ramp.filter(|ramp| ramp.increment_per_s != 0.0 && records.len() < intervals.most);
-        let mut succeeded = success(asked);
+        let adapts = phase.ramp.filter(|ramp| ramp.increment_per_s != 0.0 && records.len() < intervals.max_count);
+        let mut succeeded = success_ratio(asked);
         if let (Some(others), Some(_)) = (&mut others, adapts) {
-            succeeded = success(others.sum(asked));
-            let now = Moment::now(pacer, load);
+            succeeded = success_ratio(others.sum(asked));
+            let now = Snapshot::now(pacer, load);
             // The schedule is paused during the wait.
-            sending.origin_ns += now.at_ns - start.at_ns;
+            sender.origin_ns += now.at_ns - start.at_ns;
             start = now;
         }
         // A stress phase that backed off would stay near the capacity and leave no backlog to recover from.
         let rises_until_broken = phase.kind == PhaseKind::Stress && adapts.is_some();
         overloaded = if rises_until_broken && succeeded <= RAMP_UP_ABOVE { overloaded + 1 } else { 0 };
-        if overloaded == OVERLOADED_FOR {
+        if overloaded == MAX_OVERLOADED_INTERVALS {
             break;
         }
         rate = next_rate(rate, phase.ramp, if rises_until_broken { 1.0 } else { succeeded });
@@ -223,7 +223,7 @@ fn run(
     PhaseRecord {
         intervals: records,
         tail: None,
-        lateness: sending.lateness,
+        lateness: sender.lateness,
         run_delay_ratio: waited.map(|waited| waited as f64 / elapsed as f64),
     }
 }
@@ -238,17 +238,17 @@ pub fn drain(pacer: &Pacer, book: &Book) {
 }
 
 /// The readings taken between two intervals.
-struct Moment {
+struct Snapshot {
     at_ns: u64,
     observed: Observation,
     cpu: Option<CpuTimes>,
     heap: Option<HeapCounts>,
 }
 
-impl Moment {
+impl Snapshot {
     fn now(pacer: &Pacer, load: &OpenLoop<'_>) -> Self {
         let spun = load.book.spin().map(|spin| spin.spent()).unwrap_or_default();
-        Moment {
+        Snapshot {
             at_ns: pacer.now_ns(),
             observed: load.cluster.observe(),
             cpu: CpuTimes::now().map(|cpu| (cpu - spun).with_processes(&load.cluster.processes())),
@@ -262,29 +262,29 @@ struct Intervals {
     length_ns: f64,
     planned: usize,
     /// The maximum number of intervals, including the extension for machine stalls.
-    most: usize,
+    max_count: usize,
 }
 
 impl Intervals {
-    fn of(phase: &Phase) -> Self {
+    fn for_phase(phase: &Phase) -> Self {
         let blocks = match phase {
             Phase { ramp: Some(ramp), .. } => (phase.duration_s / ramp.interval_s).round().max(1.0),
-            Phase { requests: Some(_), .. } => BLOCKS_OF_REQUESTS,
-            Phase { kind: PhaseKind::Recovery, .. } => BLOCKS_OF_RECOVERY,
-            _ => BLOCKS,
+            Phase { requests: Some(_), .. } => COUNTED_PHASE_INTERVALS,
+            Phase { kind: PhaseKind::Recovery, .. } => RECOVERY_INTERVALS,
+            _ => DEFAULT_INTERVALS,
         };
         let length_s = phase.ramp.map_or(phase.duration_s / blocks, |ramp| ramp.interval_s);
         let can_go_on = phase.kind == PhaseKind::Steady && phase.ramp.is_none() && phase.requests.is_none();
         let planned = blocks as usize;
-        let most = if can_go_on { planned + (MORE_FOR_STALLS * blocks) as usize } else { planned };
-        Intervals { length_ns: length_s * 1e9, planned, most }
+        let max_count = if can_go_on { planned + (MAX_EXTENSION_SHARE * blocks) as usize } else { planned };
+        Intervals { length_ns: length_s * 1e9, planned, max_count }
     }
 
     /// Returns whether all requests ended soon after an interval. A cluster with a backlog keeps its turn, because a
     /// pause would let it catch up and appear to sustain the load.
-    fn is_idle(&self, pacer: &Pacer, book: &Book) -> bool {
-        let patience_ns = pacer.now_ns() + (PATIENCE * self.length_ns) as u64;
-        while book.open() > 0 && pacer.now_ns() < patience_ns {
+    fn wait_until_idle(&self, pacer: &Pacer, book: &Book) -> bool {
+        let deadline_ns = pacer.now_ns() + (MAX_DRAIN_SHARE * self.length_ns) as u64;
+        while book.open() > 0 && pacer.now_ns() < deadline_ns {
             pacer.sleep_until(pacer.now_ns() + 500_000);
         }
         book.open() == 0
@@ -297,19 +297,19 @@ impl Intervals {
     }
 
     /// Returns whether the phase should be extended: too much of it was stalled, and the limit is not yet reached.
-    fn goes_on(&self, records: &[IntervalRecord], book: &Book) -> bool {
-        let wanted_ns = ENOUGH_OUTSIDE_STALLS * self.length_ns * self.planned as f64;
+    fn needs_extension(&self, records: &[IntervalRecord], book: &Book) -> bool {
+        let wanted_ns = MIN_UNSTALLED_SHARE * self.length_ns * self.planned as f64;
         let calm = |record: &IntervalRecord| {
             record.duration_ns - book.stalled_ns(record.start_ns, record.start_ns + record.duration_ns)
         };
         !interrupt::requested()
-            && records.len() < self.most
+            && records.len() < self.max_count
             && (records.iter().map(calm).sum::<u64>() as f64) < wanted_ns
     }
 }
 
 /// The sender's state in a phase. One schedule spans all of the phase's intervals.
-struct Sending<'a> {
+struct Sender<'a> {
     pacer: &'a Pacer,
     load: &'a OpenLoop<'a>,
     commands: CommandSource,
@@ -320,47 +320,47 @@ struct Sending<'a> {
     due: u64,
     /// The next time to check whether the cluster still accepts requests, or `None` if other loads or generators also
     /// send.
-    ask_at_ns: Option<u64>,
+    refusal_check_ns: Option<u64>,
     is_refused: bool,
     lateness: Histogram<u64>,
 }
 
-impl Sending<'_> {
+impl Sender<'_> {
     /// Sends the requests that are due in an interval, on time or as soon as possible. Stops after twice the interval's
     /// length, so that a rate beyond the generator's capacity cannot make the run endless. Returns the time span of the
     /// schedule that was sent, in nanoseconds.
     fn send(&mut self, from_ns: u64, to_ns: u64) -> u64 {
-        let Sending { pacer, load, commands, schedule, origin_ns, due, ask_at_ns, is_refused, lateness } =
+        let Sender { pacer, load, commands, schedule, origin_ns, due, refusal_check_ns, is_refused, lateness } =
             self;
         let answers: Arc<dyn Answers> = load.book.clone();
         // Read these once, not for every command, because the book is in the cache of the answering core.
         let (spin, sizes) = (load.book.spin(), load.book.sizes());
         let give_up_ns = *origin_ns + from_ns + 2 * (to_ns - from_ns);
-        let (mut burst, mut ids) = (Vec::with_capacity(BURST), Vec::with_capacity(BURST));
-        let mut requests = Vec::with_capacity(BURST);
-        let mut look_at_ns = pacer.now_ns() + LOOK_EVERY_NS;
+        let (mut burst, mut ids) = (Vec::with_capacity(MAX_BURST), Vec::with_capacity(MAX_BURST));
+        let mut requests = Vec::with_capacity(MAX_BURST);
+        let mut timeout_check_ns = pacer.now_ns() + TIMEOUT_CHECK_INTERVAL_NS;
         while let Some(offset) = schedule.next() {
             *due += 1;
-            if !load.book.sends(*due - 1) {
+            if !load.book.owns_request(*due - 1) {
                 continue;
             }
             let intended = *origin_ns + offset;
             let mut now = pacer.now_ns();
-            if now >= look_at_ns {
+            if now >= timeout_check_ns {
                 load.book.generator_ran();
                 load.book.give_up_overdue();
-                look_at_ns = now + LOOK_EVERY_NS;
+                timeout_check_ns = now + TIMEOUT_CHECK_INTERVAL_NS;
             }
-            if let Some(ask_at_ns) = ask_at_ns.as_mut().filter(|at| now >= **at) {
+            if let Some(refusal_check_ns) = refusal_check_ns.as_mut().filter(|at| now >= **at) {
                 *is_refused = load.cluster.refuses().is_some();
-                *ask_at_ns = now + ASK_EVERY_NS;
+                *refusal_check_ns = now + REFUSAL_CHECK_INTERVAL_NS;
             }
             if now < intended {
                 if interrupt::requested() || *is_refused {
                     return offset.saturating_sub(from_ns);
                 }
                 match &spin {
-                    Some(spin) => spin.until(pacer, intended, || load.book.open() == 0),
+                    Some(spin) => spin.wait_until(pacer, intended, || load.book.open() == 0),
                     None => pacer.sleep_until(intended),
                 }
                 now = pacer.now_ns();
@@ -370,11 +370,11 @@ impl Sending<'_> {
                 return offset.saturating_sub(from_ns);
             }
             burst.push(intended);
-            while burst.len() < BURST
-                && let Some(offset) = schedule.next_by(now.saturating_sub(*origin_ns))
+            while burst.len() < MAX_BURST
+                && let Some(offset) = schedule.next_due_by(now.saturating_sub(*origin_ns))
             {
                 *due += 1;
-                burst.extend(load.book.sends(*due - 1).then_some(*origin_ns + offset));
+                burst.extend(load.book.owns_request(*due - 1).then_some(*origin_ns + offset));
             }
             load.book.send_all(&burst, now, &mut ids);
             let sent = pacer.epoch() + Duration::from_nanos(now);
@@ -391,19 +391,19 @@ impl Sending<'_> {
             }));
             requests.drain(..).for_each(|request| load.cluster.submit(request));
             burst.drain(..).for_each(|intended| lateness.saturating_record(now.saturating_sub(intended)));
-            spin.iter().for_each(|spin| spin.handed_over());
+            spin.iter().for_each(|spin| spin.mark_handed_over());
         }
         to_ns - from_ns
     }
 
     /// Returns whether sending must stop.
-    fn is_over(&self) -> bool {
+    fn should_stop(&self) -> bool {
         interrupt::requested() || self.is_refused
     }
 
     /// Shifts the schedule so that the next interval begins now, if this interval ended far too late. Otherwise a slow
     /// generator would fall further and further behind. A small delay is made up instead.
-    fn forgive(&mut self, now_ns: u64, (from_ns, to_ns): (u64, u64)) {
+    fn shift_if_late(&mut self, now_ns: u64, (from_ns, to_ns): (u64, u64)) {
         let late_ns = now_ns.saturating_sub(self.origin_ns + to_ns);
         if late_ns > (to_ns - from_ns) / 2 {
             self.origin_ns += late_ns;
@@ -413,7 +413,7 @@ impl Sending<'_> {
 
 /// Returns the share of due requests that succeeded within the interval. This reveals a growing backlog long before the
 /// first timeout.
-fn success((succeeded, due): (u64, u64)) -> f64 {
+fn success_ratio((succeeded, due): (u64, u64)) -> f64 {
     if due == 0 {
         return 1.0;
     }

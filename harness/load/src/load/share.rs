@@ -7,7 +7,7 @@ use protocol_core::CommandId;
 use serde::{Deserialize, Serialize};
 
 use super::{OutsideStalls, PhaseRecord, Recorder};
-use crate::recorder::add;
+use crate::recorder::add_histogram;
 
 /// The part of a load that one generator sends. All generators compute the same schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,22 +20,22 @@ pub struct Share {
 
 impl Share {
     /// Returns whether this generator sends the request with this number in the schedule.
-    pub(super) fn sends(self, number: u64) -> bool {
+    pub(super) fn owns_request(self, number: u64) -> bool {
         number % self.of == self.generator
     }
 
     /// Converts a local sequence number to an id that no other generator uses.
-    pub(super) fn id(self, counted: u64) -> CommandId {
-        CommandId(counted * self.stride() + self.generator)
+    pub(super) fn id(self, sequence: u64) -> CommandId {
+        CommandId(sequence * self.stride() + self.generator)
     }
 
-    pub(super) fn counted(self, id: CommandId) -> u64 {
+    pub(super) fn sequence_of(self, id: CommandId) -> u64 {
         id.0 / self.stride()
     }
 
-    /// Returns the exclusive upper bound of the first `counted` ids.
-    pub(super) fn reach(self, counted: u64) -> u64 {
-        counted * self.stride()
+    /// Returns the exclusive upper bound of the first `count` ids.
+    pub(super) fn id_bound(self, count: u64) -> u64 {
+        count * self.stride()
     }
 
     fn stride(self) -> u64 {
@@ -53,7 +53,7 @@ pub trait Others {
 /// One generator's measurements of a phase, in the form that is sent for merging.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct PartOfPhase {
-    intervals: Vec<PartOfInterval>,
+    intervals: Vec<GeneratorInterval>,
     tail: Option<Recorder>,
     #[serde(with = "crate::recorder::encoded")]
     lateness: Histogram<u64>,
@@ -61,7 +61,7 @@ pub struct PartOfPhase {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-struct PartOfInterval {
+struct GeneratorInterval {
     recorder: Recorder,
     /// The share of the schedule that was sent.
     covered: f64,
@@ -79,7 +79,7 @@ impl PartOfPhase {
 
 impl From<PhaseRecord> for PartOfPhase {
     fn from(record: PhaseRecord) -> Self {
-        let part = |interval: super::IntervalRecord| PartOfInterval {
+        let part = |interval: super::IntervalRecord| GeneratorInterval {
             covered: interval.covered_ns as f64 / interval.duration_ns.max(1) as f64,
             cpu_ns: interval.cpu.map_or(0, |cpu| cpu.thread_ns),
             recorder: interval.recorder,
@@ -119,7 +119,7 @@ impl PhaseRecord {
             let rest = theirs.map(|interval| interval.recorder).chain(part.tail);
             let tail = self.tail.get_or_insert_with(|| Recorder::new(timeout));
             rest.for_each(|recorder| tail.add(&recorder));
-            add(&mut self.lateness, &part.lateness);
+            add_histogram(&mut self.lateness, &part.lateness);
             let delays = self.run_delay_ratio.into_iter().chain(part.run_delay_ratio);
             self.run_delay_ratio = delays.reduce(f64::max);
         }
@@ -132,7 +132,7 @@ impl OutsideStalls {
     pub fn together(mut mine: Vec<OutsideStalls>, theirs: Vec<OutsideStalls>) -> Vec<OutsideStalls> {
         let mut theirs = theirs.into_iter();
         for (window, theirs) in mine.iter_mut().zip(theirs.by_ref()) {
-            add(&mut window.response, &theirs.response);
+            add_histogram(&mut window.response, &theirs.response);
             window.left_out += theirs.left_out;
         }
         mine.extend(theirs);
@@ -149,13 +149,13 @@ mod tests {
         let shares: Vec<Share> = (0..5).map(|generator| Share { generator, of: 4 }).collect();
         for number in 0..20 {
             let senders: Vec<u64> =
-                shares.iter().filter(|share| share.sends(number)).map(|share| share.generator).collect();
+                shares.iter().filter(|share| share.owns_request(number)).map(|share| share.generator).collect();
             assert_eq!(senders, [number % 4]);
         }
         let mut ids: Vec<u64> =
-            shares.iter().flat_map(|share| (0..7).map(|counted| share.id(counted).0)).collect();
+            shares.iter().flat_map(|share| (0..7).map(|sequence| share.id(sequence).0)).collect();
         ids.sort_unstable();
         assert_eq!(ids, (0..35).collect::<Vec<_>>());
-        assert!(shares.iter().all(|share| share.counted(share.id(6)) == 6 && share.reach(7) == 35));
+        assert!(shares.iter().all(|share| share.sequence_of(share.id(6)) == 6 && share.id_bound(7) == 35));
     }
 }

@@ -21,7 +21,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    pub(super) fn enter(&mut self, end: Ended, is_read: bool) {
+    pub(super) fn record(&mut self, end: Ended, is_read: bool) {
         if is_read { &mut self.reads } else { &mut self.writes }.push(end);
     }
 

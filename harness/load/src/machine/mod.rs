@@ -30,14 +30,14 @@ impl CpuTimes {
     /// Reads both clocks to the microsecond, or returns `None` if the system does not report CPU time.
     pub fn now() -> Option<Self> {
         #[cfg(target_os = "linux")]
-        thread_clocks::bring_up_to_date();
-        Self::as_of_last_ticks()
+        thread_clocks::refresh_process_clock();
+        Self::now_coarse()
     }
 
     /// Reads both clocks faster than `now`. The time of other threads that run continuously is missing until the
     /// kernel's next timer tick, for up to 10 ms.
     #[cfg(target_os = "linux")]
-    pub(crate) fn as_of_last_ticks() -> Option<Self> {
+    pub(crate) fn now_coarse() -> Option<Self> {
         use rustix::time::{ClockId, clock_gettime};
         let nanos = |clock| {
             let time = clock_gettime(clock);
@@ -51,7 +51,7 @@ impl CpuTimes {
     }
 
     #[cfg(not(target_os = "linux"))]
-    pub(crate) fn as_of_last_ticks() -> Option<Self> {
+    pub(crate) fn now_coarse() -> Option<Self> {
         None
     }
 }
@@ -101,7 +101,7 @@ pub(crate) fn thread_cpu_ns() -> Option<u64> {
 pub(crate) fn idle_cores() -> Option<f64> {
     #[cfg(target_os = "linux")]
     {
-        const WATCHED: std::time::Duration = std::time::Duration::from_millis(200);
+        const SAMPLE_TIME: std::time::Duration = std::time::Duration::from_millis(200);
         let allowed = rustix::thread::sched_getaffinity(None).ok()?;
         let idle_of = |line: &str| {
             let mut fields = line.strip_prefix("cpu")?.split(' ');
@@ -112,7 +112,7 @@ pub(crate) fn idle_cores() -> Option<f64> {
         let idle_ticks =
             || Some(std::fs::read_to_string("/proc/stat").ok()?.lines().filter_map(idle_of).sum::<f64>());
         let (before, start) = (idle_ticks()?, std::time::Instant::now());
-        std::thread::sleep(WATCHED);
+        std::thread::sleep(SAMPLE_TIME);
         let ticks = start.elapsed().as_secs_f64() * rustix::param::clock_ticks_per_second() as f64;
         Some((idle_ticks()? - before) / ticks)
     }
@@ -222,7 +222,7 @@ mod tests {
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 while !over.load(SeqCst) {
-                    spent_ns.store(CpuTimes::as_of_last_ticks().map_or(0, |cpu| cpu.thread_ns), SeqCst);
+                    spent_ns.store(CpuTimes::now_coarse().map_or(0, |cpu| cpu.thread_ns), SeqCst);
                 }
             });
             // A panic in here would leave the busy thread running for ever.

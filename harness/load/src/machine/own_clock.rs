@@ -8,7 +8,7 @@ use super::proc_file::ProcFile;
 use super::thread_cpu_ns;
 
 /// The shortest sleep. A shorter time that is neither CPU time nor a wait for a core is attributed to the kernel.
-const SHORTEST_SLEEP_NS: u64 = 500_000;
+const MIN_SLEEP_NS: u64 = 500_000;
 
 /// A clock for the thread that created it. It counts CPU time and sleeps, but not waits for a core. If the system does
 /// not report those times, it is the wall clock.
@@ -35,7 +35,7 @@ impl OwnClock {
         let Some((after, before)) = after.zip(before) else { return wall_ns };
         let (cpu_ns, waited_ns) = (after.0 - before.0, after.1 - before.1);
         let slept_ns = wall_ns.saturating_sub(cpu_ns + waited_ns);
-        cpu_ns + if slept_ns >= SHORTEST_SLEEP_NS { slept_ns } else { 0 }
+        cpu_ns + if slept_ns >= MIN_SLEEP_NS { slept_ns } else { 0 }
     }
 
     /// Returns the wall clock, with the CPU time and the run delay at the same moment.

@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 /// The initial buffer size. The buffer grows on the first read of a longer file.
-const FIRST_BUFFER: usize = 1024;
+const INITIAL_BUFFER_BYTES: usize = 1024;
 
 /// An open file of `/proc`.
 #[derive(Debug)]
@@ -18,7 +18,7 @@ pub struct ProcFile {
 impl ProcFile {
     /// Opens the file, or returns `None` if it does not exist or access is denied.
     pub fn open(path: impl AsRef<Path>) -> Option<Self> {
-        Some(ProcFile { file: File::open(path).ok()?, text: vec![0; FIRST_BUFFER] })
+        Some(ProcFile { file: File::open(path).ok()?, text: vec![0; INITIAL_BUFFER_BYTES] })
     }
 
     /// Returns the file's current text, or `None` once its process or thread has ended.
@@ -47,7 +47,7 @@ mod tests {
         let mut file = ProcFile::open(path).unwrap();
         for _ in 0..2 {
             let text = file.read().unwrap();
-            assert!(text.len() > FIRST_BUFFER);
+            assert!(text.len() > INITIAL_BUFFER_BYTES);
             assert!(text.trim_end().lines().last().unwrap().starts_with("VmFlags"), "{text}");
         }
         assert!(ProcFile::open("/proc/self/no-such-file").is_none());

@@ -24,17 +24,17 @@ impl CpuQuota {
     /// Returns the quota of this process. It has no limit if the system has no control groups.
     pub fn of_this_process() -> Self {
         let read = |file| std::fs::read_to_string(Path::new("/proc/self").join(file)).unwrap_or_default();
-        CpuQuota { groups: groups(&read("cgroup"), &read("mountinfo")) }
+        CpuQuota { groups: cgroup_folders(&read("cgroup"), &read("mountinfo")) }
     }
 
     /// Returns the number of cores that this process may keep busy, or `None` if there is no limit.
     pub fn cores(&self) -> Option<f64> {
-        self.groups.iter().filter_map(|group| cores(group)).min_by(f64::total_cmp)
+        self.groups.iter().filter_map(|group| read_core_limit(group)).min_by(f64::total_cmp)
     }
 
     /// Returns each group's period counts so far.
     pub(super) fn periods(&self) -> Vec<Periods> {
-        self.groups.iter().map(|group| periods(group).unwrap_or_default()).collect()
+        self.groups.iter().map(|group| read_periods(group).unwrap_or_default()).collect()
     }
 }
 
@@ -59,7 +59,7 @@ impl Periods {
 
 /// Returns the folders of the groups that contain a process, given `/proc/PID/cgroup` and `/proc/PID/mountinfo`.
 /// Version 1 has a hierarchy for each kind of limit, version 2 has a single hierarchy, and a system may have both.
-fn groups(of_process: &str, mounts: &str) -> Vec<PathBuf> {
+fn cgroup_folders(of_process: &str, mounts: &str) -> Vec<PathBuf> {
     let mut groups = Vec::new();
     for line in of_process.lines() {
         let mut fields = line.splitn(3, ':').skip(1);
@@ -68,7 +68,7 @@ fn groups(of_process: &str, mounts: &str) -> Vec<PathBuf> {
         if !is_for_cpu && !kinds.is_empty() {
             continue;
         }
-        let Some((root, mounted_on)) = mounts.lines().find_map(|mount| hierarchy(mount, is_for_cpu)) else {
+        let Some((root, mounted_on)) = mounts.lines().find_map(|mount| parse_cgroup_mount(mount, is_for_cpu)) else {
             continue;
         };
         // A container sees its own group as the root, whatever prefix the path has.
@@ -82,7 +82,7 @@ fn groups(of_process: &str, mounts: &str) -> Vec<PathBuf> {
 
 /// Returns the mounted subtree of the hierarchy and its mount point from a line of `mountinfo`, or `None` for other
 /// file systems.
-fn hierarchy(mount: &str, version_1: bool) -> Option<(&str, &str)> {
+fn parse_cgroup_mount(mount: &str, version_1: bool) -> Option<(&str, &str)> {
     let (place, system) = mount.split_once(" - ")?;
     let mut system = system.split(' ');
     let is_it = match (version_1, system.next()?) {
@@ -95,7 +95,7 @@ fn hierarchy(mount: &str, version_1: bool) -> Option<(&str, &str)> {
 }
 
 /// Returns the number of cores that a group may keep busy, or `None` if the group itself has no limit.
-fn cores(group: &Path) -> Option<f64> {
+fn read_core_limit(group: &Path) -> Option<f64> {
     let read = |file: &str| std::fs::read_to_string(group.join(file)).ok();
     let (quota, period) = match read("cpu.max") {
         Some(both) => {
@@ -108,7 +108,7 @@ fn cores(group: &Path) -> Option<f64> {
     (quota > 0.0 && period > 0.0).then_some(quota / period)
 }
 
-fn periods(group: &Path) -> Option<Periods> {
+fn read_periods(group: &Path) -> Option<Periods> {
     let text = std::fs::read_to_string(group.join("cpu.stat")).ok()?;
     let count = |name: &str| {
         let value = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '))?;
@@ -179,8 +179,8 @@ pub(crate) mod tests {
 35 30 0:31 / /sys/fs/cgroup/unified rw shared:11 - cgroup2 cgroup2 rw,nsdelegate
 ";
 
-    fn found(of_process: &str, mounts: &str) -> Vec<String> {
-        groups(of_process, mounts).iter().map(|group| group.display().to_string()).collect()
+    fn folder_names(of_process: &str, mounts: &str) -> Vec<String> {
+        cgroup_folders(of_process, mounts).iter().map(|group| group.display().to_string()).collect()
     }
 
     #[test]
@@ -189,23 +189,23 @@ pub(crate) mod tests {
         let cpu = "/sys/fs/cgroup/cpu,cpuacct";
         let expected =
             [format!("{cpu}/pods/one"), format!("{cpu}/pods"), cpu.into(), "/sys/fs/cgroup/unified".into()];
-        assert_eq!(found(v1, HOST), expected);
+        assert_eq!(folder_names(v1, HOST), expected);
         let v2 = "29 24 0:26 / /sys/fs/cgroup rw shared:4 - cgroup2 cgroup2 rw\n";
-        assert_eq!(found("0::/user.slice\n", v2), ["/sys/fs/cgroup/user.slice", "/sys/fs/cgroup"]);
+        assert_eq!(folder_names("0::/user.slice\n", v2), ["/sys/fs/cgroup/user.slice", "/sys/fs/cgroup"]);
     }
 
     #[test]
     fn container_group_is_the_mount_point() {
         let named = "33 30 0:29 /docker/4f /sys/fs/cgroup/cpu ro - cgroup cgroup rw,cpu\n";
-        assert_eq!(found("4:cpu:/docker/4f\n", named), ["/sys/fs/cgroup/cpu"]);
+        assert_eq!(folder_names("4:cpu:/docker/4f\n", named), ["/sys/fs/cgroup/cpu"]);
         assert_eq!(
-            found("4:cpu:/docker/4f/inner\n", named),
+            folder_names("4:cpu:/docker/4f/inner\n", named),
             ["/sys/fs/cgroup/cpu/inner", "/sys/fs/cgroup/cpu"]
         );
         let private = "29 24 0:26 / /sys/fs/cgroup ro - cgroup2 cgroup rw\n";
-        assert_eq!(found("0::/\n", private), ["/sys/fs/cgroup"]);
+        assert_eq!(folder_names("0::/\n", private), ["/sys/fs/cgroup"]);
         // The process was moved to a group outside its namespace.
-        assert_eq!(found("0::/../other\n", private), ["/sys/fs/cgroup"]);
-        assert_eq!(found("0::/\n", ""), [""; 0]);
+        assert_eq!(folder_names("0::/../other\n", private), ["/sys/fs/cgroup"]);
+        assert_eq!(folder_names("0::/\n", ""), [""; 0]);
     }
 }

@@ -17,24 +17,24 @@ use crate::pacer::Pacer;
 /// The name of a control thread in `/proc`.
 pub(super) const WATCH_THREAD: &str = "stall-watch";
 /// The time between two wake-ups.
-const EVERY_NS: u64 = 1_000_000;
+const WAKE_UP_INTERVAL_NS: u64 = 1_000_000;
 
 /// The longest wait for a control thread.
-const LONGEST_WAIT_NS: u64 = 100_000_000;
+const CATCH_UP_TIMEOUT_NS: u64 = 100_000_000;
 
 /// The CPU time of all control threads of this process, which is overhead of the harness.
-static WATCHED_FOR_NS: AtomicU64 = AtomicU64::new(0);
+static WATCH_CPU_NS: AtomicU64 = AtomicU64::new(0);
 
 /// Returns the CPU time that the control threads of this process have used.
 pub(super) fn watch_cpu_ns() -> u64 {
-    WATCHED_FOR_NS.load(Relaxed)
+    WATCH_CPU_NS.load(Relaxed)
 }
 
 /// The control threads of a run. They end when this value is dropped.
 #[derive(Debug)]
 pub struct StallWatch {
     stalls: Arc<Stalls>,
-    over: Arc<AtomicBool>,
+    should_stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
     quota: CpuQuota,
     /// The period counts of the quota's groups at the last call of `take_periods`.
@@ -46,22 +46,22 @@ impl StallWatch {
     /// spawned, or if the system does not report CPU times, without which a busy system under test would look like a
     /// stalled machine.
     pub fn start(pacer: &Pacer, cluster_thread: Option<i32>) -> Option<StallWatch> {
-        CpuTimes::as_of_last_ticks()?;
+        CpuTimes::now_coarse()?;
         let sides = [(Side::Generator, thread_id()), (Side::Cluster, cluster_thread)];
         let quota = CpuQuota::of_this_process();
         let mut watch = StallWatch {
             periods: Mutex::new(quota.periods()),
             quota,
             stalls: Arc::new(Stalls::new(sides.len())),
-            over: Arc::default(),
+            should_stop: Arc::default(),
             threads: Vec::with_capacity(sides.len()),
         };
         for (index, (side, thread)) in sides.into_iter().enumerate() {
-            let (stalls, over, pacer) = (watch.stalls.clone(), watch.over.clone(), pacer.clone());
+            let (stalls, should_stop, pacer) = (watch.stalls.clone(), watch.should_stop.clone(), pacer.clone());
             let started = std::thread::Builder::new().name(WATCH_THREAD.into()).spawn(move || {
                 keep_to_cores_of(side);
-                let mut watched = thread.and_then(Watched::new);
-                observe(index, side, watched.as_mut(), &pacer.on_this_thread(), &stalls, &over);
+                let mut watched = thread.and_then(WatchedThread::new);
+                run_control_thread(index, side, watched.as_mut(), &pacer.on_this_thread(), &stalls, &should_stop);
             });
             watch.threads.push(started.ok()?);
         }
@@ -72,8 +72,8 @@ impl StallWatch {
     /// that must not stop the run.
     pub fn know_until_now(&self, pacer: &Pacer) {
         let now_ns = pacer.now_ns();
-        while self.stalls.known_until_ns() < now_ns && pacer.now_ns() < now_ns + LONGEST_WAIT_NS {
-            pacer.sleep_until(pacer.now_ns() + EVERY_NS / 4);
+        while self.stalls.known_until_ns() < now_ns && pacer.now_ns() < now_ns + CATCH_UP_TIMEOUT_NS {
+            pacer.sleep_until(pacer.now_ns() + WAKE_UP_INTERVAL_NS / 4);
         }
     }
 
@@ -96,47 +96,47 @@ impl StallWatch {
 
 impl Drop for StallWatch {
     fn drop(&mut self) {
-        self.over.store(true, Relaxed);
-        self.stalls.rest(false);
+        self.should_stop.store(true, Relaxed);
+        self.stalls.set_paused(false);
         for thread in self.threads.drain(..) {
             thread.join().ok();
         }
-        self.stalls.end();
+        self.stalls.mark_ended();
     }
 }
 
-fn observe(
+fn run_control_thread(
     index: usize,
     side: Side,
-    mut watched: Option<&mut Watched>,
+    mut watched: Option<&mut WatchedThread>,
     pacer: &Pacer,
     stalls: &Stalls,
-    over: &AtomicBool,
+    should_stop: &AtomicBool,
 ) {
-    let (mut cpu, mut before_ns) = (CpuTimes::as_of_last_ticks().unwrap_or_default(), pacer.now_ns());
-    let mut ours_before = ours_ns(side, cpu, stalls);
-    while !over.load(Relaxed) {
-        if stalls.wait_while_resting() {
-            (cpu, before_ns) = (CpuTimes::as_of_last_ticks().unwrap_or_default(), pacer.now_ns());
-            ours_before = ours_ns(side, cpu, stalls);
-            watched.as_mut().map(|watched| watched.look(0));
+    let (mut cpu, mut before_ns) = (CpuTimes::now_coarse().unwrap_or_default(), pacer.now_ns());
+    let mut own_cpu_before = side_cpu_ns(side, cpu, stalls);
+    while !should_stop.load(Relaxed) {
+        if stalls.wait_while_paused() {
+            (cpu, before_ns) = (CpuTimes::now_coarse().unwrap_or_default(), pacer.now_ns());
+            own_cpu_before = side_cpu_ns(side, cpu, stalls);
+            watched.as_mut().map(|watched| watched.follow(0));
         }
-        let due_ns = pacer.now_ns() + EVERY_NS;
+        let due_ns = pacer.now_ns() + WAKE_UP_INTERVAL_NS;
         pacer.sleep_until(due_ns);
         let now_ns = pacer.now_ns();
-        let now = CpuTimes::as_of_last_ticks().unwrap_or_default();
-        let ours = ours_ns(side, now, stalls);
-        let ours_ns = ours.saturating_sub(ours_before);
-        let waited_ns = watched.as_mut().map_or(0, |watched| watched.look(ours_ns));
-        stalls.woke(index, WakeUp { before_ns, due_ns, now_ns, ours_ns, waited_ns });
-        WATCHED_FOR_NS.fetch_add(now.thread_ns - cpu.thread_ns, Relaxed);
-        (cpu, before_ns, ours_before) = (now, now_ns, ours);
+        let now = CpuTimes::now_coarse().unwrap_or_default();
+        let ours = side_cpu_ns(side, now, stalls);
+        let own_cpu_ns = ours.saturating_sub(own_cpu_before);
+        let waited_ns = watched.as_mut().map_or(0, |watched| watched.follow(own_cpu_ns));
+        stalls.record_wake_up(index, WakeUp { before_ns, due_ns, now_ns, own_cpu_ns, waited_ns });
+        WATCH_CPU_NS.fetch_add(now.thread_ns - cpu.thread_ns, Relaxed);
+        (cpu, before_ns, own_cpu_before) = (now, now_ns, ours);
     }
 }
 
 /// A thread of the run whose core a control thread follows.
 #[cfg(target_os = "linux")]
-struct Watched {
+struct WatchedThread {
     stat: ProcFile,
     scheduling: ProcFile,
     core: Option<usize>,
@@ -146,33 +146,33 @@ struct Watched {
 
 /// Other systems do not report these thread statistics.
 #[cfg(not(target_os = "linux"))]
-enum Watched {}
+enum WatchedThread {}
 
 #[cfg(not(target_os = "linux"))]
-impl Watched {
+impl WatchedThread {
     fn new(_thread: i32) -> Option<Self> {
         None
     }
 
-    fn look(&mut self, _ours_ns: u64) -> u64 {
+    fn follow(&mut self, _own_cpu_ns: u64) -> u64 {
         0
     }
 }
 
 #[cfg(target_os = "linux")]
-impl Watched {
+impl WatchedThread {
     fn new(thread: i32) -> Option<Self> {
         let file = |name| ProcFile::open(format!("/proc/self/task/{thread}/{name}"));
         let (stat, scheduling) = (file("stat")?, file("schedstat")?);
-        let mut watched = Watched { stat, scheduling, core: None, cpu_ns: 0, run_delay_ns: 0 };
-        watched.look(0);
+        let mut watched = WatchedThread { stat, scheduling, core: None, cpu_ns: 0, run_delay_ns: 0 };
+        watched.follow(0);
         Some(watched)
     }
 
     /// Moves the calling thread to the core on which the watched thread last ran, and returns the watched thread's run
     /// delay since the last call. The CPU time of the side's other threads is subtracted, because the logs and the
-    /// cluster share the cores and delay each other. `ours_ns` is the CPU time of the whole side.
-    fn look(&mut self, ours_ns: u64) -> u64 {
+    /// cluster share the cores and delay each other. `own_cpu_ns` is the CPU time of the whole side.
+    fn follow(&mut self, own_cpu_ns: u64) -> u64 {
         let core = self.stat.read().and_then(last_core);
         if core.is_some() && core != self.core {
             self.core = core;
@@ -181,7 +181,7 @@ impl Watched {
         let Some((cpu_ns, run_delay_ns)) = self.scheduling.read().and_then(parse_schedstat) else { return 0 };
         let waited_ns = run_delay_ns.saturating_sub(std::mem::replace(&mut self.run_delay_ns, run_delay_ns));
         let had_ns = cpu_ns.saturating_sub(std::mem::replace(&mut self.cpu_ns, cpu_ns));
-        waited_ns.saturating_sub(ours_ns.saturating_sub(had_ns))
+        waited_ns.saturating_sub(own_cpu_ns.saturating_sub(had_ns))
     }
 }
 
@@ -193,7 +193,7 @@ fn last_core(stat: &str) -> Option<usize> {
 }
 
 /// Returns the CPU time that a side's threads have used.
-fn ours_ns(side: Side, now: CpuTimes, stalls: &Stalls) -> u64 {
+fn side_cpu_ns(side: Side, now: CpuTimes, stalls: &Stalls) -> u64 {
     match side {
         Side::Generator => stalls.generator_cpu_ns(),
         Side::Cluster => now.process_ns.saturating_sub(stalls.generator_cpu_ns()),
@@ -226,7 +226,7 @@ mod tests {
             quota: group.quota(),
             periods: Mutex::new(group.quota().periods()),
             stalls: Arc::new(Stalls::new(0)),
-            over: Arc::default(),
+            should_stop: Arc::default(),
             threads: Vec::new(),
         };
         assert_eq!(watch.take_periods(), Periods::default());
@@ -241,7 +241,7 @@ mod tests {
                     1 1 0 0 0 0 0 0 0 0 0 0 17 5 0 0 0 0 0";
         assert_eq!(last_core(stat), Some(5));
         assert_eq!(last_core("1 (a) S 1 2"), None);
-        let watched = Watched::new(thread_id().unwrap()).unwrap();
+        let watched = WatchedThread::new(thread_id().unwrap()).unwrap();
         assert_eq!(Some(rustix::thread::sched_getcpu()), watched.core);
     }
 }

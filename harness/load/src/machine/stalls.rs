@@ -13,11 +13,11 @@ use protocol_core::locked;
 
 /// A wake-up delay above this multiple of the usual delay is a stall. The distribution of delays has two well-separated
 /// peaks: tens of microseconds, and the milliseconds of a scheduler's time slice.
-const TIMES_THE_USUAL: u64 = 10;
+const STALL_FACTOR: u64 = 10;
 /// The number of wake-ups needed to estimate the usual delay.
-const ENOUGH_WAKE_UPS: u64 = 50;
+const MIN_WAKE_UPS: u64 = 50;
 /// Longer delays are clamped to this value.
-const LONGEST_NS: u64 = 60_000_000_000;
+const MAX_DELAY_NS: u64 = 60_000_000_000;
 
 /// A period in which a core was unavailable to this process, in nanoseconds since the run's epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,7 +28,7 @@ pub struct Stall {
     pub to_ns: u64,
     /// The stalled time within the period. It can be shorter than the period, because only the length of a run delay is
     /// known and not its position.
-    pub lasted_ns: u64,
+    pub duration_ns: u64,
 }
 
 /// A control thread's readings at one wake-up, in nanoseconds.
@@ -41,7 +41,7 @@ pub struct WakeUp {
     /// The actual time of the wake-up.
     pub now_ns: u64,
     /// The CPU time that this process's threads used on the core since the previous wake-up.
-    pub ours_ns: u64,
+    pub own_cpu_ns: u64,
     /// The watched thread's run delay since the previous wake-up.
     pub waited_ns: u64,
 }
@@ -49,17 +49,17 @@ pub struct WakeUp {
 /// The stalls that the control threads have found so far, shared with the threads that record requests.
 #[derive(Debug)]
 pub struct Stalls {
-    found: Mutex<Found>,
+    found: Mutex<StallLog>,
     /// The time of each control thread's last wake-up.
     woke_ns: Vec<AtomicU64>,
     generator_cpu_ns: AtomicU64,
     /// Whether the control threads are paused. While this load waits for its turn, they would only disturb other loads.
-    rests: Mutex<bool>,
-    goes_on: Condvar,
+    paused: Mutex<bool>,
+    resumed: Condvar,
 }
 
 #[derive(Debug)]
-struct Found {
+struct StallLog {
     /// The stalls, ordered by end time.
     stalls: Vec<Stall>,
     /// The delays of wake-ups.
@@ -70,36 +70,36 @@ struct Found {
 impl Stalls {
     /// Creates an empty record for `watchers` control threads.
     pub fn new(watchers: usize) -> Self {
-        let found = Found { stalls: Vec::new(), delays: delays(), usual_ns: None };
+        let found = StallLog { stalls: Vec::new(), delays: new_delay_histogram(), usual_ns: None };
         Stalls {
             found: Mutex::new(found),
             woke_ns: (0..watchers).map(|_| AtomicU64::new(0)).collect(),
             generator_cpu_ns: AtomicU64::new(0),
-            rests: Mutex::new(false),
-            goes_on: Condvar::new(),
+            paused: Mutex::new(false),
+            resumed: Condvar::new(),
         }
     }
 
     /// Records a control thread's wake-up.
-    pub fn woke(&self, watcher: usize, wake_up: WakeUp) {
-        let WakeUp { before_ns, due_ns, now_ns, ours_ns, waited_ns } = wake_up;
+    pub fn record_wake_up(&self, watcher: usize, wake_up: WakeUp) {
+        let WakeUp { before_ns, due_ns, now_ns, own_cpu_ns, waited_ns } = wake_up;
         let late_ns = now_ns.saturating_sub(due_ns);
         {
             let mut found = self.found();
             found.delays.saturating_record(late_ns);
-            if found.delays.len().is_multiple_of(ENOUGH_WAKE_UPS) {
+            if found.delays.len().is_multiple_of(MIN_WAKE_UPS) {
                 found.usual_ns = Some(found.delays.value_at_quantile(0.5));
             }
-            let limit_ns = found.usual_ns.map_or(u64::MAX, |usual| usual.saturating_mul(TIMES_THE_USUAL));
+            let limit_ns = found.usual_ns.map_or(u64::MAX, |usual| usual.saturating_mul(STALL_FACTOR));
             // The load itself may have delayed the control thread, so its CPU time is subtracted.
-            let was_late = late_ns.saturating_sub(ours_ns) > limit_ns;
+            let was_late = late_ns.saturating_sub(own_cpu_ns) > limit_ns;
             // The wait lies between the two wake-ups, or began earlier and ended between them.
             let waited = (waited_ns > limit_ns).then(|| before_ns.min(now_ns.saturating_sub(waited_ns)));
             let from_ns = waited.into_iter().chain(was_late.then_some(due_ns)).min();
             if let Some(from_ns) = from_ns {
-                let lasted_ns = waited_ns.max(if was_late { late_ns } else { 0 });
+                let duration_ns = waited_ns.max(if was_late { late_ns } else { 0 });
                 let place = found.stalls.partition_point(|stall| stall.to_ns <= now_ns);
-                found.stalls.insert(place, Stall { from_ns, to_ns: now_ns, lasted_ns });
+                found.stalls.insert(place, Stall { from_ns, to_ns: now_ns, duration_ns });
             }
         }
         self.woke_ns[watcher].store(now_ns, Relaxed);
@@ -111,37 +111,37 @@ impl Stalls {
     }
 
     /// Records that the control threads have ended, so that requests no longer wait for them.
-    pub(super) fn end(&self) {
+    pub(super) fn mark_ended(&self) {
         self.woke_ns.iter().for_each(|woke| woke.store(u64::MAX, Relaxed));
     }
 
     /// Returns the stalls that end after `from_ns`.
-    pub fn after(&self, from_ns: u64) -> Vec<Stall> {
+    pub fn ending_after(&self, from_ns: u64) -> Vec<Stall> {
         let found = self.found();
         found.stalls[found.stalls.partition_point(|stall| stall.to_ns <= from_ns)..].to_vec()
     }
 
     /// Takes the wake-up delays since the last call.
     pub fn take_delays(&self) -> Histogram<u64> {
-        std::mem::replace(&mut self.found().delays, delays())
+        std::mem::replace(&mut self.found().delays, new_delay_histogram())
     }
 
     /// Pauses or resumes the control threads.
-    pub fn rest(&self, rests: bool) {
-        *locked(&self.rests) = rests;
-        self.goes_on.notify_all();
+    pub fn set_paused(&self, paused: bool) {
+        *locked(&self.paused) = paused;
+        self.resumed.notify_all();
     }
 
     /// Blocks while the control threads are paused, and returns whether they were paused.
-    pub fn wait_while_resting(&self) -> bool {
-        let rests = locked(&self.rests);
-        let rested = *rests;
-        drop(self.goes_on.wait_while(rests, |rests| *rests).unwrap_or_else(PoisonError::into_inner));
-        rested
+    pub fn wait_while_paused(&self) -> bool {
+        let paused = locked(&self.paused);
+        let was_paused = *paused;
+        drop(self.resumed.wait_while(paused, |paused| *paused).unwrap_or_else(PoisonError::into_inner));
+        was_paused
     }
 
     /// Records the CPU time of the generator thread, which has its own core.
-    pub fn generator_ran(&self, cpu_ns: u64) {
+    pub fn set_generator_cpu_ns(&self, cpu_ns: u64) {
         self.generator_cpu_ns.store(cpu_ns, Relaxed);
     }
 
@@ -150,17 +150,17 @@ impl Stalls {
         self.generator_cpu_ns.load(Relaxed)
     }
 
-    fn found(&self) -> MutexGuard<'_, Found> {
+    fn found(&self) -> MutexGuard<'_, StallLog> {
         locked(&self.found)
     }
 }
 
 /// Returns whether stalls may have covered more than half of a period. A lower threshold would blame the machine for
 /// requests that are slow anyway, because a longer request overlaps more stalls.
-pub fn matter(stalls: &[Stall], from_ns: u64, to_ns: u64) -> bool {
+pub fn is_mostly_stalled(stalls: &[Stall], from_ns: u64, to_ns: u64) -> bool {
     let within = stalls.iter().filter(|stall| stall.from_ns < to_ns && from_ns < stall.to_ns);
     let most = |stall: &Stall| {
-        stall.lasted_ns.min(stall.to_ns.min(to_ns).saturating_sub(stall.from_ns.max(from_ns)))
+        stall.duration_ns.min(stall.to_ns.min(to_ns).saturating_sub(stall.from_ns.max(from_ns)))
     };
     2 * within.map(most).sum::<u64>() > to_ns.saturating_sub(from_ns)
 }
@@ -169,7 +169,7 @@ pub fn matter(stalls: &[Stall], from_ns: u64, to_ns: u64) -> bool {
 pub fn stalled_ns(stalls: &[Stall], from_ns: u64, to_ns: u64) -> u64 {
     let mut within: Vec<(u64, u64)> = stalls
         .iter()
-        .map(|stall| (stall.from_ns.max(stall.to_ns.saturating_sub(stall.lasted_ns)), stall.to_ns))
+        .map(|stall| (stall.from_ns.max(stall.to_ns.saturating_sub(stall.duration_ns)), stall.to_ns))
         .map(|(from, to)| (from.max(from_ns), to.min(to_ns)))
         .filter(|(from, to)| from < to)
         .collect();
@@ -183,10 +183,10 @@ pub fn stalled_ns(stalls: &[Stall], from_ns: u64, to_ns: u64) -> u64 {
 }
 
 /// Creates an empty histogram of delays.
-fn delays() -> Histogram<u64> {
-    match Histogram::new_with_bounds(1, LONGEST_NS, 3) {
+fn new_delay_histogram() -> Histogram<u64> {
+    match Histogram::new_with_bounds(1, MAX_DELAY_NS, 3) {
         Ok(histogram) => histogram,
-        Err(error) => unreachable!("bounds 1 to {LONGEST_NS} are valid: {error}"),
+        Err(error) => unreachable!("bounds 1 to {MAX_DELAY_NS} are valid: {error}"),
     }
 }
 
@@ -198,66 +198,66 @@ mod tests {
 
     /// Returns a wake-up before which no thread of this process used the core.
     fn late(due_ns: u64, now_ns: u64) -> WakeUp {
-        WakeUp { before_ns: due_ns.saturating_sub(MS), due_ns, now_ns, ours_ns: 0, waited_ns: 0 }
+        WakeUp { before_ns: due_ns.saturating_sub(MS), due_ns, now_ns, own_cpu_ns: 0, waited_ns: 0 }
     }
 
     /// Returns the record of two control threads that wake up every millisecond, 20 µs late.
-    fn usual() -> Stalls {
+    fn warmed_up_stalls() -> Stalls {
         let stalls = Stalls::new(2);
-        for wake in 1..=ENOUGH_WAKE_UPS {
-            (0..2).for_each(|watcher| stalls.woke(watcher, late(wake * MS, wake * MS + 20_000)));
+        for wake in 1..=MIN_WAKE_UPS {
+            (0..2).for_each(|watcher| stalls.record_wake_up(watcher, late(wake * MS, wake * MS + 20_000)));
         }
         stalls
     }
 
     #[test]
     fn late_wake_up_is_a_stall_unless_caused_by_load() {
-        let stalls = usual();
-        assert_eq!(stalls.after(0), []);
-        stalls.woke(1, late(51 * MS, 54 * MS));
+        let stalls = warmed_up_stalls();
+        assert_eq!(stalls.ending_after(0), []);
+        stalls.record_wake_up(1, late(51 * MS, 54 * MS));
         assert_eq!(stalls.known_until_ns(), 50 * MS + 20_000, "the other has not woken yet");
-        stalls.woke(0, WakeUp { ours_ns: 2 * MS, ..late(51 * MS, 53 * MS) });
-        stalls.woke(0, late(52 * MS, 53 * MS));
-        let found = stalls.after(0);
+        stalls.record_wake_up(0, WakeUp { own_cpu_ns: 2 * MS, ..late(51 * MS, 53 * MS) });
+        stalls.record_wake_up(0, late(52 * MS, 53 * MS));
+        let found = stalls.ending_after(0);
         assert_eq!(
             found,
             [
-                Stall { from_ns: 52 * MS, to_ns: 53 * MS, lasted_ns: MS },
-                Stall { from_ns: 51 * MS, to_ns: 54 * MS, lasted_ns: 3 * MS }
+                Stall { from_ns: 52 * MS, to_ns: 53 * MS, duration_ns: MS },
+                Stall { from_ns: 51 * MS, to_ns: 54 * MS, duration_ns: 3 * MS }
             ]
         );
-        assert_eq!((stalls.after(53 * MS).len(), stalls.after(54 * MS).len()), (1, 0));
+        assert_eq!((stalls.ending_after(53 * MS).len(), stalls.ending_after(54 * MS).len()), (1, 0));
         assert_eq!(stalls.take_delays().len(), 103);
         assert!(stalls.take_delays().is_empty());
     }
 
     #[test]
     fn run_delay_is_a_stall_despite_punctual_wake_up() {
-        let stalls = usual();
-        stalls.woke(0, WakeUp { waited_ns: 150_000, ..late(51 * MS, 51 * MS + 20_000) });
-        assert_eq!(stalls.after(0), [], "less than ten times the usual delay");
-        stalls.woke(0, WakeUp { waited_ns: 900_000, ..late(52 * MS, 52 * MS + 20_000) });
-        let found = Stall { from_ns: 51 * MS, to_ns: 52 * MS + 20_000, lasted_ns: 900_000 };
-        assert_eq!(stalls.after(0), [found]);
-        stalls.woke(0, WakeUp { waited_ns: 3 * MS, ..late(60 * MS, 60 * MS) });
-        assert_eq!(stalls.after(53 * MS), [Stall { from_ns: 57 * MS, to_ns: 60 * MS, lasted_ns: 3 * MS }]);
+        let stalls = warmed_up_stalls();
+        stalls.record_wake_up(0, WakeUp { waited_ns: 150_000, ..late(51 * MS, 51 * MS + 20_000) });
+        assert_eq!(stalls.ending_after(0), [], "less than ten times the usual delay");
+        stalls.record_wake_up(0, WakeUp { waited_ns: 900_000, ..late(52 * MS, 52 * MS + 20_000) });
+        let found = Stall { from_ns: 51 * MS, to_ns: 52 * MS + 20_000, duration_ns: 900_000 };
+        assert_eq!(stalls.ending_after(0), [found]);
+        stalls.record_wake_up(0, WakeUp { waited_ns: 3 * MS, ..late(60 * MS, 60 * MS) });
+        assert_eq!(stalls.ending_after(53 * MS), [Stall { from_ns: 57 * MS, to_ns: 60 * MS, duration_ns: 3 * MS }]);
     }
 
     #[test]
     fn stall_threshold_follows_the_measured_median_delay() {
         let stalls = Stalls::new(1);
-        for wake in 1..=2 * ENOUGH_WAKE_UPS {
-            stalls.woke(0, late(wake * 10 * MS, wake * 10 * MS + 2 * MS));
+        for wake in 1..=2 * MIN_WAKE_UPS {
+            stalls.record_wake_up(0, late(wake * 10 * MS, wake * 10 * MS + 2 * MS));
         }
-        stalls.woke(0, late(2_000 * MS, 2_019 * MS));
-        assert_eq!(stalls.after(0), [], "nineteen milliseconds are no stall where two are usual");
-        stalls.woke(0, late(2_100 * MS, 2_121 * MS));
-        assert_eq!(stalls.after(0).len(), 1);
+        stalls.record_wake_up(0, late(2_000 * MS, 2_019 * MS));
+        assert_eq!(stalls.ending_after(0), [], "nineteen milliseconds are no stall where two are usual");
+        stalls.record_wake_up(0, late(2_100 * MS, 2_121 * MS));
+        assert_eq!(stalls.ending_after(0).len(), 1);
     }
 
     #[test]
     fn overlapping_stalls_count_once() {
-        let stall = |from_ns, to_ns| Stall { from_ns, to_ns, lasted_ns: to_ns - from_ns };
+        let stall = |from_ns, to_ns| Stall { from_ns, to_ns, duration_ns: to_ns - from_ns };
         let stalls = [stall(10, 20), stall(15, 30), stall(40, 50), stall(12, 18)];
         assert_eq!(stalled_ns(&stalls, 0, 100), 30);
         assert_eq!(stalled_ns(&stalls, 25, 45), 10);
@@ -266,21 +266,21 @@ mod tests {
 
     #[test]
     fn stall_matters_if_it_may_cover_half_a_request() {
-        let stalls = [Stall { from_ns: 1_000, to_ns: 2_000, lasted_ns: 300 }];
-        assert!(matter(&stalls, 1_500, 1_600), "it may have been just then");
-        assert!(matter(&stalls, 1_500, 2_050) && !matter(&stalls, 1_500, 2_150));
-        assert!(!matter(&stalls, 2_000, 2_100) && !matter(&stalls, 900, 1_000));
-        assert!(matter(&stalls, 900, 1_200) && !matter(&stalls, 900, 1_050), "what it can have been of it");
+        let stalls = [Stall { from_ns: 1_000, to_ns: 2_000, duration_ns: 300 }];
+        assert!(is_mostly_stalled(&stalls, 1_500, 1_600), "it may have been just then");
+        assert!(is_mostly_stalled(&stalls, 1_500, 2_050) && !is_mostly_stalled(&stalls, 1_500, 2_150));
+        assert!(!is_mostly_stalled(&stalls, 2_000, 2_100) && !is_mostly_stalled(&stalls, 900, 1_000));
+        assert!(is_mostly_stalled(&stalls, 900, 1_200) && !is_mostly_stalled(&stalls, 900, 1_050), "what it can have been of it");
     }
 
     #[test]
     fn control_threads_rest_while_others_have_their_turn() {
         let stalls = std::sync::Arc::new(Stalls::new(1));
-        assert!(!stalls.wait_while_resting());
-        stalls.rest(true);
+        assert!(!stalls.wait_while_paused());
+        stalls.set_paused(true);
         let resting = stalls.clone();
-        let thread = std::thread::spawn(move || resting.wait_while_resting());
-        stalls.rest(false);
+        let thread = std::thread::spawn(move || resting.wait_while_paused());
+        stalls.set_paused(false);
         thread.join().unwrap();
     }
 }

@@ -7,25 +7,25 @@ use nix::time::{ClockId, clock_gettime};
 use rustix::fs::{CWD, Mode, OFlags, RawDir, openat};
 
 /// The buffer size, which fits the directory entries of a few dozen threads.
-const BUFFER: usize = 2_048;
+const BUFFER_BYTES: usize = 2_048;
 
 /// Makes the kernel add the time of all threads of this process to the process clock. It does not allocate, because it
 /// is called in processes whose allocations are counted.
-pub(super) fn bring_up_to_date() {
+pub(super) fn refresh_process_clock() {
     let flags = OFlags::RDONLY | OFlags::DIRECTORY | OFlags::CLOEXEC;
     let Ok(folder) = openat(CWD, c"/proc/self/task", flags, Mode::empty()) else { return };
-    let mut buffer = [MaybeUninit::uninit(); BUFFER];
+    let mut buffer = [MaybeUninit::uninit(); BUFFER_BYTES];
     let mut threads = RawDir::new(folder, &mut buffer);
     while let Some(Ok(thread)) = threads.next() {
         let number = thread.file_name().to_str().ok().and_then(|name| name.parse().ok());
         // If the thread has ended, its time is already in the process clock.
-        number.map(|thread| clock_gettime(clock_of(thread)));
+        number.map(|thread| clock_gettime(thread_clock_id(thread)));
     }
 }
 
 /// Returns the clock id for a kernel thread id, computed as in glibc's `pthread_getcpuclockid`.
-fn clock_of(thread: i32) -> ClockId {
+fn thread_clock_id(thread: i32) -> ClockId {
     const SCHEDULER: i32 = 2;
-    const OF_A_THREAD: i32 = 4;
-    ClockId::from_raw((!thread << 3) | SCHEDULER | OF_A_THREAD)
+    const PER_THREAD: i32 = 4;
+    ClockId::from_raw((!thread << 3) | SCHEDULER | PER_THREAD)
 }

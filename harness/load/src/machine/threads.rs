@@ -21,13 +21,13 @@ pub struct ThreadTimes {
 #[derive(Debug, Default)]
 pub struct Threads {
     #[cfg(target_os = "linux")]
-    watched: Vec<Watched>,
+    watched: Vec<SampledThread>,
     times: Vec<ThreadTimes>,
 }
 
 #[cfg(target_os = "linux")]
 #[derive(Debug)]
-struct Watched {
+struct SampledThread {
     tid: i32,
     schedstat: ProcFile,
     comm: ProcFile,
@@ -43,9 +43,9 @@ impl Threads {
     pub fn read(&mut self, running: Option<usize>) -> &[ThreadTimes] {
         let before = self.watched.len();
         let times = &mut self.times;
-        self.watched.retain_mut(|thread| thread.look(times).is_some());
+        self.watched.retain_mut(|thread| thread.sample(times).is_some());
         if self.watched.len() < before || running != Some(before) {
-            self.find_new();
+            self.add_new_threads();
         }
         &self.times
     }
@@ -62,15 +62,15 @@ impl Threads {
     }
 
     #[cfg(target_os = "linux")]
-    fn find_new(&mut self) {
+    fn add_new_threads(&mut self) {
         let Ok(tasks) = std::fs::read_dir("/proc/self/task") else { return };
         for tid in tasks.flatten().filter_map(|task| task.file_name().to_str()?.parse().ok()) {
             if self.watched.iter().any(|known| known.tid == tid) {
                 continue;
             }
             // Skip a thread that has ended since it was listed.
-            let Some(mut thread) = Watched::open(tid) else { continue };
-            if thread.look(&mut self.times).is_some() {
+            let Some(mut thread) = SampledThread::open(tid) else { continue };
+            if thread.sample(&mut self.times).is_some() {
                 self.watched.push(thread);
             }
         }
@@ -78,15 +78,15 @@ impl Threads {
 }
 
 #[cfg(target_os = "linux")]
-impl Watched {
+impl SampledThread {
     fn open(tid: i32) -> Option<Self> {
         let file = |name| ProcFile::open(format!("/proc/self/task/{tid}/{name}"));
-        Some(Watched { tid, schedstat: file("schedstat")?, comm: file("comm")?, cpu_ns: 0, run_delay_ns: 0 })
+        Some(SampledThread { tid, schedstat: file("schedstat")?, comm: file("comm")?, cpu_ns: 0, run_delay_ns: 0 })
     }
 
     /// Adds the thread's times since the last sample to the totals of its name, or returns `None` if it has ended. The
     /// name is read each time, because a new thread inherits its parent's name and then renames itself.
-    fn look(&mut self, times: &mut Vec<ThreadTimes>) -> Option<()> {
+    fn sample(&mut self, times: &mut Vec<ThreadTimes>) -> Option<()> {
         let (cpu_ns, run_delay_ns) = parse_schedstat(self.schedstat.read()?)?;
         let name = self.comm.read()?.trim_end_matches('\n');
         let index = times.iter().position(|known| known.name == name).unwrap_or_else(|| {

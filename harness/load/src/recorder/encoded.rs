@@ -31,20 +31,20 @@ pub(super) mod all {
 
     #[derive(Serialize, Deserialize)]
     #[serde(transparent)]
-    struct One(#[serde(with = "super")] Histogram<u64>);
+    struct EncodedHistogram(#[serde(with = "super")] Histogram<u64>);
 
     pub(in super::super) fn serialize<S: Serializer, const N: usize>(
         histograms: &[Histogram<u64>; N],
         serializer: S,
     ) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq(histograms.iter().cloned().map(One))
+        serializer.collect_seq(histograms.iter().cloned().map(EncodedHistogram))
     }
 
     pub(in super::super) fn deserialize<'de, D: Deserializer<'de>, const N: usize>(
         deserializer: D,
     ) -> Result<[Histogram<u64>; N], D::Error> {
-        let all: Vec<One> = Vec::deserialize(deserializer)?;
-        let all: Vec<Histogram<u64>> = all.into_iter().map(|One(histogram)| histogram).collect();
+        let all: Vec<EncodedHistogram> = Vec::deserialize(deserializer)?;
+        let all: Vec<Histogram<u64>> = all.into_iter().map(|EncodedHistogram(histogram)| histogram).collect();
         all.try_into().map_err(|_| D::Error::custom("a different number of histograms"))
     }
 }

@@ -49,11 +49,11 @@ impl Recorder {
     /// Creates an empty recorder for times up to twice `timeout`. Longer times are clamped.
     pub fn new(timeout: Duration) -> Self {
         Recorder {
-            response: response_times(timeout),
-            service: response_times(timeout),
+            response: new_histogram(timeout),
+            service: new_histogram(timeout),
             service_total_ns: 0,
-            queue_delay: response_times(timeout),
-            parts: PartTimes::new(longest_ns(timeout)),
+            queue_delay: new_histogram(timeout),
+            parts: PartTimes::new(max_recordable_ns(timeout)),
             sent: 0,
             succeeded: 0,
             refused: 0,
@@ -80,9 +80,9 @@ impl Recorder {
 
     /// Adds another generator's measurements of the same load.
     pub fn add(&mut self, other: &Recorder) {
-        add(&mut self.response, &other.response);
-        add(&mut self.service, &other.service);
-        add(&mut self.queue_delay, &other.queue_delay);
+        add_histogram(&mut self.response, &other.response);
+        add_histogram(&mut self.service, &other.service);
+        add_histogram(&mut self.queue_delay, &other.queue_delay);
         self.parts.add(&other.parts);
         self.service_total_ns += other.service_total_ns;
         self.sent += other.sent;
@@ -99,13 +99,13 @@ impl Recorder {
     }
 }
 
-fn longest_ns(timeout: Duration) -> u64 {
+fn max_recordable_ns(timeout: Duration) -> u64 {
     (timeout.as_nanos() as u64).saturating_mul(2).max(1_000_000)
 }
 
 /// Creates an empty histogram for times up to twice `timeout`.
-pub(crate) fn response_times(timeout: Duration) -> Histogram<u64> {
-    let highest = longest_ns(timeout);
+pub(crate) fn new_histogram(timeout: Duration) -> Histogram<u64> {
+    let highest = max_recordable_ns(timeout);
     match Histogram::new_with_bounds(1, highest, PRECISION) {
         Ok(histogram) => histogram,
         Err(error) => unreachable!("bounds 1 to {highest} are valid: {error}"),
@@ -113,7 +113,7 @@ pub(crate) fn response_times(timeout: Duration) -> Histogram<u64> {
 }
 
 /// Adds a histogram to another with the same bounds.
-pub(crate) fn add(to: &mut Histogram<u64>, more: &Histogram<u64>) {
+pub(crate) fn add_histogram(to: &mut Histogram<u64>, more: &Histogram<u64>) {
     if let Err(error) = to.add(more) {
         unreachable!("histograms of one time-out have the same bounds: {error:?}");
     }

@@ -4,7 +4,7 @@ use hdrhistogram::Histogram;
 use protocol_core::Phases;
 use serde::{Deserialize, Serialize};
 
-use super::add;
+use super::add_histogram;
 
 /// The number of significant decimal digits. It is low because there are many histograms and means use exact sums.
 const PRECISION: u8 = 2;
@@ -64,7 +64,7 @@ impl PartTimes {
 
     /// Records the cluster's phases of one request, and the rest of its service time as the part `Answer`.
     pub fn record(&mut self, phases: &Phases, service_ns: u64) {
-        let times = parts_of(phases, service_ns.saturating_sub(phases.total_ns()));
+        let times = part_times_ns(phases, service_ns.saturating_sub(phases.total_ns()));
         for (index, time) in times.into_iter().enumerate() {
             self.histograms[index].saturating_record(time);
             self.totals[index] += time;
@@ -74,7 +74,7 @@ impl PartTimes {
     /// Adds another generator's measurements.
     pub(super) fn add(&mut self, other: &PartTimes) {
         for (mine, theirs) in self.histograms.iter_mut().zip(&other.histograms) {
-            add(mine, theirs);
+            add_histogram(mine, theirs);
         }
         for (mine, theirs) in self.totals.iter_mut().zip(other.totals) {
             *mine += theirs;
@@ -105,7 +105,7 @@ impl SpanTotals {
     /// Adds one request's phases.
     pub fn record(&mut self, phases: &Phases) {
         self.requests += 1;
-        for (total, part) in self.phases_ns.iter_mut().zip(parts_of(phases, 0)) {
+        for (total, part) in self.phases_ns.iter_mut().zip(part_times_ns(phases, 0)) {
             *total = total.saturating_add(part);
         }
     }
@@ -143,7 +143,7 @@ impl SpanTotals {
 }
 
 /// Returns the times in the order of [`Part::ALL`].
-fn parts_of(phases: &Phases, answer_ns: u64) -> [u64; Part::ALL.len()] {
+fn part_times_ns(phases: &Phases, answer_ns: u64) -> [u64; Part::ALL.len()] {
     [
         phases.submission_ns,
         phases.replication_ns,

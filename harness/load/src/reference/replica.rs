@@ -15,7 +15,7 @@ use crate::machine::{fixed_computation_ns, thread_cpu_ns};
 use crate::no_op::RoundTrip;
 
 /// The interval at which followers read the shared log.
-const CATCH_UP_EVERY: Duration = Duration::from_millis(10);
+const CATCH_UP_INTERVAL: Duration = Duration::from_millis(10);
 const CATCH_UP: TimerId = TimerId(0);
 const RELEASE: TimerId = TimerId(1);
 /// The final part of a wait that is polled, because real-time timers are up to 2 ms late.
@@ -26,7 +26,7 @@ const COMPUTATION_NS: u64 = 35_000;
 
 /// The planted properties.
 #[derive(Clone, Copy)]
-pub(super) struct Planted {
+pub(super) struct PlantedProperties {
     /// The work per command of a young replica and of an old replica.
     pub(super) work_ns: [u64; 2],
     /// Whether the work is a fixed computation instead of a fixed time. A computation scales with the machine's speed,
@@ -46,7 +46,7 @@ pub(super) struct Planted {
 
 /// The state that all replicas of a cluster share.
 #[derive(Default)]
-pub(super) struct Shared {
+pub(super) struct SharedLog {
     view: u64,
     /// The log. It stays empty with a single replica, so that the replica uses only the planted memory.
     log: Vec<Command>,
@@ -55,8 +55,8 @@ pub(super) struct Shared {
 pub(super) struct ReferenceReplica {
     id: ReplicaId,
     replicas: u64,
-    planted: Planted,
-    shared: Arc<Mutex<Shared>>,
+    planted: PlantedProperties,
+    shared: Arc<Mutex<SharedLog>>,
     /// The waker for polling, or `None` in virtual time, where timers are exact.
     waker: Option<Waker>,
     /// The queues of ordinary commands and of commands in the tail. Each entry has the time and the number of completed
@@ -67,7 +67,7 @@ pub(super) struct ReferenceReplica {
     synced: u64,
     /// Planted work that is not done yet.
     owed_ns: u64,
-    taken_up: u64,
+    accepted: u64,
     applied: u64,
     /// The former leader while it is down, with the time of its crash.
     crashed: Option<(ReplicaId, u64)>,
@@ -75,7 +75,7 @@ pub(super) struct ReferenceReplica {
 }
 
 impl ReferenceReplica {
-    pub(super) fn new(boot: &Boot<Command>, planted: Planted, shared: Arc<Mutex<Shared>>) -> Self {
+    pub(super) fn new(boot: &Boot<Command>, planted: PlantedProperties, shared: Arc<Mutex<SharedLog>>) -> Self {
         ReferenceReplica {
             id: boot.id,
             replicas: boot.replicas as u64,
@@ -86,7 +86,7 @@ impl ReferenceReplica {
             syncs: 0,
             synced: 0,
             owed_ns: 0,
-            taken_up: 0,
+            accepted: 0,
             applied: 0,
             crashed: None,
             kept: Vec::new(),
@@ -113,7 +113,7 @@ impl ReferenceReplica {
 
     /// Takes over immediately if this replica follows the crashed leader `peer`. The outage is then the planted
     /// silence, and not the clients' search for a leader.
-    fn succeed(&mut self, now: Time, peer: ReplicaId, effects: &mut Effects<Self>) {
+    fn take_over_from(&mut self, now: Time, peer: ReplicaId, effects: &mut Effects<Self>) {
         let view = locked(&self.shared).view;
         if (self.leader_of(view), self.leader_of(view + 1)) == (peer, self.id) {
             locked(&self.shared).view += 1;
@@ -122,25 +122,25 @@ impl ReferenceReplica {
         }
     }
 
-    fn take_up(&mut self, now: Time, commands: Vec<Command>, effects: &mut Effects<Self>) {
+    fn accept_commands(&mut self, now: Time, commands: Vec<Command>, effects: &mut Effects<Self>) {
         let leader = self.leader();
         if leader != self.id {
             let rejection = |command: Command| Rejection { command: command.id(), leader: Some(leader) };
             return commands.into_iter().for_each(|command| effects.reject(rejection(command)));
         }
         effects.proposed();
-        let (before, count) = (self.taken_up, commands.len() as u64);
+        let (before, count) = (self.accepted, commands.len() as u64);
         self.owed_ns += self.planted.work_ns[usize::from(before >= OLD_AFTER)] * count;
         if self.planted.computes {
             (0..self.owed_ns / COMPUTATION_NS).for_each(|_| _ = fixed_computation_ns());
             self.owed_ns %= COMPUTATION_NS;
         } else {
-            work(std::mem::take(&mut self.owed_ns));
+            burn_cpu(std::mem::take(&mut self.owed_ns));
         }
         if (before + count) / PAUSE_EVERY > before / PAUSE_EVERY {
-            work(self.planted.pause_ns);
+            burn_cpu(self.planted.pause_ns);
         }
-        self.keep(
+        self.retain_memory(
             self.planted.kept_bytes * count.min(self.planted.kept_commands.saturating_sub(before)) as usize,
         );
         // A flush in progress began before these commands arrived, so it does not count.
@@ -148,14 +148,14 @@ impl ReferenceReplica {
         for command in commands {
             // The tail is spread evenly, so that every range of commands has its exact share.
             let in_tail = |commands: u64| (commands as f64 * self.planted.tail_share) as usize;
-            let class = (in_tail(self.taken_up + 1) - in_tail(self.taken_up)).min(1);
+            let class = (in_tail(self.accepted + 1) - in_tail(self.accepted)).min(1);
             self.held[class].push_back((now.0 + self.planted.delays_ns[class], flushes, command));
-            self.taken_up += 1;
+            self.accepted += 1;
         }
     }
 
     /// Retains `bytes` of memory in pages, so that the bookkeeping overhead is negligible.
-    fn keep(&mut self, mut bytes: usize) {
+    fn retain_memory(&mut self, mut bytes: usize) {
         const PAGE_BYTES: usize = 4096;
         while bytes > 0 {
             match self.kept.last_mut().filter(|page| page.len() < PAGE_BYTES) {
@@ -176,7 +176,7 @@ impl ReferenceReplica {
         (since_start < self.planted.silence_ns).then(|| now.0 - since_start + self.planted.silence_ns)
     }
 
-    fn release(&mut self, now: Time, effects: &mut Effects<Self>) {
+    fn apply_due_commands(&mut self, now: Time, effects: &mut Effects<Self>) {
         for held in &mut self.held {
             let due =
                 held.iter().take_while(|(due_ns, flushes, _)| *due_ns <= now.0 && *flushes <= self.synced);
@@ -220,12 +220,12 @@ impl Replica for ReferenceReplica {
             Input::Start | Input::Timer(CATCH_UP) => {
                 self.catch_up(effects);
                 if self.replicas > 1 {
-                    effects.set_timer(CATCH_UP, CATCH_UP_EVERY);
+                    effects.set_timer(CATCH_UP, CATCH_UP_INTERVAL);
                 }
             }
-            Input::Requests(commands) => self.take_up(now, commands, effects),
+            Input::Requests(commands) => self.accept_commands(now, commands, effects),
             Input::Synced(token) => self.synced = token.0,
-            Input::Link { peer, up: false } => self.succeed(now, peer, effects),
+            Input::Link { peer, up: false } => self.take_over_from(now, peer, effects),
             Input::Link { peer, up: true } => self.crashed = self.crashed.filter(|(down, _)| *down != peer),
             _ => {}
         }
@@ -242,7 +242,7 @@ impl Replica for ReferenceReplica {
         }
         let silent_until = self.silent_until(now);
         if silent_until.is_none() {
-            self.release(now, effects);
+            self.apply_due_commands(now, effects);
         }
         self.sync(effects);
         let flushed = self.held.iter().filter_map(|held| held.front().filter(|first| first.1 <= self.synced));
@@ -253,7 +253,7 @@ impl Replica for ReferenceReplica {
 }
 
 /// Spends `cpu_ns` of CPU time. Time without a core does not count if the system reports the thread's CPU time.
-fn work(cpu_ns: u64) {
+fn burn_cpu(cpu_ns: u64) {
     if cpu_ns == 0 {
         return;
     }

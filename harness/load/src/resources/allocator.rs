@@ -30,11 +30,11 @@ static LANES: [Lane; OWN_LANES + SHARED_LANES] = [const { Lane::new() }; OWN_LAN
 /// The number of threads that were ever assigned a new lane.
 static THREADS: AtomicUsize = AtomicUsize::new(0);
 /// The indices of released lanes.
-static VACANT: [AtomicUsize; SHARED_LANES] = [const { AtomicUsize::new(NO_LANE) }; SHARED_LANES];
+static VACANT_LANES: [AtomicUsize; SHARED_LANES] = [const { AtomicUsize::new(NO_LANE) }; SHARED_LANES];
 
 thread_local! {
-    static MINE: Mine =
-        const { Mine { lane: Cell::new(NO_LANE), allocations: Cell::new(0), bytes: Cell::new(0), freed_besides: Cell::new(0) } };
+    static THREAD_COUNTERS: ThreadCounters =
+        const { ThreadCounters { lane: Cell::new(NO_LANE), allocations: Cell::new(0), bytes: Cell::new(0), freed_bytes_offset: Cell::new(0) } };
 }
 
 /// One thread's counters. A lane fills two cache lines, because processors fetch them in pairs.
@@ -56,15 +56,15 @@ impl Lane {
 }
 
 /// This thread's lane, and its own counts, which stay exact when the lane is shared.
-struct Mine {
+struct ThreadCounters {
     lane: Cell<usize>,
     allocations: Cell<u64>,
     bytes: Cell<u64>,
     /// The bytes that this thread has freed, minus the freed bytes in its own lane.
-    freed_besides: Cell<u64>,
+    freed_bytes_offset: Cell<u64>,
 }
 
-impl Mine {
+impl ThreadCounters {
     fn lane(&self) -> (&'static Lane, bool) {
         let mut index = self.lane.get();
         if index == NO_LANE {
@@ -75,9 +75,9 @@ impl Mine {
 
     #[cold]
     fn take_lane(&self) -> usize {
-        let vacant = VACANT.iter().map(|slot| slot.swap(NO_LANE, Acquire)).find(|&index| index != NO_LANE);
+        let vacant = VACANT_LANES.iter().map(|slot| slot.swap(NO_LANE, Acquire)).find(|&index| index != NO_LANE);
         if let Some(index) = vacant {
-            self.freed_besides.set(LANES[index].freed_bytes.load(Relaxed).wrapping_neg());
+            self.freed_bytes_offset.set(LANES[index].freed_bytes.load(Relaxed).wrapping_neg());
         }
         self.lane.set(vacant.unwrap_or_else(|| lane_of(THREADS.fetch_add(1, Relaxed))));
         self.lane.get()
@@ -87,11 +87,11 @@ impl Mine {
 /// Releases the lane of the calling thread, which is about to end. Otherwise thousands of short-lived threads would use
 /// up the fast lanes.
 pub fn give_lane_back() {
-    MINE.with(|mine| {
-        let index = mine.lane.get();
+    THREAD_COUNTERS.with(|counters| {
+        let index = counters.lane.get();
         if index < OWN_LANES {
-            mine.lane.set(OWN_LANES);
-            VACANT.iter().any(|slot| slot.compare_exchange(NO_LANE, index, Release, Relaxed).is_ok());
+            counters.lane.set(OWN_LANES);
+            VACANT_LANES.iter().any(|slot| slot.compare_exchange(NO_LANE, index, Release, Relaxed).is_ok());
         }
     });
 }
@@ -111,24 +111,24 @@ fn add(count: &AtomicU64, amount: u64, is_own: bool) {
     }
 }
 
-fn took(bytes: usize) {
+fn count_allocation(bytes: usize) {
     caused(Caused::Allocation { bytes });
     let bytes = bytes as u64;
-    MINE.with(|mine| {
-        let (lane, is_own) = mine.lane();
+    THREAD_COUNTERS.with(|counters| {
+        let (lane, is_own) = counters.lane();
         add(&lane.allocations, 1, is_own);
         add(&lane.allocated_bytes, bytes, is_own);
-        mine.allocations.set(mine.allocations.get().wrapping_add(1));
-        mine.bytes.set(mine.bytes.get().wrapping_add(bytes));
+        counters.allocations.set(counters.allocations.get().wrapping_add(1));
+        counters.bytes.set(counters.bytes.get().wrapping_add(bytes));
     });
 }
 
-fn gave_back(bytes: usize) {
-    MINE.with(|mine| {
-        let (lane, is_own) = mine.lane();
+fn count_deallocation(bytes: usize) {
+    THREAD_COUNTERS.with(|counters| {
+        let (lane, is_own) = counters.lane();
         add(&lane.freed_bytes, bytes as u64, is_own);
         if !is_own {
-            mine.freed_besides.set(mine.freed_besides.get().wrapping_add(bytes as u64));
+            counters.freed_bytes_offset.set(counters.freed_bytes_offset.get().wrapping_add(bytes as u64));
         }
     });
 }
@@ -159,7 +159,7 @@ unsafe impl GlobalAlloc for CountingAllocator {
         // SAFETY: the caller upholds this function's contract, which is the same as the inner allocator's.
         let block = unsafe { Inner.alloc(layout) };
         if !block.is_null() {
-            took(layout.size());
+            count_allocation(layout.size());
         }
         block
     }
@@ -168,13 +168,13 @@ unsafe impl GlobalAlloc for CountingAllocator {
         // SAFETY: as above.
         let block = unsafe { Inner.alloc_zeroed(layout) };
         if !block.is_null() {
-            took(layout.size());
+            count_allocation(layout.size());
         }
         block
     }
 
     unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        gave_back(layout.size());
+        count_deallocation(layout.size());
         // SAFETY: as above; `block` came from the system's allocator.
         unsafe { Inner.dealloc(block, layout) }
     }
@@ -183,8 +183,8 @@ unsafe impl GlobalAlloc for CountingAllocator {
         // SAFETY: as above; `block` came from the system's allocator.
         let moved = unsafe { Inner.realloc(block, layout, new_size) };
         if !moved.is_null() {
-            gave_back(layout.size());
-            took(new_size);
+            count_deallocation(layout.size());
+            count_allocation(new_size);
         }
         moved
     }
@@ -224,7 +224,7 @@ impl HeapCounts {
         let freed_bytes = sum(|lane| &lane.freed_bytes);
         let allocated_bytes = sum(|lane| &lane.allocated_bytes);
         let (thread_allocations, thread_allocated_bytes) =
-            MINE.with(|mine| (mine.allocations.get(), mine.bytes.get()));
+            THREAD_COUNTERS.with(|counters| (counters.allocations.get(), counters.bytes.get()));
         Some(HeapCounts {
             allocations: sum(|lane| &lane.allocations),
             allocated_bytes,
@@ -249,9 +249,9 @@ impl ThreadHeapCounts {
     /// single-threaded program has the same counts in every run.
     pub fn now() -> Option<Self> {
         (THREADS.load(Relaxed) > 0).then(|| {
-            MINE.with(|mine| ThreadHeapCounts {
-                allocations: mine.allocations.get(),
-                allocated_bytes: mine.bytes.get(),
+            THREAD_COUNTERS.with(|counters| ThreadHeapCounts {
+                allocations: counters.allocations.get(),
+                allocated_bytes: counters.bytes.get(),
             })
         })
     }
@@ -261,9 +261,9 @@ impl ThreadHeapCounts {
 /// [`CountingAllocator`] is installed.
 pub fn kept_by_thread() -> Option<i64> {
     let taken = ThreadHeapCounts::now()?.allocated_bytes;
-    let freed = MINE.with(|mine| match mine.lane() {
-        (lane, true) => lane.freed_bytes.load(Relaxed).wrapping_add(mine.freed_besides.get()),
-        (_, false) => mine.freed_besides.get(),
+    let freed = THREAD_COUNTERS.with(|counters| match counters.lane() {
+        (lane, true) => lane.freed_bytes.load(Relaxed).wrapping_add(counters.freed_bytes_offset.get()),
+        (_, false) => counters.freed_bytes_offset.get(),
     });
     Some(taken.wrapping_sub(freed) as i64)
 }

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 pub type Value = u64;
 
 /// A register is checked again when it holds twice as many values as the last check kept, and at least this many.
-const LOOK_AT: usize = 64;
+const MIN_CHECK_THRESHOLD: usize = 64;
 const NEVER: u64 = u64::MAX;
 
 /// The reason why a history is not linearizable.
@@ -37,7 +37,7 @@ pub enum Broken {
     },
 }
 
-/// The time span of one value's operations. Times are doubled nanoseconds; see [`response`] and [`invocation`].
+/// The time span of one value's operations. Times are doubled nanoseconds; see [`response_stamp`] and [`invocation_stamp`].
 #[derive(Clone, Copy, Debug)]
 struct Zone {
     /// The invocation of the value's write.
@@ -54,8 +54,8 @@ struct Zone {
 #[derive(Clone, Debug)]
 pub struct Register {
     zones: BTreeMap<Value, Zone>,
-    look_at: usize,
-    broken: Option<Broken>,
+    check_threshold: usize,
+    violation: Option<Broken>,
     /// The invocation and the response of the most recently answered write.
     newest_write: Option<(u64, u64)>,
     stale_reads: u64,
@@ -67,8 +67,8 @@ impl Default for Register {
         let nothing = Zone { wrote_from: 0, wrote_until: 0, first_response: 0, last_invocation: 0 };
         Register {
             zones: [(0, nothing)].into(),
-            look_at: LOOK_AT,
-            broken: None,
+            check_threshold: MIN_CHECK_THRESHOLD,
+            violation: None,
             newest_write: None,
             stale_reads: 0,
         }
@@ -77,18 +77,18 @@ impl Default for Register {
 
 /// Returns the doubled time of a response. It precedes invocations in the same nanosecond, which the response may have
 /// caused, but never precedes its own invocation.
-fn response(invoked_ns: u64, answered_ns: u64) -> u64 {
+fn response_stamp(invoked_ns: u64, answered_ns: u64) -> u64 {
     (2 * answered_ns).max(2 * invoked_ns + 2)
 }
 
-fn invocation(at_ns: u64) -> u64 {
+fn invocation_stamp(at_ns: u64) -> u64 {
     2 * at_ns + 1
 }
 
 impl Register {
     /// Records the invocation of a write. The write may take effect from now on, even if it is never answered.
     pub fn write_invoked(&mut self, value: Value, at_ns: u64) {
-        let from = invocation(at_ns);
+        let from = invocation_stamp(at_ns);
         let zone =
             Zone { wrote_from: from, wrote_until: NEVER, first_response: NEVER, last_invocation: from };
         self.zones.insert(value, zone);
@@ -96,8 +96,8 @@ impl Register {
 
     /// Records the response to a write.
     pub fn write_answered(&mut self, value: Value, invoked_ns: u64, answered_ns: u64) {
-        let until = response(invoked_ns, answered_ns);
-        self.newest_write = Some((invocation(invoked_ns), until));
+        let until = response_stamp(invoked_ns, answered_ns);
+        self.newest_write = Some((invocation_stamp(invoked_ns), until));
         if let Some(zone) = self.zones.get_mut(&value) {
             zone.wrote_until = until;
             zone.first_response = zone.first_response.min(until);
@@ -106,11 +106,11 @@ impl Register {
 
     /// Records a completed read.
     pub fn read_answered(&mut self, value: Value, invoked_ns: u64, answered_ns: u64) {
-        let (from, until) = (invocation(invoked_ns), response(invoked_ns, answered_ns));
+        let (from, until) = (invocation_stamp(invoked_ns), response_stamp(invoked_ns, answered_ns));
         let zone = self.zones.get_mut(&value).filter(|zone| zone.wrote_from < until);
         let Some(zone) = zone else {
             self.stale_reads += 1;
-            self.broken.get_or_insert(Broken::NoSuchValue { value });
+            self.violation.get_or_insert(Broken::NoSuchValue { value });
             return;
         };
         zone.first_response = zone.first_response.min(until);
@@ -126,23 +126,23 @@ impl Register {
 
     /// Returns whether enough values have accumulated to call [`look`](Register::look).
     pub fn is_large(&self) -> bool {
-        self.zones.len() >= self.look_at
+        self.zones.len() >= self.check_threshold
     }
 
     /// Checks the values and forgets those that can no longer be read. No open operation may have begun before
     /// `oldest_open_ns`.
     pub fn look(&mut self, oldest_open_ns: u64) {
         self.check();
-        self.forget(invocation(oldest_open_ns));
-        self.look_at = LOOK_AT.max(2 * self.zones.len());
+        self.forget(invocation_stamp(oldest_open_ns));
+        self.check_threshold = MIN_CHECK_THRESHOLD.max(2 * self.zones.len());
     }
 
     /// Checks the values, and returns the violation if the history is not linearizable.
     pub fn check(&mut self) -> Option<Broken> {
-        if self.broken.is_none() {
-            self.broken = conflict(&self.zones);
+        if self.violation.is_none() {
+            self.violation = find_conflict(&self.zones);
         }
-        self.broken
+        self.violation
     }
 
     /// Returns a lower bound on the stale reads, which returned a value although a later write had been answered before
@@ -152,7 +152,7 @@ impl Register {
     }
 
     #[cfg(test)]
-    fn kept(&self) -> usize {
+    fn value_count(&self) -> usize {
         self.zones.len()
     }
 
@@ -179,7 +179,7 @@ impl Register {
 /// Finds two values that must each come before the other. A zone is *forward* if its first response precedes its last
 /// invocation, and *backward* otherwise. Forward zones must not overlap, and a backward zone must not lie within a
 /// forward zone.
-fn conflict(zones: &BTreeMap<Value, Zone>) -> Option<Broken> {
+fn find_conflict(zones: &BTreeMap<Value, Zone>) -> Option<Broken> {
     // An unanswered write whose value was never read may not have happened.
     let effective = zones.iter().filter(|(_, zone)| zone.first_response != NEVER);
     let zones = effective.map(|(&value, zone)| (zone.first_response, zone.last_invocation, value));

@@ -11,7 +11,7 @@ use super::check::{RegisterCheck, Safety};
 use super::linearizable::{Broken, Register, Value};
 
 /// The maximum number of violated keys that are listed individually.
-const NAMED_KEYS: usize = 5;
+const MAX_LISTED_KEYS: usize = 5;
 
 /// The linearizability checker for all registers of a run.
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ impl Registers {
     pub fn invoke(&mut self, id: CommandId, at_ns: u64) {
         self.open.insert(id, at_ns);
         if let Operation::Write { key } = (self.operation)(id, &self.settings) {
-            self.registers.entry(key).or_default().write_invoked(value_of(id), at_ns);
+            self.registers.entry(key).or_default().write_invoked(written_value(id), at_ns);
         }
     }
 
@@ -68,7 +68,7 @@ impl Registers {
                 key
             }
             Operation::Write { key } => {
-                self.registers.entry(key).or_default().write_answered(value_of(id), invoked_ns, at_ns);
+                self.registers.entry(key).or_default().write_answered(written_value(id), invoked_ns, at_ns);
                 key
             }
         };
@@ -81,16 +81,16 @@ impl Registers {
     /// Returns a description of the violation for each register that is not linearizable.
     pub fn broken(&mut self) -> Vec<String> {
         let broken = self.registers.iter_mut().filter_map(|(key, register)| {
-            let why = match register.check()? {
+            let reason = match register.check()? {
                 Broken::NoSuchValue { value } => format!(
                     "a read returned {}, which was replaced before it began or not yet written",
-                    name(value)
+                    describe_value(value)
                 ),
                 Broken::BothBeforeEachOther { values: [one, other] } => {
-                    format!("{} and {} each replaced the other", name(one), name(other))
+                    format!("{} and {} each replaced the other", describe_value(one), describe_value(other))
                 }
             };
-            Some(format!("key {key} is not linearizable: {why}"))
+            Some(format!("key {key} is not linearizable: {reason}"))
         });
         broken.collect()
     }
@@ -107,8 +107,8 @@ impl Registers {
             stale_reads: self.registers.values().map(Register::stale_reads).sum(),
         });
         if self.linearizable {
-            let more = broken.len().saturating_sub(NAMED_KEYS);
-            safety.violations.extend(broken.into_iter().take(NAMED_KEYS));
+            let more = broken.len().saturating_sub(MAX_LISTED_KEYS);
+            safety.violations.extend(broken.into_iter().take(MAX_LISTED_KEYS));
             if more > 0 {
                 safety.violations.push(format!("{more} more keys are not linearizable"));
             }
@@ -117,11 +117,11 @@ impl Registers {
 }
 
 /// Returns the value that a write writes: its id plus 1, because 0 means unwritten.
-fn value_of(id: CommandId) -> Value {
+fn written_value(id: CommandId) -> Value {
     id.0 + 1
 }
 
-fn name(value: Value) -> String {
+fn describe_value(value: Value) -> String {
     match value.checked_sub(1) {
         None => "nothing written".into(),
         Some(id) => format!("the value of command {id}"),

@@ -11,16 +11,16 @@ use std::collections::{BTreeMap, VecDeque};
 use super::linearizable::Value;
 
 /// A set of open operations, with one bit for each.
-type Bits = u128;
+type OperationSet = u128;
 /// The maximum number of concurrently open operations.
-const MOST_OPEN: usize = 128;
+const MAX_OPEN_OPERATIONS: usize = 128;
 /// The maximum number of states kept at once.
-const MOST_STATES: usize = 200_000;
+const MAX_STATES: usize = 200_000;
 /// The maximum number of comparisons between states, which take a few seconds.
-const MOST_COMPARED: u64 = 500_000_000;
+const MAX_COMPARISONS: u64 = 500_000_000;
 /// The number of states kept in the first attempt. Most histories have a valid order, and the states that used the
 /// fewest unanswered operations lead to it.
-const FEW_STATES: usize = 20;
+const FIRST_ATTEMPT_STATES: usize = 20;
 
 /// The effect or the result of an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,19 +56,19 @@ pub enum Found {
 
 /// A possible value of the register, and the open operations that have already taken effect: first those that will be
 /// answered, then those that never are.
-type State = (Value, Bits, Bits);
+type State = (Value, OperationSet, OperationSet);
 
 /// A set of possible states. If two states differ only in their unanswered operations, the state that has used a subset
 /// is sufficient, because it can do everything that the other can.
 #[derive(Default)]
-struct States {
-    by_value: BTreeMap<(Value, Bits), Vec<Bits>>,
+struct StateSet {
+    by_value: BTreeMap<(Value, OperationSet), Vec<OperationSet>>,
     count: usize,
     /// The number of comparisons between states.
     compared: u64,
 }
 
-impl States {
+impl StateSet {
     /// Inserts a state, and returns whether it is new and not subsumed by another.
     fn insert(&mut self, (value, done, unanswered): State) -> bool {
         let known = self.by_value.entry((value, done)).or_default();
@@ -84,21 +84,21 @@ impl States {
     }
 
     fn iter(&self) -> impl Iterator<Item = State> {
-        let of = |(&(value, done), all): (&(Value, Bits), &Vec<Bits>)| {
+        let of = |(&(value, done), all): (&(Value, OperationSet), &Vec<OperationSet>)| {
             all.iter().map(|&unanswered| (value, done, unanswered)).collect::<Vec<_>>()
         };
         self.by_value.iter().flat_map(of)
     }
 
-    /// Keeps the `most` states that used the fewest unanswered operations.
-    fn least(self, most: usize) -> States {
-        if self.count <= most {
+    /// Keeps the `max_states` states that used the fewest unanswered operations.
+    fn prune_to(self, max_states: usize) -> StateSet {
+        if self.count <= max_states {
             return self;
         }
         let mut all: Vec<State> = self.iter().collect();
         all.sort_by_key(|(.., unanswered)| unanswered.count_ones());
-        let mut least = States::default();
-        for state in all.into_iter().take(most) {
+        let mut least = StateSet::default();
+        for state in all.into_iter().take(max_states) {
             least.insert(state);
         }
         least
@@ -106,7 +106,7 @@ impl States {
 }
 
 /// The operations in flight.
-struct Open<'a> {
+struct OpenOperations<'a> {
     effects: &'a [Effect],
     /// Whether each operation is eventually answered.
     answered: Vec<bool>,
@@ -117,14 +117,14 @@ struct Open<'a> {
 /// Searches for a valid order of the operations on a register that initially held 0. `moments` must be in chronological
 /// order.
 pub fn search(effects: &[Effect], moments: &[Moment]) -> Found {
-    match search_among(effects, moments, FEW_STATES) {
+    match search_with_limit(effects, moments, FIRST_ATTEMPT_STATES) {
         Found::Linearizable => Found::Linearizable,
-        _ => search_among(effects, moments, usize::MAX),
+        _ => search_with_limit(effects, moments, usize::MAX),
     }
 }
 
-/// Searches while keeping at most `most` states. If states were dropped, only `Linearizable` is conclusive.
-fn search_among(effects: &[Effect], moments: &[Moment], most: usize) -> Found {
+/// Searches while keeping at most `max_states` states. If states were dropped, only `Linearizable` is conclusive.
+fn search_with_limit(effects: &[Effect], moments: &[Moment], max_states: usize) -> Found {
     let mut compared = 0;
     let mut answered = vec![false; effects.len()];
     for moment in moments {
@@ -132,19 +132,19 @@ fn search_among(effects: &[Effect], moments: &[Moment], most: usize) -> Found {
             answered[operation] = true;
         }
     }
-    let mut open = Open { effects, answered, places: Vec::new() };
-    let mut states = States::default();
+    let mut open = OpenOperations { effects, answered, places: Vec::new() };
+    let mut states = StateSet::default();
     states.insert((0, 0, 0));
     for moment in moments {
         match *moment {
             Moment::Begins(operation) => {
                 let place = open.places.iter().position(Option::is_none).unwrap_or(open.places.len());
-                if place == MOST_OPEN {
+                if place == MAX_OPEN_OPERATIONS {
                     return Found::Undecided;
                 }
                 open.places.resize(open.places.len().max(place + 1), None);
                 open.places[place] = Some(operation);
-                let mut after = States::default();
+                let mut after = StateSet::default();
                 for state in states.iter() {
                     after.insert(open.with_reads(state));
                 }
@@ -154,10 +154,10 @@ fn search_among(effects: &[Effect], moments: &[Moment], most: usize) -> Found {
                 let Some(place) = open.places.iter().position(|one| *one == Some(operation)) else {
                     continue;
                 };
-                match open.answer(states, 1 << place, most, &mut compared) {
+                match open.states_after_answer(states, 1 << place, max_states, &mut compared) {
                     None => return Found::Undecided,
                     Some(left) if left.count == 0 => return Found::Broken(operation),
-                    Some(left) => states = left.least(most),
+                    Some(left) => states = left.prune_to(max_states),
                 }
                 open.places[place] = None;
             }
@@ -166,16 +166,16 @@ fn search_among(effects: &[Effect], moments: &[Moment], most: usize) -> Found {
     Found::Linearizable
 }
 
-impl Open<'_> {
-    /// Returns up to about `most` states in which the operation `bit` has taken effect, with that bit cleared. Returns
+impl OpenOperations<'_> {
+    /// Returns up to about `max_states` states in which the operation `bit` has taken effect, with that bit cleared. Returns
     /// `None` if there are too many states to explore.
-    fn answer(&self, states: States, bit: Bits, most: usize, compared: &mut u64) -> Option<States> {
-        let mut after = States::default();
+    fn states_after_answer(&self, states: StateSet, bit: OperationSet, max_states: usize, compared: &mut u64) -> Option<StateSet> {
+        let mut after = StateSet::default();
         // Breadth-first order visits the states with the fewest effects first, and they subsume most of the others.
         let mut to_try: VecDeque<State> = states.iter().collect();
-        let mut seen = States { compared: 0, ..states };
+        let mut seen = StateSet { compared: 0, ..states };
         while let Some((value, done, unanswered)) = to_try.pop_front() {
-            if after.count >= most {
+            if after.count >= max_states {
                 break;
             }
             if done & bit != 0 {
@@ -208,7 +208,7 @@ impl Open<'_> {
                     to_try.push_back(next);
                 }
             }
-            if seen.count > MOST_STATES || *compared + seen.compared + after.compared > MOST_COMPARED {
+            if seen.count > MAX_STATES || *compared + seen.compared + after.compared > MAX_COMPARISONS {
                 return None;
             }
         }
@@ -237,18 +237,18 @@ mod tests {
     use Moment::{Begins, Ends};
 
     /// Checks operations that run sequentially.
-    fn in_turn(effects: &[Effect]) -> Found {
+    fn check_sequential(effects: &[Effect]) -> Found {
         search(effects, &(0..effects.len()).flat_map(|one| [Begins(one), Ends(one)]).collect::<Vec<_>>())
     }
 
     #[test]
     fn sequential_operations_see_the_latest_write() {
         assert_eq!(
-            in_turn(&[Read(0), Write(1), Write(2), Write(1), Read(1), CompareAndSet(1, 3), Read(3)]),
+            check_sequential(&[Read(0), Write(1), Write(2), Write(1), Read(1), CompareAndSet(1, 3), Read(3)]),
             Found::Linearizable
         );
-        assert_eq!(in_turn(&[Write(1), Write(2), Read(1)]), Found::Broken(2));
-        assert_eq!(in_turn(&[Write(1), CompareAndSet(2, 3)]), Found::Broken(1));
+        assert_eq!(check_sequential(&[Write(1), Write(2), Read(1)]), Found::Broken(2));
+        assert_eq!(check_sequential(&[Write(1), CompareAndSet(2, 3)]), Found::Broken(1));
     }
 
     #[test]
@@ -263,7 +263,7 @@ mod tests {
 
     #[test]
     fn too_many_concurrent_operations_are_undecided() {
-        let effects = vec![Write(1); MOST_OPEN + 1];
+        let effects = vec![Write(1); MAX_OPEN_OPERATIONS + 1];
         let moments: Vec<Moment> = (0..effects.len()).map(Begins).collect();
         assert_eq!(search(&effects, &moments), Found::Undecided);
     }
@@ -284,7 +284,7 @@ mod tests {
 
     /// Returns a random linearizable history. Some of its updates are never answered, and half of those never take
     /// effect.
-    fn in_some_order(count: usize, random: &mut ChaCha8Rng) -> (Vec<Effect>, Vec<Moment>) {
+    fn random_history(count: usize, random: &mut ChaCha8Rng) -> (Vec<Effect>, Vec<Moment>) {
         let (mut holds, mut effects, mut moments) = (0, Vec::new(), Vec::new());
         for one in 0..count {
             let (new, is_answered) = (random.random_range(1..5), random.random_bool(0.7));
@@ -306,13 +306,13 @@ mod tests {
     fn order_is_found_in_histories_too_large_to_enumerate() {
         let mut random = ChaCha8Rng::seed_from_u64(1);
         for _ in 0..10 {
-            let (effects, moments) = in_some_order(400, &mut random);
+            let (effects, moments) = random_history(400, &mut random);
             assert_eq!(search(&effects, &moments), Found::Linearizable);
         }
     }
 
     /// Tries all orders by brute force. Unanswered operations may be left out.
-    fn by_force(value: Value, effects: &[Effect], spans: &[(usize, usize)], left: &[usize]) -> bool {
+    fn brute_force(value: Value, effects: &[Effect], spans: &[(usize, usize)], left: &[usize]) -> bool {
         let first_end = left.iter().map(|&one| spans[one].1).min().unwrap_or(usize::MAX);
         first_end == usize::MAX
             || left.iter().filter(|&&one| spans[one].0 < first_end).any(|&one| {
@@ -322,7 +322,7 @@ mod tests {
                     CompareAndSet(expected, written) => (expected == value).then_some(written),
                 };
                 let left: Vec<usize> = left.iter().copied().filter(|&other| other != one).collect();
-                next.is_some_and(|next| by_force(next, effects, spans, &left))
+                next.is_some_and(|next| brute_force(next, effects, spans, &left))
             })
     }
 
@@ -360,7 +360,7 @@ mod tests {
             }
             moments.sort_by_key(|(at, _)| *at);
             let moments: Vec<Moment> = moments.into_iter().map(|(_, moment)| moment).collect();
-            let expected = by_force(0, &effects, &spans, &(0..effects.len()).collect::<Vec<_>>());
+            let expected = brute_force(0, &effects, &spans, &(0..effects.len()).collect::<Vec<_>>());
             prop_assert_eq!(search(&effects, &moments) == Found::Linearizable, expected);
         }
     }

@@ -35,7 +35,7 @@ fn steps(levels: &[(f64, usize)], noise: f64, seed: u64) -> Vec<f64> {
 }
 
 /// Computes the statistic of every split directly from the pairs, as the paper defines it.
-fn by_definition(values: &[f64]) -> Vec<(usize, f64)> {
+fn statistics_by_definition(values: &[f64]) -> Vec<(usize, f64)> {
     let mean_distance = |left: &[f64], right: &[f64]| {
         let sum: f64 = left.iter().flat_map(|a| right.iter().map(move |b| (a - b).abs())).sum();
         sum / (left.len() * right.len()) as f64
@@ -85,8 +85,8 @@ fn the_nile_changed_in_1899() {
 #[test]
 fn the_statistic_of_a_clean_step_is_that_by_hand() {
     // All distances between the sides are 1 and all within them are 0: 6 · 6 / 12 · 2.
-    let division = divide(&steps(&[(0.0, 6), (1.0, 6)], 0.0, 1)).unwrap();
-    assert_eq!((division.at, division.statistic), (6, 6.0));
+    let split = split_segment(&steps(&[(0.0, 6), (1.0, 6)], 0.0, 1)).unwrap();
+    assert_eq!((split.at, split.statistic), (6, 6.0));
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn p_matches_the_exhaustive_permutation_test() {
         .map(|bits| (0..12).map(|bit| f64::from(bits >> bit & 1)).collect())
         .collect();
     assert_eq!(orders.len(), 924);
-    let largest = |values: &[f64]| by_definition(values).iter().map(|found| found.1).fold(0.0, f64::max);
+    let largest = |values: &[f64]| statistics_by_definition(values).iter().map(|found| found.1).fold(0.0, f64::max);
     let statistics: Vec<f64> = orders.iter().map(|order| largest(order)).collect();
     let observed = steps(&[(0.0, 5), (1.0, 6), (0.0, 1)], 0.0, 1);
     let statistic = largest(&observed);
@@ -161,9 +161,9 @@ proptest! {
     fn the_division_is_the_best_by_definition(
         values in proptest::collection::vec(0.0f64..1.0, 2 * FEWEST_BETWEEN..40),
     ) {
-        let all = by_definition(&values);
+        let all = statistics_by_definition(&values);
         let best = all.iter().copied().max_by(|a, b| a.1.total_cmp(&b.1)).unwrap();
-        match divide(&values) {
+        match split_segment(&values) {
             Some(found) => {
                 prop_assert_eq!(found.at, best.0);
                 prop_assert!((found.statistic - best.1).abs() < 1e-9, "{} {:?}", found.statistic, best);

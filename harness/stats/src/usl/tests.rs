@@ -184,7 +184,7 @@ fn is_sound(found: &UslFit) -> bool {
     };
     positive(law.lambda)
         && (0.0..=1.0).contains(&law.sigma)
-        && (0.0..=LARGEST_KAPPA).contains(&law.kappa)
+        && (0.0..=MAX_KAPPA).contains(&law.kappa)
         && found.peak_clients.is_none_or(|peak| peak >= 1.0 && positive(peak))
         && found.highest.is_none_or(positive)
         && found.r_squared.is_finite()

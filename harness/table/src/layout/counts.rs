@@ -10,7 +10,7 @@ use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::summary::FLUSHES;
 use consensus_bench_data::topology;
 
-use super::{Headline, Layout, about, closed_loop};
+use super::{Headline, Layout, description_or, describe_closed_loop};
 use crate::column::Column;
 use crate::dissemination::dissemination_table;
 use crate::exact::exact_table;
@@ -18,7 +18,7 @@ use crate::quantity;
 use crate::virtual_load::virtual_load_table;
 
 /// The maximum number of topologies that get a column.
-const TOPOLOGIES: usize = 5;
+const MAX_TOPOLOGY_COLUMNS: usize = 5;
 /// The latency that excludes the client's round trip. That trip would not be comparable: a client is next to a leader,
 /// but far from most replicas if it asks them in turn.
 const LATENCY: &str = "leader_latency_ns_p50";
@@ -28,30 +28,30 @@ const WRITE_LATENCY: &str = "write_latency_ns_p50";
 const MESSAGES: &str = "messages_per_commit";
 
 pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
-    let (has_places, load) = (plan.topologies.len() > 1, first_load(plan));
+    let (has_places, load) = (plan.topologies.len() > 1, describe_first_load(plan));
     let is_deployed = first.deployment.is_some();
     let (about, short) = if is_deployed && !has_places {
         let sizes = BTreeSet::from_iter(shown.iter().flat_map(|row| cells(row)).map(|cell| cell.replicas));
         (
-            about(first, "the most commits per second, by cluster size"),
-            sizes.into_iter().map(most_of_size).collect(),
+            description_or(first, "the most commits per second, by cluster size"),
+            sizes.into_iter().map(size_throughput_column).collect(),
         )
     } else if has_places {
         let about = format!(
             "median time from accepting a command to its commit, with {load} (and the number of replicas)"
         );
-        (about, plan.topologies.iter().take(TOPOLOGIES).map(|place| latency(place)).collect())
+        (about, plan.topologies.iter().take(MAX_TOPOLOGY_COLUMNS).map(|place| latency_column(place)).collect())
     } else if plan.costs.is_none() {
-        let sizes = Column::text("replicas", |row| range(row, |cell| Some(cell.replicas.to_string())));
-        let costs = [MESSAGES, "bytes_per_commit", "allocations_per_commit"].map(of_sizes);
+        let sizes = Column::text("replicas", |row| format_size_range(row, |cell| Some(cell.replicas.to_string())));
+        let costs = [MESSAGES, "bytes_per_commit", "allocations_per_commit"].map(cost_range_column);
         let flushes =
-            Some(of_sizes(FLUSHES)).filter(|column| shown.iter().any(|row| column.of(row).is_some()));
+            Some(cost_range_column(FLUSHES)).filter(|column| shown.iter().any(|row| column.of(row).is_some()));
         (
             format!("what a commit costs with {load}, counted"),
             [sizes].into_iter().chain(costs).chain(flushes).collect(),
         )
     } else {
-        (about(first, "load in virtual time"), vec![most_commits()])
+        (description_or(first, "load in virtual time"), vec![max_throughput_column()])
     };
     let details: Vec<fn(&[&Row]) -> String> = match plan.costs.is_none() {
         true if is_deployed => vec![virtual_load_table, exact_table, dissemination_table],
@@ -68,7 +68,7 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
     };
     let notes =
         Vec::from_iter((!reading.is_empty() && plan.costs.is_none()).then(|| format!("{reading}: {note}")));
-    Layout { about, short, notes, headline, conditions: closed_loop(first), details, ..Layout::default() }
+    Layout { about, short, notes, headline, conditions: describe_closed_loop(first), details, ..Layout::default() }
 }
 
 fn headline(shown: &[&Row], has_places: bool) -> Option<Headline> {
@@ -88,13 +88,13 @@ fn cells(row: &Row) -> &[ExactCell] {
 }
 
 /// Returns the cells with the first client count, from the smallest cluster to the largest.
-fn under_first_load(row: &Row) -> impl DoubleEndedIterator<Item = &ExactCell> + Clone {
+fn first_load_cells(row: &Row) -> impl DoubleEndedIterator<Item = &ExactCell> + Clone {
     let all = cells(row);
     all.iter().filter(move |cell| cell.clients == all[0].clients)
 }
 
 /// Describes the plan's first load.
-fn first_load(plan: &ExactPlan) -> String {
+fn describe_first_load(plan: &ExactPlan) -> String {
     match (plan.clients.first(), plan.rates_per_s.first()) {
         (None, Some(&rate)) => quantity::in_unit(rate, "1/s"),
         (clients, _) => quantity::counted(clients.copied().unwrap_or(0), "client"),
@@ -103,11 +103,11 @@ fn first_load(plan: &ExactPlan) -> String {
 
 /// Returns the latency column of a topology. It shows the smallest cluster that has a replica in every region, or else
 /// the largest cluster.
-fn latency(topology: &str) -> Column {
+fn latency_column(topology: &str) -> Column {
     let regions = topology::built_in(topology).map_or(1, |known| known.regions.len());
     let place = topology.to_string();
     Column::text(topology, move |row| {
-        let mut here = under_first_load(row).filter(|cell| cell.topology == place);
+        let mut here = first_load_cells(row).filter(|cell| cell.topology == place);
         let cell = here.clone().find(|cell| cell.replicas >= regions).or_else(|| here.next_back())?;
         let median = cell.metric(WRITE_LATENCY).or(cell.metric(LATENCY))?;
         Some(format!("{} ({})", quantity::in_unit(median.value, "ns"), cell.replicas))
@@ -115,15 +115,15 @@ fn latency(topology: &str) -> Column {
 }
 
 /// Returns a column with the range of a cost from the smallest cluster to the largest.
-fn of_sizes(name: &'static str) -> Column {
+fn cost_range_column(name: &'static str) -> Column {
     let cost =
         move |cell: &ExactCell| cell.metric(name).map(|cost| quantity::in_unit(cost.value, &cost.unit));
-    Column::text(head_of(name), move |row| range(row, cost))
+    Column::text(head_of(name), move |row| format_size_range(row, cost))
 }
 
 /// Formats the values of the smallest and the largest cluster as a range.
-fn range(row: &Row, of: impl Fn(&ExactCell) -> Option<String>) -> Option<String> {
-    let mut all = under_first_load(row).filter_map(of);
+fn format_size_range(row: &Row, of: impl Fn(&ExactCell) -> Option<String>) -> Option<String> {
+    let mut all = first_load_cells(row).filter_map(of);
     let first = all.next()?;
     Some(
         all.next_back()
@@ -133,17 +133,17 @@ fn range(row: &Row, of: impl Fn(&ExactCell) -> Option<String>) -> Option<String>
     )
 }
 
-fn most_commits() -> Column {
-    Column::text("most commits/s", |row| most_of(cells(row).iter()))
+fn max_throughput_column() -> Column {
+    Column::text("most commits/s", |row| format_max_throughput(cells(row).iter()))
 }
 
-fn most_of_size(replicas: usize) -> Column {
+fn size_throughput_column(replicas: usize) -> Column {
     Column::text(quantity::counted(replicas, "replica"), move |row| {
-        most_of(cells(row).iter().filter(|cell| cell.replicas == replicas))
+        format_max_throughput(cells(row).iter().filter(|cell| cell.replicas == replicas))
     })
 }
 
-fn most_of<'a>(cells: impl Iterator<Item = &'a ExactCell>) -> Option<String> {
+fn format_max_throughput<'a>(cells: impl Iterator<Item = &'a ExactCell>) -> Option<String> {
     let rates = cells.filter_map(|cell| cell.metric("throughput_per_s"));
     rates.map(|metric| metric.value).max_by(f64::total_cmp).map(quantity::count)
 }
@@ -168,9 +168,9 @@ mod tests {
         let cells = vec![cell("wan3", 5), cell("wan3", 13), cell("planet13", 5), cell("planet13", 13)];
         let mut row = crate::samples::rows().remove(0);
         row.exact = Some(ExactResult { cells, ..ExactResult::default() });
-        let shown = ["wan3", "planet13"].map(|topology| latency(topology).of(&row).unwrap().value);
+        let shown = ["wan3", "planet13"].map(|topology| latency_column(topology).of(&row).unwrap().value);
         assert_eq!(shown, ["1.00 ms (5)", "1.00 ms (13)"]);
         row.exact.as_mut().unwrap().cells[0].metrics.push(Metric::exact(WRITE_LATENCY, 2e6));
-        assert_eq!(latency("wan3").of(&row).unwrap().value, "2.00 ms (5)");
+        assert_eq!(latency_column("wan3").of(&row).unwrap().value, "2.00 ms (5)");
     }
 }

@@ -9,19 +9,19 @@ use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::FaultKind;
 
-use super::{Headline, Layout, about, open_loop};
+use super::{Headline, Layout, description_or, describe_open_loop};
 use crate::column::{Column, Shown};
 use crate::disks::DiskSights;
 use crate::faults::faults_table;
 use crate::notes::election_time_out;
 use crate::quantity;
-use crate::series::{series_table, sheet_about, sheets_beside};
+use crate::series::{series_table, sheet_for_topic, extra_sheet_tables};
 use crate::virtual_faults::virtual_faults_table;
 
 /// The maximum number of faults that get a column.
-const FAULTS: usize = 3;
+const MAX_FAULT_COLUMNS: usize = 3;
 /// The most informative disk faults, with their headings. The sheet of all disk faults is too long for a short table.
-const DISKS: [(&str, &str); 3] = [
+const DISK_FAULT_COLUMNS: [(&str, &str); 3] = [
     ("disk_stall_leader", "leader disk stall"),
     ("flush_error_once_leader", "leader fsync error"),
     ("flush_error_once_follower", "follower fsync error"),
@@ -34,41 +34,41 @@ pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout 
     let (first, topic) = (rows[0], rows[0].topic());
     let faults = shown.iter().flat_map(|row| &row.faults);
     let measured = Vec::from_iter(faults.filter(|fault| fault.not_measured.is_none()));
-    let details: Vec<fn(&[&Row]) -> String> = match (sheet_about(topic), &load.clock) {
-        (Some(_), _) => vec![own_sheet],
-        (None, Clock::Real) => vec![faults_table, sheets_beside],
-        (None, Clock::Virtual { .. }) => vec![virtual_faults_table, sheets_beside],
+    let details: Vec<fn(&[&Row]) -> String> = match (sheet_for_topic(topic), &load.clock) {
+        (Some(_), _) => vec![topic_sheet_table],
+        (None, Clock::Real) => vec![faults_table, extra_sheet_tables],
+        (None, Clock::Virtual { .. }) => vec![virtual_faults_table, extra_sheet_tables],
     };
     let layout = Layout {
         headline: headline(&measured),
-        conditions: conditions(first, load),
+        conditions: describe_conditions(first, load),
         details,
         ..Layout::default()
     };
     let has = |name: &str| rows.iter().flat_map(|row| &row.faults).any(|fault| fault.fault == name);
-    if topic == Topic::Disks && DISKS.iter().all(|(name, _)| has(name)) {
+    if topic == Topic::Disks && DISK_FAULT_COLUMNS.iter().all(|(name, _)| has(name)) {
         return Layout {
             about: "outage and availability by disk fault, and what the replica did".into(),
-            short: DISKS.map(disk).into(),
-            episodes: DISKS.map(|(name, _)| name.into()).into(),
+            short: DISK_FAULT_COLUMNS.map(disk_fault_column).into(),
+            episodes: DISK_FAULT_COLUMNS.map(|(name, _)| name.into()).into(),
             ..layout
         };
     }
-    let episodes = first_episodes(measured);
+    let episodes = episodes_with_columns(measured);
     let about = match episodes.iter().any(|name| name == TIMELINE) {
-        true => format!("outage; {}", about(first, "events on one timeline")),
+        true => format!("outage; {}", description_or(first, "events on one timeline")),
         false => "outage by fault, and acknowledged commands that were lost".into(),
     };
     let others = [
         Column::text("election time-out", |row| election_time_out(row)),
         Column::text("lost", |row| Some(row.commands_lost()?.to_string())),
     ];
-    let short = episodes.iter().flat_map(|name| outage(name)).chain(others).collect();
-    Layout { about, short, notes: notes(shown, &episodes), episodes, sheet: sheet_about(topic), ..layout }
+    let short = episodes.iter().flat_map(|name| outage_columns(name)).chain(others).collect();
+    Layout { about, short, notes: timer_notes(shown, &episodes), episodes, sheet: sheet_for_topic(topic), ..layout }
 }
 
 /// Returns notes on the timers that cause outages which the column of election timeouts does not explain.
-fn notes(shown: &[&Row], episodes: &[String]) -> Vec<String> {
+fn timer_notes(shown: &[&Row], episodes: &[String]) -> Vec<String> {
     let is_late = |episode: &Episode| {
         episodes.contains(&episode.name)
             && episode.events.iter().any(|event| event.kind == EventKind::Fault(FaultKind::Late))
@@ -84,15 +84,15 @@ fn notes(shown: &[&Row], episodes: &[String]) -> Vec<String> {
     late.into_iter().chain(gossip).collect()
 }
 
-fn own_sheet(rows: &[&Row]) -> String {
-    let sheet = rows.first().and_then(|first| sheet_about(first.topic()));
+fn topic_sheet_table(rows: &[&Row]) -> String {
+    let sheet = rows.first().and_then(|first| sheet_for_topic(first.topic()));
     sheet.map(|sheet| series_table(sheet, rows)).unwrap_or_default()
 }
 
-fn conditions(first: &Row, load: &EventLoad) -> String {
+fn describe_conditions(first: &Row, load: &EventLoad) -> String {
     let rate = quantity::count(load.rate_per_s);
     match &load.clock {
-        Clock::Real => format!("{} at {rate}/s", open_loop(first)),
+        Clock::Real => format!("{} at {rate}/s", describe_open_loop(first)),
         Clock::Virtual { topology, clients } => format!(
             "{} replicas on {}, {}-byte payloads, {clients} clients that send {rate}/s in total at even intervals",
             first.scenario.replicas,
@@ -111,33 +111,33 @@ fn headline(measured: &[&FaultResult]) -> Headline {
 
 /// Returns the episodes that get columns. Episodes beyond the protocol's tolerance come last, because their outage is
 /// mostly just their duration.
-fn first_episodes(mut measured: Vec<&FaultResult>) -> Vec<String> {
+fn episodes_with_columns(mut measured: Vec<&FaultResult>) -> Vec<String> {
     measured.sort_by_key(|fault| !fault.tolerated);
     let mut seen = BTreeSet::new();
     measured
         .iter()
         .map(|fault| &fault.fault)
         .filter(|name| seen.insert(*name))
-        .take(FAULTS)
+        .take(MAX_FAULT_COLUMNS)
         .cloned()
         .collect()
 }
 
 /// Returns an episode's columns for the outage (the longest time without a commit) and the availability (the share of
 /// its time with commits).
-fn outage(name: &str) -> [Column; 2] {
+fn outage_columns(name: &str) -> [Column; 2] {
     let episode = Part::Episode(name.into());
     [
-        Column::metric(episode.name_of(OUTAGE)).headed(episode.in_words()),
+        Column::metric(episode.name_of(OUTAGE)).with_heading(episode.in_words()),
         Column::metric(episode.name_of(AVAILABILITY)),
     ]
 }
 
 /// Returns the column with the effects of one disk fault.
-fn disk((name, head): (&'static str, &str)) -> Column {
+fn disk_fault_column((name, head): (&'static str, &str)) -> Column {
     Column::new(head, move |row| {
         let fault = row.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())?;
-        let DiskSights { unavailable, replica, .. } = DiskSights::of_row(row, fault);
+        let DiskSights { unavailable, replica, .. } = DiskSights::from_row(row, fault);
         let available = fault.number(AVAILABILITY).map(|number| number.value_text());
         let value = Vec::from_iter(unavailable.into_iter().chain(available).chain([replica])).join(", ");
         Some(Shown { value, bounds: None, number: fault.number(OUTAGE) })

@@ -6,7 +6,7 @@ use consensus_bench_data::summary::{
     AGED_COST, AGEING, LIFE_AGE, LIFE_COMMANDS, LONGEST_PAUSE, PAUSE_PLACE, SETTLED_MEMORY, YOUNG_COST,
 };
 
-use super::{Headline, Layout, about};
+use super::{Headline, Layout, description_or};
 use crate::column::Column;
 use crate::quantity;
 
@@ -19,7 +19,7 @@ pub(super) fn layout(first: &Row, shown: &[&Row]) -> Layout {
     };
     let pause = || {
         let function = Column::text("in", |row| row.record.paused_in.as_deref().map(printable));
-        [Column::metric(LONGEST_PAUSE), Column::metric(PAUSE_PLACE).headed("after"), function]
+        [Column::metric(LONGEST_PAUSE), Column::metric(PAUSE_PLACE).with_heading("after"), function]
     };
     let cut_short = |row: &&Row| {
         let (planned, protocol) = (quantity::count(row.record.life_planned? as f64), &row.protocol);
@@ -31,10 +31,10 @@ pub(super) fn layout(first: &Row, shown: &[&Row]) -> Layout {
         [Column::metric(LIFE_COMMANDS), cost(), Column::metric(SETTLED_MEMORY)].into_iter().chain(pause());
     let full = [LIFE_COMMANDS, LIFE_AGE].map(Column::metric).into_iter().chain([cost()]);
     Layout {
-        about: about(first, "pauses, ageing and settled memory"),
+        about: description_or(first, "pauses, ageing and settled memory"),
         short: short.collect(),
         notes: shown.iter().filter_map(cut_short).collect(),
-        headline: Headline::of(LONGEST_PAUSE),
+        headline: Headline::for_metric(LONGEST_PAUSE),
         conditions: format!(
             "{} replicas, {}-byte payloads",
             first.scenario.replicas, first.scenario.payload_bytes

@@ -10,7 +10,7 @@ use consensus_bench_data::summary::{
 };
 use consensus_bench_run::measure::overloaded_ns;
 
-use super::{Headline, Layout, about, open_loop};
+use super::{Headline, Layout, description_or, describe_open_loop};
 use crate::column::{Column, Shown};
 use crate::latency::latency_table;
 use crate::phases::phases_table;
@@ -25,7 +25,7 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
     let is_stress = first.scenario.phases.iter().any(|phase| phase.kind == PhaseKind::Stress);
     let (about, short) = if is_stress {
         let columns = vec![
-            offered().headed("steady load"),
+            offered_rate_column().with_heading("steady load"),
             Column::number("steady p99", |row| row.number(P99).map(without_interval)),
             Column::number("breaking point", |row| row.breaking_point()),
             Column::text("overloaded for", |row| Some(quantity::in_unit(overloaded_ns(row)?, "ns"))),
@@ -35,11 +35,11 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
         ("a steady load, one that rises beyond the breaking point, and the steady one again".into(), columns)
     } else if is_rising(first) {
         let reached = Column::number("reached", |row| row.reached_rate());
-        ("a load that rises for as long as requests succeed".into(), vec![offered(), reached])
+        ("a load that rises for as long as requests succeed".into(), vec![offered_rate_column(), reached])
     } else {
-        response_times(first, shown)
+        response_time_columns(first, shown)
     };
-    let headline = Headline::of(if is_rising(first) { "throughput_per_s" } else { P99 });
+    let headline = Headline::for_metric(if is_rising(first) { "throughput_per_s" } else { P99 });
     let has_failures =
         |row: &&Row| row.phases.iter().flat_map(|phase| &phase.intervals).any(|one| one.failed > 0);
     let notes = Vec::from_iter((is_stress && shown.iter().any(has_failures)).then(|| {
@@ -48,16 +48,16 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
             "Requests beyond {most} in flight are dropped unsent; the time to recover is then a lower bound"
         )
     }));
-    Layout { notes, about, short, headline, details: vec![phases_table], ..phases(first) }
+    Layout { notes, about, short, headline, details: vec![phases_table], ..measured_phase_layout(first) }
 }
 
 pub(super) fn latency(first: &Row, shown: &[&Row]) -> Layout {
-    let (about, short) = response_times(first, shown);
+    let (about, short) = response_time_columns(first, shown);
     Layout {
         about,
         short,
-        headline: Headline::of(P99),
-        conditions: open_loop(first),
+        headline: Headline::for_metric(P99),
+        conditions: describe_open_loop(first),
         details: vec![latency_table],
         ..Layout::default()
     }
@@ -70,30 +70,30 @@ pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
     let resident = if is_placed { "resident, with harness" } else { head_of("rss_bytes_max") };
     let memory = [
         Column::metric(OWN_MEMORY)
-            .headed(format!("heap at {} commands", quantity::count(MEMORY_COMMANDS as f64))),
+            .with_heading(format!("heap at {} commands", quantity::count(MEMORY_COMMANDS as f64))),
         Column::number(resident, |row| resident_memory(row)),
     ];
     let memory = memory.into_iter().filter(|column| shown.iter().any(|row| column.of(row).is_some()));
     Layout {
-        about: about(first, "what a commit takes"),
-        short: at_its_rate(costs.into_iter().chain(memory)),
-        headline: Headline::of("cpu_ns_per_commit"),
+        about: description_or(first, "what a commit takes"),
+        short: with_rate_and_cpu(costs.into_iter().chain(memory)),
+        headline: Headline::for_metric("cpu_ns_per_commit"),
         details: vec![|rows| resources_table(&results_of(rows))],
-        ..phases(first)
+        ..measured_phase_layout(first)
     }
 }
 
 pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
-    let mut short = vec![Column::metric(HIGHEST_RATE).headed("highest rate"), Column::metric(SATURATED_CPU)];
+    let mut short = vec![Column::metric(HIGHEST_RATE).with_heading("highest rate"), Column::metric(SATURATED_CPU)];
     let mut notes = Vec::from_iter(lowered_by_age(shown.iter().copied()));
     let measured = first.scenario.measured_phase().map(|index| &first.scenario.phases[index]);
     if measured.is_some_and(|phase| phase.ramp.is_none()) {
-        short.extend([offered(), Column::metric("response_ns_p50"), Column::metric(P99)]);
+        short.extend([offered_rate_column(), Column::metric("response_ns_p50"), Column::metric(P99)]);
     } else {
         short.extend([
-            near_half_load("a medium rate", "throughput_per_s", |point| point.offered_per_s),
-            near_half_load("p50 there", "response_ns_p50", |point| point.p50_ns as f64),
-            near_half_load("p99 there", P99, |point| point.p99_ns as f64),
+            half_load_column("a medium rate", "throughput_per_s", |point| point.offered_per_s),
+            half_load_column("p50 there", "response_ns_p50", |point| point.p50_ns as f64),
+            half_load_column("p99 there", P99, |point| point.p99_ns as f64),
         ]);
         notes.push("p50 and p99 are medians of short probes on young clusters, and miss pauses that are rarer or come later".into());
     }
@@ -102,9 +102,9 @@ pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
             .into(),
         short,
         notes,
-        headline: Headline::of(HIGHEST_RATE),
+        headline: Headline::for_metric(HIGHEST_RATE),
         details: vec![throughput_table],
-        ..phases(first)
+        ..measured_phase_layout(first)
     }
 }
 
@@ -114,7 +114,7 @@ pub(super) fn groups(first: &Row, rows: &[&Row]) -> Layout {
     Layout {
         sheet: Some(&GROUPS),
         headline: Headline { metric, head: format!("p99, {count} groups") },
-        conditions: open_loop(first),
+        conditions: describe_open_loop(first),
         details: vec![|rows| series_table(&GROUPS, rows)],
         ..Layout::default()
     }
@@ -127,38 +127,38 @@ pub fn is_rising(row: &Row) -> bool {
 }
 
 /// Returns the layout with the full table of a measured phase.
-fn phases(first: &Row) -> Layout {
+fn measured_phase_layout(first: &Row) -> Layout {
     let served =
         ["throughput_per_s", "response_ns_p50", "response_ns_p95", P99, "response_ns_p999", "success_ratio"];
     let costs =
-        [messages_over_floor(), Column::metric("bytes_per_commit"), Column::metric("cpu_ns_per_commit")];
+        [messages_column(), Column::metric("bytes_per_commit"), Column::metric("cpu_ns_per_commit")];
     let full = served.map(Column::metric).into_iter().chain(costs).collect();
-    Layout { conditions: open_loop(first), full, ..Layout::default() }
+    Layout { conditions: describe_open_loop(first), full, ..Layout::default() }
 }
 
 /// Returns the description and the columns for response times. Reads and writes get separate columns only if every row
 /// has both, because registers read under any load while the protocols beside them may have no reads.
-fn response_times(first: &Row, shown: &[&Row]) -> (String, Vec<Column>) {
+fn response_time_columns(first: &Row, shown: &[&Row]) -> (String, Vec<Column>) {
     let all_read = !shown.is_empty() && shown.iter().all(|row| row.metric("read_response_ns_p50").is_some());
     let (what, medians): (_, &[&str]) = match all_read {
         true => ("response times of reads and writes", &["read_response_ns_p50", "write_response_ns_p50"]),
         false => ("response times", &["response_ns_p50"]),
     };
     (
-        about(first, what),
-        at_its_rate(medians.iter().copied().chain([P99, "success_ratio"]).map(Column::metric)),
+        description_or(first, what),
+        with_rate_and_cpu(medians.iter().copied().chain([P99, "success_ratio"]).map(Column::metric)),
     )
 }
 
 /// Surrounds the columns of a constant load with its rate and the CPU usage at that rate. Below saturation most CPU
 /// time is spent on wake-ups, so it is not shown as the cost of a commit.
-fn at_its_rate(columns: impl Iterator<Item = Column>) -> Vec<Column> {
+fn with_rate_and_cpu(columns: impl Iterator<Item = Column>) -> Vec<Column> {
     let busy = Column::text("CPU, of a core", |row| {
         let cpu = row.number("cpu_ns_per_commit").filter(|cpu| cpu.kind.is_value())?;
         let share = quantity::share(cpu.metric.value * row.metric("throughput_per_s")?.value / 1e9);
         Some(if cpu.follows.is_empty() { share } else { format!("{share} {FOLLOWS_MARK}") })
     });
-    [offered()].into_iter().chain(columns).chain([busy]).collect()
+    [offered_rate_column()].into_iter().chain(columns).chain([busy]).collect()
 }
 
 /// Removes a number's confidence interval, for which the short table has no room. The full tables show it.
@@ -177,7 +177,7 @@ fn last_p99(row: &Row) -> Option<String> {
 }
 
 /// Returns the column with the offered rates of the measured phase, which may differ between protocols.
-fn offered() -> Column {
+fn offered_rate_column() -> Column {
     Column::text("offered", |row| {
         let intervals = &row.phases.get(row.scenario.measured_phase()?)?.intervals;
         let first = intervals.first()?.offered_per_s;
@@ -188,7 +188,7 @@ fn offered() -> Column {
 }
 
 /// Returns the column with the messages per commit and their ratio to the floor.
-fn messages_over_floor() -> Column {
+fn messages_column() -> Column {
     const MESSAGES: &str = "messages_per_commit";
     Column::new(format!("{} (÷ floor)", head_of(MESSAGES)), |row| {
         let mut shown = Shown::from(row.number(MESSAGES)?);
@@ -201,7 +201,7 @@ fn messages_over_floor() -> Column {
 
 /// Returns a column with a value from the point of the curve nearest to half the highest rate. At the highest rate
 /// itself, response times are mostly queueing and depend on how close the last probes came to the capacity.
-fn near_half_load(head: &str, name: &'static str, of: fn(&CurvePoint) -> f64) -> Column {
+fn half_load_column(head: &str, name: &'static str, of: fn(&CurvePoint) -> f64) -> Column {
     Column::number(head, move |row| {
         let (found, Work::Throughput(search)) = (row.throughput.as_ref()?, &row.work) else { return None };
         let half = found.knee.sustainable_per_s? / 2.0;

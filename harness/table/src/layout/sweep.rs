@@ -6,7 +6,7 @@ use consensus_bench_data::metric::Part;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Sweep;
 
-use super::{Headline, Layout, closed_loop};
+use super::{Headline, Layout, describe_closed_loop};
 use crate::column::Column;
 use crate::quantity::counted;
 use crate::results_of;
@@ -24,19 +24,19 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
         about: format!(
             "the most commits per second of young clusters, in short closed loops of up to {most}"
         ),
-        short: sizes.into_iter().map(best_of_size).collect(),
+        short: sizes.into_iter().map(size_throughput_column).collect(),
         headline: Headline {
             metric: Part::Loop { replicas, clients }.name_of("throughput_per_s"),
             head: format!("commits/s, {replicas} replicas, {clients} clients"),
         },
-        conditions: closed_loop(first),
+        conditions: describe_closed_loop(first),
         details: vec![|rows| scalability_table(&results_of(rows))],
         ..Layout::default()
     }
 }
 
 /// Returns the column with the highest throughput of clusters of exactly this size.
-fn best_of_size(replicas: usize) -> Column {
+fn size_throughput_column(replicas: usize) -> Column {
     Column::number(counted(replicas, "replica"), move |row| {
         let clients = row.scalability.as_ref()?.best_of(replicas)?.clients;
         row.number(&Part::Loop { replicas, clients }.name_of("throughput_per_s"))

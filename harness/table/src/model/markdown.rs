@@ -22,7 +22,7 @@ impl Table {
             );
             lines.join("\n")
         };
-        self.in_groups(|heading| format!("**{}**", markdown_text(heading.trim())), table).join("\n\n")
+        self.render_groups(|heading| format!("**{}**", markdown_text(heading.trim())), table).join("\n\n")
     }
 }
 

@@ -4,15 +4,15 @@ use comfy_table::{CellAlignment, ContentArrangement, TableComponent, presets};
 use consensus_bench_data::output::printable;
 
 use super::{Cell, Table};
-use crate::width::fitting;
+use crate::width::fit_to_terminal;
 
 impl Table {
     /// Renders the table as text without control characters, at most [as wide as the terminal](crate::fit_terminal).
     pub fn terminal(&self) -> String {
-        self.in_groups(printable, |rows| lines_of(&self.laid_out(rows))).join("\n")
+        self.render_groups(printable, |rows| lines_of(&self.to_comfy_table(rows))).join("\n")
     }
 
-    fn laid_out(&self, rows: &[&[Cell]]) -> comfy_table::Table {
+    fn to_comfy_table(&self, rows: &[&[Cell]]) -> comfy_table::Table {
         let text = |cell: &Cell| Vec::from_iter(cell.text.split('\n').map(printable)).join("\n");
         let mut table = comfy_table::Table::new();
         // Ignore the terminal's width and colours, so that a table looks the same in a file.
@@ -25,7 +25,7 @@ impl Table {
             table.remove_style(TableComponent::HorizontalLines);
             table.remove_style(TableComponent::MiddleIntersections);
         }
-        if let Some(columns) = self.most_columns {
+        if let Some(columns) = self.max_width {
             table.set_content_arrangement(ContentArrangement::Dynamic).set_width(columns);
         }
         if !self.heads.is_empty() {
@@ -44,12 +44,12 @@ impl Table {
 /// Returns an empty `comfy_table` table in this crate's style, for programs that fill it themselves. [`Table`] serves
 /// the same purpose, and can also be rendered as HTML and Markdown.
 pub fn empty_table(heads: &[&str], rules: bool) -> comfy_table::Table {
-    Table::new(heads).ruled(rules).laid_out(&[])
+    Table::new(heads).ruled(rules).to_comfy_table(&[])
 }
 
 /// Renders a `comfy_table` table without trailing spaces, at most [as wide as the terminal](crate::fit_terminal).
 pub fn lines_of(table: &comfy_table::Table) -> String {
-    let parts = fitting(table);
+    let parts = fit_to_terminal(table);
     let lines = parts.iter().flat_map(comfy_table::Table::lines);
     lines.map(|line| printable(line.trim_end())).collect::<Vec<_>>().join("\n")
 }

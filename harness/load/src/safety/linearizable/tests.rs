@@ -62,7 +62,7 @@ fn search(ops: &[Op]) -> bool {
 
 /// Runs the zone algorithm on the events in chronological order, and returns its verdict and the number of values kept.
 /// If `forgets` is set, old values are forgotten after every event.
-fn zones(ops: &[Op], forgets: bool) -> (bool, usize) {
+fn check_by_zones(ops: &[Op], forgets: bool) -> (bool, usize) {
     let mut register = Register::default();
     let mut events: Vec<(u64, bool, usize)> = Vec::new();
     for (index, op) in ops.iter().enumerate() {
@@ -89,13 +89,13 @@ fn zones(ops: &[Op], forgets: bool) -> (bool, usize) {
             register.look(open.first().copied().unwrap_or(at + 1));
         }
     }
-    (register.check().is_none(), register.kept())
+    (register.check().is_none(), register.value_count())
 }
 
-fn verdict(ops: &[Op]) -> bool {
-    let found = zones(ops, false).0;
+fn is_linearizable(ops: &[Op]) -> bool {
+    let found = check_by_zones(ops, false).0;
     assert_eq!(found, search(ops), "{ops:?}");
-    assert_eq!(found, zones(ops, true).0, "{ops:?}, with forgetting");
+    assert_eq!(found, check_by_zones(ops, true).0, "{ops:?}, with forgetting");
     found
 }
 
@@ -115,7 +115,7 @@ fn known_histories_get_the_expected_verdict() {
         ),
     ];
     for (name, ops) in wrong {
-        assert!(!verdict(ops), "{name}");
+        assert!(!is_linearizable(ops), "{name}");
     }
     let right: [(&str, &[Op]); 6] = [
         ("nothing", &[]),
@@ -126,12 +126,12 @@ fn known_histories_get_the_expected_verdict() {
         ("two writes at once", &[write(1, 0, 50), write(2, 0, 50), read(2, 60, 70), read(2, 80, 90)]),
     ];
     for (name, ops) in right {
-        assert!(verdict(ops), "{name}");
+        assert!(is_linearizable(ops), "{name}");
     }
 }
 
 /// Returns a random linearizable history, in which some reads are then changed to return another value.
-fn random(random: &mut ChaCha8Rng) -> Vec<Op> {
+fn random_history(random: &mut ChaCha8Rng) -> Vec<Op> {
     let count = random.random_range(1..=9);
     let span = random.random_range(4..60);
     let mut ops: Vec<(u64, Op)> = Vec::new();
@@ -178,7 +178,7 @@ fn zones_and_search_agree_on_random_histories() {
     let mut right = 0;
     const HISTORIES: usize = 20_000;
     for _ in 0..HISTORIES {
-        right += usize::from(verdict(&random(&mut source)));
+        right += usize::from(is_linearizable(&random_history(&mut source)));
     }
     let share = right as f64 / HISTORIES as f64;
     assert!((0.2..0.8).contains(&share), "{share} of the histories are linearizable");
@@ -197,7 +197,7 @@ fn long_history_is_checked_in_bounded_memory() {
         }
     }
     assert_eq!(register.check(), None);
-    assert!(register.kept() <= 2 * LOOK_AT, "{} values kept", register.kept());
+    assert!(register.value_count() <= 2 * MIN_CHECK_THRESHOLD, "{} values kept", register.value_count());
     register.read_answered(17, 2_000_000, 2_000_001);
     assert_eq!(register.check(), Some(Broken::NoSuchValue { value: 17 }));
     assert_eq!(register.stale_reads(), 1);
@@ -205,7 +205,7 @@ fn long_history_is_checked_in_bounded_memory() {
 
 #[test]
 fn response_precedes_invocations_at_the_same_time() {
-    assert!(!zones(&[write(1, 0, 10), read(0, 10, 20)], false).0);
+    assert!(!check_by_zones(&[write(1, 0, 10), read(0, 10, 20)], false).0);
     // Instantaneous operations at the same time may take any order.
     let mut register = Register::default();
     for value in [1, 2] {

@@ -9,11 +9,11 @@ use petgraph::visit::EdgeRef;
 use super::{Anomaly, Key, Link, Promise, Transaction, Why};
 
 /// The maximum number of links followed while searching for a short cycle among many.
-const MOST_STEPS: usize = 5_000_000;
+const MAX_SEARCH_STEPS: usize = 5_000_000;
 
 /// The dependency graph. Many-to-many dependencies go through auxiliary nodes, called points, so that the number of
 /// links is linear in the history and not quadratic.
-pub(super) struct Links {
+pub(super) struct DependencyGraph {
     transactions: usize,
     /// The number of nodes. Transactions are numbered first, then points.
     nodes: usize,
@@ -23,12 +23,12 @@ pub(super) struct Links {
     lost_update: Option<([usize; 2], Key)>,
 }
 
-impl Links {
+impl DependencyGraph {
     /// Creates the graph of real-time order. A transaction's end links to a point, which links to the next point and to
     /// all transactions that began in between.
-    pub(super) fn of_time(transactions: &[Transaction]) -> Links {
+    pub(super) fn from_real_time_order(transactions: &[Transaction]) -> DependencyGraph {
         let count = transactions.len();
-        let mut links = Links { transactions: count, nodes: count, all: Vec::new(), lost_update: None };
+        let mut links = DependencyGraph { transactions: count, nodes: count, all: Vec::new(), lost_update: None };
         let began = transactions.iter().enumerate().map(|(one, transaction)| (transaction.began, one, false));
         let ended = |(one, transaction): (usize, &Transaction)| Some((transaction.ended?, one, true));
         let mut moments: Vec<_> = began.chain(transactions.iter().enumerate().filter_map(ended)).collect();
@@ -36,7 +36,7 @@ impl Links {
         let mut last = None;
         for (_, one, is_end) in moments {
             if is_end {
-                let point = links.point();
+                let point = links.add_point();
                 links.all.push((one, point, Some(Why::Ended)));
                 links.all.extend(last.map(|last| (last, point, None)));
                 last = Some(point);
@@ -47,7 +47,7 @@ impl Links {
         links
     }
 
-    fn point(&mut self) -> usize {
+    fn add_point(&mut self) -> usize {
         self.nodes += 1;
         self.nodes - 1
     }
@@ -79,9 +79,9 @@ impl Links {
             both.next().and_then(|(one, _)| Some([one, both.find(|(other, _)| *other != one)?.0]))
         };
         self.lost_update = self.lost_update.or(lost_update.map(|both| (both, key)));
-        let later = Later::new(self, unseen);
+        let later = UnseenWriters::new(self, unseen);
         if let Some(&last) = order.last() {
-            later.link(self, last, Why::AppendedBefore(key));
+            later.link_from(self, last, Why::AppendedBefore(key));
         }
         for (reader, seen) in reads {
             if let Some(last) = seen.checked_sub(1) {
@@ -89,18 +89,18 @@ impl Links {
             }
             match order.get(seen) {
                 Some(&next) => self.add(reader, next, Why::Missed(key)),
-                None => later.link(self, reader, Why::Missed(key)),
+                None => later.link_from(self, reader, Why::Missed(key)),
             }
         }
     }
 
     /// Returns a cycle that violates the weakest violated guarantee, if there is a cycle.
-    pub(super) fn cycle(&self) -> Option<Anomaly> {
+    pub(super) fn find_cycle(&self) -> Option<Anomaly> {
         use Promise::{ReadCommitted, Serializable, SnapshotIsolation, StrictlySerializable};
         // Check the strongest guarantee first: its graph has all links, and usually has no cycle.
-        let of_all = self.cycle_against(StrictlySerializable)?;
+        let of_all = self.cycle_violating(StrictlySerializable)?;
         let lesser = [ReadCommitted, SnapshotIsolation, Serializable].into_iter();
-        let found = |promise| self.cycle_against(promise).or_else(|| self.lost_update_against(promise));
+        let found = |promise| self.cycle_violating(promise).or_else(|| self.lost_update_violating(promise));
         let lesser = lesser.filter_map(|promise| Some((found(promise)?, promise))).next();
         let (links, breaks) = lesser.unwrap_or((of_all, StrictlySerializable));
         Some(Anomaly::Cycle { links, breaks })
@@ -108,7 +108,7 @@ impl Links {
 
     /// Returns the cycle of a lost update. Snapshot isolation allows two transactions to miss each other's writes, but
     /// not if both change the same list. The links alone do not show which came first and was missed by the other.
-    fn lost_update_against(&self, promise: Promise) -> Option<Vec<Link>> {
+    fn lost_update_violating(&self, promise: Promise) -> Option<Vec<Link>> {
         let ([one, other], key) = self.lost_update.filter(|_| promise == Promise::SnapshotIsolation)?;
         let why = Why::Missed(key);
         Some(vec![Link { from: one, to: other, why }, Link { from: other, to: one, why }])
@@ -119,7 +119,7 @@ impl Links {
     /// Snapshot isolation allows cycles with two consecutive `Missed` links (Cerone and Gotsman, "Analysing Snapshot
     /// Isolation", 2018). Each node therefore has two copies: one reached by a `Missed` link, and one reached
     /// otherwise.
-    fn cycle_against(&self, promise: Promise) -> Option<Vec<Link>> {
+    fn cycle_violating(&self, promise: Promise) -> Option<Vec<Link>> {
         let of_snapshots = promise == Promise::SnapshotIsolation;
         let mut graph: DiGraph<(), Option<Why>> = DiGraph::with_capacity(2 * self.nodes, self.all.len());
         (0..2 * self.nodes).for_each(|_| {
@@ -148,22 +148,22 @@ impl Links {
         let (mut shortest, mut steps) = (None, 0);
         let starts = members.iter().filter(|node| node.index() / 2 < self.transactions);
         for start in starts {
-            if steps > MOST_STEPS {
+            if steps > MAX_SEARCH_STEPS {
                 break;
             }
-            let most = shortest.as_ref().map_or(usize::MAX, Vec::len);
-            shortest = way_round(&graph, &is_member, *start, most, &mut steps).or(shortest);
+            let max_links = shortest.as_ref().map_or(usize::MAX, Vec::len);
+            shortest = shortest_cycle_through(&graph, &is_member, *start, max_links, &mut steps).or(shortest);
         }
         shortest
     }
 }
 
-/// Returns the shortest cycle through `start`, if it has fewer than `most` links. Points do not count.
-fn way_round(
+/// Returns the shortest cycle through `start`, if it has fewer than `max_links` links. Points do not count.
+fn shortest_cycle_through(
     graph: &DiGraph<(), Option<Why>>,
     is_member: &[bool],
     start: NodeIndex,
-    most: usize,
+    max_links: usize,
     steps: &mut usize,
 ) -> Option<Vec<Link>> {
     // The predecessor of each node, with the reason of the link.
@@ -184,7 +184,7 @@ fn way_round(
             let (next, way) = (edge.target(), Some((node, *edge.weight())));
             match edge.weight() {
                 None => to_do.push_front((next, way, links)),
-                Some(_) if links + 1 < most => to_do.push_back((next, way, links + 1)),
+                Some(_) if links + 1 < max_links => to_do.push_back((next, way, links + 1)),
                 Some(_) => {}
             }
         }
@@ -209,7 +209,7 @@ fn way_round(
 /// The transactions that appended after the observed part of a list, in an unknown order. A transaction that must
 /// precede all of them may be among them, and must not precede itself. Each position therefore has separate paths to
 /// the transactions before it and after it.
-struct Later {
+struct UnseenWriters {
     transactions: Vec<usize>,
     /// For each transaction, a point that leads to it and to all transactions before it.
     up_to: Vec<usize>,
@@ -217,12 +217,12 @@ struct Later {
     from: Vec<usize>,
 }
 
-impl Later {
-    fn new(links: &mut Links, transactions: Vec<usize>) -> Later {
+impl UnseenWriters {
+    fn new(links: &mut DependencyGraph, transactions: Vec<usize>) -> UnseenWriters {
         let mut points = |order: &mut dyn Iterator<Item = &usize>| {
             let mut points = Vec::with_capacity(transactions.len());
             for &one in order {
-                let point = links.point();
+                let point = links.add_point();
                 links.all.push((point, one, None));
                 links.all.extend(points.last().map(|before| (point, *before, None)));
                 points.push(point);
@@ -232,11 +232,11 @@ impl Later {
         let up_to = points(&mut transactions.iter());
         let mut from = points(&mut transactions.iter().rev());
         from.reverse();
-        Later { transactions, up_to, from }
+        UnseenWriters { transactions, up_to, from }
     }
 
     /// Links `earlier` to all of these transactions except itself.
-    fn link(&self, links: &mut Links, earlier: usize, why: Why) {
+    fn link_from(&self, links: &mut DependencyGraph, earlier: usize, why: Why) {
         let (before, behind) = match self.transactions.binary_search(&earlier) {
             Ok(own) => (own.checked_sub(1), own + 1),
             Err(_) => (self.up_to.len().checked_sub(1), self.from.len()),

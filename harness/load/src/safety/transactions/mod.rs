@@ -10,7 +10,7 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
-use cycles::Links;
+use cycles::DependencyGraph;
 
 /// The number that identifies a list.
 pub type Key = u64;
@@ -169,17 +169,17 @@ pub struct AppendedTwice {
 
 /// The reads and appends of one list.
 #[derive(Default)]
-struct List<'a> {
-    reads: Vec<Read<'a>>,
+struct ListHistory<'a> {
+    reads: Vec<ListRead<'a>>,
     /// The elements that were certainly appended, with their transactions.
     appended: Vec<(Element, usize)>,
 }
 
-struct Read<'a> {
+struct ListRead<'a> {
     reader: usize,
     elements: &'a [Element],
     /// The number of leading elements that the reader had not appended itself.
-    of_others: usize,
+    len_before_own: usize,
 }
 
 /// The transaction that appended an element.
@@ -195,10 +195,10 @@ type Writers = HashMap<(Key, Element), Writer>;
 /// Returns the anomalies of a history. A cycle between transactions is reported only once, for the weakest violated
 /// guarantee.
 pub fn check(transactions: &[Transaction]) -> Result<Vec<Anomaly>, AppendedTwice> {
-    let writers = writers(transactions)?;
+    let writers = index_writers(transactions)?;
     let mut anomalies = Vec::new();
-    let mut links = Links::of_time(transactions);
-    for (key, list) in lists(transactions, &mut anomalies) {
+    let mut links = DependencyGraph::from_real_time_order(transactions);
+    for (key, list) in collect_lists(transactions, &mut anomalies) {
         // All other reads must be prefixes of the longest.
         let Some(longest) = list.reads.iter().max_by_key(|read| read.elements.len()) else { continue };
         let found = list.anomalies(key, longest, &writers);
@@ -207,19 +207,19 @@ pub fn check(transactions: &[Transaction]) -> Result<Vec<Anomaly>, AppendedTwice
                 longest.elements.iter().map(|&element| writers[&(key, element)].transaction).collect();
             let seen: HashSet<Element> = longest.elements.iter().copied().collect();
             let unseen = list.appended.iter().filter(|(element, _)| !seen.contains(element));
-            let reads = list.reads.iter().map(|read| (read.reader, read.of_others));
+            let reads = list.reads.iter().map(|read| (read.reader, read.len_before_own));
             links.add_list(key, &order, unseen.map(|(_, writer)| *writer).collect(), reads);
         }
         anomalies.extend(found);
     }
     if anomalies.is_empty() {
-        anomalies.extend(links.cycle());
+        anomalies.extend(links.find_cycle());
     }
     Ok(anomalies)
 }
 
 /// Returns the writer of every element that reads may see.
-fn writers(transactions: &[Transaction]) -> Result<Writers, AppendedTwice> {
+fn index_writers(transactions: &[Transaction]) -> Result<Writers, AppendedTwice> {
     let mut writers = Writers::new();
     for (transaction, Transaction { steps, fate, .. }) in transactions.iter().enumerate() {
         let mut later = BTreeSet::new();
@@ -236,13 +236,13 @@ fn writers(transactions: &[Transaction]) -> Result<Writers, AppendedTwice> {
 
 /// Collects the reads and appends of committed transactions by list. Reports reads that do not end with their own
 /// transaction's appends.
-fn lists<'a>(transactions: &'a [Transaction], anomalies: &mut Vec<Anomaly>) -> BTreeMap<Key, List<'a>> {
-    let mut lists: BTreeMap<Key, List> = BTreeMap::new();
+fn collect_lists<'a>(transactions: &'a [Transaction], anomalies: &mut Vec<Anomaly>) -> BTreeMap<Key, ListHistory<'a>> {
+    let mut lists: BTreeMap<Key, ListHistory> = BTreeMap::new();
     let committed = |(_, transaction): &(usize, &Transaction)| transaction.fate == Fate::Committed;
     for (reader, transaction) in transactions.iter().enumerate().filter(committed) {
         let mut own: BTreeMap<Key, Vec<Element>> = BTreeMap::new();
         for (place, step) in transaction.steps.iter().enumerate() {
-            if let Some(key) = seen_too_early(step, &transaction.steps[place..]) {
+            if let Some(key) = read_of_later_append(step, &transaction.steps[place..]) {
                 let links = vec![Link { from: reader, to: reader, why: Why::SeenBy(key) }];
                 anomalies.push(Anomaly::Cycle { links, breaks: Promise::ReadCommitted });
                 continue;
@@ -254,7 +254,7 @@ fn lists<'a>(transactions: &'a [Transaction], anomalies: &mut Vec<Anomaly>) -> B
                 }
                 Step::Read(key, elements) => match elements.strip_suffix(&own.entry(*key).or_default()[..]) {
                     Some(others) => {
-                        let read = Read { reader, elements, of_others: others.len() };
+                        let read = ListRead { reader, elements, len_before_own: others.len() };
                         lists.entry(*key).or_default().reads.push(read);
                     }
                     None => anomalies.push(Anomaly::NotItsOwn { reader, key: *key }),
@@ -266,16 +266,16 @@ fn lists<'a>(transactions: &'a [Transaction], anomalies: &mut Vec<Anomaly>) -> B
 }
 
 /// Returns the list's key if `read` saw an element that its own transaction appended only later.
-fn seen_too_early(read: &Step, later: &[Step]) -> Option<Key> {
+fn read_of_later_append(read: &Step, later: &[Step]) -> Option<Key> {
     let Step::Read(list, elements) = read else { return None };
     let is_seen =
         |step: &Step| matches!(step, Step::Append(key, element) if key == list && elements.contains(element));
     later.iter().any(is_seen).then_some(*list)
 }
 
-impl List<'_> {
+impl ListHistory<'_> {
     /// Returns the anomalies that are visible in this list alone.
-    fn anomalies(&self, key: Key, longest: &Read, writers: &Writers) -> Vec<Anomaly> {
+    fn anomalies(&self, key: Key, longest: &ListRead, writers: &Writers) -> Vec<Anomaly> {
         let reader = longest.reader;
         let mut known = HashSet::new();
         let element = |&element: &Element| {
@@ -289,12 +289,12 @@ impl List<'_> {
             })
         };
         let mut found: Vec<Anomaly> = longest.elements.iter().filter_map(element).collect();
-        for &Read { reader, elements, of_others } in &self.reads {
+        for &ListRead { reader, elements, len_before_own } in &self.reads {
             if !longest.elements.starts_with(elements) {
                 found.push(Anomaly::Disagree { readers: [longest.reader, reader], key });
                 continue;
             }
-            let last = elements[..of_others].last().and_then(|last| writers.get(&(key, *last)));
+            let last = elements[..len_before_own].last().and_then(|last| writers.get(&(key, *last)));
             let half = last.filter(|writer| !writer.is_last && writer.transaction != reader);
             found.extend(half.map(|writer| Anomaly::Half { reader, key, writer: writer.transaction }));
         }

@@ -6,7 +6,7 @@ use super::*;
 use Step::{Append, Read};
 
 /// Returns transactions that run sequentially.
-fn in_turn(steps: &[&[Step]]) -> Vec<Transaction> {
+fn sequential(steps: &[&[Step]]) -> Vec<Transaction> {
     let transaction = |(one, steps): (usize, &&[Step])| Transaction {
         steps: steps.to_vec(),
         fate: Fate::Committed,
@@ -17,15 +17,15 @@ fn in_turn(steps: &[&[Step]]) -> Vec<Transaction> {
 }
 
 /// Returns transactions that all run concurrently.
-fn at_once(steps: &[&[Step]]) -> Vec<Transaction> {
-    let mut transactions = in_turn(steps);
+fn concurrent(steps: &[&[Step]]) -> Vec<Transaction> {
+    let mut transactions = sequential(steps);
     for (one, transaction) in transactions.iter_mut().enumerate() {
         (transaction.began, transaction.ended) = (one, Some(steps.len() + one));
     }
     transactions
 }
 
-fn broken(transactions: &[Transaction]) -> Vec<Promise> {
+fn violated_guarantees(transactions: &[Transaction]) -> Vec<Promise> {
     check(transactions).unwrap().iter().map(Anomaly::breaks).collect()
 }
 
@@ -37,18 +37,18 @@ fn cycles_are_classified_by_the_violated_guarantee() {
         &[Append(1, 2), Append(2, 2)],
         &[Read(1, vec![1, 2]), Read(2, vec![2, 1])],
     ];
-    assert_eq!(broken(&at_once(&overwritten)), [Promise::ReadCommitted]);
+    assert_eq!(violated_guarantees(&concurrent(&overwritten)), [Promise::ReadCommitted]);
     // A lost update: both appended to the state that they had read.
     let lost =
         [&[Read(1, vec![]), Append(1, 1)][..], &[Read(1, vec![]), Append(1, 2)], &[Read(1, vec![1, 2])]];
-    assert_eq!(broken(&at_once(&lost)), [Promise::SnapshotIsolation]);
+    assert_eq!(violated_guarantees(&concurrent(&lost)), [Promise::SnapshotIsolation]);
     // Write skew: each read a list that the other then changed.
     let skewed = [&[Read(1, vec![]), Append(2, 1)][..], &[Read(2, vec![]), Append(1, 1)]];
-    assert_eq!(broken(&at_once(&skewed)), [Promise::Serializable]);
+    assert_eq!(violated_guarantees(&concurrent(&skewed)), [Promise::Serializable]);
     // A stale read, which would be valid if it had run earlier.
     let stale = [&[Append(1, 1)][..], &[Read(1, vec![])]];
-    assert_eq!(broken(&in_turn(&stale)), [Promise::StrictlySerializable]);
-    assert_eq!(broken(&at_once(&stale)), []);
+    assert_eq!(violated_guarantees(&sequential(&stale)), [Promise::StrictlySerializable]);
+    assert_eq!(violated_guarantees(&concurrent(&stale)), []);
 }
 
 #[test]
@@ -58,19 +58,19 @@ fn two_that_append_to_the_same_state_of_a_list_lose_an_update() {
         let append = |key, element| vec![Read(1, vec![0]), Read(2, vec![]), Append(key, element)];
         [vec![Append(1, 0)], append(keys[0], 1), append(keys[1], 2)]
     };
-    let broken = |steps: [Vec<Step>; 3]| broken(&at_once(&steps.each_ref().map(Vec::as_slice)));
-    assert_eq!(broken(lost([1, 1])), [Promise::SnapshotIsolation]);
-    assert_eq!(broken(lost([2, 2])), [Promise::SnapshotIsolation]);
-    assert_eq!(broken(lost([1, 2])), [Promise::Serializable], "snapshots allow changes of different lists");
+    let violated_guarantees = |steps: [Vec<Step>; 3]| violated_guarantees(&concurrent(&steps.each_ref().map(Vec::as_slice)));
+    assert_eq!(violated_guarantees(lost([1, 1])), [Promise::SnapshotIsolation]);
+    assert_eq!(violated_guarantees(lost([2, 2])), [Promise::SnapshotIsolation]);
+    assert_eq!(violated_guarantees(lost([1, 2])), [Promise::Serializable], "snapshots allow changes of different lists");
     let alone = [Read(1, vec![0]), Append(1, 1), Append(1, 2)];
-    assert_eq!(broken([vec![Append(1, 0)], alone.to_vec(), vec![]]), []);
+    assert_eq!(violated_guarantees([vec![Append(1, 0)], alone.to_vec(), vec![]]), []);
 }
 
 #[test]
 fn shortest_cycle_is_reported_with_its_dependencies() {
     // Longer cycles also exist, through the transactions in between.
     let all = Read(7, vec![1, 2, 3]);
-    let stale = in_turn(&[&[Append(7, 1)], &[Append(7, 2)], &[Append(7, 3)], &[all], &[Read(7, vec![])]]);
+    let stale = sequential(&[&[Append(7, 1)], &[Append(7, 2)], &[Append(7, 3)], &[all], &[Read(7, vec![])]]);
     let links = [Link { from: 0, to: 4, why: Why::Ended }, Link { from: 4, to: 0, why: Why::Missed(7) }];
     let [Anomaly::Cycle { links: found, .. }] = &check(&stale).unwrap()[..] else { panic!("no cycle") };
     assert!(links.iter().all(|link| found.contains(link)) && found.len() == 2, "{found:?}");
@@ -78,7 +78,7 @@ fn shortest_cycle_is_reported_with_its_dependencies() {
 
 #[test]
 fn invalid_reads_are_reported_as_anomalies() {
-    let first = |steps: &[&[Step]]| check(&at_once(steps)).unwrap().remove(0);
+    let first = |steps: &[&[Step]]| check(&concurrent(steps)).unwrap().remove(0);
     let (reader, key) = (1, 1);
     let appended = &[Append(1, 1), Append(1, 2)][..];
     assert_eq!(first(&[appended, &[Read(1, vec![1])]]), Anomaly::Half { reader, key, writer: 0 });
@@ -97,17 +97,17 @@ fn invalid_reads_are_reported_as_anomalies() {
     let other_order = [appended, &[Read(1, vec![1, 2])], &[Read(1, vec![2])]];
     assert!(matches!(first(&other_order), Anomaly::Disagree { key: 1, .. }));
 
-    let mut refused = at_once(&[&[Append(1, 1)], &[Read(1, vec![1])]]);
+    let mut refused = concurrent(&[&[Append(1, 1)], &[Read(1, vec![1])]]);
     refused[0].fate = Fate::Aborted;
     assert_eq!(check(&refused).unwrap(), [Anomaly::NeverAppended { reader, key, element: 1 }]);
     (refused[0].fate, refused[0].ended) = (Fate::Unknown, None);
     assert_eq!(check(&refused).unwrap(), [], "what may have happened did");
-    let twice = at_once(&[&[Append(1, 1)], &[Append(1, 1)]]);
+    let twice = concurrent(&[&[Append(1, 1)], &[Append(1, 1)]]);
     assert_eq!(check(&twice), Err(AppendedTwice { key: 1, element: 1 }));
 }
 
 /// Returns whether some order explains all reads, by trying every order.
-fn by_force(
+fn brute_force(
     transactions: &[Transaction],
     strict: bool,
     lists: &BTreeMap<Key, Vec<Element>>,
@@ -125,7 +125,7 @@ fn by_force(
                 Read(key, elements) => lists.entry(*key).or_default() == elements,
             });
             let left: Vec<usize> = left.iter().copied().filter(|&other| other != one).collect();
-            explained && by_force(transactions, strict, &lists, &left)
+            explained && brute_force(transactions, strict, &lists, &left)
         })
 }
 
@@ -183,7 +183,7 @@ proptest! {
         let all: Vec<usize> = (0..transactions.len()).collect();
         for (promise, strict) in [(Promise::Serializable, false), (Promise::StrictlySerializable, true)] {
             let holds = anomalies.iter().all(|anomaly| anomaly.breaks() > promise);
-            prop_assert_eq!(holds, by_force(&transactions, strict, &BTreeMap::new(), &all), "{:?}: {:?}", promise, anomalies);
+            prop_assert_eq!(holds, brute_force(&transactions, strict, &BTreeMap::new(), &all), "{:?}: {:?}", promise, anomalies);
         }
     }
 }
