@@ -27,11 +27,11 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Hooks, Scenario};
 
 /// The metrics whose ratios between interleaved protocols should be reproducible on other machines.
-const IN_RATIOS: [&str; 4] =
+const RATIO_METRICS: [&str; 4] =
     ["response_ns_p50", "cpu_ns_per_commit", "messages_per_commit", "bytes_per_commit"];
 /// The factor by which a ratio's interval is widened on each side, because the interval of one run does not include the
 /// variation between runs.
-const BETWEEN_RUNS: f64 = 1.1;
+const RUN_TO_RUN_FACTOR: f64 = 1.1;
 /// The significant digits kept of counts and of timed metrics.
 const EXACT_DIGITS: usize = 12;
 const TIMED_DIGITS: usize = 4;
@@ -107,21 +107,21 @@ impl Receipt {
     pub fn of_rows(run: &RunResults, rows: &[Row]) -> Receipt {
         let mut manifest = run.manifest.clone();
         manifest.command.truncate(1);
-        let rows = rows.iter().map(|row| ReceiptRow::of(row, rows)).collect();
+        let rows = rows.iter().map(|row| ReceiptRow::from_row(row, rows)).collect();
         let mut receipt =
             Receipt { run_id: run.run_id.clone(), manifest, lock_file: None, program: None, rows };
-        receipt.drop_folders();
+        receipt.strip_absolute_paths();
         receipt
     }
 }
 
 impl ReceiptRow {
-    fn of(row: &Row, all: &[Row]) -> ReceiptRow {
+    fn from_row(row: &Row, all: &[Row]) -> ReceiptRow {
         let result = &row.result;
         let checked = result.sound_metrics().filter(|_| result.safety.checked);
         let (exact, timed): (Vec<&Metric>, Vec<&Metric>) =
             checked.partition(|metric| metric.class == Class::Exact);
-        let named = |metric: &&Metric| Some((metric.name.clone(), number(result, &metric.name)?));
+        let named = |metric: &&Metric| Some((metric.name.clone(), stored_metric(result, &metric.name)?));
         let qualified =
             |metric: &&Metric| Some((metric.name.clone(), Qualified::of(result.number_of(metric))?));
         // Ratios are relative to the first protocol that has the same guarantee and did equal work.
@@ -132,15 +132,15 @@ impl ReceiptRow {
         let peers = alike.filter(|other| other.task() == task).map(|other| &other.result);
         let base = peers
             .take(1)
-            .filter(|base| base.protocol != result.protocol && takes_turns(base) && takes_turns(result));
+            .filter(|base| base.protocol != result.protocol && is_interleaved(base) && is_interleaved(result));
         let ratios_to = |base: &ScenarioResult| {
             let ratio = |name: &&str| {
                 let headline = |row: &ScenarioResult| {
-                    number(row, &row.number(name).filter(|number| number.kind.is_value())?.metric.name)
+                    stored_metric(row, &row.number(name).filter(|number| number.kind.is_value())?.metric.name)
                 };
                 Some((name.to_string(), Bounded::ratio(headline(result)?, headline(base)?)?))
             };
-            (base.protocol.clone(), IN_RATIOS.iter().filter_map(ratio).collect())
+            (base.protocol.clone(), RATIO_METRICS.iter().filter_map(ratio).collect())
         };
         ReceiptRow {
             protocol: result.protocol.clone(),
@@ -153,7 +153,7 @@ impl ReceiptRow {
             safety: result.safety.clone(),
             equal: exact.iter().filter_map(named).map(|(name, count)| (name, count.0)).collect(),
             ratios: base.map(ratios_to).collect(),
-            verdicts: verdicts::of(row),
+            verdicts: verdicts::tallies_for(row),
             own: timed.iter().filter_map(named).collect(),
             numbers: timed.iter().chain(&exact).filter_map(qualified).collect(),
             histogram: None,
@@ -167,10 +167,10 @@ impl ReceiptRow {
 }
 
 /// Returns a row's metric in the form that a receipt stores. All metric values in a receipt go through this function.
-fn number(result: &ScenarioResult, name: &str) -> Option<Bounded> {
+fn stored_metric(result: &ScenarioResult, name: &str) -> Option<Bounded> {
     let metric = result.metric(name)?;
     if metric.class == Class::Exact {
-        let count = rounded(metric.value, EXACT_DIGITS);
+        let count = round_to_digits(metric.value, EXACT_DIGITS);
         return Some(Bounded(count, count, count));
     }
     let number = Some(result.number_of(metric)).filter(|number| number.kind != NumberKind::Absent)?;
@@ -180,7 +180,7 @@ fn number(result: &ScenarioResult, name: &str) -> Option<Bounded> {
 
 /// Returns whether the row was checked and interleaved with others at a fixed rate. A rising rate is excluded, because
 /// it ends at the machine's limit.
-fn takes_turns(result: &ScenarioResult) -> bool {
+fn is_interleaved(result: &ScenarioResult) -> bool {
     let scenario = &result.scenario;
     result.safety.checked
         && scenario.can_take_turns()
@@ -189,23 +189,23 @@ fn takes_turns(result: &ScenarioResult) -> bool {
 
 impl Bounded {
     fn new(numbers: [f64; 3]) -> Bounded {
-        let [value, lower, upper] = numbers.map(|number| rounded(number, TIMED_DIGITS));
+        let [value, lower, upper] = numbers.map(|number| round_to_digits(number, TIMED_DIGITS));
         Bounded(value, lower.min(value), upper.max(value))
     }
 
     /// Divides two values and adds their logarithmic errors in quadrature. Noise that affected both interleaved rows
     /// cancels in the ratio, so the interval tends to be too wide.
     fn ratio(Bounded(value, lower, upper): Bounded, Bounded(base, least, most): Bounded) -> Option<Bounded> {
-        let error = |one: f64, other: f64| one.ln().hypot(other.ln()).exp() * BETWEEN_RUNS;
+        let error = |one: f64, other: f64| one.ln().hypot(other.ln()).exp() * RUN_TO_RUN_FACTOR;
         let ratio = value / base;
         let ends = match value > 0.0 {
             true => [ratio / error(value / lower, most / base), ratio * error(upper / value, base / least)],
-            false => [0.0, upper / least * BETWEEN_RUNS],
+            false => [0.0, upper / least * RUN_TO_RUN_FACTOR],
         };
         (least > 0.0).then(|| Bounded::new([ratio, ends[0], ends[1]]))
     }
 }
 
-fn rounded(value: f64, digits: usize) -> f64 {
+fn round_to_digits(value: f64, digits: usize) -> f64 {
     format!("{value:.*e}", digits - 1).parse().unwrap_or(value)
 }

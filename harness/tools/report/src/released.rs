@@ -52,27 +52,27 @@ pub struct Rows<'a> {
 impl Material {
     /// Creates material from results alone.
     pub fn of_runs(name: &str, runs: Vec<RunResults>) -> Material {
-        Material::of(material::Material::of_runs(name, runs.into_iter().map(with_rows).collect()))
+        Material::from_inner(material::Material::of_runs(name, runs.into_iter().map(to_run_rows).collect()))
     }
 
     /// Loads the results recorded under a name, with the files beside them. Only the results are required.
     pub fn load(store: &Store, reference: &str) -> Result<Material, StoreError> {
-        material::Material::load(store, reference).map(Material::of)
+        material::Material::load(store, reference).map(Material::from_inner)
     }
 
     /// Loads and combines the runs of all targets of one `cargo bench`.
     pub fn of_targets(store: &Store, runs: &[String]) -> Result<Material, StoreError> {
-        material::Material::of_targets(store, runs).map(Material::of)
+        material::Material::of_targets(store, runs).map(Material::from_inner)
     }
 
     /// Creates material from a run that is already loaded, and reads the other files in its folder.
     pub fn of_run(store: &Store, run: RunResults, folder: &Path) -> Material {
-        Material::of(material::Material::of_run(store, with_rows(run), folder))
+        Material::from_inner(material::Material::of_run(store, to_run_rows(run), folder))
     }
 
     /// Combines several materials. If a row occurs in more than one, the last occurrence is kept.
     pub fn together(parts: Vec<Material>) -> Material {
-        Material::of(material::Material::together(parts.iter().map(Material::with_rows).collect()))
+        Material::from_inner(material::Material::together(parts.iter().map(Material::to_inner).collect()))
     }
 
     /// Returns all results, in the order in which they ran.
@@ -94,7 +94,7 @@ impl Material {
         distinct(self.results().map(|result| result.scenario.name.as_str())).into_iter().map(rows).collect()
     }
 
-    fn of(material: material::Material) -> Material {
+    fn from_inner(material: material::Material) -> Material {
         let material::Material {
             name,
             folder,
@@ -110,10 +110,10 @@ impl Material {
         Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read }
     }
 
-    fn with_rows(&self) -> material::Material {
+    fn to_inner(&self) -> material::Material {
         let Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read } =
             self.clone();
-        let runs = runs.into_iter().map(with_rows).collect();
+        let runs = runs.into_iter().map(to_run_rows).collect();
         material::Material { name, folder, runs, rankings, percentiles, advice, profiles, trends, not_read }
     }
 }
@@ -133,14 +133,14 @@ impl<'a> Rows<'a> {
 impl Story {
     /// Summarizes the findings of the material.
     pub fn of(material: &Material) -> Story {
-        Story::new(&material.with_rows())
+        Story::new(&material.to_inner())
     }
 }
 
 impl Matrix {
     /// Builds the matrix from all results.
     pub fn of(material: &Material) -> Matrix {
-        Matrix::new(&material.with_rows())
+        Matrix::new(&material.to_inner())
     }
 }
 
@@ -148,49 +148,49 @@ impl Targets {
     /// Checks all results of one protocol against their latency targets. Rising loads and faults are excluded, because
     /// they are meant to miss the target.
     pub fn of(results: &[&ScenarioResult]) -> Targets {
-        Targets::new(&Vec::from_iter(&rows(results.iter().copied())))
+        Targets::new(&Vec::from_iter(&to_rows(results.iter().copied())))
     }
 }
 
 /// Renders the HTML page of a run, of several runs combined, or of a baseline.
 pub fn page(material: &Material) -> String {
-    pages::page(&material.with_rows())
+    pages::page(&material.to_inner())
 }
 
 /// Renders the HTML page that compares the base `a` with the head `b`.
 pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> String {
-    pages::compare_page(&a.with_rows(), &b.with_rows(), comparison)
+    pages::compare_page(&a.to_inner(), &b.to_inner(), comparison)
 }
 
 /// Renders the terminal summary, without the path of the page.
 pub fn summary(material: &Material, colours: bool) -> String {
-    terminal::summary(&material.with_rows(), colours)
+    terminal::summary(&material.to_inner(), colours)
 }
 
 /// Returns whether the summary is one table of families, which it is when the material answers most questions for
 /// several families.
 pub fn is_by_family(material: &Material) -> bool {
-    terminal::is_by_family(&material.with_rows())
+    terminal::is_by_family(&material.to_inner())
 }
 
 /// Returns all charts that the material has data for, downsampled to at most `most_points` points per series.
 pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
-    charts::cards(&material.with_rows(), most_points)
+    charts::cards(&material.to_inner(), most_points)
 }
 
 /// Serializes all charts as one JSON document.
 pub fn json(material: &Material) -> Result<String, serde_json::Error> {
-    data::json(&material.with_rows())
+    data::json(&material.to_inner())
 }
 
 /// Returns the names and contents of two files for each chart: `NAME.csv` and `NAME.json`.
 pub fn files(material: &Material) -> Result<Vec<(String, String)>, serde_json::Error> {
-    data::files(&material.with_rows())
+    data::files(&material.to_inner())
 }
 
 /// Renders a short table for each scenario, in order of first appearance.
 pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> String {
-    brief::brief_tables(&rows(results))
+    brief::brief_tables(&to_rows(results))
 }
 
 /// Returns the families with the most measurements, in the order of their first results.
@@ -202,7 +202,7 @@ pub fn families(material: &Material) -> Vec<Family<'_>> {
 /// Describes a recommended step with its measured effect. Also returns the command that verifies a code change, if
 /// there is one.
 pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Option<String>) {
-    story::step_in_words(&material.with_rows(), step)
+    story::step_in_words(&material.to_inner(), step)
 }
 
 /// Formats a value with its confidence interval or range, or as a bound if it is one.
@@ -215,13 +215,13 @@ pub fn is_rising(result: &ScenarioResult) -> bool {
     consensus_bench_table::is_rising(&result.clone().into())
 }
 
-fn rows<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Row> {
+fn to_rows<'a>(results: impl IntoIterator<Item = &'a ScenarioResult>) -> Vec<Row> {
     results.into_iter().cloned().map(Row::from).collect()
 }
 
 /// Builds the rows of a run whose plans are unknown.
-fn with_rows(run: RunResults) -> RunRows {
-    RunRows { rows: rows(&run.results), run }
+fn to_run_rows(run: RunResults) -> RunRows {
+    RunRows { rows: to_rows(&run.results), run }
 }
 
 #[cfg(test)]
@@ -232,7 +232,7 @@ mod tests {
     #[test]
     fn results_without_plans_give_the_same_report_as_their_rows() {
         let inner = samples::material();
-        let released = Material::of(inner.clone());
+        let released = Material::from_inner(inner.clone());
         assert_eq!(summary(&released, false), terminal::summary(&inner, false));
         assert_eq!(brief_tables(released.results()), brief::brief_tables(inner.results()));
         assert_eq!(released.protocols(), inner.protocols());

@@ -56,7 +56,7 @@ impl Export {
     /// Runs the command and returns its exit code.
     pub fn run(&self) -> Result<u8, Failure> {
         match (&self.mcp, self.format, &self.output) {
-            (Some(command), ..) => self.remember(command),
+            (Some(command), ..) => self.store_in_memory(command),
             (None, Some(format), Some(output)) => self.write(format, output),
             // clap requires `--format` and `--output` unless `--mcp` is given.
             _ => Ok(EXIT_USAGE),
@@ -64,9 +64,9 @@ impl Export {
     }
 
     /// Stores the results in an assistant's memory, through the MCP server that `command` starts.
-    fn remember(&self, command: &str) -> Result<u8, Failure> {
+    fn store_in_memory(&self, command: &str) -> Result<u8, Failure> {
         let Memory { mcp_tool, mcp_argument, mcp_namespace, mcp_keep_for } = &self.memory;
-        let names = memory::renamed(mcp_argument)
+        let names = memory::parse_renames(mcp_argument)
             .map_err(|reason| Failure::usage(format!("--mcp-argument: {reason}")))?;
         let keep_for = age("--mcp-keep-for", mcp_keep_for)?;
         let recorded = store().load(&self.run)?;

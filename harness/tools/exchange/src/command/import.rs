@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::import::{
-    Finding, Imported, Known, Options, import_with_findings, imported_table, page, put_beside,
+    ViolationReport, Imported, Known, Options, import_with_findings, imported_table, findings_page, put_beside,
     put_files_beside,
 };
 use clap::{Args, ValueEnum};
@@ -27,44 +27,44 @@ pub struct Import {
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
     /// Unit of the values in a histogram log, which does not record its unit
-    #[arg(long, value_enum, default_value_t = Unit::Ns)]
-    unit: Unit,
+    #[arg(long, value_enum, default_value_t = TimeUnit::Ns)]
+    unit: TimeUnit,
     /// Unit of the times in a history, if they are numbers and the name of their field has no unit
-    #[arg(long, value_enum, default_value_t = Unit::Ns)]
-    time_unit: Unit,
+    #[arg(long, value_enum, default_value_t = TimeUnit::Ns)]
+    time_unit: TimeUnit,
     /// Initial value of the registers or counters in a history, such as 0 or nil; by default it is inferred from the responses and
     /// shown with the verdict. For sets and queues, a list such as [1 2]; empty by default
     #[arg(long, value_name = "VALUE", allow_hyphen_values = true)]
     initial: Option<String>,
     /// Isolation level to check, for a history with transactions
-    #[arg(long, value_enum, default_value_t = Promised::StrictSerializable)]
-    promise: Promised,
+    #[arg(long, value_enum, default_value_t = IsolationLevel::StrictSerializable)]
+    promise: IsolationLevel,
     /// Attaches the results to a run (its id, or `latest`), whose report shows them in a separate section
     #[arg(long, value_name = "RUN")]
     beside: Option<String>,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Unit {
+enum TimeUnit {
     Ns,
     Us,
     Ms,
     S,
 }
 
-impl Unit {
+impl TimeUnit {
     fn ns(self) -> f64 {
         match self {
-            Unit::Ns => 1.0,
-            Unit::Us => 1e3,
-            Unit::Ms => 1e6,
-            Unit::S => 1e9,
+            TimeUnit::Ns => 1.0,
+            TimeUnit::Us => 1e3,
+            TimeUnit::Ms => 1e6,
+            TimeUnit::S => 1e9,
         }
     }
 }
 
 #[derive(Clone, Copy, ValueEnum)]
-enum Promised {
+enum IsolationLevel {
     ReadCommitted,
     SnapshotIsolation,
     Serializable,
@@ -79,21 +79,21 @@ impl Import {
             return Err(Failure::usage(format!("--name applies to one file, but {count} were given")));
         }
         let promise = match self.promise {
-            Promised::ReadCommitted => Promise::ReadCommitted,
-            Promised::SnapshotIsolation => Promise::SnapshotIsolation,
-            Promised::Serializable => Promise::Serializable,
-            Promised::StrictSerializable => Promise::StrictlySerializable,
+            IsolationLevel::ReadCommitted => Promise::ReadCommitted,
+            IsolationLevel::SnapshotIsolation => Promise::SnapshotIsolation,
+            IsolationLevel::Serializable => Promise::Serializable,
+            IsolationLevel::StrictSerializable => Promise::StrictlySerializable,
         };
         let mut options =
             Options::from(Known { name: self.name.clone(), ns_per_unit: self.unit.ns(), promise });
         options.ns_per_time = self.time_unit.ns();
         options.initial = self.initial.clone();
         // Resolve the destination first, because reading the files may take a long time.
-        let folder = self.beside.as_deref().map(folder_of).transpose()?;
+        let folder = self.beside.as_deref().map(run_folder).transpose()?;
         let read = self.files.iter().map(|file| import_with_findings(file, &options));
-        let (imported, findings): (Vec<Imported>, Vec<Vec<Finding>>) = read.collect::<Result<_, _>>()?;
-        let told = |(imported, findings): (&Imported, &Vec<Finding>)| {
-            imported_table(imported) + &explained(imported, findings)
+        let (imported, findings): (Vec<Imported>, Vec<Vec<ViolationReport>>) = read.collect::<Result<_, _>>()?;
+        let told = |(imported, findings): (&Imported, &Vec<ViolationReport>)| {
+            imported_table(imported) + &write_and_describe_findings(imported, findings)
         };
         let tables: Vec<String> = imported.iter().zip(&findings).map(told).collect();
         say!(
@@ -108,7 +108,7 @@ impl Import {
             EXIT_OK
         };
         if let Some(folder) = folder {
-            let names = self.keep(&folder, imported)?.join(", ");
+            let names = self.attach_to_run(&folder, imported)?.join(", ");
             let run = self.beside.as_deref().unwrap_or_default();
             let hint = with_own_command(format!("`cargo consensus-bench report {run}` shows them"));
             say!("kept with {run} as {}; {hint}", printable(&names));
@@ -117,7 +117,7 @@ impl Import {
     }
 
     /// Stores the imported results in a run's folder and returns the names under which they are stored.
-    fn keep(&self, folder: &Path, imported: Vec<Imported>) -> Result<Vec<String>, FileError> {
+    fn attach_to_run(&self, folder: &Path, imported: Vec<Imported>) -> Result<Vec<String>, FileError> {
         match &self.name {
             Some(name) => put_beside(folder, imported).map(|()| vec![name.clone()]),
             None => put_files_beside(folder, self.files.iter().cloned().zip(imported).collect()),
@@ -127,9 +127,9 @@ impl Import {
 
 /// Writes an HTML page with diagrams of the findings, and returns a text with the first finding's operations and the
 /// page's path. A failure to write the page is only mentioned in that text, so the verdict is still shown.
-fn explained(imported: &Imported, findings: &[Finding]) -> String {
+fn write_and_describe_findings(imported: &Imported, findings: &[ViolationReport]) -> String {
     let Some(first) = findings.first() else { return String::new() };
-    let page = page(&imported.name, findings);
+    let page = findings_page(&imported.name, findings);
     // Histories of different runs are all called `history`, so the file is named after a digest of the page.
     let name = format!("history-{}.html", &files::digest(page.as_bytes())[..8]);
     let path = store().home.join(FINDINGS).join(name);
@@ -139,10 +139,10 @@ fn explained(imported: &Imported, findings: &[Finding]) -> String {
         Ok(()) => format!("diagram: {}", path.display()),
         Err(error) => format!("no diagram: {error}"),
     };
-    format!("\n{}\n{}", first.story().trim_end(), printable(&diagram))
+    format!("\n{}\n{}", first.operations_table().trim_end(), printable(&diagram))
 }
 
-fn folder_of(run: &str) -> Result<PathBuf, Failure> {
+fn run_folder(run: &str) -> Result<PathBuf, Failure> {
     let folder = store().locate(run)?.1;
     folder.ok_or_else(|| Failure::usage(format!("`{run}` is not one run: name a run's id, or `latest`")))
 }

@@ -12,8 +12,8 @@ use consensus_bench_command::failure::Failure;
 
 const PROGRAM: &str = "consensus-bench-mcp";
 
-fn program() -> Result<PathBuf, Failure> {
-    let itself = std::env::current_exe().map_err(failed)?;
+fn find_program() -> Result<PathBuf, Failure> {
+    let itself = std::env::current_exe().map_err(to_failure)?;
     let beside = itself.with_file_name(PROGRAM).with_extension(std::env::consts::EXE_EXTENSION);
     let path = std::env::var_os("PATH").unwrap_or_default();
     let on_path =
@@ -25,24 +25,24 @@ fn program() -> Result<PathBuf, Failure> {
     })
 }
 
-fn failed(error: io::Error) -> Failure {
+fn to_failure(error: io::Error) -> Failure {
     Failure::tool(format!("{PROGRAM}: {error}"))
 }
 
 /// Runs an MCP server for this program until the assistant disconnects.
 pub fn serve() -> Result<u8, Failure> {
-    let itself = std::env::current_exe().map_err(failed)?;
-    let status = Command::new(program()?).arg::<&OsStr>(itself.as_ref()).status().map_err(failed)?;
+    let itself = std::env::current_exe().map_err(to_failure)?;
+    let status = Command::new(find_program()?).arg::<&OsStr>(itself.as_ref()).status().map_err(to_failure)?;
     Ok(if status.success() { EXIT_OK } else { EXIT_TOOL })
 }
 
 /// Runs the MCP program to call a tool of another server. `order` is JSON with the server's command, the tool and its
 /// arguments.
 pub(super) fn store(order: &str) -> Result<u8, Failure> {
-    let mut child = Command::new(program()?).arg("--store").stdin(Stdio::piped()).spawn().map_err(failed)?;
+    let mut child = Command::new(find_program()?).arg("--store").stdin(Stdio::piped()).spawn().map_err(to_failure)?;
     if let Some(mut input) = child.stdin.take() {
         // A child process that exits without reading its input reports the reason itself.
         input.write_all(order.as_bytes()).ok();
     }
-    Ok(if child.wait().map_err(failed)?.success() { EXIT_OK } else { EXIT_TOOL })
+    Ok(if child.wait().map_err(to_failure)?.success() { EXIT_OK } else { EXIT_TOOL })
 }

@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::{ExportError, ExportedFile, Number, Remark};
 
 #[derive(Serialize)]
-struct Entry<'a> {
+struct ActionEntry<'a> {
     name: String,
     unit: &'a str,
     value: f64,
@@ -31,29 +31,29 @@ pub(super) fn files(
         // The action treats a file without values as a failure.
         if !entries.is_empty() {
             let text = serde_json::to_string_pretty(&entries)? + "\n";
-            files.push(ExportedFile { path: called_after(output, direction), text, numbers: entries.len() });
+            files.push(ExportedFile { path: path_with_direction(output, direction), text, numbers: entries.len() });
         }
     }
     let neither = numbers.iter().filter(|number| number.metric.better == Better::Neither);
-    let left_out = neither.map(|number| number.without("neither higher nor lower is better")).collect();
+    let left_out = neither.map(|number| number.left_out_remark("neither higher nor lower is better")).collect();
     Ok((files, left_out))
 }
 
-fn entry<'a>(number: &Number<'a>) -> Entry<'a> {
+fn entry<'a>(number: &Number<'a>) -> ActionEntry<'a> {
     let metric = number.metric;
     let wider = number.interval().map(|(lower, upper)| (metric.value - lower).max(upper - metric.value));
-    Entry {
+    ActionEntry {
         name: number.id(),
         // The action requires a unit and displays it.
         unit: if metric.unit.is_empty() { "1" } else { &metric.unit },
         value: number.value(),
         range: wider.map(|wider| format!("± {wider}")),
-        extra: extra(number),
+        extra: extra_notes(number),
     }
 }
 
 /// Returns notes for the reader of the chart, one per line.
-fn extra(number: &Number<'_>) -> String {
+fn extra_notes(number: &Number<'_>) -> String {
     let class = match number.metric.class {
         Class::Exact => "a count, the same in every repetition",
         Class::Cpu => "CPU time",
@@ -71,7 +71,7 @@ fn extra(number: &Number<'_>) -> String {
 }
 
 /// Inserts `direction` before the extension: `numbers.json` becomes `numbers.smaller.json`.
-fn called_after(output: &Path, direction: &str) -> PathBuf {
+fn path_with_direction(output: &Path, direction: &str) -> PathBuf {
     let stem = output.file_stem().map(|stem| stem.to_string_lossy()).unwrap_or_default();
     let extension = output.extension().map_or("json".into(), |extension| extension.to_string_lossy());
     output.with_file_name(format!("{stem}.{direction}.{extension}"))
@@ -83,7 +83,7 @@ mod tests {
 
     #[test]
     fn file_names_are_derived_from_the_output_path() {
-        let called = |name: &str| called_after(Path::new(name), "bigger").display().to_string();
+        let called = |name: &str| path_with_direction(Path::new(name), "bigger").display().to_string();
         assert_eq!(called("out/numbers.json"), "out/numbers.bigger.json");
         assert_eq!(called("numbers"), "numbers.bigger.json");
         assert_eq!(called("v1.2.json"), "v1.2.bigger.json");

@@ -9,12 +9,12 @@ use serde::Serialize;
 use super::{ExportError, ExportedFile, Number, Remark};
 
 /// The maximum length of a benchmark's name, in characters.
-const LONGEST_BENCHMARK: usize = 1_024;
+const MAX_BENCHMARK_CHARS: usize = 1_024;
 /// The maximum length of a measure's name, in characters.
-const LONGEST_MEASURE: usize = 64;
+const MAX_MEASURE_CHARS: usize = 64;
 
 #[derive(Serialize)]
-struct Value {
+struct MeasureValue {
     value: f64,
     #[serde(skip_serializing_if = "Option::is_none")]
     lower_value: Option<f64>,
@@ -26,19 +26,19 @@ pub(super) fn files(
     numbers: &[Number<'_>],
     output: &Path,
 ) -> Result<(Vec<ExportedFile>, Vec<Remark>), ExportError> {
-    let mut benchmarks: BTreeMap<&str, BTreeMap<&str, Value>> = BTreeMap::new();
+    let mut benchmarks: BTreeMap<&str, BTreeMap<&str, MeasureValue>> = BTreeMap::new();
     let (mut count, mut left_out) = (0, Vec::new());
     for number in numbers {
         let measure = number.metric.name.as_str();
-        if let Err(reason) = check(&number.row, LONGEST_BENCHMARK).and(check(measure, LONGEST_MEASURE)) {
-            left_out.push(number.without(&reason));
+        if let Err(reason) = validate_name(&number.row, MAX_BENCHMARK_CHARS).and(validate_name(measure, MAX_MEASURE_CHARS)) {
+            left_out.push(number.left_out_remark(&reason));
             continue;
         }
         let (lower, upper) = number.qualified.ends();
         let has_ends = number.qualified.metric.lower.is_some() || !number.qualified.kind.is_value();
         let [lower_value, upper_value] =
             [lower, upper].map(|end| Some(end).filter(|end| has_ends && end.is_finite()));
-        let value = Value { value: number.value(), lower_value, upper_value };
+        let value = MeasureValue { value: number.value(), lower_value, upper_value };
         benchmarks.entry(&number.row).or_default().insert(measure, value);
         count += 1;
     }
@@ -46,7 +46,7 @@ pub(super) fn files(
     Ok((vec![ExportedFile { path: output.into(), text, numbers: count }], left_out))
 }
 
-fn check(name: &str, longest: usize) -> Result<(), String> {
+fn validate_name(name: &str, longest: usize) -> Result<(), String> {
     match name.chars().count() {
         0 => Err("Bencher requires a name".into()),
         length if length > longest => Err(format!("Bencher limits names to {longest} characters")),
@@ -60,8 +60,8 @@ mod tests {
 
     #[test]
     fn empty_and_overlong_names_are_rejected() {
-        assert_eq!(check(&"ä".repeat(64), LONGEST_MEASURE), Ok(()));
-        assert!(check(&"a".repeat(65), LONGEST_MEASURE).is_err());
-        assert!(check("", LONGEST_BENCHMARK).is_err());
+        assert_eq!(validate_name(&"ä".repeat(64), MAX_MEASURE_CHARS), Ok(()));
+        assert!(validate_name(&"a".repeat(65), MAX_MEASURE_CHARS).is_err());
+        assert!(validate_name("", MAX_BENCHMARK_CHARS).is_err());
     }
 }

@@ -13,7 +13,7 @@ use serde::Serialize;
 use super::{ExportError, ExportedFile, Number, Remark};
 
 /// The half-width of a 95 % confidence interval, in standard errors of a normal distribution.
-const HALF_INTERVAL: f64 = 1.959_963_985;
+const Z_SCORE_95: f64 = 1.959_963_985;
 const NANOS_PER_S: f64 = 1e9;
 
 #[derive(Serialize)]
@@ -26,12 +26,12 @@ struct Baseline<'a> {
 struct Benchmark<'a> {
     baseline: &'a str,
     fullname: String,
-    criterion_benchmark_v1: Info<'a>,
+    criterion_benchmark_v1: BenchmarkInfo<'a>,
     criterion_estimates_v1: Estimates,
 }
 
 #[derive(Serialize)]
-struct Info<'a> {
+struct BenchmarkInfo<'a> {
     group_id: &'a str,
     function_id: &'a str,
     value_str: &'a str,
@@ -69,7 +69,7 @@ struct Interval {
 }
 
 /// A time in nanoseconds with its confidence interval. If `throughput` is set, it is the time per element.
-struct Time {
+struct TimeEstimate {
     value: f64,
     interval: (f64, f64),
     throughput: Option<Throughput>,
@@ -84,11 +84,11 @@ pub(super) fn files(
     let mut benchmarks = BTreeMap::new();
     let mut left_out = Vec::new();
     for number in numbers {
-        match time(number) {
+        match to_time_estimate(number) {
             Ok(time) => {
                 benchmarks.insert(number.id(), benchmark(name, number, time));
             }
-            Err(reason) => left_out.push(number.without(reason)),
+            Err(reason) => left_out.push(number.left_out_remark(reason)),
         }
     }
     let count = benchmarks.len();
@@ -96,7 +96,7 @@ pub(super) fn files(
     Ok((vec![ExportedFile { path: output.into(), text, numbers: count }], left_out))
 }
 
-fn time(number: &Number<'_>) -> Result<Time, &'static str> {
+fn to_time_estimate(number: &Number<'_>) -> Result<TimeEstimate, &'static str> {
     let metric = number.metric;
     let (lower, upper) = match (number.interval(), metric.class) {
         _ if !number.qualified.kind.is_value() => {
@@ -110,8 +110,8 @@ fn time(number: &Number<'_>) -> Result<Time, &'static str> {
     let is_measure = metric.value > 0.0 && lower > 0.0;
     match metric.unit.as_str() {
         "ns" | "1/s" if !is_measure => Err("critcmp compares ratios, which are undefined for zero"),
-        "ns" => Ok(Time { value: metric.value, interval: (lower, upper), throughput: None }),
-        "1/s" => Ok(Time {
+        "ns" => Ok(TimeEstimate { value: metric.value, interval: (lower, upper), throughput: None }),
+        "1/s" => Ok(TimeEstimate {
             value: NANOS_PER_S / metric.value,
             interval: (NANOS_PER_S / upper, NANOS_PER_S / lower),
             throughput: Some(Throughput::Elements(1)),
@@ -120,10 +120,10 @@ fn time(number: &Number<'_>) -> Result<Time, &'static str> {
     }
 }
 
-fn benchmark<'a>(baseline: &'a str, number: &Number<'a>, time: Time) -> Benchmark<'a> {
+fn benchmark<'a>(baseline: &'a str, number: &Number<'a>, time: TimeEstimate) -> Benchmark<'a> {
     let full_id = number.id();
     let (lower, upper) = time.interval;
-    let standard_error = (upper - lower) / (2.0 * HALF_INTERVAL);
+    let standard_error = (upper - lower) / (2.0 * Z_SCORE_95);
     let estimate = |point_estimate, lower_bound, upper_bound| Estimate {
         confidence_interval: Interval { confidence_level: 0.95, lower_bound, upper_bound },
         point_estimate,
@@ -134,7 +134,7 @@ fn benchmark<'a>(baseline: &'a str, number: &Number<'a>, time: Time) -> Benchmar
     Benchmark {
         baseline,
         fullname: format!("{baseline}/{full_id}"),
-        criterion_benchmark_v1: Info {
+        criterion_benchmark_v1: BenchmarkInfo {
             group_id: &number.result.scenario.name,
             function_id: &number.result.protocol,
             value_str: &number.metric.name,

@@ -113,7 +113,7 @@ impl Number<'_> {
         self.qualified.metric.value
     }
 
-    fn without(&self, reason: &str) -> Remark {
+    fn left_out_remark(&self, reason: &str) -> Remark {
         Remark { name: self.id(), reason: reason.into() }
     }
 }
@@ -121,7 +121,7 @@ impl Number<'_> {
 /// Converts the results of a run or a baseline into the format of another tool. `output` is the file's path. If the
 /// format needs two files, their names are derived from it.
 pub fn export(recorded: &Recorded, format: ToolFormat, output: &Path) -> Result<Export, ExportError> {
-    let (numbers, mut left_out, disturbed) = numbers(recorded)?;
+    let (numbers, mut left_out, disturbed) = collect_numbers(recorded)?;
     let (files, unfit) = match format {
         ToolFormat::Bencher => bencher::files(&numbers, output)?,
         ToolFormat::ActionBenchmark => action_benchmark::files(&numbers, output)?,
@@ -137,11 +137,11 @@ pub fn export(recorded: &Recorded, format: ToolFormat, output: &Path) -> Result<
     Ok(Export { files, left_out, disturbed })
 }
 
-type Numbers<'a> = (Vec<Number<'a>>, Vec<Remark>, Vec<Remark>);
+type CollectedNumbers<'a> = (Vec<Number<'a>>, Vec<Remark>, Vec<Remark>);
 
 /// Returns the numbers that may be shown, remarks on the rows and metrics that are left out, and remarks on disturbed
 /// rows.
-fn numbers(recorded: &Recorded) -> Result<Numbers<'_>, ExportError> {
+fn collect_numbers(recorded: &Recorded) -> Result<CollectedNumbers<'_>, ExportError> {
     let mut rows: BTreeMap<String, &ScenarioResult> = BTreeMap::new();
     let (mut numbers, mut left_out, mut disturbed) = (Vec::new(), Vec::new(), Vec::new());
     for result in recorded.runs.iter().flat_map(|run| &run.results) {
@@ -160,7 +160,7 @@ fn numbers(recorded: &Recorded) -> Result<Numbers<'_>, ExportError> {
             let number = Number { row: row.clone(), result, metric, qualified: result.number_of(metric) };
             match number.qualified.reason.filter(|_| number.qualified.kind == NumberKind::Absent) {
                 None => numbers.push(number),
-                Some(reason) => left_out.push(number.without(reason)),
+                Some(reason) => left_out.push(number.left_out_remark(reason)),
             }
         }
     }

@@ -29,8 +29,8 @@ pub(super) fn files(numbers: &[Number], output: &Path) -> (Vec<ExportedFile>, Ve
             Part::Host(host) => (key.name_in_part(), Some(host.as_str())),
             _ => (metric.name.clone(), None),
         };
-        let labels = labels(number, host);
-        let name = format!("{PREFIX}{}", plain(&measured));
+        let labels = format_labels(number, host);
+        let name = format!("{PREFIX}{}", sanitise_name(&measured));
         let mut add = |name: String, help: String, value: f64| {
             let (_, samples) = families.entry(name).or_insert_with(|| (help, Vec::new()));
             samples.push((labels.clone(), value));
@@ -47,10 +47,10 @@ pub(super) fn files(numbers: &[Number], output: &Path) -> (Vec<ExportedFile>, Ve
             }
         }
     }
-    (vec![ExportedFile { path: output.into(), text: text(&families), numbers: numbers.len() }], Vec::new())
+    (vec![ExportedFile { path: output.into(), text: format_families(&families), numbers: numbers.len() }], Vec::new())
 }
 
-fn text(families: &Families) -> String {
+fn format_families(families: &Families) -> String {
     let mut text = String::new();
     for (name, (help, samples)) in families {
         // Writing to a `String` cannot fail.
@@ -62,7 +62,7 @@ fn text(families: &Families) -> String {
     text + "# EOF\n"
 }
 
-fn labels(number: &Number, host: Option<&str>) -> String {
+fn format_labels(number: &Number, host: Option<&str>) -> String {
     let result = number.result;
     let kind = number.qualified.kind;
     let disturbed = if result.disturbed.is_empty() { "no" } else { "yes" };
@@ -87,6 +87,6 @@ pub fn escaped(text: &str) -> String {
 }
 
 /// Replaces every character other than an ASCII letter or digit with `_`.
-fn plain(name: &str) -> String {
+fn sanitise_name(name: &str) -> String {
     name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect()
 }

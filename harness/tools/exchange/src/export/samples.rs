@@ -7,7 +7,7 @@ use consensus_bench_data::results::{Better, Class, Metric};
 use consensus_bench_data::store::Recorded;
 
 /// The metrics to keep, chosen because the formats treat them differently.
-const KEPT: [&str; 5] = [
+const KEPT_METRICS: [&str; 5] = [
     "throughput_per_s",
     "response_ns_p99",
     "cpu_ns_per_commit",
@@ -18,7 +18,7 @@ const KEPT: [&str; 5] = [
 pub(super) fn recorded() -> Recorded {
     let mut run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
     for result in &mut run.results {
-        result.metrics.retain(|metric| KEPT.contains(&metric.name.as_str()));
+        result.metrics.retain(|metric| KEPT_METRICS.contains(&metric.name.as_str()));
         result.metrics.push(Metric {
             name: "client_latency_ns_p50".into(),
             value: 1e6,

@@ -19,7 +19,7 @@ fn exported(recorded: &Recorded, format: ToolFormat) -> Export {
 }
 
 /// Renders the files and remarks of an export as one text, for snapshots.
-fn shown(export: &Export) -> String {
+fn snapshot_text(export: &Export) -> String {
     let files = export.files.iter().map(|file| format!("{}\n{}", file.path.display(), file.text));
     let reported = |what: &str, left: &Remark| format!("{what}: {}: {}", left.name, left.reason);
     files
@@ -29,7 +29,7 @@ fn shown(export: &Export) -> String {
         .join("\n")
 }
 
-fn errors(schema: &str, text: &str) -> Vec<String> {
+fn schema_errors(schema: &str, text: &str) -> Vec<String> {
     let schema: Value = serde_json::from_str(schema).unwrap();
     let instance: Value = serde_json::from_str(text).unwrap();
     let (mut schemas, mut compiler) = (boon::Schemas::new(), boon::Compiler::new());
@@ -41,9 +41,9 @@ fn errors(schema: &str, text: &str) -> Vec<String> {
 #[test]
 fn bencher_gets_every_metric_with_its_interval() {
     let export = exported(&samples::recorded(), ToolFormat::Bencher);
-    assert_eq!(errors(BENCHER_SCHEMA, &export.files[0].text), Vec::<String>::new());
-    assert!(!errors(BENCHER_SCHEMA, r#"{"a": {"b": {"lower_value": 1}}}"#).is_empty());
-    insta::assert_snapshot!(shown(&export));
+    assert_eq!(schema_errors(BENCHER_SCHEMA, &export.files[0].text), Vec::<String>::new());
+    assert!(!schema_errors(BENCHER_SCHEMA, r#"{"a": {"b": {"lower_value": 1}}}"#).is_empty());
+    insta::assert_snapshot!(snapshot_text(&export));
 }
 
 #[test]
@@ -52,15 +52,15 @@ fn the_action_gets_a_file_for_either_direction() {
     let paths: Vec<_> = export.files.iter().map(|file| file.path.display().to_string()).collect();
     assert_eq!(paths, ["numbers.smaller.json", "numbers.bigger.json"]);
     for file in &export.files {
-        assert_eq!(errors(ACTION_SCHEMA, &file.text), Vec::<String>::new());
+        assert_eq!(schema_errors(ACTION_SCHEMA, &file.text), Vec::<String>::new());
         let entries: Vec<Value> = serde_json::from_str(&file.text).unwrap();
         let mut names: Vec<_> = entries.iter().map(|entry| entry["name"].to_string()).collect();
         names.sort();
         names.dedup();
         assert_eq!(names.len(), entries.len(), "the action finds a value again by its name");
     }
-    assert!(!errors(ACTION_SCHEMA, "[]").is_empty());
-    insta::assert_snapshot!(shown(&export));
+    assert!(!schema_errors(ACTION_SCHEMA, "[]").is_empty());
+    insta::assert_snapshot!(snapshot_text(&export));
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn a_direction_without_metrics_has_no_file() {
 
 #[test]
 fn critcmp_gets_times_and_throughputs() {
-    insta::assert_snapshot!(shown(&exported(&samples::recorded(), ToolFormat::Critcmp)));
+    insta::assert_snapshot!(snapshot_text(&exported(&samples::recorded(), ToolFormat::Critcmp)));
 }
 
 /// Checks `text` against the OpenMetrics grammar (metadata, samples and the end marker) and returns the errors.
@@ -109,7 +109,7 @@ fn prometheus_gets_a_family_for_each_metric() {
     for wrong in ["a 1\n# EOF\n", "# TYPE a gauge\na{b=\"c\"} 1\n", "# TYPE a gauge\nb{c=\"d\"} 1\n# EOF\n"] {
         assert!(!open_metrics_errors(wrong).is_empty(), "{wrong}");
     }
-    insta::assert_snapshot!(shown(&export));
+    insta::assert_snapshot!(snapshot_text(&export));
 }
 
 #[test]
@@ -198,9 +198,9 @@ proptest! {
         result.metrics[0] = Metric { name, unit, value, lower, upper, better, class, n: 3 };
         let exported = |format| exported(&recorded, format);
         let bencher = exported(ToolFormat::Bencher);
-        prop_assert_eq!(errors(BENCHER_SCHEMA, &bencher.files[0].text), Vec::<String>::new());
+        prop_assert_eq!(schema_errors(BENCHER_SCHEMA, &bencher.files[0].text), Vec::<String>::new());
         for file in exported(ToolFormat::ActionBenchmark).files {
-            prop_assert_eq!(errors(ACTION_SCHEMA, &file.text), Vec::<String>::new());
+            prop_assert_eq!(schema_errors(ACTION_SCHEMA, &file.text), Vec::<String>::new());
         }
         let open_metrics = exported(ToolFormat::OpenMetrics);
         prop_assert_eq!(open_metrics_errors(&open_metrics.files[0].text), Vec::<String>::new());

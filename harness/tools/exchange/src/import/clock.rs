@@ -2,13 +2,13 @@
 
 use std::collections::HashMap;
 
-use super::moment::date_ns;
+use super::moment::parse_date_ns;
 use super::notation::Form;
-use super::place::Place;
-use super::values::Value;
+use super::place::Location;
+use super::values::ValueId;
 
 /// The accepted names of the time field, in lower case and without separators. A unit may follow.
-const NAMES: [&str; 2] = ["timestamp", "time"];
+const TIME_FIELD_NAMES: [&str; 2] = ["timestamp", "time"];
 /// The unit suffixes of those names, with the nanoseconds per unit.
 const UNITS: [(&[&str], f64); 4] = [
     (&["ns", "nanos"], 1.0),
@@ -17,33 +17,33 @@ const UNITS: [(&[&str], f64); 4] = [
     (&["sec", "secs", "seconds"], 1e9),
 ];
 /// The fields with a known meaning, which therefore cannot be timestamps.
-const UNDERSTOOD: [&str; 5] = ["process", "type", "f", "key", "value"];
+const KNOWN_FIELDS: [&str; 5] = ["process", "type", "f", "key", "value"];
 /// The maximum number of fields that are tracked as possible timestamps, for invocations and for completions each.
-const MOST_WATCHED: usize = 8;
+const MAX_CANDIDATES: usize = 8;
 
 /// A timestamp. It keeps fractions of a nanosecond, so that distinct times stay distinct even if they are read in too
 /// small a unit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Time {
+pub(super) struct Timestamp {
     pub(super) ns: i64,
     billionths_of_ns: u32,
 }
 
-impl Time {
+impl Timestamp {
     /// Parses a number, a number in a string, or a date.
-    fn of(time: &Form, ns_per_time: f64) -> Option<Time> {
+    fn parse(time: &Form, ns_per_time: f64) -> Option<Timestamp> {
         let text = match time {
             Form::Number(number) => number,
             Form::Text(text) => text.trim(),
             _ => return None,
         };
-        let whole = |ns| Time { ns, billionths_of_ns: 0 };
+        let whole = |ns| Timestamp { ns, billionths_of_ns: 0 };
         if let Ok(number) = text.parse::<i64>() {
             return number.checked_mul(ns_per_time as i64).map(whole);
         }
-        date_ns(text).map(whole).or_else(|| {
+        parse_date_ns(text).map(whole).or_else(|| {
             let ns = text.parse::<f64>().ok()? * ns_per_time;
-            let time = Time { ns: ns.floor() as i64, billionths_of_ns: ((ns - ns.floor()) * 1e9) as u32 };
+            let time = Timestamp { ns: ns.floor() as i64, billionths_of_ns: ((ns - ns.floor()) * 1e9) as u32 };
             (ns.abs() < i64::MAX as f64).then_some(time)
         })
     }
@@ -57,25 +57,25 @@ pub(super) struct Clock {
 
 impl Clock {
     /// Chooses the field from the first client entry. A unit in the field's name overrides `ns_per_time`.
-    pub(super) fn of(first: &Form, ns_per_time: f64) -> Clock {
+    pub(super) fn detect(first: &Form, ns_per_time: f64) -> Clock {
         let known = |(name, time): (&str, &Form)| {
             let plain = name.replace(['_', '-', '@'], "").to_ascii_lowercase();
-            let ns_per_time = match NAMES.iter().find_map(|known| plain.strip_prefix(known))? {
+            let ns_per_time = match TIME_FIELD_NAMES.iter().find_map(|known| plain.strip_prefix(known))? {
                 "" => ns_per_time,
                 unit => UNITS.iter().find(|(names, _)| names.contains(&unit))?.1,
             };
-            Time::of(time, ns_per_time).map(|_| Clock { field: name.into(), ns_per_time })
+            Timestamp::parse(time, ns_per_time).map(|_| Clock { field: name.into(), ns_per_time })
         };
         let other = fields(first).find_map(known).filter(|_| first.field("time").is_none());
         other.unwrap_or(Clock { field: "time".into(), ns_per_time })
     }
 
     /// Returns the time of an entry, if it has one.
-    pub(super) fn time_of(&self, place: Place, entry: &Form) -> Result<Option<Time>, String> {
+    pub(super) fn time_of(&self, location: Location, entry: &Form) -> Result<Option<Timestamp>, String> {
         let read = |time| {
-            Time::of(time, self.ns_per_time).ok_or_else(|| {
+            Timestamp::parse(time, self.ns_per_time).ok_or_else(|| {
                 let field = &self.field;
-                format!("{place}: its `{field}` is neither a number nor a date like 2026-12-23T18:00:00Z")
+                format!("{location}: its `{field}` is neither a number nor a date like 2026-12-23T18:00:00Z")
             })
         };
         entry.field(&self.field).filter(|time| **time != Form::Nil).map(read).transpose()
@@ -93,41 +93,41 @@ fn fields<'a>(entry: &'a Form) -> impl Iterator<Item = (&'a str, &'a Form<'a>)> 
 /// contradicts the order of the file, that order cannot be trusted: the logs of several clients may have been
 /// concatenated.
 #[derive(Default)]
-pub(super) struct Suspects {
+pub(super) struct ClockCandidates {
     /// For each entry, its process and whether it is an invocation.
-    entries: Vec<(Option<Value>, bool)>,
+    entries: Vec<(Option<ValueId>, bool)>,
     /// The fields that all completions have (index 0) and that all invocations have (index 1).
-    columns: [Option<Vec<Column>>; 2],
+    columns: [Option<Vec<Candidate>>; 2],
 }
 
-struct Column {
+struct Candidate {
     field: String,
-    times: Vec<Time>,
+    times: Vec<Timestamp>,
 }
 
-impl Suspects {
-    pub(super) fn add(&mut self, entry: &Form, process: Option<Value>, is_invocation: bool) {
+impl ClockCandidates {
+    pub(super) fn add(&mut self, entry: &Form, process: Option<ValueId>, is_invocation: bool) {
         self.entries.push((process, is_invocation));
         let columns = self.columns[usize::from(is_invocation)].get_or_insert_with(|| {
             let is_watched = |(name, time): &(&str, &Form)| {
-                !UNDERSTOOD.iter().any(|known| name.eq_ignore_ascii_case(known))
-                    && Time::of(time, 1.0).is_some()
+                !KNOWN_FIELDS.iter().any(|known| name.eq_ignore_ascii_case(known))
+                    && Timestamp::parse(time, 1.0).is_some()
             };
-            let watched = fields(entry).filter(is_watched).take(MOST_WATCHED);
-            watched.map(|(name, _)| Column { field: name.into(), times: Vec::new() }).collect()
+            let watched = fields(entry).filter(is_watched).take(MAX_CANDIDATES);
+            watched.map(|(name, _)| Candidate { field: name.into(), times: Vec::new() }).collect()
         });
         columns.retain_mut(|column| {
-            let time = entry.field(&column.field).and_then(|time| Time::of(time, 1.0));
+            let time = entry.field(&column.field).and_then(|time| Timestamp::parse(time, 1.0));
             column.times.extend(time);
             time.is_some()
         });
     }
 
     /// Returns the reason to distrust the order of the file, if there is one.
-    pub(super) fn doubt(&self) -> Option<String> {
+    pub(super) fn reason_to_distrust_order(&self) -> Option<String> {
         let [Some(ends), Some(starts)] = &self.columns else { return None };
         let mut pairs = starts.iter().flat_map(|start| ends.iter().map(move |end| (start, end)));
-        let (start, end) = pairs.find(|(start, end)| self.is_contrary_clock(start, end))?;
+        let (start, end) = pairs.find(|(start, end)| self.contradicts_file_order(start, end))?;
         let named = match start.field == end.field {
             true => format!("`{}`", start.field),
             false => format!("`{}` and `{}`", start.field, end.field),
@@ -140,9 +140,9 @@ impl Suspects {
 
     /// Returns whether the values never decrease within a process, increase during some operation, and decrease
     /// somewhere in the file.
-    fn is_contrary_clock(&self, start: &Column, end: &Column) -> bool {
+    fn contradicts_file_order(&self, start: &Candidate, end: &Candidate) -> bool {
         let mut columns = [end.times.iter(), start.times.iter()];
-        let mut latest: HashMap<Option<Value>, Time> = HashMap::new();
+        let mut latest: HashMap<Option<ValueId>, Timestamp> = HashMap::new();
         let (mut before, mut rises, mut falls) = (None, false, false);
         for &(process, is_invocation) in &self.entries {
             let Some(&time) = columns[usize::from(is_invocation)].next() else { return false };

@@ -1,6 +1,6 @@
 //! The text that etcd's `benchmark` prints at the end of a run: a summary, a histogram, percentiles, and errors if there were any.
 
-use super::{Found, Options, PERCENTILES, Row, rows_of_results};
+use super::{ParsedFile, Options, PERCENTILES, Row, concat_results};
 
 /// The time units that the tool prints, with the nanoseconds per unit.
 const UNITS: [(&str, f64); 2] = [("secs", 1e9), ("ms", 1e6)];
@@ -31,17 +31,17 @@ struct Report {
     errors: Option<f64>,
 }
 
-pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
+pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>> {
     let has = |start: &str| text.lines().any(|line| line.trim_start().starts_with(start));
     // `hey` prints almost the same format without `Stddev:`. It is not accepted, because its rate includes failed
     // requests.
     if has(SUMMARY) && has("Stddev:") {
-        return Some(rows(text).map(Found::from));
+        return Some(parse_rows(text).map(ParsedFile::from));
     }
     (has(ERRORS) && !has(SUMMARY)).then(|| Err("it lists only errors: no request succeeded".into()))
 }
 
-fn rows(text: &str) -> Result<Vec<Row>, String> {
+fn parse_rows(text: &str) -> Result<Vec<Row>, String> {
     let mut reports: Vec<Report> = Vec::new();
     for (index, line) in text.lines().map(str::trim).enumerate() {
         let requests =
@@ -56,13 +56,13 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
             reports.push(Report { requests, ..Report::default() });
         }
         if let Some(report) = reports.last_mut() {
-            report.take(line).ok_or_else(|| format!("line {} is damaged or truncated", index + 1))?;
+            report.parse_line(line).ok_or_else(|| format!("line {} is damaged or truncated", index + 1))?;
         }
     }
     let mut results: Vec<Vec<Row>> = Vec::new();
     for report in reports.into_iter().filter(|report| report.has_summary || report.errors.is_some()) {
         let is_second = HEADINGS.chunks(2).any(|pair| Some(pair[1].1) == report.requests);
-        let row = report.row()?;
+        let row = report.into_row()?;
         match results
             .last_mut()
             .filter(|rows| is_second && rows.iter().all(|other| other.requests != row.requests))
@@ -71,37 +71,37 @@ fn rows(text: &str) -> Result<Vec<Row>, String> {
             None => results.push(vec![row]),
         }
     }
-    Ok(rows_of_results(results))
+    Ok(concat_results(results))
 }
 
 impl Report {
     /// Parses a line into the report. Returns `None` if the line is recognised but damaged.
-    fn take(&mut self, line: &str) -> Option<()> {
+    fn parse_line(&mut self, line: &str) -> Option<()> {
         if line == SUMMARY {
             self.has_summary = true;
         } else if line == ERRORS {
             self.errors = Some(0.0);
         } else if let Some(errors) = &mut self.errors {
             // An error message may span several lines.
-            let count = line.strip_prefix('[').and_then(|rest| amount(rest.split_once(']')?.0));
+            let count = line.strip_prefix('[').and_then(|rest| parse_non_negative(rest.split_once(']')?.0));
             *errors += count.unwrap_or_default();
         } else if let Some(total) = line.strip_prefix("Total:") {
-            self.total_ns = Some(ns_of(total)?);
+            self.total_ns = Some(parse_time_ns(total)?);
         } else if let Some(slowest) = line.strip_prefix("Slowest:") {
-            self.ns.push((100.0, ns_of(slowest)?));
+            self.ns.push((100.0, parse_time_ns(slowest)?));
         } else if let Some(rate) = line.strip_prefix("Requests/sec:") {
-            self.per_s = Some(amount(rate)?);
+            self.per_s = Some(parse_non_negative(rate)?);
         } else if let Some((percent, time)) = line.split_once("% in")
-            && let Some(percent) = amount(percent)
+            && let Some(percent) = parse_non_negative(percent)
         {
-            self.ns.push((percent, ns_of(time)?));
+            self.ns.push((percent, parse_time_ns(time)?));
         } else {
             self.is_over |= self.has_summary && line.contains(" / ") && line.contains('%');
         }
         Some(())
     }
 
-    fn row(mut self) -> Result<Row, String> {
+    fn into_row(mut self) -> Result<Row, String> {
         let requests = self.requests.unwrap_or("requests").into();
         if !self.has_summary {
             return Ok(Row {
@@ -125,12 +125,12 @@ impl Report {
     }
 }
 
-fn amount(text: &str) -> Option<f64> {
+fn parse_non_negative(text: &str) -> Option<f64> {
     text.trim().parse().ok().filter(|number| *number >= 0.0)
 }
 
 /// Parses a time such as `0.0035 secs.` into nanoseconds.
-fn ns_of(text: &str) -> Option<f64> {
+fn parse_time_ns(text: &str) -> Option<f64> {
     let (number, unit) = text.trim().trim_end_matches('.').split_once(' ')?;
-    Some(amount(number)? * UNITS.iter().find(|(name, _)| *name == unit.trim())?.1)
+    Some(parse_non_negative(number)? * UNITS.iter().find(|(name, _)| *name == unit.trim())?.1)
 }

@@ -10,11 +10,11 @@ use flate2::read::MultiGzDecoder;
 use super::ImportError;
 
 /// The maximum size of a text. A parsed history takes up to six times as much memory.
-const MOST_BYTES: u64 = 1 << 30;
+const MAX_BYTES: u64 = 1 << 30;
 
-const GZIP: &[u8] = &[0x1F, 0x8B];
+const GZIP_MAGIC: &[u8] = &[0x1F, 0x8B];
 /// The magic bytes of unsupported binary formats, each with its error message.
-const NO_TEXT: [(&[u8], &str); 5] = [
+const UNSUPPORTED_FORMATS: [(&[u8], &str); 5] = [
     (b"PK\x03\x04", "it is compressed: unpack it first, with `unzip`"),
     (b"\x28\xB5\x2F\xFD", "it is compressed: unpack it first, with `unzstd`"),
     (b"\xFD7zXZ", "it is compressed: unpack it first, with `unxz`"),
@@ -22,30 +22,30 @@ const NO_TEXT: [(&[u8], &str); 5] = [
     (b"JEPSEN", "it is in Jepsen's own binary format: import the history.edn beside it"),
 ];
 
-pub(super) fn text_of(path: &Path) -> Result<String, ImportError> {
+pub(super) fn read_text(path: &Path) -> Result<String, ImportError> {
     let unreadable = |source| ImportError::Unreadable { path: path.into(), source };
     let too_large = || ImportError::TooLarge { path: path.into() };
     let file = File::open(path).map_err(unreadable)?;
     let size = file.metadata().map_err(unreadable)?.len();
-    if size > MOST_BYTES {
+    if size > MAX_BYTES {
         return Err(too_large());
     }
     let mut bytes = Vec::with_capacity(size as usize);
     // Limit the read as well, because the file may grow or be a pipe.
-    file.take(MOST_BYTES + 1).read_to_end(&mut bytes).map_err(unreadable)?;
-    if let Some((_, remedy)) = NO_TEXT.iter().find(|(begins, _)| bytes.starts_with(begins)) {
+    file.take(MAX_BYTES + 1).read_to_end(&mut bytes).map_err(unreadable)?;
+    if let Some((_, remedy)) = UNSUPPORTED_FORMATS.iter().find(|(begins, _)| bytes.starts_with(begins)) {
         return Err(ImportError::Unusable { path: path.into(), reason: (*remedy).into() });
     }
-    if bytes.starts_with(GZIP) {
+    if bytes.starts_with(GZIP_MAGIC) {
         let mut text = Vec::new();
-        let unpacked = MultiGzDecoder::new(&bytes[..]).take(MOST_BYTES + 1).read_to_end(&mut text);
+        let unpacked = MultiGzDecoder::new(&bytes[..]).take(MAX_BYTES + 1).read_to_end(&mut text);
         unpacked.map_err(|error| ImportError::Unusable {
             path: path.into(),
             reason: format!("its gzip is damaged or truncated: {error}"),
         })?;
         bytes = text;
     }
-    if bytes.len() as u64 > MOST_BYTES {
+    if bytes.len() as u64 > MAX_BYTES {
         return Err(too_large());
     }
     decode(bytes).map_err(|reason| unreadable(Error::new(ErrorKind::InvalidData, reason)))

@@ -6,29 +6,29 @@ use consensus_bench_table::Table;
 use maud::{Markup, html};
 
 use super::operation::{Action, Operation, Outcome};
-use super::place::Place;
-use super::values::{NIL, Value, Values};
+use super::place::Location;
+use super::values::{NIL, ValueId, Values};
 
-const ROW: usize = 20;
+const ROW_HEIGHT: usize = 20;
 const TOP: usize = 34;
-/// The x coordinate of the first process's line. `LANE` is the distance between lines.
+/// The x coordinate of the first process's line. `LANE_WIDTH` is the distance between lines.
 const LEFT: usize = 170;
-const LANE: usize = 48;
-const WORDS_WIDTH: usize = 900;
+const LANE_WIDTH: usize = 48;
+const TEXT_WIDTH: usize = 900;
 /// The maximum number of characters shown of a value.
-const LONGEST: usize = 100;
+const MAX_VALUE_CHARS: usize = 100;
 
 /// A violation, and its operations in the order of their invocations.
 #[derive(Debug)]
-pub(crate) struct Finding {
+pub(crate) struct ViolationReport {
     violation: String,
-    operations: Vec<Shown>,
+    operations: Vec<OperationView>,
 }
 
 /// An operation formatted for display.
 #[derive(Debug)]
-pub(super) struct Shown {
-    place: Place,
+pub(super) struct OperationView {
+    location: Location,
     process: String,
     call: String,
     answer: String,
@@ -38,18 +38,18 @@ pub(super) struct Shown {
     is_named: bool,
 }
 
-impl Shown {
-    pub(super) fn of(operation: &Operation, is_named: bool, values: &Values) -> Shown {
-        let name = |value: Value| {
-            let name = printable(&values.name(value));
-            name.char_indices().nth(LONGEST).map(|(end, _)| format!("{}…", &name[..end])).unwrap_or(name)
+impl OperationView {
+    pub(super) fn new(operation: &Operation, is_named: bool, values: &Values) -> OperationView {
+        let name = |value: ValueId| {
+            let name = printable(&values.format(value));
+            name.char_indices().nth(MAX_VALUE_CHARS).map(|(end, _)| format!("{}…", &name[..end])).unwrap_or(name)
         };
-        let asked = operation.asked.filter(|asked| *asked != NIL).map(|asked| format!(" {}", name(asked)));
-        let has_result = operation.action.shows_value() || operation.action == Action::Transact;
-        Shown {
-            place: operation.entry,
+        let argument = operation.argument.filter(|argument| *argument != NIL).map(|argument| format!(" {}", name(argument)));
+        let has_result = operation.action.returns_content() || operation.action == Action::Transact;
+        OperationView {
+            location: operation.location,
             process: operation.process.map_or_else(|| "?".into(), name),
-            call: name(operation.what) + &asked.unwrap_or_default(),
+            call: name(operation.what) + &argument.unwrap_or_default(),
             answer: match operation.outcome {
                 Outcome::Done(Some(value)) if has_result => format!("returned {}", name(value)),
                 Outcome::Done(_) => "succeeded".into(),
@@ -63,19 +63,19 @@ impl Shown {
     }
 }
 
-impl Finding {
-    pub(super) fn new(violation: &str, mut operations: Vec<Shown>) -> Finding {
+impl ViolationReport {
+    pub(super) fn new(violation: &str, mut operations: Vec<OperationView>) -> ViolationReport {
         operations.sort_by_key(|operation| operation.began);
-        Finding { violation: printable(violation), operations }
+        ViolationReport { violation: printable(violation), operations }
     }
 
     /// Returns a table with a line for each operation. `>` marks the operations that the violation names.
-    pub(crate) fn story(&self) -> String {
-        let row = |one: &Shown| {
+    pub(crate) fn operations_table(&self) -> String {
+        let row = |one: &OperationView| {
             let mark = if one.is_named { ">" } else { "" };
             vec![
                 mark.into(),
-                one.place.to_string(),
+                one.location.to_string(),
                 one.process.clone(),
                 one.call.clone(),
                 one.answer.clone(),
@@ -85,7 +85,7 @@ impl Finding {
         Table::new(&["", "invoked in", "process", "operation", "outcome"]).with_rows(rows).terminal()
     }
 
-    fn picture(&self) -> Markup {
+    fn diagram(&self) -> Markup {
         let mut processes: Vec<&str> = Vec::new();
         // The position in the history, the operation's index, and whether this is its completion.
         let mut moments: Vec<(usize, usize, bool)> = Vec::new();
@@ -97,17 +97,17 @@ impl Finding {
             moments.extend(operation.ended.map(|ended| (ended, index, true)));
         }
         moments.sort_unstable();
-        let x = |process: &str| LEFT + LANE * processes.iter().position(|one| *one == process).unwrap_or(0);
-        let y = |at: usize| TOP + ROW * moments.partition_point(|(moment, ..)| *moment <= at);
-        let (words_x, height) = (LEFT + LANE * processes.len(), TOP + ROW * (moments.len() + 1));
+        let x = |process: &str| LEFT + LANE_WIDTH * processes.iter().position(|one| *one == process).unwrap_or(0);
+        let y = |at: usize| TOP + ROW_HEIGHT * moments.partition_point(|(moment, ..)| *moment <= at);
+        let (words_x, height) = (LEFT + LANE_WIDTH * processes.len(), TOP + ROW_HEIGHT * (moments.len() + 1));
         html! {
-            svg width=(words_x + WORDS_WIDTH) height=(height) role="group" aria-label="Space-time diagram" {
+            svg width=(words_x + TEXT_WIDTH) height=(height) role="group" aria-label="Space-time diagram" {
                 text x="0" y=(TOP - 14) { "process" }
                 @for &(at, index, is_end) in &moments {
                     @let one = &self.operations[index];
                     g.row.path[one.is_named] {
-                        rect x="0" y=(y(at) - ROW / 2) width=(words_x + WORDS_WIDTH) height=(ROW) {}
-                        @if !is_end { text x="0" y=(y(at) + 4) { (one.place) } }
+                        rect x="0" y=(y(at) - ROW_HEIGHT / 2) width=(words_x + TEXT_WIDTH) height=(ROW_HEIGHT) {}
+                        @if !is_end { text x="0" y=(y(at) + 4) { (one.location) } }
                         text x=(words_x) y=(y(at) + 4) {
                             (one.process) ": " @if !is_end { "invokes " } (one.call)
                             @if is_end { " " (one.answer) } @else if one.ended.is_none() { ", which " (one.answer) }
@@ -131,7 +131,7 @@ impl Finding {
 }
 
 /// Returns an HTML page with a diagram for each of a history's violations.
-pub(crate) fn page(name: &str, findings: &[Finding]) -> String {
+pub(crate) fn findings_page(name: &str, findings: &[ViolationReport]) -> String {
     let content = html! {
         p {
             "Time runs downwards, with a line for each process. A bar lasts from an invocation to its answer, and a dotted one has no \
@@ -139,7 +139,7 @@ pub(crate) fn page(name: &str, findings: &[Finding]) -> String {
         }
         @for finding in findings {
             h2 { (finding.violation) }
-            div.diagram tabindex="0" { (finding.picture()) }
+            div.diagram tabindex="0" { (finding.diagram()) }
         }
     };
     page_of_finding(&format!("{name}: safety violation"), content)

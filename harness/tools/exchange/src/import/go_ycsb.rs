@@ -2,12 +2,12 @@
 
 use indexmap::IndexMap;
 
-use super::{Found, Options, Row, rows_of_results};
+use super::{ParsedFile, Options, Row, concat_results};
 
 const NS_PER_US: f64 = 1e3;
 const FINISHED: &str = "Run finished";
 /// The suffix of the names of failed requests, which are counted separately.
-const FAILED: &str = "_ERROR";
+const ERROR_SUFFIX: &str = "_ERROR";
 /// The name of the row that covers all successful requests.
 const TOTAL: &str = "TOTAL";
 const PERCENTILES: [(f64, &str); 5] =
@@ -15,17 +15,17 @@ const PERCENTILES: [(f64, &str); 5] =
 
 /// The latest row of each kind of request in one run, with its count.
 #[derive(Default)]
-struct Run<'a> {
+struct GoYcsbRun<'a> {
     rows: IndexMap<&'a str, (Row, f64)>,
     /// The elapsed seconds for each kind of request.
     seconds: IndexMap<&'a str, f64>,
     is_finished: bool,
 }
 
-pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
+pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>> {
     text.lines()
         .any(|line| name_and_values(line).is_some())
-        .then(|| runs(text).map(|runs| rows_of_results(runs.into_iter().map(Run::rows)).into()))
+        .then(|| parse_runs(text).map(|runs| concat_results(runs.into_iter().map(GoYcsbRun::rows)).into()))
 }
 
 /// Splits a line such as `READ   - Takes(s): 10.0, Count: 500, OPS: 50.5, …` into the requests' name and the values.
@@ -34,8 +34,8 @@ fn name_and_values(line: &str) -> Option<(&str, &str)> {
     Some((name.trim(), values))
 }
 
-fn runs(text: &str) -> Result<Vec<Run<'_>>, String> {
-    let (mut runs, mut run) = (Vec::new(), Run::default());
+fn parse_runs(text: &str) -> Result<Vec<GoYcsbRun<'_>>, String> {
+    let (mut runs, mut run) = (Vec::new(), GoYcsbRun::default());
     for (index, line) in text.lines().enumerate() {
         let Some((name, values)) = name_and_values(line) else {
             let is_finish = line.contains(FINISHED);
@@ -44,11 +44,11 @@ fn runs(text: &str) -> Result<Vec<Run<'_>>, String> {
                 runs.push(std::mem::take(&mut run));
             }
             if is_finish {
-                run = Run { is_finished: true, ..Run::default() };
+                run = GoYcsbRun { is_finished: true, ..GoYcsbRun::default() };
             }
             continue;
         };
-        let (row, count) = row(name, values).ok_or(format!("line {} is damaged or truncated", index + 1))?;
+        let (row, count) = parse_row(name, values).ok_or(format!("line {} is damaged or truncated", index + 1))?;
         let seconds = values.split(',').next().and_then(|seconds| seconds.trim().parse().ok()).unwrap_or(0.0);
         // Detect a new run: a summary lists each kind once, and counts and times never decrease within a run.
         let has_fallen = |(_, before): &(Row, f64)| count < *before || seconds < run.seconds[name];
@@ -63,7 +63,7 @@ fn runs(text: &str) -> Result<Vec<Run<'_>>, String> {
 }
 
 /// Parses the values of a line into a row and its number of requests.
-fn row(name: &str, values: &str) -> Option<(Row, f64)> {
+fn parse_row(name: &str, values: &str) -> Option<(Row, f64)> {
     let value = |wanted: &str| {
         let mut pairs = values.split(',').filter_map(|pair| pair.split_once(':'));
         pairs.find(|(name, _)| name.trim() == wanted).and_then(|(_, value)| value.trim().parse::<f64>().ok())
@@ -79,14 +79,14 @@ fn row(name: &str, values: &str) -> Option<(Row, f64)> {
     Some((row, value("Count")?))
 }
 
-impl Run<'_> {
+impl GoYcsbRun<'_> {
     fn rows(self) -> Vec<Row> {
-        let failures = self.rows.iter().filter(|(name, _)| name.ends_with(FAILED));
+        let failures = self.rows.iter().filter(|(name, _)| name.ends_with(ERROR_SUFFIX));
         let all_failed: f64 = failures.map(|(_, (_, count))| count).sum();
         let with_success = |(name, (row, count)): (&&str, &(Row, f64))| {
-            let failed = self.rows.get(format!("{name}{FAILED}").as_str()).map_or(0.0, |(_, failed)| *failed);
+            let failed = self.rows.get(format!("{name}{ERROR_SUFFIX}").as_str()).map_or(0.0, |(_, failed)| *failed);
             let failed = if *name == TOTAL { all_failed } else { failed };
-            let succeeded = if name.ends_with(FAILED) { 0.0 } else { *count };
+            let succeeded = if name.ends_with(ERROR_SUFFIX) { 0.0 } else { *count };
             Row { success: (count + failed > 0.0).then(|| succeeded / (count + failed)), ..row.clone() }
         };
         self.rows.iter().map(with_success).collect()

@@ -10,18 +10,18 @@ use hdrhistogram::Histogram;
 use hdrhistogram::serialization::Deserializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 
-use super::{Found, Options, PERCENTILES, Row, old_histogram};
+use super::{ParsedFile, Options, PERCENTILES, Row, old_histogram};
 
 /// The prefix of every base64-encoded histogram.
-const ENCODED: &str = "HIST";
+const BASE64_PREFIX: &str = "HIST";
 
-pub(super) fn read(text: &str, options: &Options) -> Option<Result<Found, String>> {
-    let has_histogram = |line: &str| line.rsplit(',').next().is_some_and(|last| last.starts_with(ENCODED));
+pub(super) fn read(text: &str, options: &Options) -> Option<Result<ParsedFile, String>> {
+    let has_histogram = |line: &str| line.rsplit(',').next().is_some_and(|last| last.starts_with(BASE64_PREFIX));
     let is_log = text.lines().any(|line| line.starts_with("#[Histogram log format") || has_histogram(line));
-    is_log.then(|| rows(text, options.known.ns_per_unit))
+    is_log.then(|| parse_log(text, options.known.ns_per_unit))
 }
 
-fn rows(text: &str, ns_per_unit: f64) -> Result<Found, String> {
+fn parse_log(text: &str, ns_per_unit: f64) -> Result<ParsedFile, String> {
     let mut tags: BTreeMap<String, (Histogram<u64>, Duration)> = BTreeMap::new();
     // Editors may leave trailing whitespace and trailing blank lines.
     let lines = text.lines().map(str::trim).enumerate();
@@ -39,7 +39,7 @@ fn rows(text: &str, ns_per_unit: f64) -> Result<Found, String> {
             Deserializer::new()
                 .deserialize(&mut bytes.as_slice())
                 .ok()
-                .or_else(|| old_histogram::decode(&bytes, no_times()))
+                .or_else(|| old_histogram::decode(&bytes, empty_histogram()))
         };
         let histogram = bytes.ok().and_then(decode);
         let Some(histogram): Option<Histogram<u64>> = histogram else {
@@ -72,7 +72,7 @@ fn rows(text: &str, ns_per_unit: f64) -> Result<Found, String> {
 }
 
 /// Returns an empty histogram that resizes automatically.
-pub(super) fn no_times() -> Histogram<u64> {
+pub(super) fn empty_histogram() -> Histogram<u64> {
     Histogram::new(3).unwrap_or_else(|_| unreachable!("3 digits are allowed"))
 }
 

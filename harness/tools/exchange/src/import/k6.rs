@@ -7,33 +7,33 @@ use hdrhistogram::Histogram;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use super::histograms::{no_times, percentiles};
-use super::moment::date_ns;
-use super::{Found, Options, PERCENTILES, Row, number, rows_of_results, summary};
+use super::histograms::{empty_histogram, percentiles};
+use super::moment::parse_date_ns;
+use super::{ParsedFile, Options, PERCENTILES, Row, json_number, concat_results, parse_summary};
 
 const NS_PER_MS: f64 = 1e6;
 /// The suffix of the metrics that time whole requests. The other time metrics cover parts of a request.
-const TIMED: &str = "_req_duration";
+const DURATION_SUFFIX: &str = "_req_duration";
 const ITERATIONS: &str = "iterations";
 const DROPPED: &str = "dropped_iterations";
 const CHECKS: &str = "checks";
 
-pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
+pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>> {
     // The first line of `--out json` is a complete JSON document, unlike the first line of a summary.
     let first = text.lines().find(|line| !line.trim().is_empty())?;
     if serde_json::from_str::<Line>(first).is_ok() {
-        return Some(runs(text));
+        return Some(parse_runs(text));
     }
-    let summary = summary(text)?;
-    let listed = summary.get("results").and_then(|results| by_name(results.get("metrics")?));
+    let summary = parse_summary(text)?;
+    let listed = summary.get("results").and_then(|results| index_by_name(results.get("metrics")?));
     let metrics = listed.as_ref().or_else(|| summary.get("metrics")?.as_object())?;
-    let length_s = summary.get("config").and_then(|config| number(config.get("duration")?));
-    let is_one = metrics.contains_key("iterations") || metrics.keys().any(|name| name.contains(TIMED));
-    is_one.then(|| Ok(rows(metrics, length_s).into()))
+    let length_s = summary.get("config").and_then(|config| json_number(config.get("duration")?));
+    let is_one = metrics.contains_key("iterations") || metrics.keys().any(|name| name.contains(DURATION_SUFFIX));
+    is_one.then(|| Ok(summary_rows(metrics, length_s).into()))
 }
 
 /// Indexes a list of metrics by name. Since k6 2, the metrics are a list and each has a `name` field.
-fn by_name(metrics: &Value) -> Option<Map<String, Value>> {
+fn index_by_name(metrics: &Value) -> Option<Map<String, Value>> {
     let metrics = metrics.as_array()?.iter();
     Some(
         metrics
@@ -47,10 +47,10 @@ fn values(metric: &Value) -> &Value {
     metric.get("values").unwrap_or(metric)
 }
 
-fn rows(metrics: &Map<String, Value>, length_s: Option<f64>) -> Vec<Row> {
-    let of = |metric: &str, value: &str| values(metrics.get(metric)?).get(value).and_then(number);
+fn summary_rows(metrics: &Map<String, Value>, length_s: Option<f64>) -> Vec<Row> {
+    let of = |metric: &str, value: &str| values(metrics.get(metric)?).get(value).and_then(json_number);
     let timed =
-        metrics.iter().filter(|(name, _)| name.split('{').next().is_some_and(|name| name.ends_with(TIMED)));
+        metrics.iter().filter(|(name, _)| name.split('{').next().is_some_and(|name| name.ends_with(DURATION_SUFFIX)));
     let row = |(name, metric): (&String, &Value)| {
         let called = |percent: f64| match percent {
             50.0 => "med".into(),
@@ -60,7 +60,7 @@ fn rows(metrics: &Map<String, Value>, length_s: Option<f64>) -> Vec<Row> {
         let ns = |percent: f64| {
             let found = values(metric).get(called(percent));
             let found = found.or_else(|| values(metric).get(format!("p{percent}")));
-            Some((percent, found.and_then(number)? * NS_PER_MS))
+            Some((percent, found.and_then(json_number)? * NS_PER_MS))
         };
         // The rates cover all requests, so they do not apply to a subset selected by a tag.
         let of_all = name == "http_req_duration";
@@ -86,13 +86,13 @@ fn rows(metrics: &Map<String, Value>, length_s: Option<f64>) -> Vec<Row> {
     let has_checks = !matches!((of(CHECKS, "passes"), of(CHECKS, "fails")), (Some(0.0), Some(0.0)));
     timed
         .map(row)
-        .chain(failures(counted(ITERATIONS), counted(DROPPED), passed.filter(|_| has_checks)))
+        .chain(failure_rows(counted(ITERATIONS), counted(DROPPED), passed.filter(|_| has_checks)))
         .collect()
 }
 
 /// Returns rows for the failures that request times do not show: iterations that were due but never started, and failed
 /// checks. `done` and `dropped` are each a count and a rate of iterations.
-fn failures(done: (f64, Option<f64>), dropped: (f64, Option<f64>), passed: Option<f64>) -> Vec<Row> {
+fn failure_rows(done: (f64, Option<f64>), dropped: (f64, Option<f64>), passed: Option<f64>) -> Vec<Row> {
     let row = |name: &str, per_s, success| Row {
         requests: name.into(),
         per_s,
@@ -129,7 +129,7 @@ struct Data {
 }
 
 /// Parses the output of `--out json`. A run declares each metric once, so a repeated declaration starts a new run.
-fn runs(text: &str) -> Result<Found, String> {
+fn parse_runs(text: &str) -> Result<ParsedFile, String> {
     let lines = text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty());
     let mut lines = lines
         .map(|(index, line)| {
@@ -141,14 +141,14 @@ fn runs(text: &str) -> Result<Found, String> {
     while lines.peek().is_some() {
         let mut announced = BTreeSet::new();
         let mut is_of_run = |line: &Line| line.kind == Kind::Point || announced.insert(line.metric.clone());
-        results.push(points(std::iter::from_fn(|| {
+        results.push(rows_from_points(std::iter::from_fn(|| {
             lines.next_if(|line| line.as_ref().map_or(true, &mut is_of_run))
         }))?);
     }
-    Ok(rows_of_results(results).into())
+    Ok(concat_results(results).into())
 }
 
-fn points(lines: impl Iterator<Item = Result<Line, String>>) -> Result<Vec<Row>, String> {
+fn rows_from_points(lines: impl Iterator<Item = Result<Line, String>>) -> Result<Vec<Row>, String> {
     let mut times: BTreeMap<String, Histogram<u64>> = BTreeMap::new();
     let mut span: Option<(i64, i64)> = None;
     // The number of points and their sum.
@@ -160,9 +160,9 @@ fn points(lines: impl Iterator<Item = Result<Line, String>>) -> Result<Vec<Row>,
         if let Some((points, sum)) = sums.get_mut(line.metric.as_str()) {
             (*points, *sum) = (*points + 1.0, *sum + value);
         }
-        if line.metric.ends_with(TIMED) {
-            times.entry(line.metric).or_insert_with(no_times).record((value * NS_PER_MS) as u64).ok();
-            if let Some(at) = line.data.time.as_deref().and_then(date_ns) {
+        if line.metric.ends_with(DURATION_SUFFIX) {
+            times.entry(line.metric).or_insert_with(empty_histogram).record((value * NS_PER_MS) as u64).ok();
+            if let Some(at) = line.data.time.as_deref().and_then(parse_date_ns) {
                 let (first, last) = span.unwrap_or((at, at));
                 span = Some((first.min(at), last.max(at)));
             }
@@ -178,6 +178,6 @@ fn points(lines: impl Iterator<Item = Result<Line, String>>) -> Result<Vec<Row>,
         ns: percentiles(&histogram, 1.0),
     };
     let counted = |name: &str| (sums[name].1, length_s.map(|length_s| sums[name].1 / length_s));
-    let failures = failures(counted(ITERATIONS), counted(DROPPED), (checks > 0.0).then(|| passed / checks));
+    let failures = failure_rows(counted(ITERATIONS), counted(DROPPED), (checks > 0.0).then(|| passed / checks));
     Ok(Vec::from_iter(times.into_iter().map(row).chain(failures)))
 }

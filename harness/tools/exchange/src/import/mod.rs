@@ -34,7 +34,7 @@ use serde_json::Value;
 use thiserror::Error;
 
 pub use beside::{beside, put_beside, put_files_beside};
-pub(crate) use finding::{Finding, page};
+pub(crate) use finding::{ViolationReport, findings_page};
 pub use text::{HEADS, cells, imported_table, safety};
 pub use verdict::Verdict;
 
@@ -156,26 +156,26 @@ pub enum ImportError {
 }
 
 /// A parser for one tool's files. It returns `None` if the text is not in that tool's format.
-type Reader = fn(&str, &Options) -> Option<Result<Found, String>>;
+type Reader = fn(&str, &Options) -> Option<Result<ParsedFile, String>>;
 
 /// The data that a reader extracts from a file.
 #[derive(Debug, Default)]
-struct Found {
+struct ParsedFile {
     rows: Vec<Row>,
     verdict: Option<Verdict>,
     /// The details of the verdict's first violations.
-    findings: Vec<Finding>,
+    findings: Vec<ViolationReport>,
 }
 
-impl From<Vec<Row>> for Found {
-    fn from(rows: Vec<Row>) -> Found {
-        Found { rows, ..Found::default() }
+impl From<Vec<Row>> for ParsedFile {
+    fn from(rows: Vec<Row>) -> ParsedFile {
+        ParsedFile { rows, ..ParsedFile::default() }
     }
 }
 
 /// Concatenates the rows of all results in a file. If there are several results, each row's name gets the number of its
 /// result.
-fn rows_of_results(results: impl IntoIterator<Item = Vec<Row>>) -> Vec<Row> {
+fn concat_results(results: impl IntoIterator<Item = Vec<Row>>) -> Vec<Row> {
     let results = Vec::from_iter(results.into_iter().filter(|rows| !rows.is_empty()));
     let are_several = results.len() > 1;
     let numbered = |(index, rows): (usize, Vec<Row>)| {
@@ -198,7 +198,7 @@ const READERS: [(&str, Reader); 7] = [
 ];
 
 /// The indexes of the readers that skip unknown lines, and so would silently ignore each other's results.
-const IN_LINES: std::ops::Range<usize> = 1..4;
+const LINE_BASED_READERS: std::ops::Range<usize> = 1..4;
 
 /// Reads a file in any of the known formats.
 pub fn import(path: &Path, known: &Known) -> Result<Imported, ImportError> {
@@ -214,8 +214,8 @@ pub fn import_with(path: &Path, options: &Options) -> Result<Imported, ImportErr
 pub(crate) fn import_with_findings(
     path: &Path,
     options: &Options,
-) -> Result<(Imported, Vec<Finding>), ImportError> {
-    read(path, &file::text_of(path)?, options)
+) -> Result<(Imported, Vec<ViolationReport>), ImportError> {
+    read(path, &file::read_text(path)?, options)
 }
 
 /// Parses the text of a file. `path` is used only for the default name and in errors.
@@ -228,7 +228,7 @@ pub fn parse_with(path: &Path, text: &str, options: &Options) -> Result<Imported
     read(path, text, options).map(|(imported, _)| imported)
 }
 
-fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Finding>), ImportError> {
+fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<ViolationReport>), ImportError> {
     let stem = || path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
     for (index, (tool, read)) in READERS.into_iter().enumerate() {
         let Some(found) = read(text, options) else { continue };
@@ -236,13 +236,13 @@ fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Fin
             // The reason may quote the file, so it has to be made printable.
             ImportError::Damaged { path: path.into(), tool, reason: printable(&reason) }
         };
-        let mut later_summaries = READERS.iter().take(IN_LINES.end).skip(index + 1);
-        if IN_LINES.contains(&index) && later_summaries.any(|(_, read)| read(text, options).is_some()) {
+        let mut later_summaries = READERS.iter().take(LINE_BASED_READERS.end).skip(index + 1);
+        if LINE_BASED_READERS.contains(&index) && later_summaries.any(|(_, read)| read(text, options).is_some()) {
             return Err(damaged(
                 "it also has results of another tool: put each tool's output into a file of its own".into(),
             ));
         }
-        let Found { rows, verdict, findings } = found.map_err(damaged)?;
+        let ParsedFile { rows, verdict, findings } = found.map_err(damaged)?;
         if rows.is_empty() && verdict.is_none() {
             return Err(damaged("it has no numbers".into()));
         }
@@ -266,16 +266,16 @@ fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Fin
 
 /// The maximum size of a JSON summary in bytes. A larger file is not a summary, and parsing it would take thirty times
 /// its size in memory.
-const LARGEST_SUMMARY: usize = 64 << 20;
+const MAX_SUMMARY_BYTES: usize = 64 << 20;
 
 /// Parses a file that consists of one JSON object, such as the summary that a tool writes at the end of a run.
-fn summary(text: &str) -> Option<Value> {
-    let may_be_one = text.len() <= LARGEST_SUMMARY && text.trim_start().starts_with('{');
+fn parse_summary(text: &str) -> Option<Value> {
+    let may_be_one = text.len() <= MAX_SUMMARY_BYTES && text.trim_start().starts_with('{');
     may_be_one.then(|| serde_json::from_str(text).ok())?
 }
 
 /// Returns a JSON value as a number. Strings are parsed too, because some programs write numbers that way.
-fn number(value: &Value) -> Option<f64> {
+fn json_number(value: &Value) -> Option<f64> {
     value.as_f64().or_else(|| value.as_str()?.trim().parse().ok())
 }
 

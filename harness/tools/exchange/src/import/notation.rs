@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 /// The maximum nesting depth. No real history is nested more deeply.
-const MOST_DEPTH: usize = 50;
+const MAX_DEPTH: usize = 50;
 
 /// A parsed value. Keywords, symbols, characters and booleans become text, sets become lists, and tags are dropped.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,8 +30,8 @@ impl Form<'_> {
 }
 
 /// The message of a parse error.
-type Problem = Cow<'static, str>;
-const ENDS: &str = "the text ends within a value";
+type ParseError = Cow<'static, str>;
+const UNEXPECTED_END: &str = "the text ends within a value";
 
 /// An iterator over the entries of a text, which are consecutive values or the elements of a list. It ends after an
 /// error.
@@ -51,19 +51,19 @@ impl<'a> Entries<'a> {
         let first = text.trim_start_matches(|c: char| c.is_whitespace() || c == '[').strip_prefix('{');
         // JSON has strings as field names, whereas EDN has keywords.
         let is_json = first.is_some_and(|fields| fields.trim_start().starts_with('"'));
-        Entries { is_json, ..Entries::of_edn(text) }
+        Entries { is_json, ..Entries::from_edn(text) }
     }
 
-    pub(super) fn of_edn(text: &'a str) -> Entries<'a> {
+    pub(super) fn from_edn(text: &'a str) -> Entries<'a> {
         Entries { text, at: 0, began: 0, line: 1, is_json: false, in_list: false }
     }
 
     /// Parses the next value, reading a list as a whole. Returns `None` at the end of the text.
-    pub(super) fn value(&mut self) -> Option<Result<Form<'a>, Problem>> {
-        if let Err(problem) = self.skip(0) {
+    pub(super) fn next_value(&mut self) -> Option<Result<Form<'a>, ParseError>> {
+        if let Err(problem) = self.skip_ignored(0) {
             return Some(Err(problem));
         }
-        self.peek().map(|_| self.form(0))
+        self.peek().map(|_| self.parse_form(0))
     }
 
     /// Returns the unread text.
@@ -76,7 +76,7 @@ impl<'a> Entries<'a> {
     }
 
     /// Skips whitespace, comments and values discarded with `#_`.
-    fn skip(&mut self, depth: usize) -> Result<(), Problem> {
+    fn skip_ignored(&mut self, depth: usize) -> Result<(), ParseError> {
         loop {
             let rest = self.rest();
             let begins = rest.trim_start_matches(|c: char| c.is_whitespace() || c == ',');
@@ -88,7 +88,7 @@ impl<'a> Entries<'a> {
                 self.at += begins.find('\n').unwrap_or(begins.len());
             } else if begins.starts_with("#_") {
                 self.at += 2;
-                self.inner(depth)?;
+                self.parse_nested(depth)?;
             } else {
                 return Ok(());
             }
@@ -96,51 +96,51 @@ impl<'a> Entries<'a> {
     }
 
     /// Parses the next value one level deeper: inside a collection, or after a tag or `#_`.
-    fn inner(&mut self, depth: usize) -> Result<Form<'a>, Problem> {
-        if depth >= MOST_DEPTH {
-            return Err(format!("a value is nested more than {MOST_DEPTH} levels deep").into());
+    fn parse_nested(&mut self, depth: usize) -> Result<Form<'a>, ParseError> {
+        if depth >= MAX_DEPTH {
+            return Err(format!("a value is nested more than {MAX_DEPTH} levels deep").into());
         }
-        self.skip(depth + 1)?;
-        self.form(depth + 1)
+        self.skip_ignored(depth + 1)?;
+        self.parse_form(depth + 1)
     }
 
-    fn form(&mut self, depth: usize) -> Result<Form<'a>, Problem> {
+    fn parse_form(&mut self, depth: usize) -> Result<Form<'a>, ParseError> {
         let rest = self.rest();
-        let Some(first) = rest.chars().next() else { return Err(ENDS.into()) };
+        let Some(first) = rest.chars().next() else { return Err(UNEXPECTED_END.into()) };
         match first {
-            '"' => self.text(),
-            '[' | '(' => Ok(Form::List(self.list(depth)?)),
-            '{' => self.map(depth),
+            '"' => self.parse_string(),
+            '[' | '(' => Ok(Form::List(self.parse_list(depth)?)),
+            '{' => self.parse_map(depth),
             ']' | ')' | '}' => Err(format!("`{first}` closes nothing").into()),
-            _ if self.is_json => self.word(),
+            _ if self.is_json => self.parse_atom(),
             '#' if rest.starts_with("#{") => {
                 self.at += 1;
-                Ok(Form::List(self.list(depth)?))
+                Ok(Form::List(self.parse_list(depth)?))
             }
             // A regular expression.
             '#' if rest.starts_with("#\"") => {
                 self.at += 1;
-                self.text()
+                self.parse_string()
             }
             // A symbolic value such as `##Inf`.
-            '#' if rest.starts_with("##") => self.word(),
+            '#' if rest.starts_with("##") => self.parse_atom(),
             '#' => {
-                self.at += end_of_word(rest);
-                self.inner(depth)
+                self.at += atom_len(rest);
+                self.parse_nested(depth)
             }
             '\\' => {
-                let character = rest[1..].chars().next().ok_or(ENDS)?;
+                let character = rest[1..].chars().next().ok_or(UNEXPECTED_END)?;
                 let length = 1 + character.len_utf8();
-                let length = length + end_of_word(&rest[length..]);
+                let length = length + atom_len(&rest[length..]);
                 self.at += length;
                 Ok(Form::Text(rest[1..length].into()))
             }
-            _ => self.word(),
+            _ => self.parse_atom(),
         }
     }
 
     /// Parses the elements up to the closing bracket.
-    fn list(&mut self, depth: usize) -> Result<Vec<Form<'a>>, Problem> {
+    fn parse_list(&mut self, depth: usize) -> Result<Vec<Form<'a>>, ParseError> {
         let close = match self.peek() {
             Some(b'[') => b']',
             Some(b'(') => b')',
@@ -149,45 +149,45 @@ impl<'a> Entries<'a> {
         self.at += 1;
         let mut elements = Vec::new();
         loop {
-            self.skip(depth + 1)?;
+            self.skip_ignored(depth + 1)?;
             if self.peek() == Some(close) {
                 self.at += 1;
                 return Ok(elements);
             }
-            elements.push(self.inner(depth)?);
+            elements.push(self.parse_nested(depth)?);
         }
     }
 
-    fn map(&mut self, depth: usize) -> Result<Form<'a>, Problem> {
+    fn parse_map(&mut self, depth: usize) -> Result<Form<'a>, ParseError> {
         self.at += 1;
         let mut pairs = Vec::new();
         loop {
-            self.skip(depth + 1)?;
+            self.skip_ignored(depth + 1)?;
             if self.peek() == Some(b'}') {
                 self.at += 1;
                 return Ok(Form::Map(pairs));
             }
-            let key = self.inner(depth)?;
+            let key = self.parse_nested(depth)?;
             if self.is_json {
-                self.skip(depth)?;
+                self.skip_ignored(depth)?;
                 if !matches!(key, Form::Text(_)) || self.peek() != Some(b':') {
                     return Err("a field has no name, or no `:` after it".into());
                 }
                 self.at += 1;
             }
-            pairs.push((key, self.inner(depth)?));
+            pairs.push((key, self.parse_nested(depth)?));
         }
     }
 
-    fn text(&mut self) -> Result<Form<'a>, Problem> {
+    fn parse_string(&mut self) -> Result<Form<'a>, ParseError> {
         let rest = &self.rest()[1..];
         let mut end = 0;
         loop {
-            end += rest[end..].find(['"', '\\']).ok_or(ENDS)?;
+            end += rest[end..].find(['"', '\\']).ok_or(UNEXPECTED_END)?;
             if rest.as_bytes()[end] == b'"' {
                 break;
             }
-            let escaped = rest[end + 1..].chars().next().ok_or(ENDS)?;
+            let escaped = rest[end + 1..].chars().next().ok_or(UNEXPECTED_END)?;
             end += 1 + escaped.len_utf8();
         }
         self.at += end + 2;
@@ -201,7 +201,7 @@ impl<'a> Entries<'a> {
     }
 
     /// Parses a number, a keyword or another name.
-    fn word(&mut self) -> Result<Form<'a>, Problem> {
+    fn parse_atom(&mut self) -> Result<Form<'a>, ParseError> {
         let rest = self.rest();
         let word = &rest[..end_of_word(rest)];
         self.at += word.len();
@@ -222,9 +222,9 @@ impl<'a> Entries<'a> {
     }
 
     /// Parses the next entry, stepping into a top-level list if there is one.
-    fn entry(&mut self) -> Option<Result<Form<'a>, Problem>> {
+    fn next_entry(&mut self) -> Option<Result<Form<'a>, ParseError>> {
         loop {
-            if let Err(problem) = self.skip(0) {
+            if let Err(problem) = self.skip_ignored(0) {
                 return Some(Err(problem));
             }
             match self.peek() {
@@ -235,7 +235,7 @@ impl<'a> Entries<'a> {
                 Some(_) => {
                     self.line += self.text[self.began..self.at].matches('\n').count();
                     self.began = self.at;
-                    return Some(self.form(0));
+                    return Some(self.parse_form(0));
                 }
             }
             self.at += 1;
@@ -244,13 +244,13 @@ impl<'a> Entries<'a> {
 }
 
 /// An entry with the number of its first line, or the error that stopped parsing.
-pub(super) type InLine<'a> = Result<(usize, Form<'a>), String>;
+pub(super) type EntryResult<'a> = Result<(usize, Form<'a>), String>;
 
 impl<'a> Iterator for Entries<'a> {
-    type Item = InLine<'a>;
+    type Item = EntryResult<'a>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let entry = self.entry()?;
+        let entry = self.next_entry()?;
         Some(entry.map(|form| (self.line, form)).map_err(|problem| {
             (self.at, self.in_list) = (self.text.len(), false);
             format!("line {} is damaged or truncated: {problem}", self.line)
@@ -259,7 +259,7 @@ impl<'a> Iterator for Entries<'a> {
 }
 
 /// Returns the length in bytes of the name or number at the start of `text`.
-fn end_of_word(text: &str) -> usize {
+fn atom_len(text: &str) -> usize {
     let ends =
         |c: char| c.is_whitespace() || matches!(c, ',' | ';' | '"' | '(' | ')' | '[' | ']' | '{' | '}');
     text.find(ends).unwrap_or(text.len())
@@ -276,7 +276,7 @@ mod tests {
         let text = r#"["a\"b" "line
 two\n" "\u00e9\ud83e\udd80" \a \newline #"x+" ##Inf #_ left out :k #inst "2026" ; said
                #{1} #object [x "y"]]"#;
-        let Some(Ok(Form::List(forms))) = Entries::of_edn(text).value() else { panic!("no list") };
+        let Some(Ok(Form::List(forms))) = Entries::from_edn(text).next_value() else { panic!("no list") };
         let one = Form::List(vec![Form::Number("1")]);
         let object = Form::List(vec![Form::Text("x".into()), Form::Text("y".into())]);
         let texts = ["a\"b", "line\ntwo\n", "é🦀", "a", "newline", "x+", "##Inf", "out", "k", "2026"];
@@ -287,7 +287,7 @@ two\n" "\u00e9\ud83e\udd80" \a \newline #"x+" ##Inf #_ left out :k #inst "2026" 
     proptest! {
         #[test]
         fn parsing_terminates_on_any_text(text in "[\\[\\](){}#\"\\\\:;,_ \n1aN/é.-]{0,40}", is_json: bool) {
-            let entries = Entries { is_json, ..Entries::of_edn(&text) };
+            let entries = Entries { is_json, ..Entries::from_edn(&text) };
             prop_assert!(entries.count() <= text.len());
         }
     }

@@ -6,30 +6,30 @@ use std::io::Read;
 use flate2::read::ZlibDecoder;
 use hdrhistogram::Histogram;
 
-const COMPRESSED: u32 = 0x1c84_9302;
-const ENCODED: u32 = 0x1c84_9301;
+const COMPRESSED_COOKIE: u32 = 0x1c84_9302;
+const ENCODING_COOKIE: u32 = 0x1c84_9301;
 /// The bits of the cookie that hold the word size in bytes.
-const WORD_SIZE: u32 = 0xf0;
+const WORD_SIZE_MASK: u32 = 0xf0;
 /// The size of the header: cookie, length, offset, digits, lowest and highest value, and a conversion ratio for
 /// fractions.
 const HEADER_BYTES: usize = 40;
 /// The limit on the decompressed size. It guards against small inputs that expand to more than any real histogram.
-const MOST_BYTES: u64 = 64 << 20;
+const MAX_DECOMPRESSED_BYTES: u64 = 64 << 20;
 
 /// Decodes `bytes` into an empty histogram. Returns `None` if they are damaged or in another encoding.
 pub(super) fn decode(bytes: &[u8], mut histogram: Histogram<u64>) -> Option<Histogram<u64>> {
-    if word(bytes, 0)? & !WORD_SIZE != COMPRESSED {
+    if read_u32(bytes, 0)? & !WORD_SIZE_MASK != COMPRESSED_COOKIE {
         return None;
     }
     let mut plain = Vec::new();
-    ZlibDecoder::new(bytes.get(8..)?).take(MOST_BYTES).read_to_end(&mut plain).ok()?;
-    let cookie = word(&plain, 0)?;
-    let size = match (cookie & !WORD_SIZE, (cookie & WORD_SIZE) >> 4) {
-        (ENCODED, size @ (2 | 4 | 8)) => size as usize,
+    ZlibDecoder::new(bytes.get(8..)?).take(MAX_DECOMPRESSED_BYTES).read_to_end(&mut plain).ok()?;
+    let cookie = read_u32(&plain, 0)?;
+    let size = match (cookie & !WORD_SIZE_MASK, (cookie & WORD_SIZE_MASK) >> 4) {
+        (ENCODING_COOKIE, size @ (2 | 4 | 8)) => size as usize,
         _ => return None,
     };
     let counts = plain.get(HEADER_BYTES..)?.get(..word(&plain, 4)? as usize)?;
-    let (digits, lowest) = (word(&plain, 12)?, u64::from_be_bytes(plain.get(16..24)?.try_into().ok()?));
+    let (digits, lowest) = (read_u32(&plain, 12)?, u64::from_be_bytes(plain.get(16..24)?.try_into().ok()?));
     if !(1..=5).contains(&digits) || lowest == 0 {
         return None;
     }
@@ -54,7 +54,7 @@ fn value_at(index: u64, digits: u32, unit: u32) -> Option<u64> {
     within.checked_shl(bucket + unit).filter(|value| value >> (bucket + unit) == within)
 }
 
-fn word(bytes: &[u8], at: usize) -> Option<u32> {
+fn read_u32(bytes: &[u8], at: usize) -> Option<u32> {
     Some(u32::from_be_bytes(bytes.get(at..at + 4)?.try_into().ok()?))
 }
 
@@ -74,7 +74,7 @@ mod tests {
     /// Encodes a histogram with these two-byte counts and three significant digits.
     fn encoded(counts: &[u16]) -> Vec<u8> {
         let mut plain = Vec::new();
-        for word in [ENCODED | 0x20, 2 * counts.len() as u32, 0, 3] {
+        for word in [ENCODING_COOKIE | 0x20, 2 * counts.len() as u32, 0, 3] {
             plain.extend(word.to_be_bytes());
         }
         for long in [1u64, 1_000_000, 1f64.to_bits()] {
@@ -84,7 +84,7 @@ mod tests {
         let mut encoder = ZlibEncoder::new(Vec::new(), Compression::default());
         encoder.write_all(&plain).unwrap();
         let packed = encoder.finish().unwrap();
-        [&(COMPRESSED | 0x10).to_be_bytes()[..], &(packed.len() as u32).to_be_bytes(), &packed].concat()
+        [&(COMPRESSED_COOKIE | 0x10).to_be_bytes()[..], &(packed.len() as u32).to_be_bytes(), &packed].concat()
     }
 
     #[test]

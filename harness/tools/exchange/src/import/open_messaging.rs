@@ -3,13 +3,13 @@
 
 use serde_json::Value;
 
-use super::{Found, Options, Row, number, summary};
+use super::{ParsedFile, Options, Row, json_number, parse_summary};
 
 const NS_PER_MS: f64 = 1e6;
 const NS_PER_US: f64 = 1e3;
 
 /// The reported latencies, each with its row name, the prefix of its JSON keys, and the nanoseconds per unit.
-const TIMED: [(&str, &str, f64); 3] = [
+const LATENCIES: [(&str, &str, f64); 3] = [
     ("publish", "aggregatedPublishLatency", NS_PER_MS),
     ("wait before publishing", "aggregatedPublishDelayLatency", NS_PER_US),
     ("end to end", "aggregatedEndToEndLatency", NS_PER_MS),
@@ -17,17 +17,17 @@ const TIMED: [(&str, &str, f64); 3] = [
 const PERCENTILES: [(f64, &str); 5] =
     [(50.0, "50pct"), (95.0, "95pct"), (99.0, "99pct"), (99.9, "999pct"), (100.0, "Max")];
 
-pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
-    let results = summary(text)?;
+pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>> {
+    let results = parse_summary(text)?;
     results.get("aggregatedPublishLatency50pct")?;
-    Some(Ok(Vec::from_iter(TIMED.iter().filter_map(|timed| row(&results, timed))).into()))
+    Some(Ok(Vec::from_iter(LATENCIES.iter().filter_map(|timed| row(&results, timed))).into()))
 }
 
 fn row(results: &Value, &(requests, key, ns_per_unit): &(&str, &str, f64)) -> Option<Row> {
     let mut ns: Vec<(f64, f64)> = PERCENTILES
         .iter()
         .filter_map(|(percent, end)| {
-            Some((*percent, results.get(format!("{key}{end}")).and_then(number)? * ns_per_unit))
+            Some((*percent, results.get(format!("{key}{end}")).and_then(json_number)? * ns_per_unit))
         })
         .collect();
     let rate = |name: &str| mean(results.get(name)?.as_array()?);
@@ -53,6 +53,6 @@ fn row(results: &Value, &(requests, key, ns_per_unit): &(&str, &str, f64)) -> Op
 }
 
 fn mean(values: &[Value]) -> Option<f64> {
-    let values: Vec<f64> = values.iter().filter_map(number).collect();
+    let values: Vec<f64> = values.iter().filter_map(json_number).collect();
     (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
 }

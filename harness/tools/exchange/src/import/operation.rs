@@ -1,23 +1,23 @@
 //! A client's operation in a history, and its outcome.
 
-use super::place::Place;
-use super::values::Value;
+use super::place::Location;
+use super::values::ValueId;
 
 /// One operation of a client.
 #[derive(Clone, Debug)]
 pub(super) struct Operation {
     /// The location of the invocation in the file.
-    pub(super) entry: Place,
-    pub(super) process: Option<Value>,
+    pub(super) location: Location,
+    pub(super) process: Option<ValueId>,
     /// Whether the history marks it as `final?`: a read after the system had time to converge.
     pub(super) is_final: bool,
     /// The operation's name in the file.
-    pub(super) what: Value,
+    pub(super) what: ValueId,
     pub(super) action: Action,
     /// The key that it acts on, if the history has a field for keys.
-    pub(super) key: Option<Value>,
+    pub(super) key: Option<ValueId>,
     /// The arguments, or `None` if the invocation has no value.
-    pub(super) asked: Option<Value>,
+    pub(super) argument: Option<ValueId>,
     pub(super) outcome: Outcome,
     /// The index of the invocation among all entries, ordered by time.
     pub(super) began: usize,
@@ -30,7 +30,7 @@ pub(super) struct Operation {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Outcome {
     /// The operation succeeded and returned this value, which is `None` if the entry has no value.
-    Done(Option<Value>),
+    Done(Option<ValueId>),
     /// The operation did not take effect.
     Refused,
     /// The operation may have taken effect, or may do so later.
@@ -47,7 +47,7 @@ impl Operation {
     }
 
     /// Returns the operation's result, or `None` if it is not known.
-    pub(super) fn answer(&self) -> Option<Value> {
+    pub(super) fn answer(&self) -> Option<ValueId> {
         if let Outcome::Done(value) = self.outcome { value } else { None }
     }
 }
@@ -70,7 +70,7 @@ pub(super) enum Action {
 }
 
 impl Action {
-    pub(super) fn of(name: &str) -> Action {
+    pub(super) fn from_name(name: &str) -> Action {
         match name {
             "read" | "r" | "get" => Action::Read,
             "write" | "w" | "put" | "set" => Action::Write,
@@ -93,7 +93,7 @@ impl Action {
     }
 
     /// Returns whether the response's value shows the object's content.
-    pub(super) fn shows_value(self) -> bool {
+    pub(super) fn returns_content(self) -> bool {
         matches!(self, Action::Read | Action::Dequeue | Action::Drain)
     }
 }

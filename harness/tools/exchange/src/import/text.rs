@@ -21,7 +21,7 @@ pub const HEADS: [&str; 9] = [
 
 const NOTHING: &str = "-";
 /// The maximum number of violations, or of unchecked objects, that are listed.
-pub(super) const MOST_TOLD: usize = 5;
+pub(super) const MAX_LISTED: usize = 5;
 
 /// Returns the table cells for the rows of one file.
 pub fn cells(imported: &Imported) -> Vec<Vec<String>> {
@@ -59,15 +59,15 @@ pub fn safety(imported: &Imported) -> String {
             counted(verdict.operations as usize, "operation"),
             counted(verdict.keys as usize, &verdict.checked)
         ),
-        ([], undecided) => format!("safety was not checked for {}", first_of(undecided)),
-        (violations, _) => format!("SAFETY VIOLATION, so numbers are withheld: {}", first_of(violations)),
+        ([], undecided) => format!("safety was not checked for {}", join_first_few(undecided)),
+        (violations, _) => format!("SAFETY VIOLATION, so numbers are withheld: {}", join_first_few(violations)),
     }
 }
 
-fn first_of(all: &[String]) -> String {
-    let more = all.len().saturating_sub(MOST_TOLD);
+fn join_first_few(all: &[String]) -> String {
+    let more = all.len().saturating_sub(MAX_LISTED);
     let more = (more > 0).then(|| format!("and {more} more"));
-    all.iter().take(MOST_TOLD).cloned().chain(more).collect::<Vec<_>>().join("; ")
+    all.iter().take(MAX_LISTED).cloned().chain(more).collect::<Vec<_>>().join("; ")
 }
 
 /// Formats the results of one file for a terminal. The numbers are omitted if a guarantee was violated.

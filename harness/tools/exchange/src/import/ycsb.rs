@@ -3,50 +3,50 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Found, Options, Row, number, rows_of_results};
+use super::{ParsedFile, Options, Row, json_number, concat_results};
 
 const NS_PER_US: f64 = 1e3;
 
 /// One result line: its section, the name of the measurement, and the value.
-struct Line<'a> {
+struct ResultLine<'a> {
     section: &'a str,
     what: &'a str,
     value: f64,
 }
 
-pub(super) fn read(text: &str, _: &Options) -> Option<Result<Found, String>> {
-    if let Some(measured) = as_json(text) {
+pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>> {
+    if let Some(measured) = parse_json_records(text) {
         let lines = measured.iter().map(|one| {
-            let value = number(&one.value).ok_or(format!("`{}` is not a number", one.value))?;
-            Ok(Line { section: &one.metric, what: &one.measurement, value })
+            let value = json_number(&one.value).ok_or(format!("`{}` is not a number", one.value))?;
+            Ok(ResultLine { section: &one.metric, what: &one.measurement, value })
         });
         return Some(rows(lines));
     }
     let begins = |line: &str| line.get(..9).is_some_and(|begins| begins.eq_ignore_ascii_case("[overall]"));
     let is_one = text.lines().any(|line| begins(line.trim_matches(['"', ' '])));
     is_one
-        .then(|| rows(text.lines().enumerate().filter_map(|(index, text)| line(index + 1, text).transpose())))
+        .then(|| rows(text.lines().enumerate().filter_map(|(index, text)| parse_line(index + 1, text).transpose())))
 }
 
 /// A record of YCSB's JSON exporters, which write records consecutively or in a list.
 #[derive(Deserialize)]
-struct Measured {
+struct JsonRecord {
     metric: String,
     measurement: String,
     value: Value,
 }
 
-fn as_json(text: &str) -> Option<Vec<Measured>> {
+fn parse_json_records(text: &str) -> Option<Vec<JsonRecord>> {
     let all = if text.trim_start().starts_with('[') {
         serde_json::from_str(text)
     } else {
-        serde_json::Deserializer::from_str(text).into_iter::<Measured>().collect()
+        serde_json::Deserializer::from_str(text).into_iter::<JsonRecord>().collect()
     };
-    all.ok().filter(|all: &Vec<Measured>| !all.is_empty())
+    all.ok().filter(|all: &Vec<JsonRecord>| !all.is_empty())
 }
 
 /// Parses a line. Returns `Ok(None)` if it is not one of YCSB's result lines.
-fn line(number: usize, text: &str) -> Result<Option<Line<'_>>, String> {
+fn parse_line(number: usize, text: &str) -> Result<Option<ResultLine<'_>>, String> {
     // A spreadsheet may quote fields, use another separator and add empty fields. If the separator is a semicolon,
     // numbers may have a decimal comma.
     let separator = ['\t', ';'].into_iter().find(|separator| text.contains(*separator)).unwrap_or(',');
@@ -66,7 +66,7 @@ fn line(number: usize, text: &str) -> Result<Option<Line<'_>>, String> {
     }
     let value =
         value.replace(',', ".").parse().map_err(|_| format!("line {number}: `{value}` is not a number"))?;
-    Ok(Some(Line { section, what, value }))
+    Ok(Some(ResultLine { section, what, value }))
 }
 
 /// The request counts of a row.
@@ -80,16 +80,16 @@ struct Counts {
 /// One run of YCSB, which begins with its `OVERALL` section. A file may hold several, such as the load phase and the
 /// run phase.
 #[derive(Default)]
-struct Run {
+struct YcsbRun {
     has_begun: bool,
     length_s: Option<f64>,
     rows: Vec<(Row, Counts)>,
 }
 
-fn rows<'a>(lines: impl Iterator<Item = Result<Line<'a>, String>>) -> Result<Found, String> {
-    let mut runs = vec![Run::default()];
+fn rows<'a>(lines: impl Iterator<Item = Result<ResultLine<'a>, String>>) -> Result<ParsedFile, String> {
+    let mut runs = vec![YcsbRun::default()];
     for line in lines {
-        let Line { section, what, value } = line?;
+        let ResultLine { section, what, value } = line?;
         let (upper, what) = (section.to_ascii_uppercase(), what.to_ascii_lowercase());
         let mut run = runs.pop().unwrap_or_default();
         match upper.as_str() {
@@ -106,10 +106,10 @@ fn rows<'a>(lines: impl Iterator<Item = Result<Line<'a>, String>>) -> Result<Fou
         }
         runs.push(run);
     }
-    Ok(rows_of_results(runs.into_iter().map(|run| run.rows().collect())).into())
+    Ok(concat_results(runs.into_iter().map(|run| run.rows().collect())).into())
 }
 
-impl Run {
+impl YcsbRun {
     fn add(&mut self, section: &str, what: &str, value: f64) {
         let index = self.rows.iter().position(|(row, _)| row.requests == section).unwrap_or_else(|| {
             let with_waiting = Some(section.to_ascii_uppercase().starts_with("INTENDED-"));
@@ -127,7 +127,7 @@ impl Run {
                 let is_ok = matches!(&what["return=".len()..], "ok" | "batched_ok" | "0");
                 counts.succeeded += if is_ok { value } else { 0.0 };
             }
-            _ => row.ns.extend(percentile(what).map(|(percent, ns)| (percent, value * ns))),
+            _ => row.ns.extend(parse_percentile_name(what).map(|(percent, ns)| (percent, value * ns))),
         }
     }
 
@@ -146,7 +146,7 @@ impl Run {
 
 /// Parses a lower-cased name such as `99thPercentileLatency(us)`, `99.9PercentileLatency(us)` or `MaxLatency(us)`.
 /// Returns the percentile and the nanoseconds per unit.
-fn percentile(what: &str) -> Option<(f64, f64)> {
+fn parse_percentile_name(what: &str) -> Option<(f64, f64)> {
     let (name, unit) = what.strip_suffix(')')?.split_once('(')?;
     let ns = match unit {
         "us" => NS_PER_US,

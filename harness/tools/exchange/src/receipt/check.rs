@@ -64,7 +64,7 @@ impl Receipt {
     pub fn check(&self, other: &Receipt) -> Vec<Checked> {
         let mut all = Vec::new();
         for row in &self.rows {
-            let again = other.row_like(row);
+            let again = other.matching_row(row);
             let mut note = |expectation, name: &str, claimed, found| {
                 all.push(Checked { row: row.id(), name: name.into(), expectation, claimed, found });
             };
@@ -121,11 +121,11 @@ impl Receipt {
         let line = |what: &str, [there, here]: [Option<String>; 2], changes: &str| {
             let differs = there != here;
             let [there, here] =
-                [there, here].map(|fact| fact.map_or("unknown".into(), |fact| as_fact(&fact)));
+                [there, here].map(|fact| fact.map_or("unknown".into(), |fact| quote_free_text(&fact)));
             differs.then(|| format!("{what}: {there} in the receipt, {here} here; may change {changes}"))
         };
         let mut of_rows = BTreeSet::new();
-        for (row, again) in self.rows.iter().filter_map(|row| Some((row, other.row_like(row)?))) {
+        for (row, again) in self.rows.iter().filter_map(|row| Some((row, other.matching_row(row)?))) {
             of_rows.extend(line(
                 &row.protocol,
                 [row, again].map(|one| Some(one.implementation.clone())),
@@ -152,13 +152,13 @@ impl Receipt {
         self.rows.iter_mut().for_each(|row| row.ratios.retain(|base, _| protocols.contains(base)));
     }
 
-    pub(super) fn row_like(&self, row: &ReceiptRow) -> Option<&ReceiptRow> {
+    pub(super) fn matching_row(&self, row: &ReceiptRow) -> Option<&ReceiptRow> {
         self.rows.iter().find(|one| one.protocol == row.protocol && one.scenario.name == row.scenario.name)
     }
 }
 
 /// Returns a number, version or hash unchanged, and puts any other text from a receipt in quotation marks.
-fn as_fact(text: &str) -> String {
+fn quote_free_text(text: &str) -> String {
     let is_one_word =
         text.len() <= 64 && text.chars().all(|c| c.is_ascii_alphanumeric() || ".-_".contains(c));
     if is_one_word { text.into() } else { quoted(text) }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus_bench_data::results::ELECTION_WINDOW;
 use consensus_bench_data::summary::{OWN_MEMORY, SATURATED_CPU};
 
-use super::{BETWEEN_RUNS, Bounded, Receipt, ReceiptRow, Tally};
+use super::{RUN_TO_RUN_FACTOR, Bounded, Receipt, ReceiptRow, Tally};
 use consensus_bench_data::metric;
 
 /// Ratios of times agree if a difference by this factor is ruled out.
@@ -16,10 +16,10 @@ pub const TIME_MARGIN: f64 = 1.5;
 pub const TRAFFIC_MARGIN: f64 = 1.25;
 /// Machines may differ by this factor in the median response time and in CPU time per commit.
 pub const MACHINE_MARGIN: f64 = 100.0;
-const PLAUSIBLE: [&str; 2] = ["response_ns_p50", "cpu_ns_per_commit"];
+const PLAUSIBILITY_METRICS: [&str; 2] = ["response_ns_p50", "cpu_ns_per_commit"];
 /// The minimum number of cycles needed to report a difference. With this many, two runs give opposite answers in every
 /// cycle by chance at most once in 512 times.
-const CYCLES_TO_DIFFER: u32 = 5;
+const MIN_CYCLES_TO_DIFFER: u32 = 5;
 
 /// The kind of a number, which determines how it is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -94,11 +94,11 @@ pub struct Comparison {
 }
 
 /// A number's metric or question, and the reference protocol if it is a ratio.
-type Key<'a> = (&'a str, Option<&'a str>);
+type EntryKey<'a> = (&'a str, Option<&'a str>);
 
 /// A number from either the receipt or the new run.
 #[derive(Clone, Copy)]
-struct Entry {
+struct ReceiptEntry {
     kind: Kind,
     value: Value,
     /// Whether the number is based on response times or CPU times of a disturbed run.
@@ -131,14 +131,14 @@ impl Compared {
 impl Receipt {
     /// Compares this receipt with the receipt of a new run of its rows.
     pub fn compare(&self, new: &Receipt) -> Comparison {
-        let only_new = new.rows.iter().filter(|row| self.row_like(row).is_none());
+        let only_new = new.rows.iter().filter(|row| self.matching_row(row).is_none());
         let (mut numbers, mut rows, mut checked) = (Vec::new(), Vec::new(), BTreeSet::new());
         for row in self.rows.iter().chain(only_new) {
             // A receipt may list a row twice, and both copies must be compared.
-            let own = Some(row).filter(|_| self.row_like(row).is_some());
-            let (claimed, found) = (self.entries(own), new.entries(new.row_like(row)));
+            let own = Some(row).filter(|_| self.matching_row(row).is_some());
+            let (claimed, found) = (self.entries(own), new.entries(new.matching_row(row)));
             for key in claimed.keys().chain(found.keys()).collect::<BTreeSet<_>>() {
-                let Some(one) = compared(row, *key, claimed.get(key), found.get(key)) else { continue };
+                let Some(one) = compare_entries(row, *key, claimed.get(key), found.get(key)) else { continue };
                 if one.is_evidence() {
                     checked.insert(row.id());
                     checked.extend(one.base.iter().map(|base| format!("{}/{base}", row.scenario.name)));
@@ -151,10 +151,10 @@ impl Receipt {
         Comparison { numbers, unchecked_rows: rows }
     }
 
-    fn entries<'a>(&self, row: Option<&'a ReceiptRow>) -> BTreeMap<Key<'a>, Entry> {
+    fn entries<'a>(&self, row: Option<&'a ReceiptRow>) -> BTreeMap<EntryKey<'a>, ReceiptEntry> {
         let mut all = BTreeMap::new();
         let Some(row) = row else { return all };
-        let mut note = |key, kind, value, is_disturbed| all.insert(key, Entry { kind, value, is_disturbed });
+        let mut note = |key, kind, value, is_disturbed| all.insert(key, ReceiptEntry { kind, value, is_disturbed });
         let point = |value: f64| Value::Bounded(Bounded(value, value, value));
         let is_disturbed = |protocol: &str| {
             let is_it =
@@ -182,12 +182,12 @@ impl Receipt {
     }
 }
 
-fn compared(row: &ReceiptRow, key: Key, claimed: Option<&Entry>, found: Option<&Entry>) -> Option<Compared> {
+fn compare_entries(row: &ReceiptRow, key: EntryKey, claimed: Option<&ReceiptEntry>, found: Option<&ReceiptEntry>) -> Option<Compared> {
     let (name, base) = key;
     // If the new run classifies the number as a mere time, the receipt's stricter kind still applies.
     let kind = found.filter(|found| found.kind != Kind::Time).or(claimed).or(found)?.kind;
-    let (finding, apart_at_most) = match comparable(kind, name, claimed, found) {
-        Ok(values) => judge(kind, name, values),
+    let (finding, apart_at_most) = match comparable_values(kind, name, claimed, found) {
+        Ok(values) => compare_values(kind, name, values),
         Err(finding) => (finding, None),
     };
     let [claimed, found] = [claimed, found].map(|entry| entry.map(|entry| entry.value));
@@ -196,7 +196,7 @@ fn compared(row: &ReceiptRow, key: Key, claimed: Option<&Entry>, found: Option<&
 }
 
 /// Returns whether released versions wrote their receipts without this metric.
-fn is_newer_than_receipts(name: &str) -> bool {
+fn is_absent_from_old_receipts(name: &str) -> bool {
     let quantity = metric::Key::of(name).quantity.name;
     let mut newer = [
         "availability_ratio",
@@ -212,22 +212,22 @@ fn is_newer_than_receipts(name: &str) -> bool {
 
 /// Returns the two values if they may be compared, and otherwise the resulting finding. Only this function decides
 /// that.
-fn comparable(
+fn comparable_values(
     kind: Kind,
     name: &str,
-    claimed: Option<&Entry>,
-    found: Option<&Entry>,
+    claimed: Option<&ReceiptEntry>,
+    found: Option<&ReceiptEntry>,
 ) -> Result<[Value; 2], Finding> {
     match (kind, claimed, found) {
         (Kind::Time, Some(claimed), Some(found))
-            if PLAUSIBLE.contains(&name) && !(found.is_disturbed && is_response(name)) =>
+            if PLAUSIBILITY_METRICS.contains(&name) && !(found.is_disturbed && is_response(name)) =>
         {
             Ok([claimed.value, found.value])
         }
         (Kind::Time, ..) => Err(Finding::NotChecked),
         (Kind::Safety | Kind::Count, _, None) => Err(Finding::Differs),
         (_, _, None) => Err(Finding::Undecided("not in this run")),
-        (_, None, _) if is_newer_than_receipts(name) => Err(Finding::NotChecked),
+        (_, None, _) if is_absent_from_old_receipts(name) => Err(Finding::NotChecked),
         (_, None, _) => Err(Finding::Undecided("not in the receipt")),
         (_, Some(claimed), Some(found)) if claimed.kind != found.kind => {
             let is_false_count = found.kind == Kind::Count && claimed.value != found.value;
@@ -244,10 +244,10 @@ fn comparable(
     }
 }
 
-fn judge(kind: Kind, name: &str, values: [Value; 2]) -> (Finding, Option<f64>) {
+fn compare_values(kind: Kind, name: &str, values: [Value; 2]) -> (Finding, Option<f64>) {
     let finding = match (kind, values) {
         (Kind::Ratio, [Value::Bounded(claimed), Value::Bounded(found)]) => {
-            return equivalence(claimed, found, if is_time(name) { TIME_MARGIN } else { TRAFFIC_MARGIN });
+            return test_equivalence(claimed, found, if is_time(name) { TIME_MARGIN } else { TRAFFIC_MARGIN });
         }
         (Kind::Time, [Value::Bounded(Bounded(claimed, ..)), Value::Bounded(Bounded(found, ..))]) => {
             if claimed.max(found) > MACHINE_MARGIN * claimed.min(found) {
@@ -256,7 +256,7 @@ fn judge(kind: Kind, name: &str, values: [Value; 2]) -> (Finding, Option<f64>) {
                 Finding::NotChecked
             }
         }
-        (_, [Value::Tally(claimed), Value::Tally(found)]) => alike(claimed, found),
+        (_, [Value::Tally(claimed), Value::Tally(found)]) => compare_tallies(claimed, found),
         (_, [claimed, found]) if claimed == found => Finding::Agrees,
         _ => Finding::Differs,
     };
@@ -274,7 +274,7 @@ fn is_response(name: &str) -> bool {
 /// Runs an equivalence test on the quotient of two ratios, whose interval lies within the margin, beyond it, or across
 /// its limit. The errors of the two runs and the variation between runs are independent, so their logarithms add in
 /// quadrature.
-fn equivalence(claimed: Bounded, found: Bounded, margin: f64) -> (Finding, Option<f64>) {
+fn test_equivalence(claimed: Bounded, found: Bounded, margin: f64) -> (Finding, Option<f64>) {
     let is_interval = |Bounded(value, lower, upper)| 0.0 < lower && lower <= value && value <= upper;
     if !is_interval(claimed) || !is_interval(found) {
         // A protocol may send no bytes at all.
@@ -285,7 +285,7 @@ fn equivalence(claimed: Bounded, found: Bounded, margin: f64) -> (Finding, Optio
         );
     }
     let [small, large] = if claimed.0 <= found.0 { [claimed, found] } else { [found, claimed] };
-    let between = BETWEEN_RUNS.ln();
+    let between = RUN_TO_RUN_FACTOR.ln();
     let within = |factor: f64| (factor.ln() - between).max(0.0);
     let error = |one: f64, other: f64| within(one).hypot(within(other)).hypot(between).exp();
     let apart = large.0 / small.0;
@@ -302,12 +302,12 @@ fn equivalence(claimed: Bounded, found: Bounded, margin: f64) -> (Finding, Optio
     (finding, Some(at_most))
 }
 
-fn alike(claimed: Tally, found: Tally) -> Finding {
+fn compare_tallies(claimed: Tally, found: Tally) -> Finding {
     let share = |tally: Tally| f64::from(tally.yes) / f64::from(tally.cycles);
     let apart = (share(claimed) - share(found)).abs();
     if apart < 0.5 {
         Finding::Agrees
-    } else if apart >= 1.0 && claimed.cycles.min(found.cycles) >= CYCLES_TO_DIFFER {
+    } else if apart >= 1.0 && claimed.cycles.min(found.cycles) >= MIN_CYCLES_TO_DIFFER {
         Finding::Differs
     } else {
         Finding::Undecided("too few cycles to tell")

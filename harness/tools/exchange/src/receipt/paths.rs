@@ -10,17 +10,17 @@ use consensus_bench_data::results::Outcome;
 
 impl Receipt {
     /// Shortens each absolute path to its last component.
-    pub(super) fn drop_folders(&mut self) {
+    pub(super) fn strip_absolute_paths(&mut self) {
         for program in &mut self.manifest.command {
-            *program = last_part(program).into();
+            *program = last_component(program).into();
         }
         // Files in different folders may have the same name.
         let absolute = self.manifest.topologies.keys().filter(|name| Path::new(name).is_absolute());
         let names: BTreeMap<String, String> = (1..)
             .zip(absolute)
-            .map(|(number, path)| (path.clone(), format!("{number}/{}", last_part(path))))
+            .map(|(number, path)| (path.clone(), format!("{number}/{}", last_component(path))))
             .collect();
-        let renamed = |name: &String| names.get(name).cloned().unwrap_or_else(|| without_folders(name));
+        let renamed = |name: &String| names.get(name).cloned().unwrap_or_else(|| shorten_paths(name));
         let topologies = std::mem::take(&mut self.manifest.topologies);
         self.manifest.topologies = topologies.into_iter().map(|(name, one)| (renamed(&name), one)).collect();
         for row in &mut self.rows {
@@ -32,18 +32,18 @@ impl Receipt {
                 _ => None,
             };
             let texts = row.disturbed.iter_mut().chain(&mut row.safety.violations).chain(reason);
-            texts.chain([&mut row.implementation]).for_each(|text| *text = without_folders(text));
+            texts.chain([&mut row.implementation]).for_each(|text| *text = shorten_paths(text));
         }
     }
 }
 
-fn last_part(path: &str) -> &str {
+fn last_component(path: &str) -> &str {
     path.trim_end_matches('/').rsplit('/').next().unwrap_or(path)
 }
 
-fn without_folders(text: &str) -> String {
+fn shorten_paths(text: &str) -> String {
     let words = text.split_inclusive(|c: char| c.is_whitespace() || "`'\"(=[,".contains(c));
     words
-        .map(|word| if word.starts_with('/') && word[1..].contains('/') { last_part(word) } else { word })
+        .map(|word| if word.starts_with('/') && word[1..].contains('/') { last_component(word) } else { word })
         .collect()
 }

@@ -30,7 +30,7 @@ fn written(receipt: &Receipt) -> (tempfile::NamedTempFile, String) {
 fn every_changed_digit_is_noticed() {
     let (file, text) = written(&receipt(100.0, 300.0, 13.0 / 3.0));
     let is_taken = |bytes: &[u8]| {
-        serde_json::from_slice(bytes).is_ok_and(|content| Receipt::of_content(file.path(), content).is_ok())
+        serde_json::from_slice(bytes).is_ok_and(|content| Receipt::from_json(file.path(), content).is_ok())
     };
     assert!(is_taken(text.as_bytes()));
     for (at, digit) in text.bytes().enumerate().filter(|(_, byte)| byte.is_ascii_digit()) {
@@ -138,7 +138,7 @@ fn ratio_adds_errors_in_quadrature() {
 fn ratios_agree_only_where_the_margin_is_ruled_out() {
     let with = |name: &str, ratio: f64, error: f64| {
         let mut one = receipt(100.0, 300.0, 4.0);
-        let bounded = Bounded(ratio, ratio / error / BETWEEN_RUNS, ratio * error * BETWEEN_RUNS);
+        let bounded = Bounded(ratio, ratio / error / RUN_TO_RUN_FACTOR, ratio * error * RUN_TO_RUN_FACTOR);
         *one.rows[1].ratios.values_mut().next().unwrap() = [(name.into(), bounded)].into();
         one
     };

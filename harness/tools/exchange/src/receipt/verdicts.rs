@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::number;
+use super::stored_metric;
 use consensus_bench_data::plan::{Episode, EventKind};
 use consensus_bench_data::results::{ELECTION_WINDOW, FaultCycle};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{FaultKind, FaultTarget};
 
 /// The outage limit in election timeouts. It allows for two failed elections.
-const TIMEOUTS: f64 = 3.0;
+const MAX_OUTAGE_TIMEOUTS: f64 = 3.0;
 
 /// The number of a fault's cycles in which the answer to a question was yes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,14 +24,14 @@ pub struct Tally {
 
 /// Returns a row's tallies by fault and question. Rows in virtual time have none, because their exact counts are more
 /// informative.
-pub(super) fn of(row: &Row) -> BTreeMap<String, Tally> {
+pub(super) fn tallies_for(row: &Row) -> BTreeMap<String, Tally> {
     let mut verdicts = BTreeMap::new();
     if row.work.is_virtual() || !row.safety.checked {
         return verdicts;
     }
-    let window = |name, ms: f64| number(row, name).map_or(ms * 1e6, |ns| ns.0);
+    let window = |name, ms: f64| stored_metric(row, name).map_or(ms * 1e6, |ns| ns.0);
     let shortest_ns = window(ELECTION_WINDOW[0], row.timing.election_min_ms);
-    let limit_ns = TIMEOUTS * window(ELECTION_WINDOW[1], row.timing.election_max_ms);
+    let limit_ns = MAX_OUTAGE_TIMEOUTS * window(ELECTION_WINDOW[1], row.timing.election_max_ms);
     let episodes = row.episodes();
     for fault in row.faults.iter().filter(|fault| fault.not_measured.is_none() && !fault.cycles.is_empty()) {
         let mut ask = |question: &str, is_yes: &dyn Fn(&FaultCycle) -> bool| {

@@ -13,7 +13,7 @@ use super::material::Material;
 use super::profiles::PROFILE_TITLE;
 
 /// The number of recommendations that are shown without a click.
-const UNFOLDED: usize = 3;
+const MAX_EXPANDED: usize = 3;
 
 /// Renders the measured recommendations, and separately the settings that no trial has confirmed.
 pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
@@ -21,20 +21,20 @@ pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
         let command = with_own_command("cargo consensus-bench recommend");
         return html! { p.muted { "Not analysed yet: run " code { (command) } "." } };
     };
-    let places = Places { cards, profiled: !material.profiles.is_empty() };
+    let links = LinkTargets { cards, profiled: !material.profiles.is_empty() };
     let defects = Vec::from_iter(advice.symptoms.iter().filter(|one| is_defect(one)));
     let item =
-        |one: &Recommendation| html! { li data-protocol=(one.protocol) { (recommendation(one, &places)) } };
+        |one: &Recommendation| html! { li data-protocol=(one.protocol) { (render_recommendation(one, &links)) } };
     let (measured, unconfirmed): (Vec<_>, Vec<_>) =
         advice.recommendations.iter().partition(|one| is_measured(one));
-    let (first, more) = measured.split_at(UNFOLDED.min(measured.len()));
+    let (first, more) = measured.split_at(MAX_EXPANDED.min(measured.len()));
     html! {
         @if first.is_empty() { p { "Nothing to recommend." } }
         ol.advice { @for one in first { (item(one)) } }
         @if !more.is_empty() {
             details {
                 summary { (more.len()) " more" }
-                ol.advice start=(UNFOLDED + 1) { @for one in more { (item(one)) } }
+                ol.advice start=(MAX_EXPANDED + 1) { @for one in more { (item(one)) } }
             }
         }
         @if !unconfirmed.is_empty() {
@@ -58,13 +58,13 @@ pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
 }
 
 /// The parts of the page that evidence can link to.
-struct Places<'a> {
+struct LinkTargets<'a> {
     cards: &'a [Card],
     /// Whether the page has flame graphs, which form a section rather than a card.
     profiled: bool,
 }
 
-impl<'a> Places<'a> {
+impl<'a> LinkTargets<'a> {
     fn title_of(&self, id: &str) -> Option<&'a str> {
         if id == ids::PROFILE {
             return self.profiled.then_some(PROFILE_TITLE);
@@ -73,7 +73,7 @@ impl<'a> Places<'a> {
     }
 }
 
-fn recommendation(one: &Recommendation, places: &Places) -> Markup {
+fn render_recommendation(one: &Recommendation, links: &LinkTargets) -> Markup {
     html! {
         h3 { (change_in_words(one)) }
         p {
@@ -81,38 +81,38 @@ fn recommendation(one: &Recommendation, places: &Places) -> Markup {
             @if let Some(cell) = &one.cell { " (" (cell) ")" }
             ": " (one.reason)
         }
-        ul.evidence { @for evidence in &one.evidence { li { (evidence_of(evidence, places)) } } }
+        ul.evidence { @for evidence in &one.evidence { li { (render_evidence(evidence, links)) } } }
         @if let Some(effect) = one.expected.as_ref().filter(|_| !is_measured(one)) {
-            p { "Expected: " (effect_of(effect)) "." }
+            p { "Expected: " (format_effect(effect)) "." }
         }
         @if let Some(outcome) = gain_and_price(one) { p { "Effect: " strong { (outcome) } "." } }
         p {
-            (status_of(&one.status)) " "
+            (render_status(&one.status)) " "
             @for (reason, blocks) in one.status.disturbed().into_iter().flatten() {
                 span.warn { "Disturbed in " (blocks) " of its blocks: " (reason) "." } " "
             }
             span.muted {
-                "Cause: " (sure(one.confidence)) " (rule " code { (one.rule) }
+                "Cause: " (describe_confidence(one.confidence)) " (rule " code { (one.rule) }
                 ")."
             }
         }
     }
 }
 
-fn evidence_of(evidence: &Evidence, places: &Places) -> Markup {
-    let card = card_of(&evidence.what, &evidence.source);
+fn render_evidence(evidence: &Evidence, links: &LinkTargets) -> Markup {
+    let card = card_id_for(&evidence.what, &evidence.source);
     let number = |value: f64| quantity::of_metric(&evidence.what, value, &evidence.unit);
     html! {
         code { (evidence.what) } ": " (number(evidence.value))
         @if let Some(threshold) = evidence.threshold { " against " (number(threshold)) }
         span.muted { ", " (evidence.source) }
-        @if let Some(title) = places.title_of(card).filter(|_| !is_of_trial(evidence)) { " – " a href={ "#" (card) } { (title) } }
+        @if let Some(title) = links.title_of(card).filter(|_| !is_of_trial(evidence)) { " – " a href={ "#" (card) } { (title) } }
     }
 }
 
 /// Returns the id of the card that shows a piece of evidence, which is a metric, a setting, or a number that a rule
 /// derived.
-fn card_of(what: &str, source: &str) -> &'static str {
+fn card_id_for(what: &str, source: &str) -> &'static str {
     match (what, Key::of(what).quantity.kind) {
         _ if source.contains("profile") || source.contains("flame") => ids::PROFILE,
         ("allocation_share" | "encoding_share", _) => ids::PROFILE,
@@ -127,7 +127,7 @@ fn card_of(what: &str, source: &str) -> &'static str {
     }
 }
 
-fn effect_of(effect: &Effect) -> String {
+fn format_effect(effect: &Effect) -> String {
     let change = |ratio: f64| quantity::change(ratio - 1.0);
     let ends = match effect.lower < effect.upper {
         true => format!(" [{} to {}]", change(effect.lower), change(effect.upper)),
@@ -136,17 +136,17 @@ fn effect_of(effect: &Effect) -> String {
     format!("{} {}{ends}, {}", effect.metric, change(effect.ratio), effect.basis)
 }
 
-fn status_of(status: &Status) -> Markup {
+fn render_status(status: &Status) -> Markup {
     match status {
         Status::Untested => html! { span.muted { "Not tested." } },
         Status::Verified { effect, .. } => {
-            html! { span.good { "✓ tested: gain confirmed" } ": " (effect_of(effect)) "." }
+            html! { span.good { "✓ tested: gain confirmed" } ": " (format_effect(effect)) "." }
         }
         Status::Refuted { effect, .. } => {
-            html! { span.bad { "✗ tested: not better" } ": " (effect_of(effect)) "." }
+            html! { span.bad { "✗ tested: not better" } ": " (format_effect(effect)) "." }
         }
         Status::Inconclusive { effect, .. } => {
-            html! { span.warn { "? tested: inconclusive" } ": " (effect_of(effect)) "." }
+            html! { span.warn { "? tested: inconclusive" } ": " (format_effect(effect)) "." }
         }
         Status::Rescued { rounds, .. } => {
             html! { span.good { "✓ tested: commits where the current settings did \
@@ -158,7 +158,7 @@ fn status_of(status: &Status) -> Markup {
     }
 }
 
-fn sure(confidence: Confidence) -> &'static str {
+fn describe_confidence(confidence: Confidence) -> &'static str {
     match confidence {
         Confidence::Low => "one of several possible causes",
         Confidence::Medium => "likely",

@@ -29,7 +29,7 @@ pub(super) fn verdicts(answer: &Answer) -> Markup {
 }
 
 /// Renders the functions that became more expensive or paused, or returns `None` if no profile named any.
-pub(super) fn grown(answer: &Answer) -> Option<Markup> {
+pub(super) fn grown_functions(answer: &Answer) -> Option<Markup> {
     let rows = answer.cells.iter().flat_map(|cell| {
         cell.causes
             .iter()

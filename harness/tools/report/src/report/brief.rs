@@ -14,10 +14,10 @@ use consensus_bench_table::{
 };
 
 use super::material::{Rows, by_scenario};
-use super::reasons::said_once;
+use super::reasons::merge_reasons;
 
 /// The width above which a table is split into two parts.
-const WIDEST: usize = 120;
+const MAX_TABLE_WIDTH: usize = 120;
 
 /// Renders a short table for each scenario, in order of first appearance.
 pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a Row>) -> String {
@@ -35,11 +35,11 @@ pub fn new_tables<'a>(results: impl IntoIterator<Item = &'a Row>, said: &mut BTr
         lines.extend(notes.into_iter().filter(|note| note.starts_with('*') || said.insert(note.clone())));
         lines.join("\n")
     };
-    Vec::from_iter(by_scenario(results).iter().map(|rows| once(table(rows)))).join("\n\n")
+    Vec::from_iter(by_scenario(results).iter().map(|rows| once(scenario_table(rows)))).join("\n\n")
 }
 
 /// Returns a table with its heading, its legend, and its notes.
-fn table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
+fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     let Layout { about, short: columns, notes: of_columns, sheet, episodes, .. } = Layout::of(&rows.all);
     if let Some(sheet) = sheet {
         let head = format!("{}: {}", rows.title, sheet.title.to_lowercase());
@@ -48,7 +48,7 @@ fn table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
         let legend = legend(&Vec::from_iter(numbers));
         return ([head].into_iter().chain(table).collect(), legend, notes(rows));
     }
-    let place = place(rows);
+    let place = common_network_and_storage(rows);
     let heads: Vec<&str> =
         std::iter::once("protocol").chain(columns.iter().map(|column| column.head.as_str())).collect();
     let (mut lines, mut numbers) = (Vec::new(), Vec::new());
@@ -75,7 +75,7 @@ fn table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     let place = place.map(|place| format!(" [{place}]")).unwrap_or_default();
     let mut table = vec![format!("{}{place}: {about}", rows.title)];
     if rows.shown().next().is_some() {
-        table.push(fitted(&heads, &lines));
+        table.push(render_split_if_wide(&heads, &lines));
     }
     let mut parts = Vec::new();
     if let Some(lengths) =
@@ -105,13 +105,13 @@ fn has_uncounted_outage(fault: &FaultResult) -> bool {
 
 /// Renders one table, or two if it is too wide, both starting with the names. Columns stay in pairs, such as an outage
 /// and its availability.
-fn fitted(heads: &[&str], lines: &[Vec<String>]) -> String {
+fn render_split_if_wide(heads: &[&str], lines: &[Vec<String>]) -> String {
     let part = |columns: Range<usize>| {
         let lines = lines.iter().map(|line| [&line[..1], &line[columns.clone()]].concat());
         Table::new(&[&heads[..1], &heads[columns.clone()]].concat()).with_rows(lines).compact().terminal()
     };
     let (whole, second) = (part(1..heads.len()), 1 + (heads.len() / 2).next_multiple_of(2));
-    match second >= heads.len() || whole.lines().all(|line| line.chars().count() <= WIDEST) {
+    match second >= heads.len() || whole.lines().all(|line| line.chars().count() <= MAX_TABLE_WIDTH) {
         true => whole,
         false => format!("{}\n{}", part(1..second), part(second..heads.len())),
     }
@@ -124,7 +124,7 @@ fn shows_phases(rows: &Rows) -> bool {
 }
 
 /// Returns the network and the storage if all rows have the same, so that the heading can name them once.
-fn place(rows: &Rows) -> Option<String> {
+fn common_network_and_storage(rows: &Rows) -> Option<String> {
     let of = |result: &&Row| format!("{}, {}", result.network_name(), result.scenario.storage.name());
     let places: BTreeSet<String> = rows.all.iter().map(of).collect();
     places.into_iter().next().filter(|first| rows.all.iter().all(|result| of(result) == *first))
@@ -140,7 +140,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
         false => format!("{}: {reason}", names.join(", ")),
     };
     let mut notes: Vec<String> =
-        said_once(disturbed).into_iter().map(|said| format!("* {}", line(said))).collect();
+        merge_reasons(disturbed).into_iter().map(|said| format!("* {}", line(said))).collect();
     if rows.shown().any(|result| result.outcome == Outcome::Interrupted) {
         notes.push("† interrupted: the numbers cover what ran until then".into());
     }
@@ -166,8 +166,8 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
     let missing = |one: &&'a Row| Some((one.protocol.as_str(), missing_numbers(one)?));
     let said = rows.shown().filter_map(held_back).chain(rows.all.iter().filter_map(missing));
     notes
-        .extend(said_once(said).into_iter().map(|(names, reason)| format!("{}: {reason}", names.join(", "))));
-    notes.extend(rows.is_namesake().then(|| OTHER_WORK.into()));
+        .extend(merge_reasons(said).into_iter().map(|(names, reason)| format!("{}: {reason}", names.join(", "))));
+    notes.extend(rows.reuses_scenario_name().then(|| OTHER_WORK.into()));
     notes
 }
 

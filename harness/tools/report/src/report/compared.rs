@@ -9,7 +9,7 @@ use consensus_bench_table::{Cell, Table, quantity};
 use maud::{Markup, html};
 
 use super::material::Material;
-use super::overview::when;
+use super::overview::format_utc_time;
 
 const CAVEAT: &str = "Runs made at different times also differ in background load, which the intervals within one run \
                       do not cover. Changes in measured metrics are therefore only indicative; changes in exact \
@@ -24,7 +24,7 @@ pub(super) fn heading(a: &Material, b: &Material) -> Markup {
         h1 { "A against B" }
         p.facts {
             @for (name, side) in [("A", a), ("B", b)] {
-                span { strong { (name) } " = " code { (side.name) } ", " (when(started(side))) }
+                span { strong { (name) } " = " code { (side.name) } ", " (format_utc_time(started(side))) }
             }
         }
     }
@@ -56,30 +56,30 @@ pub(super) fn summary(comparison: &Comparison) -> Markup {
 }
 
 /// Renders the exact counts that changed.
-pub(super) fn exact(comparison: &Comparison) -> Option<Markup> {
+pub(super) fn exact_changes(comparison: &Comparison) -> Option<Markup> {
     let is_exact = |metric: &&ComparedMetric| metric.class == Class::Exact;
     let any = comparison.rows.iter().flat_map(|row| &row.metrics).any(|metric| is_exact(&metric));
     any.then(|| {
         let changed = |metric: &&ComparedMetric| is_exact(metric) && metric.verdict != Verdict::Same;
-        rows(comparison, &changed, "No count changed.")
+        change_tables(comparison, &changed, "No count changed.")
     })
 }
 
 /// Renders all metrics that are not exact, with the changed ones first.
-pub(super) fn measured(comparison: &Comparison) -> Option<Markup> {
+pub(super) fn measured_changes(comparison: &Comparison) -> Option<Markup> {
     let is_measured = |metric: &&ComparedMetric| metric.class != Class::Exact;
     let any = comparison.rows.iter().flat_map(|row| &row.metrics).any(|metric| is_measured(&metric));
-    any.then(|| rows(comparison, &is_measured, ""))
+    any.then(|| change_tables(comparison, &is_measured, ""))
 }
 
-fn rows(comparison: &Comparison, chosen: &dyn Fn(&&ComparedMetric) -> bool, none: &str) -> Markup {
+fn change_tables(comparison: &Comparison, chosen: &dyn Fn(&&ComparedMetric) -> bool, none: &str) -> Markup {
     let with: Vec<(&ComparedRow, Vec<&ComparedMetric>)> = comparison
         .rows
         .iter()
         .map(|row| {
             let mut metrics: Vec<&ComparedMetric> =
                 row.metrics.iter().filter(|metric| chosen(metric)).collect();
-            metrics.sort_by_key(|metric| order(metric.verdict));
+            metrics.sort_by_key(|metric| sort_key(metric.verdict));
             (row, metrics)
         })
         .filter(|(_, metrics)| !metrics.is_empty())
@@ -90,17 +90,17 @@ fn rows(comparison: &Comparison, chosen: &dyn Fn(&&ComparedMetric) -> bool, none
             h3 { (row.name) @if !row.disturbed.is_empty() { span.warn { " * disturbed" } } }
             @for line in &row.disturbed { p.note { (line) } }
             @for setting in &row.settings {
-                p.note { "setting " (setting.name) ": " (value_of(setting.a)) " → " (value_of(setting.b)) }
+                p.note { "setting " (setting.name) ": " (format_setting(setting.a)) " → " (format_setting(setting.b)) }
             }
             @for note in &row.notes { p.note { (note) } }
             @let table = Table::new(&["metric", "A", "B", "change, 95 % interval", "verdict"]);
-            (table.with_rows(metrics.into_iter().map(line)).scrolling(format!("Changes of {}", row.name)).html())
+            (table.with_rows(metrics.into_iter().map(metric_cells)).scrolling(format!("Changes of {}", row.name)).html())
         }
     }
 }
 
 /// Returns the sort key of a verdict. `Worse` comes first.
-fn order(verdict: Verdict) -> usize {
+fn sort_key(verdict: Verdict) -> usize {
     match verdict {
         Verdict::Worse => 0,
         Verdict::Better => 1,
@@ -110,11 +110,11 @@ fn order(verdict: Verdict) -> usize {
     }
 }
 
-fn value_of(setting: Option<f64>) -> String {
+fn format_setting(setting: Option<f64>) -> String {
     setting.map_or_else(|| "default".into(), |value| value.to_string())
 }
 
-fn line(metric: &ComparedMetric) -> [Cell; 5] {
+fn metric_cells(metric: &ComparedMetric) -> [Cell; 5] {
     // Exact values are compared for equality, and rounding could make different values look equal.
     let number = |value: f64| match metric.class {
         Class::Exact => value.to_string(),
@@ -143,7 +143,7 @@ fn line(metric: &ComparedMetric) -> [Cell; 5] {
 
 type Facts = [(&'static str, String); 7];
 
-fn facts(manifest: &Manifest) -> Facts {
+fn manifest_facts(manifest: &Manifest) -> Facts {
     let machine = &manifest.machine;
     [
         ("commit", manifest.commit.clone().unwrap_or_else(|| "none".into())),
@@ -157,8 +157,8 @@ fn facts(manifest: &Manifest) -> Facts {
 }
 
 /// Returns the facts of all runs of one side. The rows of a baseline may come from several commits.
-fn facts_of(side: &Material) -> Option<Facts> {
-    let mut runs = side.stored().into_iter().map(|run| facts(&run.manifest));
+fn merged_facts(side: &Material) -> Option<Facts> {
+    let mut runs = side.stored().into_iter().map(|run| manifest_facts(&run.manifest));
     let mut all = runs.next()?.map(|(name, value)| (name, BTreeSet::from([value])));
     for run in runs {
         for ((_, values), (_, value)) in all.iter_mut().zip(run) {
@@ -169,8 +169,8 @@ fn facts_of(side: &Material) -> Option<Facts> {
 }
 
 /// Renders the differences between the manifests, such as machine, commit and command.
-pub(super) fn manifests(a: &Material, b: &Material) -> Markup {
-    let (Some(first), Some(second)) = (facts_of(a), facts_of(b)) else {
+pub(super) fn manifest_differences(a: &Material, b: &Material) -> Markup {
+    let (Some(first), Some(second)) = (merged_facts(a), merged_facts(b)) else {
         return html! { p { "One side has no run." } };
     };
     let pairs: Vec<_> = first.into_iter().zip(second).filter(|(a, b)| a.1 != b.1).collect();

@@ -7,17 +7,17 @@ use super::charts::{cards, svg::shown};
 use super::material::Material;
 
 /// The limit on exported points, which are not downsampled.
-const ALL: usize = usize::MAX;
+const NO_POINT_LIMIT: usize = usize::MAX;
 
 /// Serializes all charts as one JSON document.
 pub fn json(material: &Material) -> Result<String, serde_json::Error> {
-    serde_json::to_string_pretty(&cards(material, ALL))
+    serde_json::to_string_pretty(&cards(material, NO_POINT_LIMIT))
 }
 
 /// Returns the names and contents of two files for each chart: `NAME.csv` and `NAME.json`.
 pub fn files(material: &Material) -> Result<Vec<(String, String)>, serde_json::Error> {
     let mut files = Vec::new();
-    for card in cards(material, ALL) {
+    for card in cards(material, NO_POINT_LIMIT) {
         // The linear view has the same data as the logarithmic one.
         for (index, view) in card.views.iter().enumerate().filter(|(_, view)| view.scale != "linear") {
             let name = file_name(&card, view, index);
@@ -38,8 +38,8 @@ fn file_name(card: &Card, view: &View, index: usize) -> String {
 /// Returns the CSV with a line for each point. Categories are written by name.
 fn csv(chart: &ChartData) -> String {
     let mut writer = csv::Writer::from_writer(Vec::new());
-    let x = head("x", &chart.x.label, &chart.x.unit);
-    let y = head("y", &chart.y.label, &chart.y.unit);
+    let x = column_heading("x", &chart.x.label, &chart.x.unit);
+    let y = column_heading("y", &chart.y.label, &chart.y.unit);
     // Writing into memory does not fail.
     writer.write_record(["series", "protocol", &x, &y, "lower", "upper", "note"]).ok();
     for series in &chart.series {
@@ -67,7 +67,7 @@ fn csv(chart: &ChartData) -> String {
     String::from_utf8(writer.into_inner().unwrap_or_default()).unwrap_or_default()
 }
 
-fn head(axis: &str, label: &str, unit: &str) -> String {
+fn column_heading(axis: &str, label: &str, unit: &str) -> String {
     if unit.is_empty() { format!("{axis}: {label}") } else { format!("{axis}: {label} [{unit}]") }
 }
 
@@ -79,7 +79,7 @@ mod tests {
 
     #[test]
     fn csv_escapes_formulas_in_names_but_not_numbers() {
-        let mut chart = cards(&samples::material(), ALL).remove(0).views.remove(0).chart;
+        let mut chart = cards(&samples::material(), NO_POINT_LIMIT).remove(0).views.remove(0).chart;
         (chart.x.categories, chart.y.categories) = (vec!["@category".into()], Vec::new());
         chart.x.scale = Scale::Categories;
         chart.series.truncate(1);

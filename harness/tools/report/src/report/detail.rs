@@ -15,22 +15,22 @@ pub(super) struct Detail {
     pub(super) profiles: bool,
 }
 
-const ALL: Detail =
+const FULL_DETAIL: Detail =
     Detail { points: charts::MOST_POINTS, views: usize::MAX, tables: usize::MAX, profiles: true };
 /// The levels of detail, in the order in which they are tried. A card's last views are dropped first, and charts lose
 /// points only at the end.
-pub(super) const DETAILS: [Detail; 15] = [
-    ALL,
-    Detail { tables: 1, ..ALL },
-    Detail { tables: 1, views: 48, ..ALL },
-    Detail { tables: 1, views: 32, ..ALL },
-    Detail { tables: 1, views: 24, ..ALL },
-    Detail { tables: 1, views: 16, ..ALL },
-    Detail { tables: 1, views: 12, ..ALL },
-    Detail { tables: 1, views: 8, ..ALL },
-    Detail { tables: 1, profiles: false, ..ALL },
-    Detail { tables: 1, views: 16, profiles: false, ..ALL },
-    Detail { tables: 1, views: 8, profiles: false, ..ALL },
+pub(super) const DETAIL_LEVELS: [Detail; 15] = [
+    FULL_DETAIL,
+    Detail { tables: 1, ..FULL_DETAIL },
+    Detail { tables: 1, views: 48, ..FULL_DETAIL },
+    Detail { tables: 1, views: 32, ..FULL_DETAIL },
+    Detail { tables: 1, views: 24, ..FULL_DETAIL },
+    Detail { tables: 1, views: 16, ..FULL_DETAIL },
+    Detail { tables: 1, views: 12, ..FULL_DETAIL },
+    Detail { tables: 1, views: 8, ..FULL_DETAIL },
+    Detail { tables: 1, profiles: false, ..FULL_DETAIL },
+    Detail { tables: 1, views: 16, profiles: false, ..FULL_DETAIL },
+    Detail { tables: 1, views: 8, profiles: false, ..FULL_DETAIL },
     Detail { tables: 1, views: 4, points: 80, profiles: false },
     Detail { tables: 1, views: 2, points: 40, profiles: false },
     Detail { tables: 0, views: 1, points: 16, profiles: false },

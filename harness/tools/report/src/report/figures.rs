@@ -11,16 +11,16 @@ use super::detail::Detail;
 use super::identity::{COLOURS, Looks};
 
 /// The maximum number of a chart's values that the page shows as a table. Larger charts refer to the exported files.
-const MOST_IN_TABLE: usize = 150;
+const MAX_TABLE_VALUES: usize = 150;
 /// Renders the command that exports the values of all charts.
-fn data() -> Markup {
+fn export_command() -> Markup {
     html! { code { (with_own_command("cargo consensus-bench report --data FOLDER")) } }
 }
 /// The number of collapsed views that are listed by name.
-const NAMED: usize = 3;
+const MAX_NAMED_VIEWS: usize = 3;
 
 /// Renders the checkboxes that choose the visible protocols. Without JavaScript, all protocols are shown.
-pub(super) fn filter(looks: &Looks) -> Markup {
+pub(super) fn protocol_filter(looks: &Looks) -> Markup {
     let protocols = looks.protocols();
     html! {
         form.filter id="filter" hidden aria-label="Protocols that are shown" {
@@ -36,7 +36,7 @@ pub(super) fn filter(looks: &Looks) -> Markup {
 }
 
 /// Renders the hatch patterns that fill bars in addition to their colours.
-pub(super) fn patterns() -> Markup {
+pub(super) fn hatch_patterns() -> Markup {
     let strokes =
         ["", "M0 8L8 0", "M0 0L8 8", "M0 4H8", "M4 0V8", "M0 0L8 8M0 8L8 0", "M0 4H8M4 0V8", "M2 2h1v1h-1z"];
     html! {
@@ -58,33 +58,33 @@ pub(super) fn patterns() -> Markup {
 }
 
 /// Renders all cards in sequence.
-pub(super) fn all(cards: &[Card], looks: &Looks, detail: Detail) -> Option<Markup> {
+pub(super) fn render_cards(cards: &[Card], looks: &Looks, detail: Detail) -> Option<Markup> {
     if detail.views == 0 && !cards.is_empty() {
-        return Some(left_out());
+        return Some(omitted_charts_note());
     }
     (!cards.is_empty())
-        .then(|| html! { div.cards.flow { @for card in cards { (figure_of(card, "", looks, detail)) } } })
+        .then(|| html! { div.cards.flow { @for card in cards { (render_card(card, "", looks, detail)) } } })
 }
 
-fn left_out() -> Markup {
+fn omitted_charts_note() -> Markup {
     html! {
-        p.note { "Charts would make this page too large: " (data()) " writes their values." }
+        p.note { "Charts would make this page too large: " (export_command()) " writes their values." }
     }
 }
 
 /// Renders the cards of the base and the head side by side.
-pub(super) fn beside(a: &[Card], b: &[Card], looks: &Looks, detail: Detail) -> Option<Markup> {
-    let (a, b) = (&on_axes_of(a, b), &on_axes_of(b, a));
+pub(super) fn side_by_side(a: &[Card], b: &[Card], looks: &Looks, detail: Detail) -> Option<Markup> {
+    let (a, b) = (&with_shared_axes(a, b), &with_shared_axes(b, a));
     let only_b = b.iter().filter(|card| a.iter().all(|one| one.id != card.id));
     let ids: Vec<&str> = a.iter().chain(only_b).map(|card| card.id.as_str()).collect();
     if detail.views == 0 && !ids.is_empty() {
-        return Some(left_out());
+        return Some(omitted_charts_note());
     }
     (!ids.is_empty()).then(|| {
         html! {
             div.cards {
                 @for id in ids {
-                    @for (cards, side) in [(a, "A"), (b, "B")] { (figure_of_side(cards, side, id, looks, detail)) }
+                    @for (cards, side) in [(a, "A"), (b, "B")] { (render_side_card(cards, side, id, looks, detail)) }
                 }
             }
         }
@@ -92,7 +92,7 @@ pub(super) fn beside(a: &[Card], b: &[Card], looks: &Looks, detail: Detail) -> O
 }
 
 /// Returns the cards with axes that also cover the matching views in `others`.
-fn on_axes_of(cards: &[Card], others: &[Card]) -> Vec<Card> {
+fn with_shared_axes(cards: &[Card], others: &[Card]) -> Vec<Card> {
     let like = |card: &Card, view: &View| -> Option<&View> {
         let other = others.iter().find(|other| other.id == card.id)?;
         let same = |one: &&View| {
@@ -110,18 +110,18 @@ fn on_axes_of(cards: &[Card], others: &[Card]) -> Vec<Card> {
     cards.iter().map(together).collect()
 }
 
-fn figure_of_side(cards: &[Card], side: &str, id: &str, looks: &Looks, detail: Detail) -> Markup {
+fn render_side_card(cards: &[Card], side: &str, id: &str, looks: &Looks, detail: Detail) -> Markup {
     match cards.iter().find(|card| card.id == id) {
         Some(card) => {
             let title = format!("{side}: {}", card.title);
-            figure_of(&Card { title, ..card.clone() }, side, looks, detail)
+            render_card(&Card { title, ..card.clone() }, side, looks, detail)
         }
         None => html! { article.card { h3 { (side) } p.muted { "Not measured in " (side) "." } } },
     }
 }
 
 /// Renders a card. Without JavaScript it shows its first view, and the other views in a collapsed section.
-fn figure_of(card: &Card, side: &str, looks: &Looks, detail: Detail) -> Markup {
+fn render_card(card: &Card, side: &str, looks: &Looks, detail: Detail) -> Markup {
     let id = if side.is_empty() { card.id.clone() } else { format!("{}-{side}", card.id) };
     // A view on another scale adds no information, so only the page's script offers it.
     let later = card.views.iter().take(detail.views).skip(1);
@@ -132,18 +132,18 @@ fn figure_of(card: &Card, side: &str, looks: &Looks, detail: Detail) -> Markup {
             h3 id={ (id) "-name" } { a.anchor href={ "#" (id) } { (card.title) } }
             p.about { (card.about) }
             div.choice {}
-            @if let Some(first) = card.views.first() { (figure(first, looks, true, false, detail.tables > 0)) }
+            @if let Some(first) = card.views.first() { (render_view(first, looks, true, false, detail.tables > 0)) }
             @if !rest.is_empty() {
                 details.more {
-                    summary { (rest.len()) " more: " (names_of(&rest)) }
+                    summary { (rest.len()) " more: " (format_view_names(&rest)) }
                     @for (index, view) in rest.iter().enumerate() {
-                        (figure(view, looks, false, false, detail.tables > index + 1))
+                        (render_view(view, looks, false, false, detail.tables > index + 1))
                     }
                 }
             }
-            @for view in other_scales { (figure(view, looks, false, true, false)) }
+            @for view in other_scales { (render_view(view, looks, false, true, false)) }
             @if left_out > 0 {
-                p.note { (left_out) " more would make this page too large: " (data()) " writes their values." }
+                p.note { (left_out) " more would make this page too large: " (export_command()) " writes their values." }
             }
         }
     }
@@ -154,7 +154,7 @@ fn is_second_scale(card: &Card, view: &View) -> bool {
     first.is_some_and(|first| first.scale != view.scale)
 }
 
-fn figure(view: &View, looks: &Looks, is_first: bool, is_hidden: bool, has_table: bool) -> Markup {
+fn render_view(view: &View, looks: &Looks, is_first: bool, is_hidden: bool, has_table: bool) -> Markup {
     html! {
         figure.view data-subject=(view.subject) data-metric=(view.metric) data-scale=(view.scale)
             data-first[is_first] hidden[is_hidden] {
@@ -162,7 +162,7 @@ fn figure(view: &View, looks: &Looks, is_first: bool, is_hidden: bool, has_table
             div.picture { (draw(&view.chart, looks)) }
             (legend(&view.chart, looks))
             @for note in &view.chart.notes { p.note { (note) } }
-            @if has_table { (values(&view.chart)) }
+            @if has_table { (values_table(&view.chart)) }
         }
     }
 }
@@ -194,9 +194,9 @@ fn legend(chart: &ChartData, looks: &Looks) -> Markup {
 }
 
 /// Lists the names of the first few views.
-fn names_of(views: &[&View]) -> String {
-    let names = views.iter().take(NAMED).map(|view| format!("{}, {}", view.subject, view.metric));
-    let more = if views.len() > NAMED { "; …" } else { "" };
+fn format_view_names(views: &[&View]) -> String {
+    let names = views.iter().take(MAX_NAMED_VIEWS).map(|view| format!("{}, {}", view.subject, view.metric));
+    let more = if views.len() > MAX_NAMED_VIEWS { "; …" } else { "" };
     names.collect::<Vec<_>>().join("; ") + more
 }
 
@@ -213,11 +213,11 @@ fn swatch(colour: usize) -> Markup {
 }
 
 /// Renders a chart's values as a table, for readers who can't see the picture or want the numbers.
-fn values(chart: &ChartData) -> Markup {
+fn values_table(chart: &ChartData) -> Markup {
     // Points removed by downsampling count too, because the table would be incomplete without them.
     let count = chart.thinned_away + chart.series.iter().map(|series| series.points.len()).sum::<usize>();
-    if count > MOST_IN_TABLE {
-        return html! { p.note { (count) " values: " (data()) " writes them as CSV and JSON." } };
+    if count > MAX_TABLE_VALUES {
+        return html! { p.note { (count) " values: " (export_command()) " writes them as CSV and JSON." } };
     }
     let rows = matches!(chart.form, Form::Dots | Form::Stacks);
     let (at, value) = if rows { (&chart.y, &chart.x) } else { (&chart.x, &chart.y) };

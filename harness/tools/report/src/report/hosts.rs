@@ -51,7 +51,7 @@ fn table(rows: &Rows, looks: &Looks) -> Option<Markup> {
     let mut table = Table::new(&heads).scrolling(format!("Hosts in {}", rows.title));
     for (result, hosts) in &of_hosts {
         for (host, metrics) in hosts {
-            let names = [looks.named(&result.protocol, &rows.name_of(result)), Cell::from(host)];
+            let names = [looks.name_cell(&result.protocol, &rows.name_of(result)), Cell::from(host)];
             let values = COLUMNS.map(|(name, _)| Cell::from(value(metrics, name)));
             table.add_row_of(Some(&result.protocol), names.into_iter().chain(values));
         }

@@ -77,7 +77,7 @@ impl Looks {
     }
 
     /// Returns a cell with a protocol's symbol and the name of its row.
-    pub(super) fn named(&self, protocol: &str, name: &str) -> Cell {
+    pub(super) fn name_cell(&self, protocol: &str, name: &str) -> Cell {
         Cell::from(name).on_page(html! { (self.get(protocol).key()) (name) })
     }
 }

@@ -21,7 +21,7 @@ use consensus_bench_table::{by_table, share_a_table, shows_numbers};
 use hdrhistogram::Histogram;
 
 /// The maximum number of history entries read for a scenario. Reading takes a millisecond per entry.
-const MOST_ENTRIES: u32 = 300;
+const MAX_HISTORY_ENTRIES: u32 = 300;
 /// The metrics whose history is drawn.
 pub const TRENDS_OF: [&str; 3] = ["throughput_per_s", "response_ns_p99", "cpu_ns_per_commit"];
 
@@ -64,13 +64,13 @@ pub struct Percentiles {
 
 impl Percentiles {
     /// Returns whether these times belong to the row or to one of its generators.
-    fn is_of(&self, scenario: &str, row: &str) -> bool {
-        self.scenario == scenario && (self.row == row || self.row.starts_with(&from(row)))
+    fn belongs_to(&self, scenario: &str, row: &str) -> bool {
+        self.scenario == scenario && (self.row == row || self.row.starts_with(&generator_prefix(row)))
     }
 }
 
 /// Returns the prefix of the row names of a row's generators, used when several generators send its load.
-pub(super) fn from(row: &str) -> String {
+pub(super) fn generator_prefix(row: &str) -> String {
     format!("{row} from ")
 }
 
@@ -100,7 +100,7 @@ impl Material {
         Material {
             name: name.into(),
             folder: None,
-            rankings: ranked(&runs),
+            rankings: stored_or_computed_rankings(&runs),
             runs,
             percentiles: Vec::new(),
             advice: None,
@@ -118,7 +118,7 @@ impl Material {
             None => runs.iter().map(|one| store.folder_of(&one.run)).collect(),
         };
         let mut material = Material { folder, ..Material::of_runs(&name, runs) };
-        material.read_beside(store, &folders);
+        material.read_run_folders(store, &folders);
         material.read_trends(&store.history_path());
         Ok(material)
     }
@@ -134,7 +134,7 @@ impl Material {
     pub fn of_run(store: &Store, run: RunRows, folder: &Path) -> Material {
         let mut material =
             Material { folder: Some(folder.into()), ..Material::of_runs(&run.run.run_id.clone(), vec![run]) };
-        material.read_beside(store, &[Some(folder.into())]);
+        material.read_run_folders(store, &[Some(folder.into())]);
         material.read_trends(&store.history_path());
         material
     }
@@ -144,9 +144,9 @@ impl Material {
         let names: Vec<&str> = parts.iter().map(|part| part.name.as_str()).collect();
         let mut all = Material::of_runs(&names.join(" + "), Vec::new());
         for mut part in parts {
-            all.drop_rows(|row| part.results().any(|later| repeats(later, row)));
+            all.drop_rows(|row| part.results().any(|later| supersedes(later, row)));
             let new = Vec::from_iter(part.results().map(|row| (row.scenario.name.clone(), row.row_name())));
-            all.percentiles.retain(|one| !new.iter().any(|(scenario, row)| one.is_of(scenario, row)));
+            all.percentiles.retain(|one| !new.iter().any(|(scenario, row)| one.belongs_to(scenario, row)));
             all.percentiles.append(&mut part.percentiles);
             all.runs.append(&mut part.runs);
             all.profiles.append(&mut part.profiles);
@@ -154,7 +154,7 @@ impl Material {
             all.not_read.append(&mut part.not_read);
             all.add_advice(part.advice);
         }
-        all.rankings = ranked(&all.runs);
+        all.rankings = stored_or_computed_rankings(&all.runs);
         all
     }
 
@@ -202,7 +202,7 @@ impl Material {
         by_scenario(self.results())
     }
 
-    fn read_beside(&mut self, store: &Store, folders: &[Option<PathBuf>]) {
+    fn read_run_folders(&mut self, store: &Store, folders: &[Option<PathBuf>]) {
         let mut read = BTreeSet::new();
         for (index, folder) in folders.iter().enumerate() {
             let Some(folder) = folder else { continue };
@@ -232,7 +232,7 @@ impl Material {
             for tag in tags.filter(|tag| tag.contains(OF)) {
                 if let Ok(Some(times)) = histogram_log::read(&folder.join(file), tag) {
                     let generator = tag.split_once(OF).map_or("", |(_, name)| name);
-                    let row = format!("{}{}", from(&result.row_name()), generator);
+                    let row = format!("{}{}", generator_prefix(&result.row_name()), generator);
                     self.percentiles.push(Percentiles { scenario: result.scenario.name.clone(), row, times });
                 }
             }
@@ -272,7 +272,7 @@ impl Material {
 
     /// Reads the trends of the series with the same machine, scenario and settings as the runs.
     fn read_trends(&mut self, history: &Path) {
-        match trends_of(history, &self.runs) {
+        match load_trends(history, &self.runs) {
             Ok(trends) => self.trends = trends,
             Err(error) => self.not_read.push(format!("history: {error}")),
         }
@@ -304,7 +304,7 @@ impl<'a> Rows<'a> {
     }
 
     /// Returns whether earlier rows did other work under the same name.
-    pub fn is_namesake(&self) -> bool {
+    pub fn reuses_scenario_name(&self) -> bool {
         self.title != self.scenario
     }
 }
@@ -334,27 +334,27 @@ pub(super) fn by_scenario<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ro
 }
 
 /// Returns whether a later row measures an earlier one again.
-fn repeats(later: &Row, earlier: &Row) -> bool {
+fn supersedes(later: &Row, earlier: &Row) -> bool {
     later.protocol == earlier.protocol
         && later.row_name() == earlier.row_name()
         && share_a_table(later, earlier)
 }
 
 /// Returns the rankings of the runs. A single finished run has stored its rankings, so they are not computed again.
-fn ranked(runs: &[RunRows]) -> Vec<Ranking> {
+fn stored_or_computed_rankings(runs: &[RunRows]) -> Vec<Ranking> {
     match runs {
         [RunRows { run: RunResults { analysis: Some(analysis), .. }, .. }] => analysis.rankings.clone(),
         _ => rankings_of(runs.iter().flat_map(|run| &run.rows)),
     }
 }
 
-fn trends_of(history: &Path, runs: &[RunRows]) -> Result<Vec<Trend>, HistoryError> {
+fn load_trends(history: &Path, runs: &[RunRows]) -> Result<Vec<Trend>, HistoryError> {
     let Some(history) = History::open_existing(history)? else { return Ok(Vec::new()) };
     let mut all = AllSeries::default();
     for RunRows { run, rows } in runs {
         for row in rows.iter().filter(|row| row.work.needs_phases()) {
             let peers = rows.iter().filter(|other| other.scenario.name == row.scenario.name).count();
-            let limit = MOST_ENTRIES.div_ceil(peers as u32);
+            let limit = MAX_HISTORY_ENTRIES.div_ceil(peers as u32);
             let here = history.series_like(row, Some(limit), &SeriesOptions::default())?.into_iter().filter(
                 |series| {
                     TRENDS_OF.contains(&series.metric.as_str())

@@ -27,7 +27,7 @@ pub(super) fn heading(material: &Material) -> Markup {
         p.brand { "consensus-bench" }
         h1 { (quantity::counted(protocols, "protocol")) ", " (quantity::counted(scenarios, "scenario")) }
         p.facts {
-            span { (when(started)) }
+            span { (format_utc_time(started)) }
             @if let Some(machine) = machine {
                 span { (machine.cpu_model) ", " (machine.cores) " cores" }
                 span { (machine.os) }
@@ -51,20 +51,20 @@ pub(super) fn heading(material: &Material) -> Markup {
 }
 
 /// Formats a Unix time in the form `2026-11-21 15:36 UTC`.
-pub(super) fn when(unix_s: u64) -> String {
+pub(super) fn format_utc_time(unix_s: u64) -> String {
     let text = timestamp(unix_s.saturating_mul(1_000).try_into().unwrap_or(i64::MAX));
     format!("{} UTC", text.chars().take(16).collect::<String>().replace('T', " "))
 }
 
 /// Renders the warnings about the results, and the first charts side by side.
-pub(super) fn pictures(
+pub(super) fn warnings_and_charts(
     material: &Material,
     story: &Story,
     cards: &[Card],
     looks: &Looks,
     detail: Detail,
 ) -> Option<Markup> {
-    let (warnings, charts) = (warnings(material, story), figures::all(cards, looks, detail));
+    let (warnings, charts) = (warnings(material, story), figures::render_cards(cards, looks, detail));
     (!warnings.is_empty() || charts.is_some()).then(|| {
         html! {
             @for warning in warnings { p.warning { (warning) } }
@@ -82,11 +82,11 @@ pub(super) fn families(material: &Material) -> Option<Markup> {
         html! {
             (table.scrolling("Families").html())
             p.note { "Measured: " (sources) "." }
-            @if let Some((table, sources)) = story::second_table(&families) {
+            @if let Some((table, sources)) = story::durable_and_long_life_table(&families) {
                 (table.scrolling("Durable clusters and long lives").html())
                 p.note { "Measured: " (sources) "." }
             }
-            @if let Some(line) = story::instrument(&families) { p.note { (line) } }
+            @if let Some(line) = story::describe_conditions(&families) { p.note { (line) } }
             @for line in story::disagreements(material, &families) { p.note { (line.replace('`', "")) } }
             ul.brief {
                 @for step in families.iter().flat_map(|family| &family.steps) {
@@ -102,13 +102,13 @@ pub(super) fn families(material: &Material) -> Option<Markup> {
 }
 
 /// Renders the rankings of protocols by rate, cost and outage.
-pub(super) fn glance(story: &Story, looks: &Looks) -> Markup {
+pub(super) fn rankings(story: &Story, looks: &Looks) -> Markup {
     html! {
         div.answers {
-            (answer("Which protocol sustains the most load?", story.capacity.as_slice(), looks,
+            (answer_card("Which protocol sustains the most load?", story.capacity.as_slice(), looks,
                 "throughput", "searches for the highest rate that meets the target"))
-            (cost_answer(story, looks))
-            (answer("What happened when the leader crashed?", &story.leader, looks,
+            (cost_card(story, looks))
+            (answer_card("What happened when the leader crashed?", &story.leader, looks,
                 "fault_tolerance", "crashes leaders under load"))
         }
     }
@@ -157,7 +157,7 @@ fn warnings(material: &Material, story: &Story) -> Vec<String> {
     warnings
 }
 
-fn answer(question: &str, boards: &[Board], looks: &Looks, scenario: &str, does: &str) -> Markup {
+fn answer_card(question: &str, boards: &[Board], looks: &Looks, scenario: &str, does: &str) -> Markup {
     html! {
         article.answer {
             h3 { (question) }
@@ -178,7 +178,7 @@ fn answer(question: &str, boards: &[Board], looks: &Looks, scenario: &str, does:
 }
 
 /// Returns a cell with a row's name, its protocol's symbol, and marks if it was disturbed or interrupted.
-fn row_head(row: &Row, looks: &Looks) -> Cell {
+fn row_name_cell(row: &Row, looks: &Looks) -> Cell {
     Cell::from(&row.name).on_page(html! {
         (looks.get(&row.protocol).key()) (row.name)
         @if row.disturbed { span title="disturbed" { " *" } }
@@ -199,15 +199,15 @@ fn bars(board: &Board, rows: &[Row], looks: &Looks) -> Markup {
                 rect class="paint" width=(format!("{width:.1}")) height="8" {}
             }
         });
-        table.add_row_of(Some(&row.protocol), [row_head(row, looks), bar, Cell::from(&row.shown)]);
+        table.add_row_of(Some(&row.protocol), [row_name_cell(row, looks), bar, Cell::from(&row.shown)]);
     }
     table.html()
 }
 
 /// Renders a table for each scenario, with a column for each cost.
-fn cost_answer(story: &Story, looks: &Looks) -> Markup {
+fn cost_card(story: &Story, looks: &Looks) -> Markup {
     if story.costs.is_empty() {
-        return answer("What does a commit cost?", &[], looks, "cost", "counts it");
+        return answer_card("What does a commit cost?", &[], looks, "cost", "counts it");
     }
     html! {
         article.answer {
@@ -226,7 +226,7 @@ fn cost_table(boards: &[Board], looks: &Looks) -> Markup {
     let mut table = Table::with_heads(once("protocol".into()).chain(heads)).of_class("costs");
     for row in first.groups.iter().flat_map(|group| &group.rows) {
         let costs = boards.iter().map(|board| cost_cell(row_of(board, &row.name)));
-        table.add_row_of(Some(&row.protocol), once(row_head(row, looks)).chain(costs));
+        table.add_row_of(Some(&row.protocol), once(row_name_cell(row, looks)).chain(costs));
     }
     html! {
         p.what { "in " a href={ "#" (first.card) } { (first.scenario) } }
@@ -255,20 +255,20 @@ pub(super) fn protocols(material: &Material, story: &Story, looks: &Looks) -> Ma
             @if !one.promise.is_empty() { br; span.muted { "Promises " (one.promise) "." } }
             @for line in &one.unsafe_in { br; span.bad { "✗ " (line) } }
             @for line in story::documented_losses(material, &one.protocol) { br; span.warn { "! " (line) } }
-            (remarks("* disturbed", "warn", &one.disturbed_in))
-            (remarks("† interrupted", "warn", &one.interrupted_in))
-            (remarks("✗ failed", "bad", &one.failed_in))
-            (remarks("not measured", "muted", &one.not_measured_in))
+            (caveat_list("* disturbed", "warn", &one.disturbed_in))
+            (caveat_list("† interrupted", "warn", &one.interrupted_in))
+            (caveat_list("✗ failed", "bad", &one.failed_in))
+            (caveat_list("not measured", "muted", &one.not_measured_in))
         });
         let targets =
-            Cell::default().on_page(html! { ul.targets { @for held in &one.targets.0 { (target(held)) } } });
+            Cell::default().on_page(html! { ul.targets { @for held in &one.targets.0 { (target_item(held)) } } });
         table.add_row_of(Some(&one.protocol), [name, verdict, targets]);
     }
     table.html()
 }
 
 /// Renders the number of scenarios that have some caveat, with the details in a collapsed list.
-fn remarks(what: &str, class: &str, lines: &[String]) -> Markup {
+fn caveat_list(what: &str, class: &str, lines: &[String]) -> Markup {
     html! {
         @if !lines.is_empty() {
             details {
@@ -279,7 +279,7 @@ fn remarks(what: &str, class: &str, lines: &[String]) -> Markup {
     }
 }
 
-fn target(held: &Held) -> Markup {
+fn target_item(held: &Held) -> Markup {
     let (mark, word, class) = match held.met {
         Some(Kept::Yes) => ("✓", "pass", "good"),
         Some(Kept::No) => ("✗", "fail", "bad"),
@@ -302,7 +302,7 @@ pub(super) fn matrix(story: &Story, looks: &Looks) -> Markup {
     for (protocol, cells) in rows {
         table.add_row_of(
             Some(protocol),
-            once(looks.named(protocol, protocol)).chain(cells.iter().map(matrix_cell)),
+            once(looks.name_cell(protocol, protocol)).chain(cells.iter().map(matrix_cell)),
         );
     }
     html! {
@@ -331,8 +331,8 @@ fn matrix_cell(cell: &story::Cell) -> Cell {
 pub(super) fn manifest(material: &Material) -> Markup {
     html! {
         @match material.stored().as_slice() {
-            [run] => { (manifest_of(run)) }
-            runs => { @for run in runs { details { summary { (run.run_id) } (manifest_of(run)) } } }
+            [run] => { (run_manifest(run)) }
+            runs => { @for run in runs { details { summary { (run.run_id) } (run_manifest(run)) } } }
         }
         @if !material.not_read.is_empty() {
             h3 { "Not read" }
@@ -341,17 +341,17 @@ pub(super) fn manifest(material: &Material) -> Markup {
     }
 }
 
-fn settings_of(result: &ScenarioResult) -> String {
+fn format_settings(result: &ScenarioResult) -> String {
     let settings = result.settings.iter().map(|(name, value)| format!("{name} = {value}"));
     settings.collect::<Vec<_>>().join(", ")
 }
 
-fn manifest_of(run: &RunResults) -> Markup {
+fn run_manifest(run: &RunResults) -> Markup {
     let manifest = &run.manifest;
     let machine = &manifest.machine;
     let facts = [
         ("run", run.run_id.clone()),
-        ("started", when(run.started_unix_s)),
+        ("started", format_utc_time(run.started_unix_s)),
         ("complete", if run.complete { "yes".into() } else { "no".into() }),
         ("command", manifest.command.join(" ")),
         ("commit", manifest.commit.clone().unwrap_or_else(|| "none".into())),
@@ -383,7 +383,7 @@ fn manifest_of(run: &RunResults) -> Markup {
             ul {
                 @for result in run.results.iter().filter(|result| !result.settings.is_empty()) {
                     li { (result.scenario.name) " " (result.row_name()) ": "
-                        (settings_of(result)) }
+                        (format_settings(result)) }
                 }
             }
         }

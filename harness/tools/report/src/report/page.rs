@@ -6,7 +6,7 @@ use maud::{DOCTYPE, Markup, PreEscaped, html};
 
 use super::charts;
 use super::compared;
-use super::detail::{DETAILS, Detail};
+use super::detail::{DETAIL_LEVELS, Detail};
 use super::identity::{Looks, definitions};
 use super::material::Material;
 use super::profiles::PROFILE_TITLE;
@@ -17,11 +17,12 @@ const STYLE: &str = include_str!("report.css");
 const SCRIPT: &str = include_str!("report.js");
 
 /// The Content Security Policy, which allows only resources embedded in the page.
-const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; \
+const CONTENT_SECURITY_POLICY: &str =
+    "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; \
                       frame-src data:";
 
 /// The number of charts at the top of the page.
-const LEADING: usize = 3;
+const LEADING_CHART_COUNT: usize = 3;
 
 /// The size above which a page is rendered again with less detail.
 pub const MOST_BYTES: usize = 2_000_000;
@@ -29,20 +30,20 @@ pub const MOST_BYTES: usize = 2_000_000;
 /// Renders the page of a run, of several runs combined, or of a baseline.
 pub fn page(material: &Material) -> String {
     let story = Story::new(material);
-    fitting(|detail| {
+    render_within_size_limit(|detail| {
         let cards = charts::cards(material, detail.points);
-        let (leading, others) = cards.split_at(LEADING.min(cards.len()));
+        let (leading, others) = cards.split_at(LEADING_CHART_COUNT.min(cards.len()));
         let looks = Looks::of(material.protocols());
         let sections = [
             section(
                 "pictures",
                 "Load, phases and a crash",
-                overview::pictures(material, &story, leading, &looks, detail),
+                overview::warnings_and_charts(material, &story, leading, &looks, detail),
             ),
             section("families", "Family by family", overview::families(material)),
             section("advice", "What to change", advice::section(material, &cards)),
-            section("overview", "Rankings", overview::glance(&story, &looks)),
-            section("charts", "More charts", figures::all(others, &looks, detail)),
+            section("overview", "Rankings", overview::rankings(&story, &looks)),
+            section("charts", "More charts", figures::render_cards(others, &looks, detail)),
             section("protocols", "Protocol by protocol", overview::protocols(material, &story, &looks)),
             section("results", "Every protocol under every scenario", overview::matrix(&story, &looks)),
             section("series", "Disks, members and groups", sheets::section(material, &looks)),
@@ -64,17 +65,17 @@ pub fn page(material: &Material) -> String {
 pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> String {
     let profiled = profiles::differences(a, b);
     let (drawn_a, drawn_b) = (a.comparable_to(b), b.comparable_to(a));
-    fitting(|detail| {
+    render_within_size_limit(|detail| {
         let looks = Looks::of(a.protocols().into_iter().chain(b.protocols()));
         let (cards_a, cards_b) =
             (charts::cards(&drawn_a, detail.points), charts::cards(&drawn_b, detail.points));
         let sections = [
             section("differences", "What changed", compared::summary(comparison)),
-            section("exact", "Exact changes", compared::exact(comparison)),
-            section("measured", "Measured changes", compared::measured(comparison)),
-            section("manifest", "What else differs between the runs", compared::manifests(a, b)),
-            section("charts", "Charts, A beside B", figures::beside(&cards_a, &cards_b, &looks, detail)),
-            section(charts::ids::PROFILE, PROFILE_TITLE, profiles::two(a, b, &profiled, detail.profiles)),
+            section("exact", "Exact changes", compared::exact_changes(comparison)),
+            section("measured", "Measured changes", compared::measured_changes(comparison)),
+            section("manifest", "What else differs between the runs", compared::manifest_differences(a, b)),
+            section("charts", "Charts, A beside B", figures::side_by_side(&cards_a, &cards_b, &looks, detail)),
+            section(charts::ids::PROFILE, PROFILE_TITLE, profiles::comparison_section(a, b, &profiled, detail.profiles)),
         ];
         let title = format!("consensus-bench: {} against {}", comparison.a, comparison.b);
         document(&title, compared::heading(a, b), &sections, &looks)
@@ -87,17 +88,17 @@ pub fn answer_page(found: &Answer) -> String {
     let cards = Vec::from_iter(charts::both::card(&found.curves));
     let sections = [
         section("differences", "What changed", answer::verdicts(found)),
-        section("functions", "Functions that grew or paused", answer::grown(found)),
-        section("charts", "Both curves", figures::all(&cards, &looks, DETAILS[0])),
+        section("functions", "Functions that grew or paused", answer::grown_functions(found)),
+        section("charts", "Both curves", figures::render_cards(&cards, &looks, DETAIL_LEVELS[0])),
     ];
     let Comparison { a, b, .. } = &found.judged.comparison;
     document(&format!("consensus-bench: {a} against {b}"), answer::heading(found), &sections, &looks)
 }
 
 /// Renders the page with decreasing detail until it is small enough.
-fn fitting(draw: impl Fn(Detail) -> String) -> String {
+fn render_within_size_limit(draw: impl Fn(Detail) -> String) -> String {
     let mut last = String::new();
-    for detail in DETAILS {
+    for detail in DETAIL_LEVELS {
         last = draw(detail);
         if last.len() <= MOST_BYTES {
             break;
@@ -130,7 +131,7 @@ fn document(title: &str, heading: Markup, sections: &[Section], looks: &Looks) -
                 meta name="color-scheme" content="light dark";
                 // The policy blocks external resources, even if a name in the results refers to one.
                 meta http-equiv="Content-Security-Policy"
-                    content=(POLICY);
+                    content=(CONTENT_SECURITY_POLICY);
                 link rel="icon" href="data:,";
                 title { (title) }
                 style { (PreEscaped(STYLE)) }
@@ -138,14 +139,14 @@ fn document(title: &str, heading: Markup, sections: &[Section], looks: &Looks) -
             body {
                 a.skip href="#main" { "To the results" }
                 (definitions())
-                (figures::patterns())
+                (figures::hatch_patterns())
                 header { (heading) }
                 nav aria-label="Sections" {
                     ul {
                         @for (section, _) in &shown { li { a href={ "#" (section.id) } { (section.title) } } }
                     }
                 }
-                (figures::filter(looks))
+                (figures::protocol_filter(looks))
                 main id="main" tabindex="-1" {
                     @for (section, body) in &shown {
                         section id=(section.id) aria-labelledby={ (section.id) "-title" } {

@@ -14,7 +14,7 @@ use super::material::{Material, RunProfile};
 pub(super) const PROFILE_TITLE: &str = "Where the CPU time goes";
 
 /// The maximum number of rows in a list of changes. A profile covers dozens of crates, most with very few samples.
-const ROWS: usize = 8;
+const MAX_ROWS: usize = 8;
 
 /// The difference between two profiles of the same protocol and scenario.
 #[derive(Clone, Debug)]
@@ -55,11 +55,11 @@ pub(super) fn differences(a: &Material, b: &Material) -> Vec<ProfileDifference> 
 /// Renders all flame graphs of a run, or returns `None` if it was not profiled.
 pub(super) fn section(material: &Material, embedded: bool) -> Option<Markup> {
     (!material.profiles.is_empty())
-        .then(|| html! { @for profile in &material.profiles { (one(profile, "", embedded)) } })
+        .then(|| html! { @for profile in &material.profiles { (profile_card(profile, "", embedded)) } })
 }
 
 /// Renders the differences, and the flame graphs of the base and the head.
-pub(super) fn two(
+pub(super) fn comparison_section(
     a: &Material,
     b: &Material,
     differences: &[ProfileDifference],
@@ -68,29 +68,29 @@ pub(super) fn two(
     let sides = [("A: ", a), ("B: ", b)];
     sides.iter().any(|(_, side)| !side.profiles.is_empty()).then(|| {
         html! {
-            @for one in differences { (differing(one, embedded)) }
+            @for one in differences { (difference_card(one, embedded)) }
             @if differences.is_empty() {
                 p { "No work was profiled on both sides, so there is no difference to show." }
             }
             @for (side, material) in sides {
-                @for profile in &material.profiles { (one(profile, side, embedded)) }
+                @for profile in &material.profiles { (profile_card(profile, side, embedded)) }
             }
         }
     })
 }
 
-fn one(profile: &RunProfile, side: &str, embedded: bool) -> Markup {
+fn profile_card(profile: &RunProfile, side: &str, embedded: bool) -> Markup {
     let title = format!("{side}flame graph of {}", profile.profile.attribution.name());
     let path = profile.profile.files.flame_graph();
     html! {
         article.card.wide {
             h3 { (title) }
-            @if embedded { (frame(&title, &profile.svg)) } @else { (too_large(&path.display().to_string())) }
+            @if embedded { (sandboxed_frame(&title, &profile.svg)) } @else { (too_large_note(&path.display().to_string())) }
         }
     }
 }
 
-fn differing(one: &ProfileDifference, embedded: bool) -> Markup {
+fn difference_card(one: &ProfileDifference, embedded: bool) -> Markup {
     let difference = &one.difference;
     let title = format!("{}: from A to B", one.name);
     html! {
@@ -106,13 +106,13 @@ fn differing(one: &ProfileDifference, embedded: bool) -> Markup {
                  chance."
             }
             @for note in &difference.notes { p.note { (note) } }
-            (changes(difference).scrolling(format!("Changes of the CPU time of {}", one.name)).html())
+            (change_table(difference).scrolling(format!("Changes of the CPU time of {}", one.name)).html())
             @match (&one.graph, embedded) {
                 (Ok(svg), true) => {
                     p.about { "Widths are taken from B. Red frames grew and blue frames shrank." }
-                    (frame(&title, svg))
+                    (sandboxed_frame(&title, svg))
                 }
-                (Ok(_), false) => { (too_large(&with_own_command("what `cargo consensus-bench profile diff` draws"))) }
+                (Ok(_), false) => { (too_large_note(&with_own_command("what `cargo consensus-bench profile diff` draws"))) }
                 (Err(why), _) => { p.warning { "No flame graph of the difference: " (why) } }
             }
         }
@@ -120,19 +120,19 @@ fn differing(one: &ProfileDifference, embedded: bool) -> Markup {
 }
 
 /// Returns the table of changes: the total, each kind of work, and each crate.
-fn changes(difference: &Difference) -> Table {
+fn change_table(difference: &Difference) -> Table {
     let measured = difference.measured;
     Table::new(&["CPU time", "A", "B", "change, 95 % interval", "verdict"])
         .with_rows(difference.total.iter().map(|total| row("all of it", total, measured)))
-        .with_rows(shown(&difference.kinds).map(|change| row(&change.of, change, measured)))
+        .with_rows(largest_changes(&difference.kinds).map(|change| row(&change.of, change, measured)))
         .with_rows(
-            shown(&difference.crates).map(|change| row(&format!("crate {}", change.of), change, measured)),
+            largest_changes(&difference.crates).map(|change| row(&format!("crate {}", change.of), change, measured)),
         )
 }
 
 /// Returns the largest changes among the items that were sampled at all.
-fn shown(changes: &[Change]) -> impl Iterator<Item = &Change> {
-    changes.iter().filter(|change| change.is_seen()).take(ROWS)
+fn largest_changes(changes: &[Change]) -> impl Iterator<Item = &Change> {
+    changes.iter().filter(|change| change.is_seen()).take(MAX_ROWS)
 }
 
 fn row(name: &str, change: &Change, measured: Measured) -> [Cell; 5] {
@@ -152,13 +152,13 @@ fn row(name: &str, change: &Change, measured: Measured) -> [Cell; 5] {
     ]
 }
 
-fn frame(title: &str, svg: &str) -> Markup {
+fn sandboxed_frame(title: &str, svg: &str) -> Markup {
     html! {
         iframe.flame sandbox="allow-scripts" title=(title) loading="lazy"
             src={ "data:image/svg+xml;base64," (STANDARD.encode(svg)) } {}
     }
 }
 
-fn too_large(place: &str) -> Markup {
+fn too_large_note(place: &str) -> Markup {
     html! { p.muted { "It would make this page too large; it is in " code { (place) } "." } }
 }

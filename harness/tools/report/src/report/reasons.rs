@@ -2,13 +2,13 @@
 
 /// Merges reasons that differ only in their numbers, and returns each with the names of its rows. The result is used
 /// for lines such as `raft-rs, pbft: the generator reached 93.1 to 97.2 % of the offered load`.
-pub(super) fn said_once<'a>(
+pub(super) fn merge_reasons<'a>(
     said: impl IntoIterator<Item = (&'a str, String)>,
 ) -> Vec<(Vec<&'a str>, String)> {
     let mut reasons: Vec<(Vec<&str>, Vec<Word>)> = Vec::new();
     for (name, reason) in said {
-        let words: Vec<Word> = reason.split(' ').map(Word::of).collect();
-        match reasons.iter_mut().find(|(_, known)| are_alike(known, &words)) {
+        let words: Vec<Word> = reason.split(' ').map(Word::parse).collect();
+        match reasons.iter_mut().find(|(_, known)| differ_only_in_numbers(known, &words)) {
             Some((names, known)) => {
                 names.push(name);
                 known.iter_mut().zip(words).for_each(|(known, word)| known.widen(word));
@@ -16,7 +16,7 @@ pub(super) fn said_once<'a>(
             None => reasons.push((vec![name], words)),
         }
     }
-    let text = |words: Vec<Word>| words.into_iter().map(Word::text).collect::<Vec<_>>().join(" ");
+    let text = |words: Vec<Word>| words.into_iter().map(Word::into_text).collect::<Vec<_>>().join(" ");
     reasons.into_iter().map(|(names, words)| (names, text(words))).collect()
 }
 
@@ -27,7 +27,7 @@ enum Word {
 }
 
 impl Word {
-    fn of(word: &str) -> Word {
+    fn parse(word: &str) -> Word {
         match word.parse() {
             Ok(number) => Word::Number([(number, word.into()), (number, word.into())]),
             Err(_) => Word::Plain(word.into()),
@@ -43,7 +43,7 @@ impl Word {
         }
     }
 
-    fn text(self) -> String {
+    fn into_text(self) -> String {
         match self {
             Word::Plain(word) => word,
             Word::Number([(_, least), (_, most)]) if least == most => least,
@@ -52,7 +52,7 @@ impl Word {
     }
 }
 
-fn are_alike(a: &[Word], b: &[Word]) -> bool {
+fn differ_only_in_numbers(a: &[Word], b: &[Word]) -> bool {
     let alike = |(a, b): (&Word, &Word)| match (a, b) {
         (Word::Plain(a), Word::Plain(b)) => a == b,
         (Word::Number(_), Word::Number(_)) => true,
@@ -77,7 +77,7 @@ mod tests {
         ];
         let expected =
             [(vec!["a", "c", "d"], reached("91.0 to 97.2")), (vec!["b", "a"], "logs are in memory".into())];
-        assert_eq!(said_once(said), expected);
-        assert_eq!(said_once([("a", reached("93.1"))]), [(vec!["a"], reached("93.1"))]);
+        assert_eq!(merge_reasons(said), expected);
+        assert_eq!(merge_reasons([("a", reached("93.1"))]), [(vec!["a"], reached("93.1"))]);
     }
 }

@@ -33,7 +33,7 @@ pub fn rows() -> Vec<Row> {
 }
 
 /// Returns material with only the run's results.
-pub fn bare(name: &str, run: RunResults) -> Material {
+pub fn material_from_results(name: &str, run: RunResults) -> Material {
     Material::of_runs(name, vec![with_rows(run)])
 }
 

@@ -7,7 +7,7 @@ use super::identity::Looks;
 use super::material::{Material, Rows};
 
 /// The number of rows above which a table is collapsed.
-const UNFOLDED: usize = 16;
+const MAX_EXPANDED_ROWS: usize = 16;
 
 /// Renders a table for each scenario that runs a series. Returns `None` if there is no such scenario.
 pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
@@ -29,13 +29,13 @@ fn table(sheet: &Sheet, rows: &Rows, looks: &Looks) -> Option<Markup> {
     for line in lines {
         let row = shown[line.row];
         let protocol = &row.protocol;
-        let names = [line.name.replace('_', " ").into(), looks.named(protocol, &rows.name_of(row))];
+        let names = [line.name.replace('_', " ").into(), looks.name_cell(protocol, &rows.name_of(row))];
         table.add_row_of(Some(protocol), names.into_iter().chain(line.cells.iter().map(Cell::from)));
     }
     Some(html! {
         h3 { (sheet.title) " (" (rows.title) ")" }
         p { (sheet.legend) }
-        details open[length <= UNFOLDED] { summary { (length) " rows" } (table.html()) }
+        details open[length <= MAX_EXPANDED_ROWS] { summary { (length) " rows" } (table.html()) }
     })
 }
 
@@ -54,7 +54,7 @@ mod tests {
         result.scenario = find(&profile("quick").unwrap(), "disks").unwrap().clone();
         let metrics = vec![Metric::measured("replaced_share", 0.0, None, 3)];
         result.faults = vec![FaultResult { metrics, ..FaultResult::empty("disk_stall_leader".into(), true) }];
-        let material = samples::bare("disks", run);
+        let material = samples::material_from_results("disks", run);
         let shown = section(&material, &Looks::of(material.protocols())).unwrap().into_string();
         for part in ["disk stall leader", "never", "goes on"] {
             assert!(shown.contains(part), "{shown}");

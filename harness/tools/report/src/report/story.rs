@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use consensus_bench_data::results::{
     Better, Class, Metric, Number, NumberKind, Outcome, Ranking, Ratio, guarantee_in_words, verdict_of,
 };
-use consensus_bench_data::row::Row as Measured;
+use consensus_bench_data::row::Row as ResultRow;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use super::material::Material;
@@ -18,12 +18,12 @@ mod matrix;
 mod steps;
 mod targets;
 
-use boards::Boards;
-pub(super) use disagreements::{disagreements, lowered_rates};
+use boards::BoardBuilder;
+pub(super) use disagreements::{disagreements, describe_lowered_rates};
 pub(crate) use families::families_among;
 pub use families::{Family, families, family_table};
 #[doc(hidden)]
-pub(super) use families::{instrument, second_table};
+pub(super) use families::{describe_conditions, durable_and_long_life_table};
 pub use matrix::{Cell, Column, Matrix};
 #[doc(hidden)]
 pub use steps::step_in_words;
@@ -131,10 +131,10 @@ pub struct ProtocolStory {
 impl Story {
     /// Summarizes the findings of the material.
     pub(crate) fn new(material: &Material) -> Story {
-        let boards = Boards::of(material);
+        let boards = BoardBuilder::new(material);
         let capacity = boards.capacity();
         let costs = boards.costs();
-        let leader = boards.leader();
+        let leader = boards.leader_outages();
         let protocols = material.protocols().into_iter().map(|protocol| {
             let lines = capacity.iter().chain(&leader).chain(costs.iter().flatten());
             protocol_story(material, protocol, lines.collect())
@@ -189,7 +189,7 @@ impl Group {
                 .chain(self.rows.iter().skip(1).take_while(|row| with(row)))
                 .map(|row| row.name.as_str())
                 .collect();
-            (all.len() > 1).then(|| in_a_row(&all))
+            (all.len() > 1).then(|| join_with_and(&all))
         };
         let is_exact = |row: &Row| row.metric.class == Class::Exact;
         let equals = |row: &Row| is_exact(row) && is_exact(first) && row.metric.value == first.metric.value;
@@ -205,7 +205,7 @@ impl Group {
             let rows = self.rows.iter().map(|row| format!("{} {}", row.name, row.shown));
             return format!("not ranked: {}", Vec::from_iter(rows).join(", "));
         }
-        let by = second.ratio.as_ref().map(|ratio| by_how_much(ratio, better)).unwrap_or_default();
+        let by = second.ratio.as_ref().map(|ratio| format_margin(ratio, better)).unwrap_or_default();
         let sure = match second.ratio {
             None => String::new(),
             Some(_) if is_exact(second) => String::new(),
@@ -222,7 +222,7 @@ impl Group {
 }
 
 /// Formats the ratio between the first and the second row as a factor above 1, with its confidence interval.
-fn by_how_much(ratio: &Ratio, better: Better) -> String {
+fn format_margin(ratio: &Ratio, better: Better) -> String {
     let flip = |value: f64| if better == Better::Higher { 1.0 / value } else { value };
     let shown = |value: f64| match value {
         value if !value.is_finite() => "∞".to_string(),
@@ -243,7 +243,7 @@ fn by_how_much(ratio: &Ratio, better: Better) -> String {
     }
 }
 
-fn in_a_row(names: &[&str]) -> String {
+fn join_with_and(names: &[&str]) -> String {
     match names {
         [] => String::new(),
         [one] => one.to_string(),
@@ -252,12 +252,12 @@ fn in_a_row(names: &[&str]) -> String {
 }
 
 /// Returns a metric of a result with its bounds, or `None` if it has no number.
-pub(super) fn metric_of(result: &Measured, name: &str) -> Option<Metric> {
+pub(super) fn metric_of(result: &ResultRow, name: &str) -> Option<Metric> {
     result.number(name).filter(|number| number.kind != NumberKind::Absent).map(|number| number.metric)
 }
 
-fn row(
-    result: &Measured,
+fn board_row(
+    result: &ResultRow,
     name: String,
     (metric, replicas): (Metric, Option<usize>),
     ranking: Option<&Ranking>,
@@ -269,7 +269,7 @@ fn row(
         name,
         place: place.map(|place| place.place),
         tied: place.is_some_and(|place| place.tied_with_previous),
-        shown: matrix::with_size(shown(&metric, result), replicas),
+        shown: matrix::with_cluster_size(shown(&metric, result), replicas),
         replicas,
         ratio: place.and_then(|place| place.ratio_to_best),
         disturbed: !result.disturbed.is_empty(),
@@ -279,16 +279,16 @@ fn row(
 }
 
 /// Formats a value with its confidence interval or range, or as a bound if it is one.
-pub fn shown(metric: &Metric, result: &Measured) -> String {
+pub fn shown(metric: &Metric, result: &ResultRow) -> String {
     number(metric, result).to_string()
 }
 
-fn number(metric: &Metric, result: &Measured) -> Number {
+fn number(metric: &Metric, result: &ResultRow) -> Number {
     result.number_of(result.metric(&metric.name).unwrap_or(metric))
 }
 
 fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> ProtocolStory {
-    let results: Vec<&Measured> = material.results().filter(|result| result.protocol == protocol).collect();
+    let results: Vec<&ResultRow> = material.results().filter(|result| result.protocol == protocol).collect();
     let first = results.first();
     let mut parts = Vec::new();
     let mut shown = BTreeSet::new();
@@ -300,8 +300,8 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         }
         let of_board = results.iter().find(|result| result.scenario.name == board.scenario);
         let value = of_board.map_or_else(|| Number::of(&row.metric), |result| number(&row.metric, result));
-        let value = matrix::with_size(value.value_text(), row.replicas);
-        parts.push(format!("{value} {}{}", short_label(board), standing(group, row)));
+        let value = matrix::with_cluster_size(value.value_text(), row.replicas);
+        parts.push(format!("{value} {}{}", short_label(board), format_rank(group, row)));
     }
     match results.iter().filter_map(|result| result.commands_lost()).reduce(|all, one| all + one) {
         _ if results.iter().any(|result| result.reads_missed_writes()) => {
@@ -314,7 +314,7 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         Some(lost) => parts.push(format!("{lost} commands lost or applied twice")),
         None => {}
     }
-    let named = |of: &dyn Fn(&Measured) -> Option<String>| -> Vec<String> {
+    let named = |of: &dyn Fn(&ResultRow) -> Option<String>| -> Vec<String> {
         results.iter().filter_map(|result| of(result)).collect()
     };
     ProtocolStory {
@@ -334,16 +334,16 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         interrupted_in: named(&|result| {
             (result.outcome == Outcome::Interrupted).then(|| result.scenario.name.clone())
         }),
-        failed_in: named(&|result| Some(matrix::without_numbers(result).filter(|found| found.failed)?.why)),
+        failed_in: named(&|result| Some(matrix::no_numbers_reason(result).filter(|found| found.failed)?.reason)),
         not_measured_in: named(&|result| {
-            Some(matrix::without_numbers(result).filter(|found| !found.failed)?.why)
+            Some(matrix::no_numbers_reason(result).filter(|found| !found.failed)?.reason)
         }),
     }
 }
 
 /// Returns a line for each scenario in which a protocol lost writes in a way that its authors document.
 pub(super) fn documented_losses(material: &Material, protocol: &str) -> Vec<String> {
-    let line = |result: &Measured| {
+    let line = |result: &ResultRow| {
         let verdict = verdict_of(result);
         verdict.is_documented_loss().then(|| format!("{}: {verdict}", result.scenario.name))
     };
@@ -362,7 +362,7 @@ fn short_label(board: &Board) -> String {
 }
 
 /// Formats a row's rank among its peers, such as ` (2nd of 3)`. Returns an empty string if it has no peers.
-fn standing(group: &Group, row: &Row) -> String {
+fn format_rank(group: &Group, row: &Row) -> String {
     match row.place {
         Some(place) if group.rows.len() > 1 => {
             let shared = group.rows.iter().filter(|other| other.place == Some(place)).count() > 1;

@@ -13,22 +13,22 @@ use consensus_bench_table::{quantity, wrapped};
 
 use super::material::{Material, Rows};
 use super::story::{
-    Board, Group, ProtocolStory, Story, documented_losses, families, family_table, instrument, lowered_rates,
-    second_table, step_in_words,
+    Board, Group, ProtocolStory, Story, documented_losses, families, family_table, describe_conditions, describe_lowered_rates,
+    durable_and_long_life_table, step_in_words,
 };
 
 /// The width of the summary.
-const COLUMNS: usize = 80;
+const SUMMARY_WIDTH: usize = 80;
 /// The width of the tables of families, of the text below them, and of a next step.
-const WIDER: usize = 120;
+const FAMILY_TABLE_WIDTH: usize = 120;
 /// The width of a sparkline, in characters.
-const SPARK: usize = 48;
+const SPARKLINE_WIDTH: usize = 48;
 /// The upper limit of a sparkline, as a multiple of its median.
-const BURST: f64 = 1.6;
+const MAX_BURST_FACTOR: f64 = 1.6;
 /// The maximum length of a row's name, in characters.
-const LONGEST_NAME: usize = 28;
+const MAX_NAME_CHARS: usize = 28;
 /// The characters of a sparkline, from lowest to highest.
-const HEIGHTS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
+const SPARKLINE_CHARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█'];
 
 /// Returns whether to use colours: only on a terminal, and only if `NO_COLOR` is unset or empty
 /// (<https://no-color.org>).
@@ -38,32 +38,32 @@ pub fn colours() -> bool {
 }
 
 /// Colours text if colours are enabled. The words and symbols carry the same information without them.
-struct Paint(bool);
+struct Painter(bool);
 
-impl Paint {
-    fn of(&self, code: &str, text: &str) -> String {
+impl Painter {
+    fn with_ansi_code(&self, code: &str, text: &str) -> String {
         if self.0 { format!("\u{1b}[{code}m{text}\u{1b}[0m") } else { text.into() }
     }
 
     fn bold(&self, text: &str) -> String {
-        self.of("1", text)
+        self.with_ansi_code("1", text)
     }
 
     fn good(&self, text: &str) -> String {
-        self.of("32", text)
+        self.with_ansi_code("32", text)
     }
 
     fn bad(&self, text: &str) -> String {
-        self.of("31", text)
+        self.with_ansi_code("31", text)
     }
 }
 
 /// Renders the summary, without the path of the page.
 pub fn summary(material: &Material, colours: bool) -> String {
-    let (story, paint) = (Story::new(material), Paint(colours));
+    let (story, paint) = (Story::new(material), Painter(colours));
     let mut lines = vec![paint.bold("Summary")];
     if is_by_family(material) {
-        lines.extend(by_family(material, &story, &paint));
+        lines.extend(family_lines(material, &story, &paint));
         return lines.join("\n");
     }
     // Show only the first cost of each scenario. The page has the others.
@@ -73,9 +73,9 @@ pub fn summary(material: &Material, colours: bool) -> String {
     }
     lines.extend(load_sparklines(material, &paint));
     lines.extend(crash_sparklines(material, &paint));
-    lines.extend(problems(material, &story.protocols, &paint));
+    lines.extend(problem_lines(material, &story.protocols, &paint));
     lines.push(String::new());
-    lines.extend(next(material, &paint));
+    lines.extend(next_step_lines(material, &paint));
     lines.join("\n")
 }
 
@@ -84,20 +84,20 @@ pub fn summary(material: &Material, colours: bool) -> String {
 pub fn is_by_family(material: &Material) -> bool {
     let families = families(material);
     // Only that table shows a durable cluster beside one in memory.
-    let fewest = if second_table(&families).is_some() { 1 } else { 2 };
+    let fewest = if durable_and_long_life_table(&families).is_some() { 1 } else { 2 };
     families.iter().filter(|family| family.is_answered()).count() >= fewest
 }
 
-fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
+fn family_lines(material: &Material, story: &Story, paint: &Painter) -> Vec<String> {
     let families = families(material);
     let (tables, sources): (Vec<_>, Vec<_>) =
-        [family_table(&families)].into_iter().chain(second_table(&families)).unzip();
+        [family_table(&families)].into_iter().chain(durable_and_long_life_table(&families)).unzip();
     let mut lines = Vec::from_iter(tables.into_iter().map(|table| table.compact().terminal()));
     let sentences =
-        sources.iter().map(|source| format!("{}.", capitalised(source))).chain(instrument(&families));
-    let notes = [Vec::from_iter(sentences).join(" "), lowered_rates(material, &families).unwrap_or_default()];
+        sources.iter().map(|source| format!("{}.", capitalised(source))).chain(describe_conditions(&families));
+    let notes = [Vec::from_iter(sentences).join(" "), describe_lowered_rates(material, &families).unwrap_or_default()];
     lines.extend(
-        notes.iter().filter(|note| !note.is_empty()).flat_map(|note| wrapped(&printable(note), " ", WIDER)),
+        notes.iter().filter(|note| !note.is_empty()).flat_map(|note| wrapped(&printable(note), " ", FAMILY_TABLE_WIDTH)),
     );
     lines.extend(crash_sparklines(material, paint).into_iter().filter(|line| !line.is_empty()));
     // The tables already mark disturbed results. Protocols that are not in the tables are listed only if they failed,
@@ -109,7 +109,7 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
         (is_shown || has_failed || misses).then(|| ProtocolStory { disturbed_in: Vec::new(), ..one.clone() })
     };
     lines.extend(
-        problems(material, &Vec::from_iter(story.protocols.iter().filter_map(shown)), paint)
+        problem_lines(material, &Vec::from_iter(story.protocols.iter().filter_map(shown)), paint)
             .into_iter()
             .filter(|line| !line.is_empty()),
     );
@@ -123,7 +123,7 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
         }
         for step in &family.steps {
             let (change, command) = step_in_words(material, step);
-            lines.extend(wrapped(&printable(&format!("{}: {change}", family.protocol)), "  ", WIDER));
+            lines.extend(wrapped(&printable(&format!("{}: {change}", family.protocol)), "  ", FAMILY_TABLE_WIDTH));
             proof = proof.or(command);
         }
     }
@@ -132,34 +132,34 @@ fn by_family(material: &Material, story: &Story, paint: &Paint) -> Vec<String> {
 }
 
 /// Returns a board's heading and verdicts, and a line for each of its rows.
-fn board_lines(board: &Board, paint: &Paint) -> Vec<String> {
+fn board_lines(board: &Board, paint: &Painter) -> Vec<String> {
     let mut lines =
         vec![String::new(), paint.bold(&capitalised(&format!("{}, in {}", board.label, board.scenario)))];
     let values = board.groups.iter().flat_map(|group| &group.rows).map(|row| row.metric.value);
     let longest = values.fold(f64::MIN_POSITIVE, f64::max);
     for group in &board.groups {
         if board.groups.len() > 1 && !group.title.is_empty() {
-            lines.extend(paragraph(&format!("{}:", group.title), 2));
+            lines.extend(wrap_paragraph(&format!("{}:", group.title), 2));
         }
         if group.rows.len() > 1 {
-            lines.extend(paragraph(&format!("{}.", group.verdict), 2));
+            lines.extend(wrap_paragraph(&format!("{}.", group.verdict), 2));
         }
-        lines.extend(rows_of(group, longest));
+        lines.extend(group_lines(group, longest));
     }
     if !board.note.is_empty() {
-        lines.extend(paragraph(&board.note, 2));
+        lines.extend(wrap_paragraph(&board.note, 2));
     }
     lines
 }
 
 /// Returns the width for the names of rows. It grows with the names, because the part that distinguishes two rows of
 /// one protocol comes last.
-fn width_of<'a>(names: impl Iterator<Item = &'a str>, least: usize) -> usize {
-    names.map(|name| name.chars().count()).max().unwrap_or(0).clamp(least, LONGEST_NAME)
+fn name_width<'a>(names: impl Iterator<Item = &'a str>, least: usize) -> usize {
+    names.map(|name| name.chars().count()).max().unwrap_or(0).clamp(least, MAX_NAME_CHARS)
 }
 
-fn rows_of(group: &Group, longest: f64) -> Vec<String> {
-    let wide = width_of(group.rows.iter().map(|row| row.name.as_str()), 16);
+fn group_lines(group: &Group, longest: f64) -> Vec<String> {
+    let wide = name_width(group.rows.iter().map(|row| row.name.as_str()), 16);
     // Longer names shorten the bars.
     let most = 36 - wide;
     let line = |row: &super::story::Row| {
@@ -168,16 +168,16 @@ fn rows_of(group: &Group, longest: f64) -> Vec<String> {
             (Some(place), false) => format!(" {place}"),
             (None, _) => "  ".into(),
         };
-        let name = cut(&row.name, wide);
+        let name = truncate(&row.name, wide);
         let filled = (row.metric.value / longest * most as f64).round().clamp(1.0, most as f64) as usize;
         let (bar, marks) = ("█".repeat(filled), row.marks());
-        cut(&format!("  {place:>3} {name:<wide$} {bar:<most$} {}{marks}", row.shown), COLUMNS)
+        truncate(&format!("  {place:>3} {name:<wide$} {bar:<most$} {}{marks}", row.shown), SUMMARY_WIDTH)
     };
     group.rows.iter().map(line).collect()
 }
 
 /// Returns a sparkline of commits over time for each row of the first load scenario.
-fn load_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
+fn load_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
     let scenarios = material.scenarios();
     let is_load = |rows: &&Rows| {
         rows.shown().any(|result| result.work == Work::Load && !commits_over_time(result).is_empty())
@@ -185,10 +185,10 @@ fn load_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
     let Some(rows) = scenarios.iter().find(is_load) else { return Vec::new() };
     let series: Vec<(String, Vec<u64>)> =
         rows.shown().map(|result| (rows.name_of(result), commits_over_time(result))).collect();
-    let wide = width_of(series.iter().map(|(name, _)| name.as_str()), 20);
+    let wide = name_width(series.iter().map(|(name, _)| name.as_str()), 20);
     let head = format!("Commits per second over time, in {}", rows.title);
     let line = |(name, rates): &(String, Vec<u64>)| {
-        format!("  {:<wide$} {}", cut(name, wide), sparkline(rates, SPARK))
+        format!("  {:<wide$} {}", truncate(name, wide), sparkline(rates, SPARKLINE_WIDTH))
     };
     [String::new(), paint.bold(&head)].into_iter().chain(series.iter().map(line)).collect()
 }
@@ -199,7 +199,7 @@ fn commits_over_time(result: &Row) -> Vec<u64> {
 }
 
 /// Returns a sparkline of commits around the leader's crash, for each row of the first scenario that crashes leaders.
-fn crash_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
+fn crash_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
     let scenarios = material.scenarios();
     let with_fault =
         scenarios.iter().find(|rows| rows.shown().any(|result| leader_timeline(result).is_some()));
@@ -207,16 +207,16 @@ fn crash_sparklines(material: &Material, paint: &Paint) -> Vec<String> {
     let mut lines =
         vec![String::new(), paint.bold(&format!("Commits around the leader's crash (▲), in {}", rows.title))];
     let names: Vec<String> = rows.shown().map(|result| rows.name_of(result)).collect();
-    let wide = width_of(names.iter().map(String::as_str), 20);
+    let wide = name_width(names.iter().map(String::as_str), 20);
     let mut marked = false;
     for result in rows.shown() {
         let Some((commits, fault_at)) = leader_timeline(result) else { continue };
         if !marked {
-            let at = (fault_at * SPARK as f64) as usize;
+            let at = (fault_at * SPARKLINE_WIDTH as f64) as usize;
             lines.push(format!("  {:<wide$} {}▲", "", " ".repeat(at)));
             marked = true;
         }
-        lines.push(format!("  {:<wide$} {}", cut(&rows.name_of(result), wide), sparkline(&commits, SPARK)));
+        lines.push(format!("  {:<wide$} {}", truncate(&rows.name_of(result), wide), sparkline(&commits, SPARKLINE_WIDTH)));
     }
     lines
 }
@@ -240,18 +240,18 @@ pub fn sparkline(values: &[u64], width: usize) -> String {
     let mut something: Vec<f64> = means.iter().copied().filter(|&mean| mean > 0.0).collect();
     // Limit the scale, because the burst after an outage would flatten the rest.
     let usual = median(&mut something).unwrap_or(1.0);
-    let most = means.iter().copied().fold(f64::MIN_POSITIVE, f64::max).min(BURST * usual);
+    let most = means.iter().copied().fold(f64::MIN_POSITIVE, f64::max).min(MAX_BURST_FACTOR * usual);
     let height = |mean: &f64| match (mean / most * 8.0).ceil() as usize {
         0 => ' ',
-        height => HEIGHTS[height.min(8) - 1],
+        height => SPARKLINE_CHARS[height.min(8) - 1],
     };
     means.iter().map(height).collect()
 }
 
 /// Lists unfinished runs, violations, failures, missed targets and unreliable results.
-fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> Vec<String> {
+fn problem_lines(material: &Material, protocols: &[ProtocolStory], paint: &Painter) -> Vec<String> {
     let mut lines = Vec::new();
-    let mut say = |text: String| lines.extend(paragraph(&text, 2));
+    let mut say = |text: String| lines.extend(wrap_paragraph(&text, 2));
     for run in material.stored().into_iter().filter(|run| !run.complete) {
         say(format!("✗ the run {} did not finish", run.run_id));
     }
@@ -298,7 +298,7 @@ fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> 
                     "? inconclusive: {open} of {all} targets{}; the report gives the causes",
                     first.unwrap_or_default()
                 );
-                [String::new()].into_iter().chain(paragraph(&text, 2)).collect()
+                [String::new()].into_iter().chain(wrap_paragraph(&text, 2)).collect()
             }
         };
     }
@@ -307,7 +307,7 @@ fn problems(material: &Material, protocols: &[ProtocolStory], paint: &Paint) -> 
         .collect()
 }
 
-fn next(material: &Material, paint: &Paint) -> Vec<String> {
+fn next_step_lines(material: &Material, paint: &Painter) -> Vec<String> {
     let is_open = |one: &&Recommendation| is_measured(one) || one.status == Status::Untested;
     let first = material.advice.as_ref().map(|advice| (advice, advice.recommendations.iter().find(is_open)));
     let text = match first {
@@ -333,7 +333,7 @@ fn next(material: &Material, paint: &Paint) -> Vec<String> {
         Some((_, None)) => "Try next: nothing to recommend".into(),
         None => "Try next: `cargo consensus-bench recommend` says what to change, and why".into(),
     };
-    let mut lines = paragraph(&with_own_command(text), 0);
+    let mut lines = wrap_paragraph(&with_own_command(text), 0);
     if let Some(line) = lines.first_mut() {
         *line = line.replacen("Try next:", &paint.bold("Try next:"), 1);
     }
@@ -345,17 +345,17 @@ fn capitalised(text: &str) -> String {
     characters.next().map(|first| first.to_uppercase().chain(characters).collect()).unwrap_or_default()
 }
 
-fn cut(text: &str, most: usize) -> String {
+fn truncate(text: &str, most: usize) -> String {
     if text.chars().count() <= most {
         return text.into();
     }
     text.chars().take(most - 1).chain(['…']).collect()
 }
 
-/// Wraps text into indented lines of at most [`COLUMNS`] characters. Longer words are truncated.
-fn paragraph(text: &str, indent: usize) -> Vec<String> {
-    let words: Vec<String> = text.split_whitespace().map(|word| cut(word, COLUMNS - indent - 2)).collect();
-    if words.is_empty() { Vec::new() } else { wrapped(&words.join(" "), &" ".repeat(indent), COLUMNS) }
+/// Wraps text into indented lines of at most [`SUMMARY_WIDTH`] characters. Longer words are truncated.
+fn wrap_paragraph(text: &str, indent: usize) -> Vec<String> {
+    let words: Vec<String> = text.split_whitespace().map(|word| truncate(word, SUMMARY_WIDTH - indent - 2)).collect();
+    if words.is_empty() { Vec::new() } else { wrapped(&words.join(" "), &" ".repeat(indent), SUMMARY_WIDTH) }
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use super::samples;
 const STYLE: &str = include_str!("report.css");
 
 /// Returns the external addresses that the page would request. The namespaces of embedded pictures are not requests.
-fn asks_for(page: &str) -> Vec<String> {
+fn external_urls(page: &str) -> Vec<String> {
     let wanted =
         regex::Regex::new(r#"(?:src|href|action|data|poster)="([^"]*)"|url\(([^)]*)\)|@import[^;]*"#)
             .unwrap();
@@ -90,9 +90,9 @@ fn page_is_complete_and_makes_no_network_requests() {
     let home = tempfile::tempdir().unwrap();
     material.profiles = vec![RunProfile { svg, ..samples::profile(home.path(), 30) }];
     let page = page(&material);
-    assert_eq!(asks_for(&page), Vec::<String>::new());
+    assert_eq!(external_urls(&page), Vec::<String>::new());
     assert_eq!(
-        asks_for("<img src=\"https://a\"><style>@import 'b'; c{d:url(//e)}"),
+        external_urls("<img src=\"https://a\"><style>@import 'b'; c{d:url(//e)}"),
         ["https://a", "@import", "//e"]
     );
     for expected in [
@@ -112,7 +112,7 @@ fn page_is_complete_and_makes_no_network_requests() {
 
 const HOSTILE: &str = "a\"><script>alert('1')</script>&<b>\u{202e}";
 
-fn spoiled() -> RunResults {
+fn run_with_hostile_names() -> RunResults {
     let mut run = samples::run();
     run.run_id = HOSTILE.into();
     run.manifest.command = vec![HOSTILE.into()];
@@ -137,10 +137,10 @@ fn spoiled() -> RunResults {
 
 #[test]
 fn names_are_escaped_in_the_page() {
-    let material = samples::bare(HOSTILE, spoiled());
+    let material = samples::material_from_results(HOSTILE, run_with_hostile_names());
     let recorded = |runs| Recorded { name: HOSTILE.into(), runs };
-    let other = samples::bare("b", samples::run());
-    let comparison = compare(&recorded(vec![spoiled()]), &recorded(vec![samples::run()]));
+    let other = samples::material_from_results("b", samples::run());
+    let comparison = compare(&recorded(vec![run_with_hostile_names()]), &recorded(vec![samples::run()]));
     let alone = page(&material);
     assert!(alone.contains("✗ broke its promise"), "what is unsafe is marked");
     for page in [alone, compare_page(&material, &other, &comparison)] {
@@ -164,7 +164,7 @@ fn many_protocols_with_long_runs_still_fit() {
             run.results.push(result);
         }
     }
-    let mut material = samples::bare("many", run);
+    let mut material = samples::material_from_results("many", run);
     let svg = "x".repeat(MOST_BYTES);
     let home = tempfile::tempdir().unwrap();
     material.profiles = vec![RunProfile { svg, ..samples::profile(home.path(), 30) }];
@@ -196,7 +196,7 @@ fn whole_bench() -> Material {
     }
     // Skip the rankings, which this test does not need and which take a minute to compute.
     run.analysis = Some(Analysis::default());
-    samples::bare("all", run)
+    samples::material_from_results("all", run)
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn a_whole_bench_fits_and_its_charts_keep_their_points() {
 fn comparison_page_shows_profile_differences() {
     let (home_a, home_b) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let side = |name: &str, home: &std::path::Path, hashing: u64| {
-        let mut material = samples::bare(name, samples::run());
+        let mut material = samples::material_from_results(name, samples::run());
         material.profiles = vec![samples::profile(home, hashing)];
         material
     };
@@ -278,7 +278,7 @@ fn empty_run_has_a_page() {
     let mut run = samples::run();
     run.results.clear();
     run.analysis = None;
-    let page = page(&samples::bare("nothing", run));
+    let page = page(&samples::material_from_results("nothing", run));
     assert!(
         page.contains("0 protocols, 0 scenarios")
             && page.contains("Not measured in this run. The scenario <code>throughput</code>")

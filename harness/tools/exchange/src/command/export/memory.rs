@@ -10,14 +10,14 @@ use serde_json::{Map, Value, json};
 /// The usual argument names of a memory server's tool.
 const ARGUMENTS: [&str; 5] = ["action", "key", "value", "namespace", "ttl"];
 /// The sections of an entry, each with a filter for the metrics that it lists for every scenario.
-const PARTS: [(&str, Holds); 3] = [
+const SECTIONS: [(&str, QuantityFilter); 3] = [
     ("throughput", |quantity| {
         ["throughput_per_s", "sustainable_per_s", "success_ratio"].contains(&quantity.name)
     }),
     ("latency", |quantity| matches!(quantity.kind, Kind::Response | Kind::Service)),
-    ("resourceUsage", |quantity| RESOURCES.contains(&quantity.name)),
+    ("resourceUsage", |quantity| RESOURCE_METRICS.contains(&quantity.name)),
 ];
-const RESOURCES: [&str; 10] = [
+const RESOURCE_METRICS: [&str; 10] = [
     "cpu_ns_per_commit",
     "cpu_process_cores",
     "cpu_machine_share",
@@ -31,11 +31,11 @@ const RESOURCES: [&str; 10] = [
 ];
 
 /// A predicate that tells whether a quantity belongs in a section of an entry.
-type Holds = fn(&Quantity) -> bool;
+type QuantityFilter = fn(&Quantity) -> bool;
 
 /// Parses renames of the tool's arguments, given as `NAME=OTHER`, and returns the name to use for each argument. An
 /// empty `OTHER` omits the argument.
-pub(super) fn renamed(given: &[String]) -> Result<BTreeMap<&'static str, String>, String> {
+pub(super) fn parse_renames(given: &[String]) -> Result<BTreeMap<&'static str, String>, String> {
     let mut names: BTreeMap<&str, String> = ARGUMENTS.iter().map(|name| (*name, name.to_string())).collect();
     for text in given {
         let (name, other) = text.split_once('=').ok_or_else(|| format!("`{text}` is not NAME=OTHER"))?;
@@ -69,7 +69,7 @@ pub(super) fn entries(
             own.filter(|result| result.protocol == protocol && !result.metrics.is_empty()).collect();
         let (key, value) = (
             format!("benchmark_results_{protocol}_{}", run.started_unix_s * 1_000),
-            value_of(run, protocol, &own),
+            entry_value(run, protocol, &own),
         );
         let all = [
             ("action", json!("store")),
@@ -84,10 +84,10 @@ pub(super) fn entries(
     protocols.into_iter().map(entry).collect()
 }
 
-fn value_of(run: &RunResults, protocol: &str, results: &[&ScenarioResult]) -> Value {
+fn entry_value(run: &RunResults, protocol: &str, results: &[&ScenarioResult]) -> Value {
     let mut value =
         json!({ "protocol": protocol, "run": run.run_id, "timestamp": run.started_unix_s * 1_000 });
-    for (part, holds) in PARTS {
+    for (part, holds) in SECTIONS {
         let of_scenario = |result: &&ScenarioResult| {
             let wanted = |key: Key| matches!(key.part, Part::Whole | Part::Host(_)) && holds(key.quantity);
             let metrics = result.metrics.iter().filter(|metric| wanted(Key::of(&metric.name)));
@@ -116,7 +116,7 @@ mod tests {
     fn ttl_is_rounded_up_to_whole_seconds() {
         let run = files::parse_results(Path::new("sample"), files::SAMPLE).unwrap();
         let told = |keep_for| {
-            let entries = entries(std::slice::from_ref(&run), "n", keep_for, &renamed(&[]).unwrap());
+            let entries = entries(std::slice::from_ref(&run), "n", keep_for, &parse_renames(&[]).unwrap());
             entries[0]["ttl"].as_u64().unwrap()
         };
         assert_eq!(told(Duration::from_secs(7 * 24 * 3_600)), 604_800);
@@ -125,9 +125,9 @@ mod tests {
 
     #[test]
     fn arguments_can_be_renamed_or_omitted() {
-        let names = renamed(&["value=content".into(), "ttl=".into()]).unwrap();
+        let names = parse_renames(&["value=content".into(), "ttl=".into()]).unwrap();
         assert_eq!((names["value"].as_str(), names.contains_key("ttl"), names.len()), ("content", false, 4));
-        assert!(renamed(&["valeu=x".into()]).unwrap_err().contains("is none of action, key"));
-        assert!(renamed(&["value".into()]).is_err());
+        assert!(parse_renames(&["valeu=x".into()]).unwrap_err().contains("is none of action, key"));
+        assert!(parse_renames(&["value".into()]).is_err());
     }
 }

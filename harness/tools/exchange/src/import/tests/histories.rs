@@ -4,20 +4,20 @@ use super::super::*;
 
 /// An expected verdict, with a fragment of its message.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Said {
+pub(super) enum Expected {
     Safe(&'static str),
     Unsafe(&'static str),
     Unchecked(&'static str),
     Refused(&'static str),
 }
-use Said::{Refused, Safe, Unchecked, Unsafe};
+use Expected::{Refused, Safe, Unchecked, Unsafe};
 
 pub(super) fn options() -> Options {
     Known { name: None, ns_per_unit: 1.0, promise: Promise::StrictlySerializable }.into()
 }
 
 #[track_caller]
-pub(super) fn says_with(options: &Options, text: &str, expected: Said) {
+pub(super) fn assert_verdict_with(options: &Options, text: &str, expected: Expected) {
     let imported = parse_with(Path::new("history"), text, options);
     let shown = imported.as_ref().map(safety).unwrap_or_else(ToString::to_string);
     let (fits, words) = match (expected, &imported) {
@@ -31,8 +31,8 @@ pub(super) fn says_with(options: &Options, text: &str, expected: Said) {
 }
 
 #[track_caller]
-pub(super) fn says(text: &str, expected: Said) {
-    says_with(&options(), text, expected);
+pub(super) fn assert_verdict(text: &str, expected: Expected) {
+    assert_verdict_with(&options(), text, expected);
 }
 
 /// Formats a register's entries as JSON. Each entry is a process, a type, an operation and the remaining fields.
@@ -45,7 +45,7 @@ fn json(entries: &[(u32, &str, &str, &str)]) -> String {
 
 /// Returns a history in which one client writes 1 and then reads. `shown` holds the remaining fields of the read's
 /// response.
-fn one_read(shown: &str) -> String {
+fn write_then_read(shown: &str) -> String {
     json(&[
         (0, "invoke", "write", ",\"value\":1"),
         (0, "ok", "write", ",\"value\":\"OK\""),
@@ -57,22 +57,22 @@ fn one_read(shown: &str) -> String {
 #[test]
 fn equal_values_are_equal_however_they_are_written() {
     for one in ["1", "\"1\"", "1.0", "1e0"] {
-        says(&one_read(&format!(",\"value\":{one}")), Safe("the answers to 2 operations on 1 register"));
+        assert_verdict(&write_then_read(&format!(",\"value\":{one}")), Safe("the answers to 2 operations on 1 register"));
     }
-    says(&one_read(",\"value\":\"one\""), Unsafe("returned one, which was never written"));
-    says(
+    assert_verdict(&write_then_read(",\"value\":\"one\""), Unsafe("returned one, which was never written"));
+    assert_verdict(
         "0 :invoke :add 1\n0 :ok :add 1\n0 :invoke :add 2.5\n0 :ok :add 2.5\n0 :invoke :read nil\n0 :ok :read [1.0 2.50]",
         Safe("1 set"),
     );
-    says(
+    assert_verdict(
         "0 :invoke :enqueue 7\n0 :ok :enqueue 7\n0 :invoke :drain nil\n0 :ok :drain [\"7\"]",
         Safe("1 queue"),
     );
-    says(
+    assert_verdict(
         "0 :invoke :txn [[:append x 1]]\n0 :ok :txn [[:append x 1]]\n0 :invoke :txn [[:r x nil]]\n0 :ok :txn [[:r x [1.0]]]",
         Safe("1 list"),
     );
-    says(
+    assert_verdict(
         "{:type :invoke, :f :write, :value 10N, :process 0}\n{:type :ok, :f :write, :value 10N, :process 0}\n\
           {:type :invoke, :f :read, :value nil, :process 0}\n{:type :ok, :f :read, :value 10, :process 0}",
         Safe(""),
@@ -81,69 +81,69 @@ fn equal_values_are_equal_however_they_are_written() {
 
 #[test]
 fn json_is_read_in_lines_in_a_list_and_over_several_lines() {
-    let lines = one_read(",\"value\":1");
+    let lines = write_then_read(",\"value\":1");
     let list = format!("[{}]", lines.trim_end().replace('\n', ","));
     let spread = lines.replace('{', "{\n  ").replace(',', ",\n  ").replace('}', "\n}");
     for text in [&lines, &list, &spread] {
-        says(text, Safe("to 2 operations"));
+        assert_verdict(text, Safe("to 2 operations"));
     }
-    says(&list[..list.len() - 1], Refused("line 1 is damaged or truncated: the text ends within a list"));
-    says(&spread[..spread.len() - 3], Refused("line 18 is damaged or truncated"));
+    assert_verdict(&list[..list.len() - 1], Refused("line 1 is damaged or truncated: the text ends within a list"));
+    assert_verdict(&spread[..spread.len() - 3], Refused("line 18 is damaged or truncated"));
 }
 
 #[test]
 fn history_without_usable_reads_is_unchecked() {
-    says(&one_read(",\"output\":1"), Unchecked("no response has a `value`"));
-    says(
-        &one_read(",\"value\":1").replacen("\"value\":1", "\"input\":1", 1),
+    assert_verdict(&write_then_read(",\"output\":1"), Unchecked("no response has a `value`"));
+    assert_verdict(
+        &write_then_read(",\"value\":1").replacen("\"value\":1", "\"input\":1", 1),
         Unchecked("line 1 has no `value`"),
     );
-    says(
+    assert_verdict(
         "0 :invoke :write 1\n0 :fail :write 1\n1 :invoke :read nil\n1 :info :read nil",
         Unchecked("no operation succeeded"),
     );
-    says("0 :invoke :write 1\n0 :ok :write 1", Unchecked("nothing was read"));
-    says(
+    assert_verdict("0 :invoke :write 1\n0 :ok :write 1", Unchecked("nothing was read"));
+    assert_verdict(
         "0 :invoke :add 1\n0 :fail :add 1\n1 :invoke :read nil\n1 :ok :read []",
         Unchecked("no element was added"),
     );
-    says(
+    assert_verdict(
         "0 :invoke :txn [[:append x 1]]\n0 :ok :txn [[:append x 1]]",
         Unchecked("no successful transaction read anything"),
     );
-    says("{:type :ok, :f :txn, :process 0}", Unchecked("line 1 has no `value`"));
-    says("0 :invoke :cas 5\n0 :ok :cas 5", Unchecked("has to be [old, new], and in line 1 it is not"));
+    assert_verdict("{:type :ok, :f :txn, :process 0}", Unchecked("line 1 has no `value`"));
+    assert_verdict("0 :invoke :cas 5\n0 :ok :cas 5", Unchecked("has to be [old, new], and in line 1 it is not"));
 }
 
 #[test]
 fn empty_set_does_not_prevent_checking_other_sets() {
     let queue = "0 :invoke :enqueue 1\n0 :fail :enqueue 1\n1 :invoke :drain nil\n1 :ok :drain []";
-    says(queue, Unchecked("no element was added"));
+    assert_verdict(queue, Unchecked("no element was added"));
     let empty = "0 :invoke :add [y 1]\n0 :fail :add [y 1]\n1 :invoke :read [y nil]\n1 :ok :read [y []]";
     let full = "0 :invoke :add [x 1]\n0 :ok :add [x 1]\n1 :invoke :read [x nil]\n1 :ok :read [x [1]]";
-    says(&format!("{empty}\n{full}"), Safe("2 sets"));
+    assert_verdict(&format!("{empty}\n{full}"), Safe("2 sets"));
 }
 
 #[test]
 fn initial_register_value_is_inferred_or_given() {
     let late = "1 :invoke :write 0\n0 :invoke :read nil\n0 :ok :read 0\n0 :invoke :write 5\n0 :ok :write 5\n\
                 0 :invoke :read nil\n0 :ok :read 0\n1 :ok :write 0\n";
-    says(late, Safe("safe (linearizable, if at first the register held 0)"));
+    assert_verdict(late, Safe("safe (linearizable, if at first the register held 0)"));
     let with = |initial: &str| Options { initial: Some(initial.into()), ..options() };
-    says_with(&with("0"), late, Safe("safe (linearizable):"));
-    says_with(&with("nil"), late, Unsafe("not linearizable"));
+    assert_verdict_with(&with("0"), late, Safe("safe (linearizable):"));
+    assert_verdict_with(&with("nil"), late, Unsafe("not linearizable"));
     let unknown = "0 :invoke :read [x nil]\n0 :ok :read [x 77]\n0 :invoke :write [x 1]\n0 :ok :write [x 1]\n";
-    says(unknown, Safe("if at first register x held 77"));
-    says_with(&with("0"), unknown, Unsafe("the read invoked in line 1 returned 77, which was never written"));
-    says("0 :invoke :read nil\n0 :ok :read nil", Unchecked("the operations read"));
+    assert_verdict(unknown, Safe("if at first register x held 77"));
+    assert_verdict_with(&with("0"), unknown, Unsafe("the read invoked in line 1 returned 77, which was never written"));
+    assert_verdict("0 :invoke :read nil\n0 :ok :read nil", Unchecked("the operations read"));
 }
 
 #[test]
 fn a_lock_may_be_held_at_first() {
     let entries = "0 :invoke :release nil\n0 :ok :release nil\n1 :invoke :acquire nil\n1 :ok :acquire nil\n";
-    says(entries, Safe("safe (linearizable, if at first the lock was held)"));
-    says(&format!("{entries}{entries}{entries}").replacen("0 :", "2 :", 2), Safe("the lock was held"));
-    says(
+    assert_verdict(entries, Safe("safe (linearizable, if at first the lock was held)"));
+    assert_verdict(&format!("{entries}{entries}{entries}").replacen("0 :", "2 :", 2), Safe("the lock was held"));
+    assert_verdict(
         &format!("{entries}0 :invoke :acquire nil\n0 :ok :acquire nil"),
         Unsafe("`release`, invoked in line 1"),
     );
@@ -153,12 +153,12 @@ fn a_lock_may_be_held_at_first() {
 fn sets_and_queues_may_hold_something_at_first() {
     let with = |initial: &str| Options { initial: Some(initial.into()), ..options() };
     let set = "0 :invoke :add 1\n0 :ok :add 1\n0 :invoke :read nil\n0 :ok :read [1 5]";
-    says(set, Unsafe("the set contains elements that were never added, in the read in line 3: 5"));
-    says_with(&with("[5]"), set, Safe("1 set"));
-    says_with(&with("[5 6]"), set, Unsafe("the set lost 6: known"));
+    assert_verdict(set, Unsafe("the set contains elements that were never added, in the read in line 3: 5"));
+    assert_verdict_with(&with("[5]"), set, Safe("1 set"));
+    assert_verdict_with(&with("[5 6]"), set, Unsafe("the set lost 6: known"));
     let queue = "0 :invoke :enqueue 1\n0 :ok :enqueue 1\n0 :invoke :drain nil\n0 :ok :drain [5 1]";
-    says(queue, Unsafe("the queue returned elements that were never enqueued: 5 (line 3)"));
-    says_with(&with("[5]"), queue, Safe("1 queue"));
+    assert_verdict(queue, Unsafe("the queue returned elements that were never enqueued: 5 (line 3)"));
+    assert_verdict_with(&with("[5]"), queue, Safe("1 queue"));
 }
 
 #[test]
@@ -173,9 +173,9 @@ fn response_without_a_value_is_nil_or_unchecked() {
             (0, "ok", "read", last),
         ])
     };
-    says(&with("", ",\"value\":1"), Safe("safe (linearizable):"));
-    says(&with(",\"value\":null", ""), Unchecked("the answer to the read of line 5 has no `value`"));
-    says(&with(",\"value\":null", ",\"value\":null"), Unsafe("nothing came back, which it held before 1"));
+    assert_verdict(&with("", ",\"value\":1"), Safe("safe (linearizable):"));
+    assert_verdict(&with(",\"value\":null", ""), Unchecked("the answer to the read of line 5 has no `value`"));
+    assert_verdict(&with(",\"value\":null", ",\"value\":null"), Unsafe("nothing came back, which it held before 1"));
 }
 
 #[test]
@@ -187,10 +187,10 @@ fn version_prefixes_are_stripped_from_values() {
         )
     };
     for (key, end, name) in [("", "", "the register"), ("[7 ", "]", "register 7")] {
-        says(&of(key, end, 4), Safe("1 register"));
-        says(&of(key, end, 3), Unsafe(name));
+        assert_verdict(&of(key, end, 4), Safe("1 register"));
+        assert_verdict(&of(key, end, 3), Unsafe(name));
     }
-    says(&one_read(",\"value\":{\"version\":1,\"value\":1}"), Unchecked("different notations"));
+    assert_verdict(&write_then_read(",\"value\":{\"version\":1,\"value\":1}"), Unchecked("different notations"));
 }
 
 #[test]
@@ -205,8 +205,8 @@ fn a_compare_and_set_may_name_its_values() {
             (0, "ok", "read", ",\"value\":2"),
         ])
     };
-    says(&of(",\"value\":{\"old\":1,\"new\":2}"), Safe("to 3 operations"));
-    says(
+    assert_verdict(&of(",\"value\":{\"old\":1,\"new\":2}"), Safe("to 3 operations"));
+    assert_verdict(
         &of(",\"value\":{\"old\":3,\"new\":2}"),
         Unsafe("no order explains the answer to `cas {old: 3, new: 2}`, invoked in line 3"),
     );
@@ -214,7 +214,7 @@ fn a_compare_and_set_may_name_its_values() {
 
 /// Returns a history with these times, in which one client writes 1 and 2 and another client reads 1. In the order of
 /// the file, the read is stale.
-fn at(times: [&str; 6]) -> String {
+fn history_with_times(times: [&str; 6]) -> String {
     let [a, b, c, d, e, f] =
         times.map(|time| if time.is_empty() { String::new() } else { format!(",\"time\":{time}") });
     let with = |value: &str, time: String| format!("{value}{time}");
@@ -230,21 +230,21 @@ fn at(times: [&str; 6]) -> String {
 
 #[test]
 fn times_are_dates_or_numbers_and_all_entries_have_one() {
-    says(
-        &at([""; 6]),
+    assert_verdict(
+        &history_with_times([""; 6]),
         Unsafe("1 and 2 each replaced the other, as the operations invoked in line 1, line 3, line 5 show"),
     );
-    says(&at(["100", "300", "500", "600", "350", "400"]), Safe(""));
+    assert_verdict(&history_with_times(["100", "300", "500", "600", "350", "400"]), Safe(""));
     let date = ["00.1Z", "00.3Z", "00.5Z", "00.6Z", "00.35Z", "00.4Z"]
         .map(|second| format!("\"2026-12-23T18:00:{second}\""));
-    says(&at(date.each_ref().map(String::as_str)), Safe(""));
-    says(&at(["100", "300", "500", "600", "350", ""]), Refused("line 6 has no `time`, but other entries do"));
-    says(
-        &at(["100", "300", "500", "600", "350", "\"late\""]),
+    assert_verdict(&history_with_times(date.each_ref().map(String::as_str)), Safe(""));
+    assert_verdict(&history_with_times(["100", "300", "500", "600", "350", ""]), Refused("line 6 has no `time`, but other entries do"));
+    assert_verdict(
+        &history_with_times(["100", "300", "500", "600", "350", "\"late\""]),
         Refused("line 6: its `time` is neither a number nor a date"),
     );
-    says(
-        &at(["100", "300", "500", "600", "700", "650"]),
+    assert_verdict(
+        &history_with_times(["100", "300", "500", "600", "700", "650"]),
         Refused("line 6 completes the operation of line 5, but has an earlier time"),
     );
     let in_ms = Options { ns_per_time: 1e6, ..options() };
@@ -258,7 +258,7 @@ fn times_are_dates_or_numbers_and_all_entries_have_one() {
     ];
     let imported = parse_with(
         Path::new("history"),
-        &at(epoch).replace("\"value\":1,\"time\":1651553369714", "\"value\":2,\"time\":1651553369714"),
+        &history_with_times(epoch).replace("\"value\":1,\"time\":1651553369714", "\"value\":2,\"time\":1651553369714"),
         &in_ms,
     )
     .unwrap();
@@ -269,51 +269,51 @@ fn times_are_dates_or_numbers_and_all_entries_have_one() {
 
 #[test]
 fn times_may_have_other_usual_names() {
-    let joined = at(["100", "300", "500", "600", "350", "400"]);
+    let joined = history_with_times(["100", "300", "500", "600", "350", "400"]);
     let read_ns = |name: &str| {
         let text = joined.replace("\"time\"", &format!("\"{name}\""));
-        says(&text, Safe("to 3 operations"));
+        assert_verdict(&text, Safe("to 3 operations"));
         parse_with(Path::new("history"), &text, &options()).unwrap().rows[0].ns[0].1
     };
     for (name, ns) in [("timestamp", 50.0), ("@timestamp", 50.0), ("time_us", 50e3), ("TimestampMs", 50e6)] {
         assert!((read_ns(name) / ns - 1.0).abs() < 0.01, "{name}");
     }
-    says(
-        &at(["100", "300", "500", "600", "350", ""]).replace("\"time\"", "\"timestamp\""),
+    assert_verdict(
+        &history_with_times(["100", "300", "500", "600", "350", ""]).replace("\"time\"", "\"timestamp\""),
         Refused("line 6 has no `timestamp`"),
     );
 }
 
 #[test]
 fn an_unknown_clock_that_contradicts_the_file_leaves_no_verdict() {
-    let named = |times, name: &str| at(times).replace("\"time\"", &format!("\"{name}\""));
+    let named = |times, name: &str| history_with_times(times).replace("\"time\"", &format!("\"{name}\""));
     let joined = ["100", "300", "500", "600", "350", "400"];
-    says(&named(joined, "wall"), Unchecked("ordering its entries by `wall` differs"));
+    assert_verdict(&named(joined, "wall"), Unchecked("ordering its entries by `wall` differs"));
     let apart = named(joined, "start");
     let apart = apart
         .lines()
         .map(|line| line.replace("start", if line.contains("\"ok\"") { "end" } else { "start" }));
-    says(&Vec::from_iter(apart).join("\n"), Unchecked("by `start` and `end`"));
+    assert_verdict(&Vec::from_iter(apart).join("\n"), Unchecked("by `start` and `end`"));
     // These raise no doubt: a clock that agrees with the file, operation ids, and numbers that decrease within a
     // process.
     for numbers in
         [["1", "2", "3", "4", "5", "6"], ["1", "1", "3", "3", "2", "2"], ["5", "9", "2", "4", "1", "3"]]
     {
-        says(&named(numbers, "other"), Unsafe("each replaced the other"));
+        assert_verdict(&named(numbers, "other"), Unsafe("each replaced the other"));
     }
 }
 
 #[test]
 fn operations_with_equal_timestamps_overlap() {
-    says(&at(["1", "2", "3", "4", "4", "5"]), Safe("to 3 operations"));
-    says(&at(["1", "2", "3", "4", "5", "5"]), Unsafe("each replaced the other"));
+    assert_verdict(&history_with_times(["1", "2", "3", "4", "4", "5"]), Safe("to 3 operations"));
+    assert_verdict(&history_with_times(["1", "2", "3", "4", "5", "5"]), Unsafe("each replaced the other"));
     // The order within a process is known even if the times are equal.
-    says(
-        &at(["1", "2", "3", "4", "4", "5"]).replace("\"process\":1", "\"process\":0"),
+    assert_verdict(
+        &history_with_times(["1", "2", "3", "4", "4", "5"]).replace("\"process\":1", "\"process\":0"),
         Unsafe("each replaced"),
     );
     // Times in seconds that are read as nanoseconds do not become ties.
-    says(&at(["0.1", "0.2", "0.3", "0.4", "0.5", "0.6"]), Unsafe("each replaced the other"));
+    assert_verdict(&history_with_times(["0.1", "0.2", "0.3", "0.4", "0.5", "0.6"]), Unsafe("each replaced the other"));
     let timed = |entries: &[(u32, &str, &str, &str, u32)]| {
         let line = |(process, kind, what, value, time): &(u32, &str, &str, &str, u32)| {
             format!("{{:process {process} :type :{kind} :f :{what} :value {value} :time {time}}}\n")
@@ -354,8 +354,8 @@ fn operations_with_equal_timestamps_overlap() {
             (1, "ok", "read", if last_at == 3 { "1" } else { "nil" }, 5),
         ])
     };
-    says(&chained(3), Unchecked("depends on the order of entries with equal times"));
-    says(&chained(4), Unsafe("nothing came back"));
+    assert_verdict(&chained(3), Unchecked("depends on the order of entries with equal times"));
+    assert_verdict(&chained(4), Unsafe("nothing came back"));
 }
 
 #[test]
@@ -374,36 +374,36 @@ fn the_text_of_an_error_may_have_several_lines() {
         " :cause \"timeout\"}",
         "while it answered 7 :ok :read 9",
     ] {
-        says(&with(":info", more), Safe("to 2 operations"));
-        says(&with(":fail", more), Safe("to 2 operations"));
+        assert_verdict(&with(":info", more), Safe("to 2 operations"));
+        assert_verdict(&with(":fail", more), Safe("to 2 operations"));
     }
     for damaged in ["2 :invo", "2", ":ok :read 3"] {
-        says(&with(":info", damaged), Refused("line 5 is damaged or truncated"));
+        assert_verdict(&with(":info", damaged), Refused("line 5 is damaged or truncated"));
     }
-    says("0 :invoke :write 3\nChannel closed\n0 :ok :write 3", Refused("line 2 is damaged or truncated"));
+    assert_verdict("0 :invoke :write 3\nChannel closed\n0 :ok :write 3", Refused("line 2 is damaged or truncated"));
 }
 
 #[test]
 fn text_histories_may_contain_faults_errors_and_line_numbers() {
-    says(
+    assert_verdict(
         "0\t:invoke\t:write\t3\n0\t:info\t:write\t3\tindeterminate: after 1000 ms. It is {type=UNKNOWN, at=[{10.0.0.1:27017}]}\n\
           1\t:invoke\t:read\tnil\n1\t:ok\t:read\t3",
         Safe(""),
     );
     let faults = ":nemesis\t:info\t:start-partition\t[:isolated {\"n1\" #{\"n2\" \"n3\"}}]\n".repeat(100);
-    says(
+    assert_verdict(
         &format!("{faults}0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :read nil\n0 :ok :read 1"),
         Safe(""),
     );
-    says(
+    assert_verdict(
         "     1\t0 :invoke :write 1\n     2\t0 :ok :write 1\n     3\t1 :invoke :read nil\n     4\t1 :ok :read 2",
         Unsafe("invoked in line 3 returned 2, which was never written"),
     );
-    says(
+    assert_verdict(
         "0 :invoke :write 1\n0 :ok :write 1\n1 :invoke :write 6\n1 :fail :write 6 :timeout\n2 :invoke :read nil\n2 :ok :read 6",
         Unsafe("returned 6, whose write was refused (line 3)"),
     );
-    says(
+    assert_verdict(
         "0 :invoke :write 1\n0\u{a0}:ok :write 1\n0 :invoke :read nil\n0 :o",
         Refused("line 4 is damaged or truncated"),
     );
@@ -424,8 +424,8 @@ fn logs_of_all_jepsen_versions_are_read() {
         "2026-05-09 14:34:11,123{GMT}\tINFO\t[jepsen worker 0] jepsen.print: ",
         "INFO  jepsen.util - ",
     ] {
-        says(&log(before, "1\t:ok\t:read\t#{4}"), Safe("1 set"));
-        says(
+        assert_verdict(&log(before, "1\t:ok\t:read\t#{4}"), Safe("1 set"));
+        assert_verdict(
             &log(before, "1\t:ok\t:read\t#{}"),
             Unsafe("the set lost 4 (line 3): known to be there, but missing from the read in line 5"),
         );
@@ -439,39 +439,39 @@ fn transactions_show_lost_updates_and_reads_from_the_future() {
     let lost = "0 :invoke :txn [[:append b 100]]\n0 :ok :txn [[:append b 100]]\n\
                 1 :invoke :txn [[:r b nil] [:append b 101]]\n2 :invoke :txn [[:r b nil] [:append b 102]]\n\
                 1 :ok :txn [[:r b [100]] [:append b 101]]\n2 :ok :txn [[:r b [100]] [:append b 102]]";
-    says_with(
+    assert_verdict_with(
         &snapshots,
         lost,
         Unsafe(
             "not snapshot isolation, by where the transactions are invoked: line 3 did not see what line 4 appended to b, line 4 did not see",
         ),
     );
-    says(
+    assert_verdict(
         "{:type :invoke, :f :txn, :process 0, :value [[:r :x nil] [:append :x 1]]}\n\
           {:type :ok, :f :txn, :process 0, :value [[:r :x [1]] [:append :x 1]]}",
         Unsafe("the transaction of line 1 read an element of x that it appended only later"),
     );
     let answers = "{:type :ok, :value [[:append :x 1] [:r :y [1]]]}\n{:type :ok, :value [[:append :x 2] [:append :y 1]]}\n";
-    says(
+    assert_verdict(
         &format!("{answers}{{:type :ok, :value [[:r :x [2 1]]]}}"),
         Safe("safe (serializable; the file does not record when transactions began)"),
     );
-    says(&format!("{answers}{{:type :ok, :value [[:r :x [1 2]]]}}"), Unsafe("not read committed"));
+    assert_verdict(&format!("{answers}{{:type :ok, :value [[:r :x [1 2]]]}}"), Unsafe("not read committed"));
 }
 
 #[test]
 fn unknown_history_formats_are_refused() {
-    says(
+    assert_verdict(
         r#"[{"ClientId":0,"Input":{"Op":1,"Key":"x","Value":"1"},"Call":0,"Output":{"Value":""},"Return":10}]"#,
         Refused("not a file that can be imported"),
     );
-    says(&"[".repeat(100_000), Refused("history"));
-    says(
+    assert_verdict(&"[".repeat(100_000), Refused("history"));
+    assert_verdict(
         &json(&[(0, "asked", "read", "")]),
         Refused("line 1: its `type` is none of invoke, ok, fail and info"),
     );
-    says("{\"a\": 1}\n{\"b\": 2}", Refused("not a file that can be imported"));
-    says(
+    assert_verdict("{\"a\": 1}\n{\"b\": 2}", Refused("not a file that can be imported"));
+    assert_verdict(
         &format!("{{:type :ok, :f :read, :process 0, :value {}", "[".repeat(100_000)),
         Refused("nested more than 50 levels deep"),
     );

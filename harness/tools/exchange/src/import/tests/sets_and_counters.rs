@@ -1,7 +1,7 @@
 //! Tests that every read of a set or a counter is checked.
 
-use super::histories::Said::{Safe, Unchecked, Unsafe};
-use super::histories::{options, says, says_with};
+use super::histories::Expected::{Safe, Unchecked, Unsafe};
+use super::histories::{options, assert_verdict, assert_verdict_with};
 use super::*;
 
 /// Builds a sequential history. Each operation is `process operation value`, optionally preceded by `final`, `info` or
@@ -23,51 +23,51 @@ fn sequence(operations: &[&str]) -> String {
 #[test]
 fn any_read_of_a_set_can_invent_an_element() {
     let with = |read| sequence(&["0 add 1", "fail 0 add 3", read, "0 add 2", "1 read [1 2]"]);
-    says(&with("1 read [1]"), Safe("safe (nothing was lost or invented):"));
-    says(&with("1 read [1 99]"), Unsafe("that were never added, in the read in line 5: 99"));
-    says(&with("1 read [1 3]"), Unsafe("that were never added, in the read in line 5: 3 (line 3)"));
-    says(&with("1 read [1 2]"), Unsafe("that were added only later, in the read in line 5: 2 (line 7)"));
-    says(&with("1 read [1 1]"), Unsafe("more often than they were added, in the read in line 5: 1 (line 1)"));
-    says(&with("1 read busy"), Unchecked(""));
-    says(&sequence(&["fail 0 add 3", "1 read [3]"]), Unsafe("never added"));
+    assert_verdict(&with("1 read [1]"), Safe("safe (nothing was lost or invented):"));
+    assert_verdict(&with("1 read [1 99]"), Unsafe("that were never added, in the read in line 5: 99"));
+    assert_verdict(&with("1 read [1 3]"), Unsafe("that were never added, in the read in line 5: 3 (line 3)"));
+    assert_verdict(&with("1 read [1 2]"), Unsafe("that were added only later, in the read in line 5: 2 (line 7)"));
+    assert_verdict(&with("1 read [1 1]"), Unsafe("more often than they were added, in the read in line 5: 1 (line 1)"));
+    assert_verdict(&with("1 read busy"), Unchecked(""));
+    assert_verdict(&sequence(&["fail 0 add 3", "1 read [3]"]), Unsafe("never added"));
 }
 
 #[test]
 fn a_read_that_misses_an_element_is_stale_or_shows_a_loss() {
     let with = |first, second| sequence(&["0 add 1", "0 add 2", first, second]);
-    says(&with("1 read [1]", "1 read [1 2]"), Safe("invented, but the read invoked in line 5 was stale"));
-    says(
+    assert_verdict(&with("1 read [1]", "1 read [1 2]"), Safe("invented, but the read invoked in line 5 was stale"));
+    assert_verdict(
         &with("1 read [1]", "2 read [1 2]"),
         Unchecked("the last read of a process, in line 5, lacks 2 (line 3)"),
     );
-    says(
+    assert_verdict(
         &with("final 1 read [1]", "final 2 read [1 2]"),
         Unsafe("lost 2 (line 3): known to be there, but missing from the read in line 5"),
     );
-    says(&with("1 read [1 2]", "1 read nil"), Unsafe("lost 1 (line 1), 2 (line 3)"));
+    assert_verdict(&with("1 read [1 2]", "1 read nil"), Unsafe("lost 1 (line 1), 2 (line 3)"));
     // An addition with an unknown outcome has taken effect once a read shows it.
-    says(&sequence(&["info 0 add 1", "1 read [1]", "1 read []"]), Unsafe("lost 1 (line 3)"));
+    assert_verdict(&sequence(&["info 0 add 1", "1 read [1]", "1 read []"]), Unsafe("lost 1 (line 3)"));
 }
 
 #[test]
 fn a_counter_stays_between_what_is_acknowledged_and_what_is_attempted() {
     let with = |read: &str| sequence(&["0 add 5", "info 1 add 3", "info 2 add -1", "fail 0 add 100", read]);
     for value in [4, 5, 8] {
-        says(&with(&format!("0 read {value}")), Safe("to 2 operations on 1 counter"));
+        assert_verdict(&with(&format!("0 read {value}")), Safe("to 2 operations on 1 counter"));
     }
     for value in [3, 9] {
         let text = with(&format!("0 read {value}"));
-        says(&text, Unsafe("to the read invoked in line 9, but the additions allow only 4 to 8"));
+        assert_verdict(&text, Unsafe("to the read invoked in line 9, but the additions allow only 4 to 8"));
     }
-    says(&with("0 read 5.5"), Unchecked("invoked in line 9 has no whole number"));
+    assert_verdict(&with("0 read 5.5"), Unchecked("invoked in line 9 has no whole number"));
     let ten = sequence(&["0 add 5", "1 read 10"]);
-    says(
+    assert_verdict(
         &ten,
         Unsafe("the counter returned 10 to the read invoked in line 3, but the additions allow only 5"),
     );
     let from_five = Options { initial: Some("5".into()), ..options() };
-    says_with(&from_five, &ten, Safe("1 counter"));
-    says(
+    assert_verdict_with(&from_five, &ten, Safe("1 counter"));
+    assert_verdict(
         "0 :invoke :add [x 2]\n1 :invoke :read [x nil]\n1 :ok :read [x 2]\n0 :ok :add [x 2]",
         Safe("1 counter"),
     );
@@ -76,19 +76,19 @@ fn a_counter_stays_between_what_is_acknowledged_and_what_is_attempted() {
 #[test]
 fn a_counter_with_final_reads_may_lag_before_them() {
     let with = |early, last| sequence(&["0 add 5", early, last]);
-    says(&with("1 read 0", "final 1 read 5"), Safe("but the read invoked in line 3 was stale"));
-    says(&with("1 read 0", "1 read 5"), Unsafe("returned 0"));
-    says(&with("1 read 6", "final 1 read 5"), Unsafe("returned 6"));
-    says(&with("1 read 5", "final 1 read 0"), Unsafe("returned 0"));
+    assert_verdict(&with("1 read 0", "final 1 read 5"), Safe("but the read invoked in line 3 was stale"));
+    assert_verdict(&with("1 read 0", "1 read 5"), Unsafe("returned 0"));
+    assert_verdict(&with("1 read 6", "final 1 read 5"), Unsafe("returned 6"));
+    assert_verdict(&with("1 read 5", "final 1 read 0"), Unsafe("returned 0"));
 }
 
 #[test]
 fn additions_that_no_read_follows_are_not_called_safe() {
     let with = |more: &[&str]| sequence(&[&["0 add 1", "1 read [1]", "0 add 2"], more].concat());
-    says(&with(&[]), Safe("leaving out 1 addition after the last read"));
-    says(&with(&["0 add 3"]), Unchecked("2 of 3 acknowledged additions came after the last read"));
+    assert_verdict(&with(&[]), Safe("leaving out 1 addition after the last read"));
+    assert_verdict(&with(&["0 add 3"]), Unchecked("2 of 3 acknowledged additions came after the last read"));
     let failed = with(&[]) + "{:process 1 :type :invoke :f :read :final? true}";
-    says(&failed, Unchecked("the final read in line 7 did not succeed"));
-    says(&sequence(&["1 read 0", "0 add 1"]), Unchecked("1 of 1 acknowledged additions"));
-    says(&sequence(&["0 add 1", "1 read [99]"]), Unsafe("never added"));
+    assert_verdict(&failed, Unchecked("the final read in line 7 did not succeed"));
+    assert_verdict(&sequence(&["1 read 0", "0 add 1"]), Unchecked("1 of 1 acknowledged additions"));
+    assert_verdict(&sequence(&["0 add 1", "1 read [99]"]), Unsafe("never added"));
 }

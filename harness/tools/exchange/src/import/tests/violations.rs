@@ -1,7 +1,7 @@
 //! Tests that a violation names the lines of the file and shows their operations.
 
-use super::histories::Said::Unsafe;
-use super::histories::{options, says};
+use super::histories::Expected::Unsafe;
+use super::histories::{options, assert_verdict};
 use super::*;
 
 const STALE: &str = "INFO db: started\nINFO db: started\nINFO - 0 :invoke :write \"<b>\"\nINFO - 0 :ok :write \"<b>\"\n\
@@ -10,7 +10,7 @@ const STALE: &str = "INFO db: started\nINFO db: started\nINFO - 0 :invoke :write
 
 #[test]
 fn violations_cite_line_numbers_of_the_file() {
-    says(STALE, Unsafe("invoked in line 3, line 6, line 8 show"));
+    assert_verdict(STALE, Unsafe("invoked in line 3, line 6, line 8 show"));
     let entries = [
         (0, "invoke", "add", "1"),
         (0, "ok", "add", "1"),
@@ -18,8 +18,8 @@ fn violations_cite_line_numbers_of_the_file() {
         (1, "ok", "read", "[]"),
     ];
     let [lines, _] = history(&entries);
-    says(&lines.replace('\n', "\n\n"), Unsafe("missing from the read in line 5"));
-    says(
+    assert_verdict(&lines.replace('\n', "\n\n"), Unsafe("missing from the read in line 5"));
+    assert_verdict(
         &format!("[{}]", lines.trim().replace('\n', ",")),
         Unsafe("missing from the read in entry 3 of line 1"),
     );
@@ -28,14 +28,14 @@ fn violations_cite_line_numbers_of_the_file() {
 #[test]
 fn the_operations_of_a_violation_are_listed_and_drawn() {
     let (_, findings) = read(Path::new("jepsen.log"), STALE, &options()).unwrap();
-    let story = findings[0].story();
+    let story = findings[0].operations_table();
     let lines = Vec::from_iter(story.lines().map(|line| Vec::from_iter(line.split_whitespace()).join(" ")));
     for wanted in
         ["> line 3 0 write <b> succeeded", "> line 6 0 write 2 succeeded", "> line 8 1 read returned <b>"]
     {
         assert!(lines.contains(&wanted.to_string()), "{story}");
     }
-    let page = page("<i>", &findings);
+    let page = findings_page("<i>", &findings);
     assert_eq!(page.matches("<line class=\"operation").count(), 3, "{page}");
     assert!(
         page.contains("1: read returned &lt;b&gt;") && !page.contains("<b>") && !page.contains("<i>"),
@@ -47,7 +47,7 @@ fn the_operations_of_a_violation_are_listed_and_drawn() {
 fn unexplained_response_is_shown_with_preceding_writes() {
     let text = "0 :invoke :write 1\n0 :ok :write 1\n0 :invoke :cas [1 2]\n0 :ok :cas [1 2]\n1 :invoke :read nil\n1 :ok :read 1\n\
                 0 :invoke :write 7\n0 :ok :write 7";
-    let story = read(Path::new("history"), text, &options()).unwrap().1[0].story();
+    let story = read(Path::new("history"), text, &options()).unwrap().1[0].operations_table();
     assert!(
         story.contains("cas [1, 2]") && story.matches('>').count() == 1 && !story.contains("write 7"),
         "{story}"

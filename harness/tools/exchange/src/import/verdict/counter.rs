@@ -4,16 +4,16 @@
 //! before its response. If a history marks some reads as final, the counter converges only eventually, so the other
 //! reads may also miss acknowledged additions.
 
-use super::{Action, Judge, NIL, Operation, Outcome, Violation};
+use super::{Action, Checker, NIL, Operation, Outcome, Violation};
 
 /// The maximum number of additions that a finding shows before its read.
-const MOST_AROUND: usize = 8;
+const MAX_CONTEXT_ADDITIONS: usize = 8;
 
 /// The sums of the negative and of the positive additions up to each moment.
-struct Sums(Vec<(usize, [i128; 2])>);
+struct PrefixSums(Vec<(usize, [i128; 2])>);
 
-impl Sums {
-    fn of(additions: impl Iterator<Item = (usize, i64)>) -> Sums {
+impl PrefixSums {
+    fn new(additions: impl Iterator<Item = (usize, i64)>) -> PrefixSums {
         let mut additions = Vec::from_iter(additions);
         additions.sort_unstable();
         let mut sums = [0; 2];
@@ -21,7 +21,7 @@ impl Sums {
             sums[usize::from(amount > 0)] += i128::from(amount);
             (moment, sums)
         };
-        Sums(additions.into_iter().map(add).collect())
+        PrefixSums(additions.into_iter().map(add).collect())
     }
 
     fn before(&self, moment: usize) -> [i128; 2] {
@@ -29,32 +29,32 @@ impl Sums {
     }
 }
 
-pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
+pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation]) {
     let counts = |one: &&Operation| {
         if one.action == Action::Add { one.outcome != Outcome::Refused } else { one.is_done() }
     };
-    let whole = |value| if value == NIL { Some(0) } else { judge.values.whole(value) };
+    let whole = |value| if value == NIL { Some(0) } else { checker.values.as_integer(value) };
     let number = |one: &Operation| match one.action {
-        Action::Add => judge.values.whole(one.asked?),
+        Action::Add => checker.values.as_integer(one.argument?),
         _ => whole(one.answer()?),
     };
     let numbers =
-        operations.iter().filter(counts).map(|one| number(one).map(|number| (one, number)).ok_or(one.entry));
+        operations.iter().filter(counts).map(|one| number(one).map(|number| (one, number)).ok_or(one.location));
     let (adds, reads): (Vec<_>, Vec<_>) = match numbers.collect::<Result<Vec<_>, _>>() {
         Ok(numbers) => numbers.into_iter().partition(|(one, _)| one.action == Action::Add),
-        Err(place) => {
-            return judge
-                .leave(format!("{name}: the operation invoked in {place} has no whole number of 64 bits"));
+        Err(location) => {
+            return checker
+                .mark_unchecked(format!("{name}: the operation invoked in {location} has no whole number of 64 bits"));
         }
     };
-    let Some(initial) = whole(judge.initial.unwrap_or(NIL)).map(i128::from) else {
-        return judge.leave(format!("{name}: its initial value is not a whole number"));
+    let Some(initial) = whole(checker.initial.unwrap_or(NIL)).map(i128::from) else {
+        return checker.mark_unchecked(format!("{name}: its initial value is not a whole number"));
     };
-    let attempted = Sums::of(adds.iter().map(|(add, amount)| (add.began, *amount)));
-    let acknowledged = Sums::of(adds.iter().filter_map(|(add, amount)| Some((add.ended?, *amount))));
+    let attempted = PrefixSums::new(adds.iter().map(|(add, amount)| (add.began, *amount)));
+    let acknowledged = PrefixSums::new(adds.iter().filter_map(|(add, amount)| Some((add.ended?, *amount))));
     let converges_later = reads.iter().any(|(read, _)| read.is_final);
-    judge.has_compared |= !reads.is_empty();
-    judge.note_unread(name, operations);
+    checker.has_compared |= !reads.is_empty();
+    checker.note_unread(name, operations);
     let mut wrong = Vec::new();
     for (read, value) in reads {
         let [may_fall, may_rise] = attempted.before(read.ended.unwrap_or(usize::MAX));
@@ -64,7 +64,7 @@ pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
             continue;
         }
         if converges_later && !read.is_final && (may_fall..=may_rise).contains(&sum) {
-            judge.stale.push(read.entry);
+            checker.stale.push(read.location);
         } else {
             wrong.push((read, value, initial + least, initial + most));
         }
@@ -75,11 +75,11 @@ pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
         1 => String::new(),
         count => format!(" ({count} reads are wrong in all)"),
     };
-    let why = format!(
+    let reason = format!(
         "{name} returned {value} to the read invoked in {}, but the additions allow {allowed}{others}",
-        read.entry
+        read.location
     );
-    let around = adds.iter().rev().filter(|(add, _)| Some(add.began) < read.ended).take(MOST_AROUND);
-    let around = around.map(|(add, _)| add.entry).collect();
-    judge.refute(Violation { why, named: vec![read.entry], around }, operations);
+    let context = adds.iter().rev().filter(|(add, _)| Some(add.began) < read.ended).take(MAX_CONTEXT_ADDITIONS);
+    let context = context.map(|(add, _)| add.location).collect();
+    checker.record_violation(Violation { reason, named: vec![read.location], context }, operations);
 }

@@ -4,147 +4,147 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_run::safety::search::Effect;
 
-use super::timeline::{Order, Refused, Timeline, Touch};
-use super::{Action, Judge, NIL, OTHERWISE, Operation, Outcome, Value, Values, Violation};
+use super::timeline::{SearchOutcome, RefusedWrites, Timeline, Access};
+use super::{Action, Checker, NIL, NOTATION_MISMATCH, Operation, Outcome, ValueId, Values, Violation};
 
-impl Judge {
-    fn find(&mut self, name: &str, order: Order, operations: &[Operation]) {
+impl Checker {
+    fn record_outcome(&mut self, name: &str, order: SearchOutcome, operations: &[Operation]) {
         self.has_compared = true;
         match order {
-            Order::Explained => {}
-            Order::Undecided => {
-                self.leave(format!(
+            SearchOutcome::Linearizable => {}
+            SearchOutcome::Undecided => {
+                self.mark_unchecked(format!(
                     "{name}: there are too many concurrent operations to search all their orders"
                 ));
             }
-            Order::Broken(violation) => {
-                let why = format!("{name} is not linearizable: {}", violation.why);
-                self.refute(Violation { why, ..violation }, operations);
+            SearchOutcome::Violated(violation) => {
+                let reason = format!("{name} is not linearizable: {}", violation.reason);
+                self.record_violation(Violation { reason, ..violation }, operations);
             }
         }
     }
 }
 
-pub(super) fn check_register(judge: &mut Judge, name: &str, operations: &[Operation]) {
-    let touch_of = |operation| touch(operation, &judge.values).map(|touch| Some((operation, touch?)));
-    let touches: Result<Vec<(&Operation, Touch)>, String> =
-        operations.iter().filter_map(|operation| touch_of(operation).transpose()).collect();
-    let mut touches = match touches {
-        Ok(touches) => touches,
-        Err(why) => return judge.leave(format!("{name}: {why}")),
+pub(super) fn check_register(checker: &mut Checker, name: &str, operations: &[Operation]) {
+    let access_of = |operation| access(operation, &checker.values).map(|access| Some((operation, access?)));
+    let accesses: Result<Vec<(&Operation, Access)>, String> =
+        operations.iter().filter_map(|operation| access_of(operation).transpose()).collect();
+    let mut accesses = match accesses {
+        Ok(accesses) => accesses,
+        Err(reason) => return checker.mark_unchecked(format!("{name}: {reason}")),
     };
-    if is_read_otherwise(&touches, &judge.values) {
-        return judge.leave(format!("{name}: {OTHERWISE}"));
+    if has_notation_mismatch(&accesses, &checker.values) {
+        return checker.mark_unchecked(format!("{name}: {NOTATION_MISMATCH}"));
     }
-    let refused: Refused = operations
+    let refused: RefusedWrites = operations
         .iter()
         .filter(|operation| operation.outcome == Outcome::Refused && operation.action == Action::Write)
-        .filter_map(|operation| Some((operation.asked?, operation)))
+        .filter_map(|operation| Some((operation.argument?, operation)))
         .collect();
-    let explain = |touches| explain(touches, judge.initial, &refused, &judge.values);
-    let (order, initial) = explain(touches.clone());
+    let linearize = |accesses| linearize(accesses, checker.initial, &refused, &checker.values);
+    let (order, initial) = linearize(accesses.clone());
     // A missing `value` is ambiguous: some programs omit empty fields, and others use another field name.
     let is_told = |operation: &Operation| operation.action != Action::Read || operation.answer().is_some();
     let untold =
-        touches.iter().find(|(operation, _)| !is_told(operation)).map(|(operation, _)| operation.entry);
-    if let (Order::Broken(_), Some(entry)) = (&order, untold) {
-        touches.retain(|(operation, _)| is_told(operation));
-        if matches!(explain(touches).0, Order::Explained) {
-            return judge.leave(format!(
-                "{name}: the answer to the read of {entry} has no `value`, and is wrong if that means an empty register"
+        accesses.iter().find(|(operation, _)| !is_told(operation)).map(|(operation, _)| operation.location);
+    if let (SearchOutcome::Violated(_), Some(location)) = (&order, untold) {
+        accesses.retain(|(operation, _)| is_told(operation));
+        if matches!(linearize(accesses).0, SearchOutcome::Linearizable) {
+            return checker.mark_unchecked(format!(
+                "{name}: the answer to the read of {location} has no `value`, and is wrong if that means an empty register"
             ));
         }
     }
-    if judge.initial.is_none() && initial != NIL && matches!(order, Order::Explained) {
-        let supposed = format!("{name} held {}", judge.values.name(initial));
-        judge.supposed.push(supposed);
+    if checker.initial.is_none() && initial != NIL && matches!(order, SearchOutcome::Linearizable) {
+        let assumption = format!("{name} held {}", checker.values.format(initial));
+        checker.assumptions.push(assumption);
     }
-    judge.find(name, order, operations);
+    checker.record_outcome(name, order, operations);
 }
 
 /// Returns whether only lists or maps were read although only scalars were written, or the other way round.
-fn is_read_otherwise(touches: &[(&Operation, Touch)], values: &Values) -> bool {
-    let has_parts = |value: Value| (value != NIL).then(|| values.has_parts(value));
+fn has_notation_mismatch(accesses: &[(&Operation, Access)], values: &Values) -> bool {
+    let has_parts = |value: ValueId| (value != NIL).then(|| values.is_collection(value));
     let written: BTreeSet<bool> =
-        touches.iter().filter_map(|(_, touch)| has_parts(touch.written()?)).collect();
-    let read = touches.iter().filter(|(operation, _)| operation.action == Action::Read);
-    let read: BTreeSet<bool> = read.filter_map(|(_, touch)| has_parts(touch.seen()?)).collect();
+        accesses.iter().filter_map(|(_, access)| has_parts(access.value_written()?)).collect();
+    let read = accesses.iter().filter(|(operation, _)| operation.action == Action::Read);
+    let read: BTreeSet<bool> = read.filter_map(|(_, access)| has_parts(access.value_read()?)).collect();
     !written.is_empty() && !read.is_empty() && written.is_disjoint(&read)
 }
 
 /// Searches for a valid order, and returns the result with the register's initial value. If the user gave no initial
 /// value, any value that explains the responses is accepted.
-fn explain(
-    touches: Vec<(&Operation, Touch)>,
-    initial: Option<Value>,
-    refused: &Refused,
+fn linearize(
+    accesses: Vec<(&Operation, Access)>,
+    initial: Option<ValueId>,
+    refused: &RefusedWrites,
     values: &Values,
-) -> (Order, Value) {
+) -> (SearchOutcome, ValueId) {
     let (first, others) = match initial {
         Some(known) => (known, Vec::new()),
-        None => initial_values(&touches, refused),
+        None => initial_value_candidates(&accesses, refused),
     };
-    let timeline = Timeline::new(touches);
-    let order = timeline.explain(first, refused, values);
-    let explains = |other: &Value| matches!(timeline.explain(*other, refused, values), Order::Explained);
-    match others.into_iter().find(|other| !matches!(order, Order::Explained) && explains(other)) {
-        Some(other) => (Order::Explained, other),
+    let timeline = Timeline::new(accesses);
+    let order = timeline.linearize(first, refused, values);
+    let explains = |other: &ValueId| matches!(timeline.linearize(*other, refused, values), SearchOutcome::Linearizable);
+    match others.into_iter().find(|other| !matches!(order, SearchOutcome::Linearizable) && explains(other)) {
+        Some(other) => (SearchOutcome::Linearizable, other),
         None => (order, first),
     }
 }
 
 /// Returns an operation's access to the register, or `None` for a failed operation or a read with an unknown outcome.
-fn touch(operation: &Operation, values: &Values) -> Result<Option<Touch>, String> {
+fn access(operation: &Operation, values: &Values) -> Result<Option<Access>, String> {
     Ok(Some(match (operation.outcome, operation.action) {
         (Outcome::Refused, _) | (Outcome::Unknown, Action::Read) => return Ok(None),
-        (Outcome::Done(value), Action::Read) => Touch::Read(value.unwrap_or(NIL)),
+        (Outcome::Done(value), Action::Read) => Access::Read(value.unwrap_or(NIL)),
         (_, Action::Compare) => {
-            let asked = operation.asked.unwrap_or(NIL);
-            let (old, new) = match values.list(asked) {
+            let argument = operation.argument.unwrap_or(NIL);
+            let (old, new) = match values.as_list(argument) {
                 Some(&[old, new]) => (Some(old), Some(new)),
                 _ => (
-                    values.field(asked, &["old", "expected", "from"]),
-                    values.field(asked, &["new", "value", "to"]),
+                    values.field(argument, &["old", "expected", "from"]),
+                    values.field(argument, &["new", "value", "to"]),
                 ),
             };
             let (Some(old), Some(new)) = (old, new) else {
-                let entry = operation.entry;
+                let location = operation.location;
                 return Err(format!(
-                    "the value of a compare-and-set has to be [old, new], and in {entry} it is not"
+                    "the value of a compare-and-set has to be [old, new], and in {location} it is not"
                 ));
             };
-            Touch::Compare(old, new)
+            Access::Compare(old, new)
         }
-        _ => Touch::Write(operation.asked.unwrap_or(NIL)),
+        _ => Access::Write(operation.argument.unwrap_or(NIL)),
     }))
 }
 
 /// Returns the candidates for the register's initial value: the most likely one, and others to try if it does not
 /// explain the responses.
-fn initial_values(touches: &[(&Operation, Touch)], refused: &Refused) -> (Value, Vec<Value>) {
+fn initial_value_candidates(accesses: &[(&Operation, Access)], refused: &RefusedWrites) -> (ValueId, Vec<ValueId>) {
     // For each value, the moment of the first attempt to write it.
-    let mut tried: BTreeMap<Value, usize> = BTreeMap::new();
-    let written = touches.iter().filter_map(|(operation, touch)| Some((touch.written()?, operation.began)));
+    let mut tried: BTreeMap<ValueId, usize> = BTreeMap::new();
+    let written = accesses.iter().filter_map(|(operation, access)| Some((access.value_written()?, operation.began)));
     for (value, began) in written.chain(refused.iter().map(|(value, operation)| (*value, operation.began))) {
         let first = tried.entry(value).or_insert(began);
         *first = (*first).min(began);
     }
-    let mut seen: Vec<(usize, usize, Value)> = touches
+    let mut seen: Vec<(usize, usize, ValueId)> = accesses
         .iter()
-        .filter_map(|(operation, touch)| Some((operation.ended?, operation.began, touch.seen()?)))
+        .filter_map(|(operation, access)| Some((operation.ended?, operation.began, access.value_read()?)))
         .collect();
     seen.sort_unstable();
     // Once a write has completed, the initial value can no longer be read.
-    let replaced = touches.iter().filter(|(_, touch)| touch.written().is_some());
+    let replaced = accesses.iter().filter(|(_, access)| access.value_written().is_some());
     let replaced = replaced.filter_map(|(operation, _)| operation.ended).min().unwrap_or(usize::MAX);
     seen.retain(|(_, began, _)| *began < replaced);
     let is_first =
-        |(ended, _, value): &&(usize, usize, Value)| tried.get(value).is_none_or(|began| began > ended);
+        |(ended, _, value): &&(usize, usize, ValueId)| tried.get(value).is_none_or(|began| began > ended);
     if let Some((.., value)) = seen.iter().find(is_first) {
         return (*value, Vec::new());
     }
     let others = seen.into_iter().map(|(.., value)| value);
-    let mut others: Vec<Value> =
+    let mut others: Vec<ValueId> =
         others.filter(|value| *value != NIL && !refused.contains_key(value)).collect();
     others.sort_unstable();
     others.dedup();
@@ -153,7 +153,7 @@ fn initial_values(touches: &[(&Operation, Touch)], refused: &Refused) -> (Value,
 
 /// Checks a lock as a register with one value for "free" and another for "held". It does not check that the process
 /// that releases the lock is its holder.
-pub(super) fn check_lock(judge: &mut Judge, name: &str, operations: &[Operation]) {
+pub(super) fn check_lock(checker: &mut Checker, name: &str, operations: &[Operation]) {
     let changes = operations.iter().filter(|operation| operation.outcome != Outcome::Refused);
     let is_acquire = |operation: &Operation| match operation.action {
         Action::Acquire => Some(true),
@@ -168,12 +168,12 @@ pub(super) fn check_lock(judge: &mut Judge, name: &str, operations: &[Operation]
         };
         let effects: Vec<Effect> =
             timeline.operations.iter().map(|(_, acquires)| effect(*acquires)).collect();
-        timeline.search(&effects, &judge.values)
+        timeline.search(&effects, &checker.values)
     };
     let mut order = search(0, 1);
-    if matches!(order, Order::Broken(_)) && matches!(search(1, 0), Order::Explained) {
-        order = Order::Explained;
-        judge.supposed.push(format!("{name} was held"));
+    if matches!(order, SearchOutcome::Violated(_)) && matches!(search(1, 0), SearchOutcome::Linearizable) {
+        order = SearchOutcome::Linearizable;
+        checker.assumptions.push(format!("{name} was held"));
     }
-    judge.find(name, order, operations);
+    checker.record_outcome(name, order, operations);
 }

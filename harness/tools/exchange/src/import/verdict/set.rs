@@ -5,58 +5,58 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Judge, NIL, OTHERWISE, Operation, Outcome, Place, Value, Violation};
+use super::{Action, Checker, NIL, NOTATION_MISMATCH, Operation, Outcome, Location, ValueId, Violation};
 
 /// The moment from which an element is known to be present, and the addition or read that shows it. `None` means from
 /// the start.
-type Since = Option<(usize, Place)>;
+type PresentSince = Option<(usize, Location)>;
 
-pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
+pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation]) {
     let mut reads =
         Vec::from_iter(operations.iter().filter(|one| one.action == Action::Read && one.is_done()));
     reads.sort_by_key(|read| read.began);
-    let is_list = |read: &&Operation| read.answer().is_some_and(|answer| judge.values.list(answer).is_some());
+    let is_list = |read: &&Operation| read.answer().is_some_and(|answer| checker.values.as_list(answer).is_some());
     if !reads.iter().any(is_list) {
-        return judge.leave(format!("{name}: no read returned its elements"));
+        return checker.mark_unchecked(format!("{name}: no read returned its elements"));
     }
     if let Some(read) = reads.iter().find(|read| !is_list(read) && read.answer() != Some(NIL)) {
-        judge.leave(format!("{name}: the read invoked in {} did not return a list", read.entry));
+        checker.mark_unchecked(format!("{name}: the read invoked in {} did not return a list", read.location));
         reads.retain(|read| {
-            read.answer().is_some_and(|answer| answer == NIL || judge.values.list(answer).is_some())
+            read.answer().is_some_and(|answer| answer == NIL || checker.values.as_list(answer).is_some())
         });
     }
-    let set = Set::of(judge, operations, &reads);
-    let mut all_read = reads.iter().flat_map(|read| elements_of(judge, read)).peekable();
+    let set = SetHistory::new(checker, operations, &reads);
+    let mut all_read = reads.iter().flat_map(|read| elements_of(checker, read)).peekable();
     let has_read = all_read.peek().is_some();
-    if has_read && all_read.all(|element| !set.tried.contains_key(element)) && !set.is_alike(judge, &reads) {
-        return judge.leave(format!("{name}: {OTHERWISE}"));
+    if has_read && all_read.all(|element| !set.tried.contains_key(element)) && !set.uses_same_notation(checker, &reads) {
+        return checker.mark_unchecked(format!("{name}: {NOTATION_MISMATCH}"));
     }
-    judge.has_compared |= has_read || reads.last().is_some_and(|last| set.known_before(last) > 0);
+    checker.has_compared |= has_read || reads.last().is_some_and(|last| set.count_known_before(last) > 0);
 
-    judge.note_unread(name, operations);
+    checker.note_unread(name, operations);
 
     let adds = operations.iter().filter(|one| one.action == Action::Add);
     let settled = adds.filter_map(|add| add.ended).max().unwrap_or(0);
-    let last_of_process = BTreeMap::from_iter(reads.iter().map(|read| (read.process, read.entry)));
+    let last_of_process = BTreeMap::from_iter(reads.iter().map(|read| (read.process, read.location)));
     let (mut invention, mut losses, mut doubt) = (None, Vec::new(), None);
     for (index, read) in reads.iter().enumerate() {
-        invention = invention.or_else(|| set.invention(judge, name, read));
-        let Some((missing, places)) = set.missing(judge, read) else { continue };
+        invention = invention.or_else(|| set.find_invented_elements(checker, name, read));
+        let Some((missing, locations)) = set.missing_elements(checker, read) else { continue };
         if read.is_final || index + 1 == reads.len() {
-            let why = format!(
+            let reason = format!(
                 "{name} lost {missing}: known to be there, but missing from the read in {}",
-                read.entry
+                read.location
             );
-            losses.push(Violation::new(why, places.into_iter().chain([read.entry])));
-        } else if read.began > settled && last_of_process[&read.process] == read.entry {
-            doubt = doubt.or(Some((missing, read.entry)));
+            losses.push(Violation::new(reason, locations.into_iter().chain([read.location])));
+        } else if read.began > settled && last_of_process[&read.process] == read.location {
+            doubt = doubt.or(Some((missing, read.location)));
         } else {
-            judge.stale.push(read.entry);
+            checker.stale.push(read.location);
         }
     }
-    losses.into_iter().chain(invention).for_each(|violation| judge.refute(violation, operations));
+    losses.into_iter().chain(invention).for_each(|violation| checker.record_violation(violation, operations));
     if let Some((missing, read)) = doubt {
-        judge.leave(format!(
+        checker.mark_unchecked(format!(
             "{name}: the last read of a process, in {read}, lacks {missing}, which is a loss unless that replica was still catching \
              up. Mark the reads after convergence with `final?`"
         ));
@@ -64,36 +64,36 @@ pub(super) fn check(judge: &mut Judge, name: &str, operations: &[Operation]) {
 }
 
 /// Returns the elements that a read returned. `nil` counts as an empty set.
-fn elements_of<'a>(judge: &'a Judge, read: &Operation) -> &'a [Value] {
-    read.answer().and_then(|answer| judge.values.list(answer)).unwrap_or_default()
+fn elements_of<'a>(checker: &'a Checker, read: &Operation) -> &'a [ValueId] {
+    read.answer().and_then(|answer| checker.values.as_list(answer)).unwrap_or_default()
 }
 
-struct Set {
+struct SetHistory {
     /// The elements that may be present, each with the start of its first addition and its number of additions.
-    tried: BTreeMap<Value, (Since, usize)>,
-    refused: BTreeMap<Value, Place>,
-    known: BTreeMap<Value, Since>,
+    tried: BTreeMap<ValueId, (PresentSince, usize)>,
+    refused: BTreeMap<ValueId, Location>,
+    known: BTreeMap<ValueId, PresentSince>,
     /// The entries of `known`, earliest first.
-    by_time: Vec<(Since, Value)>,
+    by_time: Vec<(PresentSince, ValueId)>,
 }
 
-impl Set {
-    fn of(judge: &Judge, operations: &[Operation], reads: &[&Operation]) -> Set {
-        let at_first = || judge.there_at_first().iter().copied();
+impl SetHistory {
+    fn new(checker: &Checker, operations: &[Operation], reads: &[&Operation]) -> SetHistory {
+        let at_first = || checker.initial_elements().iter().copied();
         let mut tried = BTreeMap::from_iter(at_first().map(|element| (element, (None, 1))));
         let mut known = BTreeMap::from_iter(at_first().map(|element| (element, None)));
         let mut refused = BTreeMap::new();
-        let mut note = |element: Value, by: &Operation| {
-            let since = by.ended.map(|ended| (ended, by.entry));
-            known.entry(element).and_modify(|known: &mut Since| *known = since.min(*known)).or_insert(since);
+        let mut note = |element: ValueId, by: &Operation| {
+            let since = by.ended.map(|ended| (ended, by.location));
+            known.entry(element).and_modify(|known: &mut PresentSince| *known = since.min(*known)).or_insert(since);
         };
         for add in operations.iter().filter(|one| one.action == Action::Add) {
-            let Some(element) = add.asked else { continue };
+            let Some(element) = add.argument else { continue };
             if add.outcome == Outcome::Refused {
-                refused.insert(element, add.entry);
+                refused.insert(element, add.location);
                 continue;
             }
-            let began = Some((add.began, add.entry));
+            let began = Some((add.began, add.location));
             let (first, count) = tried.entry(element).or_insert((began, 0));
             (*first, *count) = (began.min(*first), *count + 1);
             if add.is_done() {
@@ -101,45 +101,45 @@ impl Set {
             }
         }
         for read in reads {
-            let elements = elements_of(judge, read).iter().filter(|element| tried.contains_key(element));
+            let elements = elements_of(checker, read).iter().filter(|element| tried.contains_key(element));
             elements.for_each(|element| note(*element, read));
         }
         let mut by_time = Vec::from_iter(known.iter().map(|(element, since)| (*since, *element)));
         by_time.sort_unstable();
-        Set { tried, refused, known, by_time }
+        SetHistory { tried, refused, known, by_time }
     }
 
     /// Returns whether reads and additions use the same notation, although no added element was read. This is assumed
     /// if all elements are integers, or if a read returned an element whose addition was refused.
-    fn is_alike(&self, judge: &Judge, reads: &[&Operation]) -> bool {
-        let is_number = |element: &Value| judge.values.whole(*element).is_some();
-        let read = || reads.iter().flat_map(|read| elements_of(judge, read));
+    fn uses_same_notation(&self, checker: &Checker, reads: &[&Operation]) -> bool {
+        let is_number = |element: &ValueId| checker.values.as_integer(*element).is_some();
+        let read = || reads.iter().flat_map(|read| elements_of(checker, read));
         read().chain(self.tried.keys()).all(is_number)
             || read().any(|element| self.refused.contains_key(element))
     }
 
-    fn known_before(&self, read: &Operation) -> usize {
+    fn count_known_before(&self, read: &Operation) -> usize {
         self.by_time.partition_point(|(since, _)| is_before(*since, read.began))
     }
 
     /// Describes the elements that a read wrongly lacks, and returns the operations that show they were present. The
     /// running time depends only on the size of the read.
-    fn missing(&self, judge: &Judge, read: &Operation) -> Option<(String, Vec<Place>)> {
-        let has = BTreeSet::from_iter(elements_of(judge, read));
+    fn missing_elements(&self, checker: &Checker, read: &Operation) -> Option<(String, Vec<Location>)> {
+        let has = BTreeSet::from_iter(elements_of(checker, read));
         let is_due =
-            |element: &&&Value| self.known.get(element).is_some_and(|since| is_before(*since, read.began));
-        let due = &self.by_time[..self.known_before(read)];
+            |element: &&&ValueId| self.known.get(element).is_some_and(|since| is_before(*since, read.began));
+        let due = &self.by_time[..self.count_known_before(read)];
         let count = due.len() - has.iter().filter(is_due).count();
         let missing = due.iter().filter(|(_, element)| !has.contains(element));
         (count > 0)
-            .then(|| judge.named(count, missing.map(|(since, element)| (*element, since.map(|(_, by)| by)))))
+            .then(|| checker.format_elements(count, missing.map(|(since, element)| (*element, since.map(|(_, by)| by)))))
     }
 
     /// Returns a violation if a read contains an element before any addition of it began, or more often than it was
     /// added.
-    fn invention(&self, judge: &Judge, name: &str, read: &Operation) -> Option<Violation> {
-        let mut copies: BTreeMap<Value, usize> = BTreeMap::new();
-        elements_of(judge, read).iter().for_each(|element| *copies.entry(*element).or_default() += 1);
+    fn find_invented_elements(&self, checker: &Checker, name: &str, read: &Operation) -> Option<Violation> {
+        let mut copies: BTreeMap<ValueId, usize> = BTreeMap::new();
+        elements_of(checker, read).iter().for_each(|element| *copies.entry(*element).or_default() += 1);
         let (mut unknown, mut early, mut repeated) = (Vec::new(), Vec::new(), Vec::new());
         for (element, copies) in copies {
             match self.tried.get(&element) {
@@ -159,12 +159,12 @@ impl Set {
             ("more often than they were added", repeated),
         ];
         let (what, elements) = kinds.into_iter().find(|(_, elements)| !elements.is_empty())?;
-        let (named, places) = judge.named(elements.len(), elements);
-        let why = format!("{name} contains elements {what}, in the read in {}: {named}", read.entry);
-        Some(Violation::new(why, places.into_iter().chain([read.entry])))
+        let (named, locations) = checker.format_elements(elements.len(), elements);
+        let reason = format!("{name} contains elements {what}, in the read in {}: {named}", read.location);
+        Some(Violation::new(reason, locations.into_iter().chain([read.location])))
     }
 }
 
-fn is_before(since: Since, moment: usize) -> bool {
+fn is_before(since: PresentSince, moment: usize) -> bool {
     since.is_none_or(|(known, _)| known < moment)
 }

@@ -5,45 +5,45 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus_bench_run::safety::linearizable::{Broken, Register};
 use consensus_bench_run::safety::search::{Effect, Found, Moment, search};
 
-use super::{Action, NIL, Operation, Place, Value, Values, Violation};
+use super::{Action, NIL, Operation, Location, ValueId, Values, Violation};
 
 /// An access to a register: the value that an operation read or wrote.
 #[derive(Clone, Copy)]
-pub(super) enum Touch {
-    Read(Value),
-    Write(Value),
+pub(super) enum Access {
+    Read(ValueId),
+    Write(ValueId),
     /// A compare-and-set that found the first value and wrote the second.
-    Compare(Value, Value),
+    Compare(ValueId, ValueId),
 }
 
-impl Touch {
-    pub(super) fn seen(self) -> Option<Value> {
+impl Access {
+    pub(super) fn value_read(self) -> Option<ValueId> {
         match self {
-            Touch::Read(value) | Touch::Compare(value, _) => Some(value),
-            Touch::Write(_) => None,
+            Access::Read(value) | Access::Compare(value, _) => Some(value),
+            Access::Write(_) => None,
         }
     }
 
-    pub(super) fn written(self) -> Option<Value> {
+    pub(super) fn value_written(self) -> Option<ValueId> {
         match self {
-            Touch::Write(value) | Touch::Compare(_, value) => Some(value),
-            Touch::Read(_) => None,
+            Access::Write(value) | Access::Compare(_, value) => Some(value),
+            Access::Read(_) => None,
         }
     }
 
     /// Converts the access to an effect on numbered values, where 0 is the register's initial value.
-    fn effect(self, initial: Value) -> Effect {
-        let number = |value: Value| if value == initial { 0 } else { value.number() + 1 };
+    fn to_effect(self, initial: ValueId) -> Effect {
+        let number = |value: ValueId| if value == initial { 0 } else { value.number() + 1 };
         match self {
-            Touch::Read(value) => Effect::Read(number(value)),
-            Touch::Write(value) => Effect::Write(number(value)),
-            Touch::Compare(old, new) => Effect::CompareAndSet(number(old), number(new)),
+            Access::Read(value) => Effect::Read(number(value)),
+            Access::Write(value) => Effect::Write(number(value)),
+            Access::Compare(old, new) => Effect::CompareAndSet(number(old), number(new)),
         }
     }
 }
 
 /// The writes that failed, by value.
-pub(super) type Refused<'a> = BTreeMap<Value, &'a Operation>;
+pub(super) type RefusedWrites<'a> = BTreeMap<ValueId, &'a Operation>;
 
 /// The operations that may have accessed the object, with their invocations and completions ordered by time.
 pub(super) struct Timeline<'a, T> {
@@ -63,77 +63,77 @@ impl<'a, T: Copy> Timeline<'a, T> {
     }
 
     /// Searches for a linearization of all operations.
-    pub(super) fn search(&self, effects: &[Effect], values: &Values) -> Order {
+    pub(super) fn search(&self, effects: &[Effect], values: &Values) -> SearchOutcome {
         match search(effects, &self.moments.iter().map(|(_, moment)| *moment).collect::<Vec<_>>()) {
-            Found::Linearizable => Order::Explained,
-            Found::Undecided => Order::Undecided,
+            Found::Linearizable => SearchOutcome::Linearizable,
+            Found::Undecided => SearchOutcome::Undecided,
             Found::Broken(operation) => {
                 let operation = self.operations[operation].0;
                 let shown =
-                    if operation.action == Action::Read { operation.answer() } else { operation.asked };
+                    if operation.action == Action::Read { operation.answer() } else { operation.argument };
                 let shown = shown.filter(|value| *value != NIL || operation.action == Action::Read);
-                let shown = shown.map(|value| format!(" {}", values.name(value))).unwrap_or_default();
-                let (what, entry) = (values.name(operation.what), operation.entry);
-                let why = format!("no order explains the answer to `{what}{shown}`, invoked in {entry}");
-                Order::Broken(Violation { why, named: vec![entry], around: self.around(operation) })
+                let shown = shown.map(|value| format!(" {}", values.format(value))).unwrap_or_default();
+                let (what, location) = (values.format(operation.what), operation.location);
+                let reason = format!("no order explains the answer to `{what}{shown}`, invoked in {location}");
+                SearchOutcome::Violated(Violation { reason, named: vec![location], context: self.context(operation) })
             }
         }
     }
 
     /// Returns the context of an operation: the last changes that completed before it began, and the latest operations
     /// that overlap it.
-    fn around(&self, operation: &Operation) -> Vec<Place> {
-        const BEFORE: usize = 3;
-        const BESIDE: usize = 12;
+    fn context(&self, operation: &Operation) -> Vec<Location> {
+        const MAX_EARLIER: usize = 3;
+        const MAX_CONCURRENT: usize = 12;
         let latest_first = || self.operations.iter().rev().map(|(other, _)| *other);
         let is_before = |other: &&Operation| other.ended.is_some_and(|ended| ended < operation.began);
         let before =
-            latest_first().filter(is_before).filter(|other| other.action != Action::Read).take(BEFORE);
+            latest_first().filter(is_before).filter(|other| other.action != Action::Read).take(MAX_EARLIER);
         let last = latest_first().filter(is_before).take(1);
         let beside = latest_first().filter(|other| !is_before(other) && Some(other.began) < operation.ended);
-        before.chain(last).chain(beside.take(BESIDE)).map(|other| other.entry).collect()
+        before.chain(last).chain(beside.take(MAX_CONCURRENT)).map(|other| other.location).collect()
     }
 }
 
 /// The result of the search for an order of the operations that explains their responses.
-pub(super) enum Order {
-    Explained,
+pub(super) enum SearchOutcome {
+    Linearizable,
     Undecided,
     /// No order explains the responses, as this violation shows.
-    Broken(Violation),
+    Violated(Violation),
 }
 
-impl Timeline<'_, Touch> {
-    pub(super) fn explain(&self, initial: Value, refused: &Refused, values: &Values) -> Order {
-        let effects: Vec<Effect> = self.operations.iter().map(|(_, touch)| touch.effect(initial)).collect();
-        if !each_writes_its_own(&effects) {
+impl Timeline<'_, Access> {
+    pub(super) fn linearize(&self, initial: ValueId, refused: &RefusedWrites, values: &Values) -> SearchOutcome {
+        let effects: Vec<Effect> = self.operations.iter().map(|(_, access)| access.to_effect(initial)).collect();
+        if !has_unique_writes(&effects) {
             return self.search(&effects, values);
         }
-        match self.explain_by_values(&effects) {
-            None => Order::Explained,
+        match self.check_unique_writes(&effects) {
+            None => SearchOutcome::Linearizable,
             Some(Broken::NoSuchValue { value }) => {
-                Order::Broken(self.unwritten(&effects, value, refused, values))
+                SearchOutcome::Violated(self.unwritten_read_violation(&effects, value, refused, values))
             }
             Some(Broken::BothBeforeEachOther { values: both }) => {
-                let name = |one: u64| values.name(self.value(&effects, one).unwrap_or(initial));
+                let name = |one: u64| values.format(self.value_for_number(&effects, one).unwrap_or(initial));
                 let what = match both {
                     [0, other] | [other, 0] => {
                         format!("{} came back, which it held before {}", name(0), name(other))
                     }
                     [one, other] => format!("{} and {} each replaced the other", name(one), name(other)),
                 };
-                let entries: BTreeSet<Place> =
-                    both.iter().flat_map(|one| self.ends(&effects, *one)).flatten().collect();
-                let places = Vec::from_iter(entries.iter().map(Place::to_string)).join(", ");
-                Order::Broken(Violation::new(
-                    format!("{what}, as the operations invoked in {places} show"),
+                let entries: BTreeSet<Location> =
+                    both.iter().flat_map(|one| self.first_and_last(&effects, *one)).flatten().collect();
+                let locations = Vec::from_iter(entries.iter().map(Location::to_string)).join(", ");
+                SearchOutcome::Violated(Violation::new(
+                    format!("{what}, as the operations invoked in {locations} show"),
                     entries,
                 ))
             }
         }
     }
 
-    fn explain_by_values(&self, effects: &[Effect]) -> Option<Broken> {
+    fn check_unique_writes(&self, effects: &[Effect]) -> Option<Broken> {
         let mut register = Register::default();
         let mut began = vec![0; effects.len()];
         for &(at, moment) in &self.moments {
@@ -156,50 +156,50 @@ impl Timeline<'_, Touch> {
     }
 
     /// Returns the operations that read or write `value`.
-    fn of<'a>(&'a self, effects: &'a [Effect], value: u64) -> impl Iterator<Item = (&'a Operation, Touch)> {
+    fn accesses_to<'a>(&'a self, effects: &'a [Effect], value: u64) -> impl Iterator<Item = (&'a Operation, Access)> {
         let is_its =
             move |effect: &Effect| matches!(effect, Effect::Read(one) | Effect::Write(one) if *one == value);
         let operations = self.operations.iter().zip(effects);
         operations
             .filter(move |(_, effect)| is_its(effect))
-            .map(|((operation, touch), _)| (*operation, *touch))
+            .map(|((operation, access), _)| (*operation, *access))
     }
 
-    fn value(&self, effects: &[Effect], number: u64) -> Option<Value> {
-        self.of(effects, number).find_map(|(_, touch)| touch.seen().or(touch.written()))
+    fn value_for_number(&self, effects: &[Effect], number: u64) -> Option<ValueId> {
+        self.accesses_to(effects, number).find_map(|(_, access)| access.value_read().or(access.value_written()))
     }
 
     /// Returns the locations of two operations on `value`: the first to complete and the last to begin.
-    fn ends(&self, effects: &[Effect], value: u64) -> [Option<Place>; 2] {
-        let ended = self.of(effects, value).filter(|(operation, _)| operation.ended.is_some());
+    fn first_and_last(&self, effects: &[Effect], value: u64) -> [Option<Location>; 2] {
+        let ended = self.accesses_to(effects, value).filter(|(operation, _)| operation.ended.is_some());
         let first = ended.min_by_key(|(operation, _)| operation.ended);
-        let last = self.of(effects, value).max_by_key(|(operation, _)| operation.began);
-        [first, last].map(|one| one.map(|(operation, _)| operation.entry))
+        let last = self.accesses_to(effects, value).max_by_key(|(operation, _)| operation.began);
+        [first, last].map(|one| one.map(|(operation, _)| operation.location))
     }
 
     /// Describes the violation of a read that returned a value before it was written.
-    fn unwritten(&self, effects: &[Effect], value: u64, refused: &Refused, values: &Values) -> Violation {
-        let reads = self.of(effects, value).filter(|(_, touch)| touch.seen().is_some());
-        let Some((read, touch)) = reads.min_by_key(|(operation, _)| operation.ended) else {
+    fn unwritten_read_violation(&self, effects: &[Effect], value: u64, refused: &RefusedWrites, values: &Values) -> Violation {
+        let reads = self.accesses_to(effects, value).filter(|(_, access)| access.value_read().is_some());
+        let Some((read, access)) = reads.min_by_key(|(operation, _)| operation.ended) else {
             return Violation::new("a read returned a value that was never written".into(), []);
         };
-        let value = touch.seen().unwrap_or(NIL);
-        let written = self.operations.iter().find(|(_, touch)| touch.written() == Some(value));
-        let (why, write) = match (written, refused.get(&value)) {
+        let value = access.value_read().unwrap_or(NIL);
+        let written = self.operations.iter().find(|(_, access)| access.value_written() == Some(value));
+        let (reason, write) = match (written, refused.get(&value)) {
             (Some((write, _)), _) => {
-                (format!("which was not yet written ({})", write.entry), Some(write.entry))
+                (format!("which was not yet written ({})", write.location), Some(write.location))
             }
-            (_, Some(write)) => (format!("whose write was refused ({})", write.entry), Some(write.entry)),
+            (_, Some(write)) => (format!("whose write was refused ({})", write.location), Some(write.location)),
             _ => ("which was never written".into(), None),
         };
-        let why = format!("the read invoked in {} returned {}, {why}", read.entry, values.name(value));
-        Violation { around: self.around(read), ..Violation::new(why, write.into_iter().chain([read.entry])) }
+        let reason = format!("the read invoked in {} returned {}, {reason}", read.location, values.format(value));
+        Violation { context: self.context(read), ..Violation::new(reason, write.into_iter().chain([read.location])) }
     }
 }
 
 /// Returns whether every write has a unique value and there is no compare-and-set, so that each read identifies its
 /// write.
-fn each_writes_its_own(effects: &[Effect]) -> bool {
+fn has_unique_writes(effects: &[Effect]) -> bool {
     let mut written = BTreeSet::from([0]);
     effects.iter().all(|effect| match effect {
         Effect::Read(_) => true,

@@ -6,10 +6,10 @@ use consensus_bench_run::safety::transactions::{
     Anomaly, AppendedTwice, Fate, Link, Promise, Step, Transaction, Why, check as check_all,
 };
 
-use super::{Action, Judge, NIL, Operation, Outcome, Place, Value, Values, Violation};
+use super::{Action, Checker, NIL, Operation, Outcome, Location, ValueId, Values, Violation};
 
-pub(super) fn check(judge: &mut Judge, operations: &[Operation], promise: Promise) {
-    let leave = |judge: &mut Judge, why: String| judge.leave(format!("the transactions: {why}"));
+pub(super) fn check(checker: &mut Checker, operations: &[Operation], promise: Promise) {
+    let leave = |checker: &mut Checker, why: String| checker.mark_unchecked(format!("the transactions: {why}"));
     // Completions without invocations do not show which transactions ended before others began.
     let knows_times = operations.iter().any(|operation| operation.ended.is_some());
     let (promise, because) = match promise {
@@ -18,31 +18,31 @@ pub(super) fn check(judge: &mut Judge, operations: &[Operation], promise: Promis
         }
         _ => (promise, ""),
     };
-    judge.verdict.checked = "list".into();
-    judge.verdict.promise = format!("{}{because}", name(promise));
+    checker.verdict.checked = "list".into();
+    checker.verdict.promise = format!("{}{because}", isolation_level_name(promise));
     let transactions: Result<Vec<Transaction>, String> =
-        operations.iter().map(|operation| transaction(operation, &judge.values)).collect();
+        operations.iter().map(|operation| parse_transaction(operation, &checker.values)).collect();
     let transactions = match transactions {
         Ok(transactions) => transactions,
-        Err(why) => return leave(judge, why),
+        Err(why) => return leave(checker, why),
     };
     let steps = || transactions.iter().flat_map(|transaction| &transaction.steps);
-    judge.verdict.keys = steps().map(Step::key).collect::<BTreeSet<_>>().len() as u64;
+    checker.verdict.keys = steps().map(Step::key).collect::<BTreeSet<_>>().len() as u64;
     let committed = transactions.iter().filter(|transaction| transaction.fate == Fate::Committed);
     if !committed.flat_map(|transaction| &transaction.steps).any(|step| matches!(step, Step::Read(..))) {
-        return leave(judge, "no successful transaction read anything, so nothing could be checked".into());
+        return leave(checker, "no successful transaction read anything, so nothing could be checked".into());
     }
     match check_all(&transactions) {
         Ok(anomalies) => {
             for anomaly in anomalies.iter().filter(|anomaly| anomaly.breaks() <= promise) {
-                let named = involved(anomaly).into_iter().map(|one| operations[one].entry);
-                judge.refute(Violation::new(told(anomaly, operations, &judge.values), named), operations);
+                let named = involved_transactions(anomaly).into_iter().map(|one| operations[one].location);
+                checker.record_violation(Violation::new(describe_anomaly(anomaly, operations, &checker.values), named), operations);
             }
         }
         Err(AppendedTwice { key, element }) => {
-            let [key, element] = [key, element].map(|one| judge.values.name(Value::of_number(one)));
+            let [key, element] = [key, element].map(|one| checker.values.format(ValueId::from_number(one)));
             leave(
-                judge,
+                checker,
                 format!(
                     "{element} was appended to {key} twice, so that a read does not show which one it saw"
                 ),
@@ -51,35 +51,35 @@ pub(super) fn check(judge: &mut Judge, operations: &[Operation], promise: Promis
     }
 }
 
-fn transaction(operation: &Operation, values: &Values) -> Result<Transaction, String> {
+fn parse_transaction(operation: &Operation, values: &Values) -> Result<Transaction, String> {
     let (fate, steps) = match operation.outcome {
         Outcome::Done(steps) => (Fate::Committed, steps),
-        Outcome::Refused => (Fate::Aborted, operation.asked),
-        Outcome::Unknown => (Fate::Unknown, operation.asked),
+        Outcome::Refused => (Fate::Aborted, operation.argument),
+        Outcome::Unknown => (Fate::Unknown, operation.argument),
     };
-    let steps = steps.and_then(|steps| values.list(steps));
+    let steps = steps.and_then(|steps| values.as_list(steps));
     let steps = steps.ok_or_else(|| {
-        format!("the transaction invoked in {} has no `value` that lists its operations", operation.entry)
+        format!("the transaction invoked in {} has no `value` that lists its operations", operation.location)
     })?;
-    let step = |step: &Value| {
-        let understood = values.list(*step).and_then(|words| step_of(words, values));
+    let step = |step: &ValueId| {
+        let understood = values.as_list(*step).and_then(|words| parse_step(words, values));
         understood.ok_or_else(|| {
-            let entry = operation.entry;
-            format!("`{}` in {entry} is neither an append nor a read of a list", values.name(*step))
+            let entry = operation.location;
+            format!("`{}` in {entry} is neither an append nor a read of a list", values.format(*step))
         })
     };
     let steps = steps.iter().map(step).collect::<Result<_, _>>()?;
     Ok(Transaction { steps, fate, began: operation.began, ended: operation.ended })
 }
 
-fn step_of(words: &[Value], values: &Values) -> Option<Step> {
+fn parse_step(words: &[ValueId], values: &Values) -> Option<Step> {
     let [what, key, value @ ..] = words else { return None };
-    match (values.word(*what)?.to_ascii_lowercase().as_str(), value) {
+    match (values.as_text(*what)?.to_ascii_lowercase().as_str(), value) {
         ("append", [element]) => Some(Step::Append(key.number(), element.number())),
-        (what, value) if Action::of(what) == Action::Read => {
+        (what, value) if Action::from_name(what) == Action::Read => {
             let elements = match value {
                 [] | [NIL] => &[],
-                [value] => values.list(*value)?,
+                [value] => values.as_list(*value)?,
                 _ => return None,
             };
             Some(Step::Read(key.number(), elements.iter().map(|element| element.number()).collect()))
@@ -88,7 +88,7 @@ fn step_of(words: &[Value], values: &Values) -> Option<Step> {
     }
 }
 
-fn name(promise: Promise) -> &'static str {
+fn isolation_level_name(promise: Promise) -> &'static str {
     match promise {
         Promise::ReadCommitted => "read committed",
         Promise::SnapshotIsolation => "snapshot isolation",
@@ -98,7 +98,7 @@ fn name(promise: Promise) -> &'static str {
 }
 
 /// Returns the transactions involved in an anomaly.
-fn involved(anomaly: &Anomaly) -> Vec<usize> {
+fn involved_transactions(anomaly: &Anomaly) -> Vec<usize> {
     match anomaly {
         Anomaly::NeverAppended { reader, .. }
         | Anomaly::Repeated { reader, .. }
@@ -110,9 +110,9 @@ fn involved(anomaly: &Anomaly) -> Vec<usize> {
 }
 
 /// Describes an anomaly, with the locations of its transactions.
-fn told(anomaly: &Anomaly, operations: &[Operation], values: &Values) -> String {
-    let entry = |one: &usize| operations[*one].entry;
-    let value = |number: &u64| values.name(Value::of_number(*number));
+fn describe_anomaly(anomaly: &Anomaly, operations: &[Operation], values: &Values) -> String {
+    let entry = |one: &usize| operations[*one].location;
+    let value = |number: &u64| values.format(ValueId::from_number(*number));
     match anomaly {
         Anomaly::NeverAppended { reader, key, element } => format!(
             "the transaction of {} read {} in {}, which no committed transaction had appended",
@@ -147,14 +147,14 @@ fn told(anomaly: &Anomaly, operations: &[Operation], values: &Values) -> String 
                 value(key)
             ),
             links => {
-                let links: Vec<String> = links.iter().map(|link| link_told(link, entry, value)).collect();
-                format!("not {}, by where the transactions are invoked: {}", name(*breaks), links.join(", "))
+                let links: Vec<String> = links.iter().map(|link| describe_link(link, entry, value)).collect();
+                format!("not {}, by where the transactions are invoked: {}", isolation_level_name(*breaks), links.join(", "))
             }
         },
     }
 }
 
-fn link_told(link: &Link, entry: impl Fn(&usize) -> Place, value: impl Fn(&u64) -> String) -> String {
+fn describe_link(link: &Link, entry: impl Fn(&usize) -> Location, value: impl Fn(&u64) -> String) -> String {
     let (from, to) = (entry(&link.from), entry(&link.to));
     match &link.why {
         Why::AppendedBefore(key) => format!("{from} appended to {} before {to}", value(key)),

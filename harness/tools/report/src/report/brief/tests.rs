@@ -5,13 +5,13 @@ use consensus_bench_run::measure::fault_metrics_of_scenario;
 use super::*;
 use crate::report::samples;
 
-fn of_kind(id: &str) -> Row {
+fn sample_row(id: &str) -> Row {
     samples::rows().into_iter().find(|row| row.work.id() == id).unwrap()
 }
 
 #[test]
 fn faults_that_failed_do_not_hide_those_that_were_measured() {
-    let mut result = of_kind("fault_tolerance");
+    let mut result = sample_row("fault_tolerance");
     let [measured, failed, ..] = &mut result.faults[..] else { panic!("{:?}", result.faults) };
     let (seen, hidden) = (measured.fault.clone(), failed.fault.clone());
     failed.metrics.clear();
@@ -24,7 +24,7 @@ fn faults_that_failed_do_not_hide_those_that_were_measured() {
 
 #[test]
 fn every_protocol_has_a_median_when_only_some_read() {
-    let writer = of_kind("latency");
+    let writer = sample_row("latency");
     let mut reader = writer.clone();
     reader.protocol = "abd".into();
     for name in ["read_response_ns_p50", "write_response_ns_p50"] {
@@ -44,7 +44,7 @@ fn cells_of(shown: &str, protocol: &str) -> Vec<String> {
     line.split("  ").map(str::trim).filter(|cell| !cell.is_empty()).skip(1).map(String::from).collect()
 }
 
-fn set(result: &mut Row, name: &str, value: f64) {
+fn set_metric(result: &mut Row, name: &str, value: f64) {
     let metric = result.metrics.iter_mut().find(|metric| metric.name == name).unwrap();
     (metric.value, metric.lower, metric.upper) = (value, None, None);
 }
@@ -52,7 +52,7 @@ fn set(result: &mut Row, name: &str, value: f64) {
 #[test]
 fn scalability_shows_measured_throughput_under_its_cluster_size() {
     let of_size = |protocol: &str, replicas| {
-        let mut result = of_kind("scalability");
+        let mut result = sample_row("scalability");
         // No smooth fit passes through the highest of these rates.
         let rounds = [(1, 100e3), (4, 300e3), (16, 516e3), (64, 300e3), (256, 310e3)]
             .map(|(clients, rate)| Rounds { replicas, clients, rounds_per_s: vec![rate; 2] });
@@ -67,11 +67,11 @@ fn scalability_shows_measured_throughput_under_its_cluster_size() {
 
 #[test]
 fn constant_load_shows_rate_cpu_use_and_overload() {
-    let mut result = of_kind("latency");
+    let mut result = sample_row("latency");
     assert!(!brief_tables([&result]).contains("does not carry"));
-    set(&mut result, "cpu_ns_per_commit", 34_000.0);
-    set(&mut result, "throughput_per_s", 1_000.0);
-    set(&mut result, "success_ratio", 0.17);
+    set_metric(&mut result, "cpu_ns_per_commit", 34_000.0);
+    set_metric(&mut result, "throughput_per_s", 1_000.0);
+    set_metric(&mut result, "success_ratio", 0.17);
     let shown = brief_tables([&result]);
     let cells = cells_of(&shown, "raft-rs");
     assert!(cells[0].ends_with("/s") && cells[3..] == ["17 %", "3.40 %"], "{shown}");
@@ -80,7 +80,7 @@ fn constant_load_shows_rate_cpu_use_and_overload() {
 
 #[test]
 fn each_outage_has_its_availability_and_wide_tables_split() {
-    let mut result = of_kind("fault_tolerance");
+    let mut result = sample_row("fault_tolerance");
     let mut fault = result.faults[0].clone();
     fault.metrics.push(Metric::measured("availability_ratio", 0.09, None, 2));
     let named = |name: &str, tolerated| FaultResult { fault: name.into(), tolerated, ..fault.clone() };
@@ -95,7 +95,7 @@ fn each_outage_has_its_availability_and_wide_tables_split() {
 #[test]
 fn an_outage_beside_full_availability_is_explained() {
     let is_explained = |availability, outage_ns| {
-        let mut result = of_kind("fault_tolerance");
+        let mut result = sample_row("fault_tolerance");
         result.faults.truncate(1);
         result.faults[0].metrics = vec![
             Metric::measured("availability_ratio", availability, None, 2),
@@ -110,7 +110,7 @@ fn an_outage_beside_full_availability_is_explained() {
 
 #[test]
 fn note_names_the_limit_that_ended_the_search() {
-    let mut result = of_kind("throughput");
+    let mut result = sample_row("throughput");
     let knee = &mut result.throughput.as_mut().unwrap().knee;
     (knee.sustainable_per_s, knee.broke_at_per_s) = (Some(909.0), None);
     knee.limit = KneeLimit::HighestRate;

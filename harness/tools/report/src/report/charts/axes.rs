@@ -5,7 +5,7 @@ use consensus_bench_table::quantity;
 use super::chart::{Axis, Scale};
 
 /// The approximate number of ticks on an axis.
-const TICKS: f64 = 5.0;
+const TARGET_TICK_COUNT: f64 = 5.0;
 
 /// An axis with its range of values, mapped to a range of the picture's coordinates.
 #[derive(Clone, Debug)]
@@ -34,7 +34,7 @@ impl Ruler {
     /// Lays out an axis that covers all `values` between the coordinates `from` and `to`. Without values, its range is
     /// 0 to 1.
     pub fn lay(axis: &Axis, values: impl IntoIterator<Item = f64>, from: f64, to: f64) -> Ruler {
-        let of = |value: f64| position(axis.scale, value);
+        let of = |value: f64| apply_scale(axis.scale, value);
         let finite = values.into_iter().map(of).filter(|value| value.is_finite());
         let (mut low, mut high) = finite
             .fold((f64::INFINITY, f64::NEG_INFINITY), |(low, high), value| (low.min(value), high.max(value)));
@@ -69,7 +69,7 @@ impl Ruler {
 
     /// Returns the position of a value in the picture, clamped to the ends of the axis.
     pub fn at(&self, value: f64) -> f64 {
-        let share = (position(self.scale, value) - self.low) / (self.high - self.low);
+        let share = (apply_scale(self.scale, value) - self.low) / (self.high - self.low);
         // The logarithm of 0 is below the lower end.
         let share = if share.is_nan() { 0.0 } else { share.clamp(0.0, 1.0) };
         self.from + share * (self.to - self.from)
@@ -96,7 +96,7 @@ impl Ruler {
 }
 
 /// Transforms a value by the scale: logarithmic scales take its logarithm.
-fn position(scale: Scale, value: f64) -> f64 {
+fn apply_scale(scale: Scale, value: f64) -> f64 {
     match scale {
         Scale::Linear | Scale::Categories => value,
         Scale::Log | Scale::Tail => value.log10(),
@@ -105,7 +105,7 @@ fn position(scale: Scale, value: f64) -> f64 {
 
 /// Returns ticks at multiples of 1, 2 or 5 times a power of ten.
 fn linear_ticks(low: f64, high: f64) -> Vec<f64> {
-    let rough = (high - low) / TICKS;
+    let rough = (high - low) / TARGET_TICK_COUNT;
     let power = 10f64.powf(rough.log10().floor());
     let step = [1.0, 2.0, 5.0, 10.0].map(|factor| factor * power).into_iter().find(|step| *step >= rough);
     let step = step.unwrap_or(power * 10.0);
@@ -147,11 +147,11 @@ pub fn tick_label(value: f64, unit: &str) -> String {
         "" | "1" if value.abs() < 0.995 => format!("{value:.4}"),
         _ => quantity::in_unit(value, unit),
     };
-    without_zeros(&label)
+    trim_trailing_zeros(&label)
 }
 
 /// Removes the trailing zeros after a number's decimal point.
-fn without_zeros(text: &str) -> String {
+fn trim_trailing_zeros(text: &str) -> String {
     let end = text.find(|c: char| !c.is_ascii_digit() && !matches!(c, '.' | '-')).unwrap_or(text.len());
     let (number, rest) = text.split_at(end);
     if !number.contains('.') {

@@ -9,9 +9,9 @@ const ABOUT: &str = "Both programs ran in turn at shares of the baseline's highe
                      blocks, so the curves illustrate the verdicts and decide nothing.";
 
 /// A function that returns a point's value for the base and the head.
-type Value = fn(&CurvePoint) -> Option<(f64, f64)>;
+type PairGetter = fn(&CurvePoint) -> Option<(f64, f64)>;
 
-const VIEWS: [(&str, &str, Value); 3] = [
+const VIEWS: [(&str, &str, PairGetter); 3] = [
     ("p50", "p50 of the response time", |point| point.p50_ns),
     ("p99", "p99 of the response time", |point| point.p99_ns),
     ("CPU time", "CPU time per commit", |point| point.cpu_ns),
@@ -42,5 +42,5 @@ pub(in super::super) fn card(curves: &[Curve]) -> Option<Card> {
         chart.notes.push("The lines with marks are B, and those without are A.".into());
         both_scales("A and B", metric, chart)
     });
-    super::card(ids::LOAD, "How did the curves change?", ABOUT, views.collect())
+    super::card_from_views(ids::LOAD, "How did the curves change?", ABOUT, views.collect())
 }

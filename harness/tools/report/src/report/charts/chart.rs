@@ -301,7 +301,7 @@ impl ChartData {
             if series.points.len() > most {
                 let before = series.points.len();
                 longest = longest.max(before);
-                series.points = thinned(&series.points, most);
+                series.points = downsample(&series.points, most);
                 self.thinned_away += before - series.points.len();
             }
         }
@@ -333,7 +333,7 @@ impl ChartData {
     }
 }
 
-fn thinned(points: &[Point], most: usize) -> Vec<Point> {
+fn downsample(points: &[Point], most: usize) -> Vec<Point> {
     let stretches = (most / 2).max(1);
     let length = points.len().div_ceil(stretches);
     let mut kept = Vec::with_capacity(most);

@@ -9,7 +9,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_table::{read_notes, results_of};
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
-use super::{card as card_of, ids, view};
+use super::{card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
 const ABOUT: &str = "These counts come from virtual time, so they are the same on every machine. Dashed lines without \
@@ -38,10 +38,10 @@ pub(super) fn card(material: &Material) -> Option<Card> {
             }
         }
     }
-    card_of(ids::COST, "What does a commit cost?", ABOUT, views)
+    card_from_views(ids::COST, "What does a commit cost?", ABOUT, views)
 }
 
-fn cells<'a>(result: &'a Row) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
+fn closed_loop_cells<'a>(result: &'a Row) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
     let cells = result.exact.iter().flat_map(|exact| &exact.cells);
     cells.filter(|cell| cell.offered_per_s.is_none())
 }
@@ -50,7 +50,7 @@ fn cells<'a>(result: &'a Row) -> impl Iterator<Item = &'a ExactCell> + use<'a> {
 /// Combinations with a single size appear only in the tables.
 fn combinations(rows: &Rows) -> Vec<(String, usize)> {
     let mut all: Vec<(String, usize)> = Vec::new();
-    for cell in rows.shown().flat_map(cells) {
+    for cell in rows.shown().flat_map(closed_loop_cells) {
         let key = (cell.topology.clone(), cell.clients);
         if !all.contains(&key) {
             all.push(key);
@@ -59,7 +59,7 @@ fn combinations(rows: &Rows) -> Vec<(String, usize)> {
     let sizes = |(topology, clients): &(String, usize)| {
         let here = rows
             .shown()
-            .flat_map(cells)
+            .flat_map(closed_loop_cells)
             .filter(|cell| cell.topology == *topology && cell.clients == *clients);
         here.map(|cell| cell.replicas).collect::<BTreeSet<_>>().len()
     };
@@ -76,7 +76,7 @@ fn chart(
     let mut floors: Vec<Series> = Vec::new();
     for result in rows.shown() {
         let here: Vec<&ExactCell> =
-            cells(result).filter(|cell| cell.topology == topology && cell.clients == clients).collect();
+            closed_loop_cells(result).filter(|cell| cell.topology == topology && cell.clients == clients).collect();
         let value = |cell: &ExactCell, name: &str| cell.metric(name).map(|metric| metric.value);
         let point = |cell: &&ExactCell| Some(Point::at(cell.replicas as f64, value(cell, metric)?));
         series.push(Series {

@@ -5,27 +5,29 @@ use consensus_bench_data::results::{FaultCycle, FaultResult};
 use consensus_bench_data::row::Row;
 
 use super::chart::{Axis, Band, Card, ChartData, Form, Point, Scale, Series, Style};
-use super::{View, card, ids, view};
+use super::{View, card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
-const OUTAGE: &str = "Commits per second around a fault that begins at 0; the hatched area shows its duration. A line \
+const ABOUT_OUTAGE: &str =
+    "Commits per second around a fault that begins at 0; the hatched area shows its duration. A line \
                       at zero is an outage. The cycle with the median outage is shown.";
-const RECOVERY: &str = "For each fault, the outage (the longest time without a commit) and the time until throughput \
+const ABOUT_RECOVERY: &str =
+    "For each fault, the outage (the longest time without a commit) and the time until throughput \
                         was back at 95 % of its earlier level. Further left is better. A fault that was injected many \
                         times also has a chart of its outage distribution.";
 
 /// The fault that is shown first.
-const FIRST: &str = "crash_leader";
+const FIRST_FAULT: &str = "crash_leader";
 
 /// The limit of the y axis, as a multiple of the rate before the fault. The burst after an outage would otherwise
 /// flatten the rest of the chart.
-const MOST_OF_RATE: f64 = 2.5;
+const MAX_RATE_FACTOR: f64 = 2.5;
 
 /// The minimum number of outages for drawing their distribution.
-const OFTEN: usize = 5;
+const MIN_OUTAGES_FOR_DISTRIBUTION: usize = 5;
 
 /// The metrics of a fault that are drawn, with their labels.
-const TIMES: [(&str, &str); 2] = [
+const TIME_METRICS: [(&str, &str); 2] = [
     ("unavailability_ns", "longest time without a commit"),
     ("recovered_ns", "until back at 95 % of the rate"),
 ];
@@ -35,18 +37,18 @@ pub(super) fn outage_card(material: &Material) -> Option<Card> {
     let mut views: Vec<View> = Vec::new();
     for rows in material.scenarios() {
         let names = fault_names(&rows);
-        views.extend(names.iter().map(|name| view(&rows.title, in_words(name), outage_chart(&rows, name))));
+        views.extend(names.iter().map(|name| view(&rows.title, fault_label(name), outage_chart(&rows, name))));
     }
     // The leader's crash comes first, whichever scenario has it.
-    views.sort_by_key(|view| view.metric != in_words(FIRST));
-    card(ids::OUTAGE, "What do clients see when a replica fails?", OUTAGE, views)
+    views.sort_by_key(|view| view.metric != fault_label(FIRST_FAULT));
+    card_from_views(ids::OUTAGE, "What do clients see when a replica fails?", ABOUT_OUTAGE, views)
 }
 
 fn outage_chart(rows: &Rows, name: &str) -> ChartData {
     let cycles: Vec<(&Row, &FaultCycle)> = rows
         .shown()
         .filter_map(|result| {
-            let fault = fault_of(result, name)?;
+            let fault = measured_fault(result, name)?;
             Some((result, fault.cycles.iter().find(|cycle| cycle.timeline.is_some())?))
         })
         .collect();
@@ -54,22 +56,22 @@ fn outage_chart(rows: &Rows, name: &str) -> ChartData {
         name: rows.name_of(result),
         protocol: Some(result.protocol.clone()),
         style: Style::Line,
-        points: timeline(cycle),
+        points: timeline_points(cycle),
     });
     let mut chart = ChartData::lines(
-        format!("{}: commits per second around {}", rows.title, in_words(name)),
+        format!("{}: commits per second around {}", rows.title, fault_label(name)),
         Axis::of("seconds since the fault", "s", Scale::Linear),
         Axis::of("commits per second", "1/s", Scale::Linear),
         series.collect(),
     );
     let longest = cycles.iter().map(|(_, cycle)| cycle.fault_ns).max().unwrap_or(0) as f64 / 1e9;
     let rate = cycles.iter().map(|(_, cycle)| cycle.rate_before_per_s).fold(0.0, f64::max);
-    chart.clip_bursts(MOST_OF_RATE * rate);
-    chart.bands = vec![Band { from: 0.0, to: longest, label: in_words(name), is_fault: true }];
+    chart.clip_bursts(MAX_RATE_FACTOR * rate);
+    chart.bands = vec![Band { from: 0.0, to: longest, label: fault_label(name), is_fault: true }];
     chart
 }
 
-fn timeline(cycle: &FaultCycle) -> Vec<Point> {
+fn timeline_points(cycle: &FaultCycle) -> Vec<Point> {
     let Some(timeline) = &cycle.timeline else { return Vec::new() };
     let at = |index: usize| timeline.from_s + (index as f64 + 0.5) * timeline.bin_s;
     let rate = |commits: u64| commits as f64 / timeline.bin_s.max(1e-9);
@@ -81,7 +83,7 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
         let names = fault_names(&rows);
-        for (metric, label) in TIMES {
+        for (metric, label) in TIME_METRICS {
             let series = rows.shown().map(|result| Series {
                 name: rows.name_of(result),
                 protocol: Some(result.protocol.clone()),
@@ -89,14 +91,14 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
                 points: names
                     .iter()
                     .enumerate()
-                    .filter_map(|(row, name)| point(result, name, row, metric))
+                    .filter_map(|(row, name)| recovery_point(result, name, row, metric))
                     .collect(),
             });
             let chart = ChartData::new(
                 format!("{}: {label}, by fault", rows.title),
                 Form::Dots,
                 Axis::of(label, "ns", Scale::Log),
-                Axis::named("fault", names.iter().map(|name| in_words(name)).collect()),
+                Axis::named("fault", names.iter().map(|name| fault_label(name)).collect()),
                 series.collect(),
             );
             views.push(view(&rows.title, label, chart));
@@ -106,18 +108,18 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
         let names = fault_names(&rows);
         views.extend(
             names.iter().map(|name| {
-                view(&rows.title, format!("all outages, {}", in_words(name)), spread(&rows, name))
+                view(&rows.title, format!("all outages, {}", fault_label(name)), outage_distribution(&rows, name))
             }),
         );
     }
-    card(ids::RECOVERY, "How long does recovery take?", RECOVERY, views)
+    card_from_views(ids::RECOVERY, "How long does recovery take?", ABOUT_RECOVERY, views)
 }
 
 /// Returns the cumulative distribution of a fault's outages, for the rows that injected it often enough.
-fn spread(rows: &Rows, name: &str) -> ChartData {
+fn outage_distribution(rows: &Rows, name: &str) -> ChartData {
     let often = rows.shown().filter_map(|result| {
-        let cycles = &fault_of(result, name)?.cycles;
-        (cycles.len() >= OFTEN).then_some((result, cycles))
+        let cycles = &measured_fault(result, name)?.cycles;
+        (cycles.len() >= MIN_OUTAGES_FOR_DISTRIBUTION).then_some((result, cycles))
     });
     let series = often.map(|(result, cycles)| {
         let mut outages: Vec<f64> = cycles.iter().map(|cycle| cycle.unavailability_ns as f64 / 1e9).collect();
@@ -132,15 +134,15 @@ fn spread(rows: &Rows, name: &str) -> ChartData {
         }
     });
     ChartData::lines(
-        format!("{}: cumulative distribution of outages, {}", rows.title, in_words(name)),
+        format!("{}: cumulative distribution of outages, {}", rows.title, fault_label(name)),
         Axis::of("seconds without a commit", "s", Scale::Linear),
         Axis::of("share of the outages", "%", Scale::Linear),
         series.collect(),
     )
 }
 
-fn point(result: &Row, name: &str, row: usize, metric: &str) -> Option<Point> {
-    let fault = fault_of(result, name)?;
+fn recovery_point(result: &Row, name: &str, row: usize, metric: &str) -> Option<Point> {
+    let fault = measured_fault(result, name)?;
     let number = result
         .number(&Key::of(metric).at(Part::Episode(name.into())).name())
         .or_else(|| fault.number(metric))?;
@@ -164,7 +166,7 @@ fn point(result: &Row, name: &str, row: usize, metric: &str) -> Option<Point> {
     })
 }
 
-fn fault_of<'a>(result: &'a Row, name: &str) -> Option<&'a FaultResult> {
+fn measured_fault<'a>(result: &'a Row, name: &str) -> Option<&'a FaultResult> {
     result.faults.iter().find(|fault| fault.fault == name && fault.not_measured.is_none())
 }
 
@@ -179,6 +181,6 @@ fn fault_names<'a>(rows: &Rows<'a>) -> Vec<&'a str> {
     names
 }
 
-fn in_words(fault: &str) -> String {
+fn fault_label(fault: &str) -> String {
     fault.replace('_', " ")
 }

@@ -12,13 +12,13 @@ use crate::report::material::{Material, Rows};
 const ABOUT: &str = "Each mark is the median of the repeated probes at one rate; right is more, and lower is better. The last \
                      full mark of a line is its knee: the highest rate at which a young cluster met the target without a growing queue.";
 /// The factor within which rates are merged into one mark.
-const ALIKE: f64 = 1.1;
+const MERGE_FACTOR: f64 = 1.1;
 
 /// A function that returns a value at one point of a result's curve.
-type Value = fn(&Row, &CurvePoint) -> Option<f64>;
+type CurveGetter = fn(&Row, &CurvePoint) -> Option<f64>;
 
 /// The views, each with its name, its axis label and its values.
-const VIEWS: [(&str, &str, Value); 3] = [
+const VIEWS: [(&str, &str, CurveGetter); 3] = [
     ("p99", "p99 of the response time", |_, point| Some(point.p99_ns as f64)),
     ("p50", "p50 of the response time", |_, point| Some(point.p50_ns as f64)),
     ("CPU time", "CPU time per commit", |row, point| cpu_at(row, point)),
@@ -61,7 +61,7 @@ fn views_of(rows: &Rows) -> Vec<View> {
 /// Returns the card for all scenarios that search for the knee.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let views = material.scenarios().iter().flat_map(views_of).collect();
-    super::card(
+    super::card_from_views(
         ids::LOAD,
         "How much load does it sustain, and what is its latency up to that load?",
         ABOUT,
@@ -82,13 +82,13 @@ fn points(summary: &ThroughputSummary, of: impl Fn(&CurvePoint) -> Option<f64>) 
         Vec::from_iter(rates.iter().copied().filter(|one| holds(one) && one.offered_per_s <= knee));
     let mut points = Vec::new();
     while let Some(rate) = held.last().map(|highest| highest.offered_per_s) {
-        let alike = held.split_off(held.partition_point(|point| point.offered_per_s * ALIKE < rate));
+        let alike = held.split_off(held.partition_point(|point| point.offered_per_s * MERGE_FACTOR < rate));
         let note = if points.is_empty() { "the knee" } else { "held" }.into();
         points.extend(value(&alike).map(|value| Point { note, ..Point::at(rate, value) }));
     }
     points.reverse();
     rates.retain(|point| !holds(point) && point.offered_per_s > knee);
-    let clearly_beyond = rates.iter().find(|point| point.offered_per_s > ALIKE * knee);
+    let clearly_beyond = rates.iter().find(|point| point.offered_per_s > MERGE_FACTOR * knee);
     if let Some(beyond) = clearly_beyond.or(rates.last()) {
         let note = if beyond.generator_kept_up {
             "more than it sustains"

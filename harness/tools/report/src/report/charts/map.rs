@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use super::chart::ChartData;
-use super::marks::{number, picture, shown};
+use super::marks::{coord, svg_element, shown};
 
 const WIDTH: f64 = 520.0;
 const HEIGHT: f64 = 320.0;
@@ -11,36 +11,36 @@ const HEIGHT: f64 = 320.0;
 const MARGIN_X: f64 = 74.0;
 const MARGIN_Y: f64 = 34.0;
 /// The number of layout iterations. The layout converges much earlier.
-const STEPS: usize = 300;
+const LAYOUT_ITERATIONS: usize = 300;
 /// The maximum number of links that get labels. More labels would cover the map.
-const MOST_LABELS: usize = 12;
+const MAX_LABELS: usize = 12;
 
 /// Draws places, and the links between them with their delays.
 pub(super) fn draw(chart: &ChartData) -> Markup {
     let names = &chart.x.categories;
     let distances = distances(chart);
-    let places = fitted(&layout(&distances));
+    let places = fit_to_picture(&layout(&distances));
     let pairs: Vec<(usize, usize)> =
         (0..names.len()).flat_map(|a| (a + 1..names.len()).map(move |b| (a, b))).collect();
-    let labelled = pairs.len() <= MOST_LABELS;
-    picture(
+    let labelled = pairs.len() <= MAX_LABELS;
+    svg_element(
         chart,
         WIDTH,
         HEIGHT,
         html! {
             @for &(a, b) in &pairs {
                 @let ((from, to), delay) = ((places[a], places[b]), shown(distances[a][b], &chart.y));
-                path.link d={ "M" (number(from.0)) " " (number(from.1)) "L" (number(to.0)) " " (number(to.1)) } {
+                path.link d={ "M" (coord(from.0)) " " (coord(from.1)) "L" (coord(to.0)) " " (coord(to.1)) } {
                     title { (names[a]) " to " (names[b]) ": " (delay) }
                 }
                 @if labelled {
-                    text.link-name x=(number((from.0 + to.0) / 2.0)) y=(number((from.1 + to.1) / 2.0 - 3.0))
+                    text.link-name x=(coord((from.0 + to.0) / 2.0)) y=(coord((from.1 + to.1) / 2.0 - 3.0))
                         text-anchor="middle" { (delay) }
                 }
             }
             @for (name, place) in names.iter().zip(&places) {
-                circle.place cx=(number(place.0)) cy=(number(place.1)) r="5" { title { (name) } }
-                text.place-name x=(number(place.0)) y=(number(place.1 - 10.0)) text-anchor="middle" { (name) }
+                circle.place cx=(coord(place.0)) cy=(coord(place.1)) r="5" { title { (name) } }
+                text.place-name x=(coord(place.0)) y=(coord(place.1 - 10.0)) text-anchor="middle" { (name) }
             }
         },
     )
@@ -70,7 +70,7 @@ fn layout(distances: &[Vec<f64>]) -> Vec<(f64, f64)> {
     let mut places: Vec<(f64, f64)> = (0..count)
         .map(|index| (around(index).cos() * longest / 2.0, around(index).sin() * longest / 2.0))
         .collect();
-    for _ in 0..STEPS {
+    for _ in 0..LAYOUT_ITERATIONS {
         let pull = |at: usize| {
             let mut moved = (0.0, 0.0);
             for other in (0..count).filter(|&other| other != at) {
@@ -91,7 +91,7 @@ fn layout(distances: &[Vec<f64>]) -> Vec<(f64, f64)> {
 }
 
 /// Centres the places in the picture, and scales them by the same factor in both directions.
-fn fitted(places: &[(f64, f64)]) -> Vec<(f64, f64)> {
+fn fit_to_picture(places: &[(f64, f64)]) -> Vec<(f64, f64)> {
     let ends = |of: fn(&(f64, f64)) -> f64| {
         let (low, high) = places
             .iter()
@@ -121,7 +121,7 @@ mod tests {
                 assert!((apart - distances[a][b]).abs() < 0.5, "{a} to {b}: {apart}");
             }
         }
-        assert!(fitted(&places).iter().all(|place| (0.0..=WIDTH).contains(&place.0)));
-        assert_eq!(fitted(&layout(&[vec![0.0]])), [(WIDTH / 2.0, HEIGHT / 2.0)]);
+        assert!(fit_to_picture(&places).iter().all(|place| (0.0..=WIDTH).contains(&place.0)));
+        assert_eq!(fit_to_picture(&layout(&[vec![0.0]])), [(WIDTH / 2.0, HEIGHT / 2.0)]);
     }
 }

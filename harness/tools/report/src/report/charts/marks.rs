@@ -8,16 +8,16 @@ use super::chart::{Axis, ChartData, Form, Point, Scale, Series};
 use crate::report::identity::{Look, Looks};
 
 /// Renders the SVG element of a chart, with its size and its label for screen readers.
-pub(super) fn picture(chart: &ChartData, width: f64, height: f64, inside: Markup) -> Markup {
+pub(super) fn svg_element(chart: &ChartData, width: f64, height: f64, inside: Markup) -> Markup {
     html! {
-        svg.chart viewBox={ "0 0 " (number(width)) " " (number(height)) } role="img" aria-label=(chart.title) {
+        svg.chart viewBox={ "0 0 " (coord(width)) " " (coord(height)) } role="img" aria-label=(chart.title) {
             (inside)
         }
     }
 }
 
 /// Formats a coordinate with at most one decimal, which is finer than anyone can see.
-pub(super) fn number(value: f64) -> String {
+pub(super) fn coord(value: f64) -> String {
     let text = format!("{value:.1}");
     text.strip_suffix(".0").map(str::to_string).unwrap_or(text)
 }
@@ -39,7 +39,7 @@ pub fn shown(value: f64, axis: &Axis) -> String {
 }
 
 /// Returns the tooltip of a mark: its series, value, interval, position and note.
-pub(super) fn title_of(series: &Series, point: &Point, chart: &ChartData) -> String {
+pub(super) fn tooltip(series: &Series, point: &Point, chart: &ChartData) -> String {
     let (measured, at, value) = match chart.form {
         Form::Lines | Form::Map => (&chart.y, shown(point.x, &chart.x), point.y),
         Form::Dots | Form::Stacks => (&chart.x, shown(point.y, &chart.y), point.x),
@@ -58,7 +58,7 @@ pub(super) fn title_of(series: &Series, point: &Point, chart: &ChartData) -> Str
 /// Renders a mark with its tooltip.
 pub(super) fn mark(look: Look, hollow: bool, x: f64, y: f64, title: &str) -> Markup {
     html! {
-        use class=(if hollow { "m hollow" } else { "m" }) href={ "#m" (look.shape) } x=(number(x)) y=(number(y)) {
+        use class=(if hollow { "m hollow" } else { "m" }) href={ "#m" (look.shape) } x=(coord(x)) y=(coord(y)) {
             title { (title) }
         }
     }

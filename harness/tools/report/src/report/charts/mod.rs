@@ -76,7 +76,7 @@ pub fn cards(material: &Material, most_points: usize) -> Vec<Card> {
 }
 
 /// Returns a card with these views, or `None` if there is nothing to draw.
-fn card(id: &str, title: &str, about: &str, mut views: Vec<View>) -> Option<Card> {
+fn card_from_views(id: &str, title: &str, about: &str, mut views: Vec<View>) -> Option<Card> {
     views.retain(|view| !view.chart.is_empty());
     (!views.is_empty()).then(|| Card { id: id.into(), title: title.into(), about: about.into(), views })
 }

@@ -7,34 +7,35 @@ use consensus_bench_data::results::{Interval, ResourceSample};
 use consensus_bench_data::row::Row;
 
 use super::chart::{Axis, Band, Card, ChartData, Point, Scale, Series, Style};
-use super::{card, ids, view};
+use super::{card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
-const LOAD: &str = "Each interval of the load, with phases shaded. Where a line departs from the dashed one, the \
+const ABOUT_LOAD: &str =
+    "Each interval of the load, with phases shaded. Where a line departs from the dashed one, the \
                     system no longer keeps up. A ramp that continues to the breaking point differs between protocols.";
-const RESOURCES: &str = "Samples of the whole process, the load generator included, while the load ran.";
+const ABOUT_RESOURCES: &str = "Samples of the whole process, the load generator included, while the load ran.";
 
 /// The limit of the commit axis, as a multiple of the highest offered rate. Only a backlog can exceed that rate.
-const MOST_OF_OFFERED: f64 = 1.25;
+const MAX_OFFERED_FACTOR: f64 = 1.25;
 
 /// A function that returns the plotted value of an interval.
-type OfInterval = fn(&Interval) -> f64;
-const OF_INTERVALS: [(&str, &str, OfInterval); 3] = [
+type IntervalGetter = fn(&Interval) -> f64;
+const INTERVAL_VIEWS: [(&str, &str, IntervalGetter); 3] = [
     ("commits per second", "1/s", |interval| interval.succeeded as f64 / interval.duration_s.max(1e-9)),
     ("p99 of the response time", "ns", |interval| interval.p99_ns as f64),
     ("failed requests per second", "1/s", |interval| interval.failed as f64 / interval.duration_s.max(1e-9)),
 ];
 
-const FLUSHES: &str = "flushes to storage";
+const FLUSHES_LABEL: &str = "flushes to storage";
 /// A function that returns the plotted value of a sample.
-type OfSample = fn(&ResourceSample) -> Option<f64>;
-const OF_SAMPLES: [(&str, &str, OfSample); 6] = [
+type SampleGetter = fn(&ResourceSample) -> Option<f64>;
+const SAMPLE_VIEWS: [(&str, &str, SampleGetter); 6] = [
     ("cores busy with this process", "cores", |sample| sample.cpu_process),
     ("share of the machine's CPU", "share", |sample| sample.cpu_machine),
     ("heap in use", "bytes", |sample| sample.heap_live_bytes.map(|bytes| bytes as f64)),
     ("resident memory", "bytes", |sample| sample.rss_bytes.map(|bytes| bytes as f64)),
     ("bytes between replicas", "bytes/s", |sample| Some(sample.transport_bytes_per_s)),
-    (FLUSHES, "1/s", |sample| Some(sample.syncs_per_s)),
+    (FLUSHES_LABEL, "1/s", |sample| Some(sample.syncs_per_s)),
 ];
 
 /// Returns the card of the load over time.
@@ -45,11 +46,11 @@ pub(super) fn load_card(material: &Material) -> Option<Card> {
     // The scenario with the most phases is the most informative, so it comes first.
     scenarios.sort_by_key(|rows| Reverse(phases(rows)));
     for rows in scenarios.iter().filter(|rows| phases(rows) > 0) {
-        for (index, (what, unit, of)) in OF_INTERVALS.into_iter().enumerate() {
+        for (index, (what, unit, of)) in INTERVAL_VIEWS.into_iter().enumerate() {
             let mut chart = load_chart(rows, what, unit, of);
             if index == 0 {
                 let offered = rows.shown().flat_map(intervals).map(|(_, one)| one.offered_per_s);
-                chart.clip_bursts(MOST_OF_OFFERED * offered.fold(0.0, f64::max));
+                chart.clip_bursts(MAX_OFFERED_FACTOR * offered.fold(0.0, f64::max));
             }
             // Skip the chart of failures if nothing failed.
             let is_idle = index == 2
@@ -59,10 +60,10 @@ pub(super) fn load_card(material: &Material) -> Option<Card> {
             }
         }
     }
-    card(ids::OVER_TIME, "What happened over time?", LOAD, views)
+    card_from_views(ids::OVER_TIME, "What happened over time?", ABOUT_LOAD, views)
 }
 
-fn load_chart(rows: &Rows, what: &str, unit: &str, of: OfInterval) -> ChartData {
+fn load_chart(rows: &Rows, what: &str, unit: &str, of: IntervalGetter) -> ChartData {
     let mut series: Vec<Series> = rows
         .shown()
         .map(|result| Series {
@@ -75,7 +76,7 @@ fn load_chart(rows: &Rows, what: &str, unit: &str, of: OfInterval) -> ChartData 
         })
         .collect();
     if what.starts_with("commits") {
-        series.extend(offered(rows));
+        series.extend(offered_series(rows));
     }
     let longest = rows.shown().max_by_key(|result| intervals(result).count());
     let mut chart = ChartData::lines(
@@ -84,12 +85,12 @@ fn load_chart(rows: &Rows, what: &str, unit: &str, of: OfInterval) -> ChartData 
         Axis::of(what, unit, Scale::Linear),
         series,
     );
-    chart.bands = longest.map(phases).unwrap_or_default();
+    chart.bands = longest.map(phase_bands).unwrap_or_default();
     chart
 }
 
 /// Returns the offered rate of each row, or a single series if it is the same for all rows.
-fn offered(rows: &Rows) -> Vec<Series> {
+fn offered_series(rows: &Rows) -> Vec<Series> {
     let rates = |result: &Row| -> Vec<f64> { intervals(result).map(|(_, one)| one.offered_per_s).collect() };
     let of = |result: &Row, name: String, protocol: Option<String>| Series {
         name,
@@ -124,7 +125,7 @@ fn intervals(result: &Row) -> impl Iterator<Item = (f64, &Interval)> {
     })
 }
 
-fn phases(result: &Row) -> Vec<Band> {
+fn phase_bands(result: &Row) -> Vec<Band> {
     let mut from = 0.0;
     let mut bands = Vec::new();
     for phase in &result.phases {
@@ -138,15 +139,15 @@ fn phases(result: &Row) -> Vec<Band> {
 /// Returns the card of resource usage over time.
 pub(super) fn resources_card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
-    for rows in material.scenarios().iter().filter(|rows| is_about_resources(material, rows)) {
-        for (what, unit, of) in OF_SAMPLES {
+    for rows in material.scenarios().iter().filter(|rows| has_resource_charts(material, rows)) {
+        for (what, unit, of) in SAMPLE_VIEWS {
             let chart = ChartData::lines(
                 format!("{}: {what} over time", rows.title),
                 Axis::of("seconds since sampling began", "s", Scale::Linear),
                 Axis::of(what, unit, Scale::Linear),
                 // The samples of a server have zeros where its flushes were not counted.
-                (rows.shown().filter(|result| what != FLUSHES || result.metric("syncs_per_s").is_some()))
-                    .map(|result| samples(rows, result, of))
+                (rows.shown().filter(|result| what != FLUSHES_LABEL || result.metric("syncs_per_s").is_some()))
+                    .map(|result| sample_series(rows, result, of))
                     .collect(),
             );
             if chart.series.iter().flat_map(|series| &series.points).any(|point| point.y > 0.0) {
@@ -154,18 +155,18 @@ pub(super) fn resources_card(material: &Material) -> Option<Card> {
             }
         }
     }
-    card(ids::RESOURCES, "Which resources does it use?", RESOURCES, views)
+    card_from_views(ids::RESOURCES, "Which resources does it use?", ABOUT_RESOURCES, views)
 }
 
 /// Returns whether these rows get resource charts. Every load is sampled, but if any scenario measures resources, only
 /// those scenarios are shown.
-fn is_about_resources(material: &Material, rows: &Rows) -> bool {
+fn has_resource_charts(material: &Material, rows: &Rows) -> bool {
     let is_about = |result: &Row| result.work == Work::Resources;
     let any = material.results().any(is_about);
     rows.shown().any(|result| result.resources.is_some() && (!any || is_about(result)))
 }
 
-fn samples(rows: &Rows, result: &Row, of: OfSample) -> Series {
+fn sample_series(rows: &Rows, result: &Row, of: SampleGetter) -> Series {
     let samples = result.resources.iter().flat_map(|resources| &resources.samples);
     let start = samples.clone().next().map_or(0.0, |sample| sample.at_s - sample.interval_s);
     Series {

@@ -5,7 +5,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_load::load::Part;
 
 use super::chart::{Axis, Card, ChartData, Form, Point, Scale, Series, Style};
-use super::{card as card_of, ids, view};
+use super::{card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
 const ABOUT: &str = "Means over acknowledged requests, timed from when they were sent. The parts add up to the \
@@ -20,7 +20,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
     let any = scenarios.iter().filter(timed).any(|rows| about_latency(&rows));
     let chosen = scenarios.iter().filter(timed).filter(|rows| !any || about_latency(rows));
     let views = chosen.map(|rows| view(&rows.title, "mean time", chart(rows))).collect();
-    card_of(ids::PARTS, "Where does the time of a request go?", ABOUT, views)
+    card_from_views(ids::PARTS, "Where does the time of a request go?", ABOUT, views)
 }
 
 fn chart(rows: &Rows) -> ChartData {
@@ -32,14 +32,14 @@ fn chart(rows: &Rows) -> ChartData {
         // The fsync is part of the wait for the quorum, so it is subtracted from that wait.
         let flush = if part == Part::QuorumWait && has_log { 1.0 } else { 0.0 };
         if flush > 0.0 {
-            series.push(parts(&shown, "local fsync", &|result| mean(result, Part::Fsync)));
+            series.push(part_series(&shown, "local fsync", &|result| mean(result, Part::Fsync)));
         }
         let name = match part {
             Part::QuorumWait if has_log => "rest of the wait for a quorum",
             Part::QuorumWait => "wait for a quorum",
             other => other.name(),
         };
-        series.push(parts(&shown, name, &|result| mean(result, part) - flush * mean(result, Part::Fsync)));
+        series.push(part_series(&shown, name, &|result| mean(result, part) - flush * mean(result, Part::Fsync)));
     }
     ChartData::new(
         format!("{}: mean time of a request by part", rows.title),
@@ -50,7 +50,7 @@ fn chart(rows: &Rows) -> ChartData {
     )
 }
 
-fn parts(shown: &[&Row], name: &str, of: &dyn Fn(&Row) -> f64) -> Series {
+fn part_series(shown: &[&Row], name: &str, of: &dyn Fn(&Row) -> f64) -> Series {
     let points = shown.iter().enumerate().map(|(row, result)| Point::at(of(result).max(0.0), row as f64));
     Series { name: name.into(), protocol: None, style: Style::Marks, points: points.collect() }
 }

@@ -1,8 +1,8 @@
 //! Percentile curves of response times, on an axis on which 90 %, 99 % and 99.9 % are equally spaced.
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
-use super::{View, both_scales, card as card_of, ids};
-use crate::report::material::{MACHINE_ROW, Material, Percentiles, Rows, from};
+use super::{View, both_scales, card_from_views, ids};
+use crate::report::material::{MACHINE_ROW, Material, Percentiles, Rows, generator_prefix};
 
 const ABOUT: &str = "Response time of the slowest share of requests, from the moment they were due. A curve that \
                      rises late means few slow requests. The machine's own curve shows the wake-up delay of idle \
@@ -10,14 +10,14 @@ const ABOUT: &str = "Response time of the slowest share of requests, from the mo
                      curve.";
 
 /// The number of points from one nine to the next, such as from 99 % to 99.9 %.
-const STEPS: i32 = 8;
+const POINTS_PER_NINE: i32 = 8;
 /// The minimum number of requests beyond the last point, so that the point does not depend on a single request.
-const BEYOND: f64 = 3.0;
+const MIN_TAIL_REQUESTS: f64 = 3.0;
 
 /// Returns the card for all scenarios with histograms.
 pub(super) fn card(material: &Material) -> Option<Card> {
     let views = material.scenarios().iter().flat_map(|rows| views_of(material, rows)).collect();
-    card_of(ids::PERCENTILES, "How long do the slowest requests take?", ABOUT, views)
+    card_from_views(ids::PERCENTILES, "How long do the slowest requests take?", ABOUT, views)
 }
 
 fn views_of(material: &Material, rows: &Rows) -> Vec<View> {
@@ -32,11 +32,11 @@ fn views_of(material: &Material, rows: &Rows) -> Vec<View> {
         })
         .collect();
     for result in rows.shown() {
-        let prefix = from(&result.row_name());
+        let prefix = generator_prefix(&result.row_name());
         let of_scenario = material.percentiles.iter().filter(|one| one.scenario == rows.scenario);
         for (one, generator) in of_scenario.filter_map(|one| Some((one, one.row.strip_prefix(&prefix)?))) {
             let (name, protocol) =
-                (format!("{}{generator}", from(&rows.name_of(result))), Some(result.protocol.clone()));
+                (format!("{}{generator}", generator_prefix(&rows.name_of(result))), Some(result.protocol.clone()));
             series.push(Series { name, protocol, style: Style::Model, points: points(one) });
         }
     }
@@ -58,8 +58,8 @@ fn views_of(material: &Material, rows: &Rows) -> Vec<View> {
 }
 
 fn points(of: &Percentiles) -> Vec<Point> {
-    let most = (of.times.len() as f64 / BEYOND).max(1.0);
-    let tails = (0..).map(|step| 10f64.powf(f64::from(step) / f64::from(STEPS)));
+    let most = (of.times.len() as f64 / MIN_TAIL_REQUESTS).max(1.0);
+    let tails = (0..).map(|step| 10f64.powf(f64::from(step) / f64::from(POINTS_PER_NINE)));
     tails
         .take_while(|tail| *tail <= most)
         .map(|tail| Point::at(tail, of.times.value_at_quantile(1.0 - 1.0 / tail) as f64))

@@ -4,84 +4,84 @@ use maud::{Markup, html};
 
 use super::axes::Ruler;
 use super::chart::{ChartData, Form, Point, Series};
-use super::marks::{look_of, mark, number, picture, shown, title_of};
+use super::marks::{look_of, mark, coord, svg_element, shown, tooltip};
 use crate::report::identity::Looks;
 
 const WIDTH: f64 = 520.0;
-const RIGHT: f64 = 18.0;
-const TOP: f64 = 10.0;
-const BOTTOM: f64 = 44.0;
+const MARGIN_RIGHT: f64 = 18.0;
+const MARGIN_TOP: f64 = 10.0;
+const MARGIN_BOTTOM: f64 = 44.0;
 /// The height of a bar, and the gap to the next row.
-const BAR: f64 = 20.0;
-const GAP: f64 = 8.0;
+const BAR_HEIGHT: f64 = 20.0;
+const ROW_GAP: f64 = 8.0;
 /// The vertical distance between two marks of one row.
-const APART: f64 = 8.0;
+const MARK_SPACING: f64 = 8.0;
 /// The approximate width of a character in a name.
-const CHARACTER: f64 = 6.9;
+const CHAR_WIDTH: f64 = 6.9;
 
 /// Draws rows of marks or of stacked bars.
 pub(super) fn draw(chart: &ChartData, looks: &Looks) -> Markup {
     let stacked = chart.form == Form::Stacks;
     let names = &chart.y.categories;
-    let within = if stacked { BAR } else { (chart.series.len() as f64 * APART).max(BAR - GAP) };
-    let height = TOP + names.len() as f64 * (within + GAP) + BOTTOM;
+    let within = if stacked { BAR_HEIGHT } else { (chart.series.len() as f64 * MARK_SPACING).max(BAR_HEIGHT - ROW_GAP) };
+    let height = MARGIN_TOP + names.len() as f64 * (within + ROW_GAP) + MARGIN_BOTTOM;
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0) as f64;
-    let left = (longest * CHARACTER + 14.0).clamp(60.0, 210.0);
-    let x = Ruler::lay(&chart.x, chart.held().x, left, WIDTH - RIGHT);
-    let top_of = |row: usize| TOP + row as f64 * (within + GAP) + GAP / 2.0;
-    picture(
+    let left = (longest * CHAR_WIDTH + 14.0).clamp(60.0, 210.0);
+    let x = Ruler::lay(&chart.x, chart.held().x, left, WIDTH - MARGIN_RIGHT);
+    let top_of = |row: usize| MARGIN_TOP + row as f64 * (within + ROW_GAP) + ROW_GAP / 2.0;
+    svg_element(
         chart,
         WIDTH,
         height,
         html! {
-            (frame(chart, &x, [left, height], within, &top_of))
+            (draw_frame(chart, &x, [left, height], within, &top_of))
             @for reference in chart.references.iter().filter(|one| one.of_x) {
-                path.rule d={ "M" (number(x.at(reference.at))) " " (number(TOP)) "V" (number(height - BOTTOM)) } {
+                path.rule d={ "M" (coord(x.at(reference.at))) " " (coord(MARGIN_TOP)) "V" (coord(height - MARGIN_BOTTOM)) } {
                     title { (reference.label) }
                 }
             }
             @if stacked {
-                (stacks(chart, looks, &x, &top_of))
+                (draw_stacks(chart, looks, &x, &top_of))
             } @else {
                 @for (index, series) in chart.series.iter().enumerate() {
-                    (dots(chart, series, index, looks, &x, &|row| top_of(row) + (index as f64 + 0.5) * APART))
+                    (draw_dots(chart, series, index, looks, &x, &|row| top_of(row) + (index as f64 + 0.5) * MARK_SPACING))
                 }
             }
         },
     )
 }
 
-fn frame(
+fn draw_frame(
     chart: &ChartData,
     x: &Ruler,
     [left, height]: [f64; 2],
     within: f64,
     top_of: &dyn Fn(usize) -> f64,
 ) -> Markup {
-    let (right, bottom) = (WIDTH - RIGHT, height - BOTTOM);
-    let longest_name = ((left - 10.0) / CHARACTER) as usize;
+    let (right, bottom) = (WIDTH - MARGIN_RIGHT, height - MARGIN_BOTTOM);
+    let longest_name = ((left - 10.0) / CHAR_WIDTH) as usize;
     html! {
         @for tick in x.ticks() {
-            path.grid d={ "M" (number(tick.at)) " " (number(TOP)) "V" (number(bottom)) } {}
-            text.tick x=(number(tick.at)) y=(number(bottom + 16.0)) text-anchor="middle" { (tick.label) }
+            path.grid d={ "M" (coord(tick.at)) " " (coord(MARGIN_TOP)) "V" (coord(bottom)) } {}
+            text.tick x=(coord(tick.at)) y=(coord(bottom + 16.0)) text-anchor="middle" { (tick.label) }
         }
         @for (row, name) in chart.y.categories.iter().enumerate() {
             @if row % 2 == 1 {
-                rect class="phase" x="0" y=(number(top_of(row) - GAP / 2.0)) width=(number(right))
-                    height=(number(within + GAP)) {}
+                rect class="phase" x="0" y=(coord(top_of(row) - ROW_GAP / 2.0)) width=(coord(right))
+                    height=(coord(within + ROW_GAP)) {}
             }
-            text.tick x=(number(left - 8.0)) y=(number(top_of(row) + within / 2.0 + 4.0)) text-anchor="end" {
-                (shortened(name, longest_name))
+            text.tick x=(coord(left - 8.0)) y=(coord(top_of(row) + within / 2.0 + 4.0)) text-anchor="end" {
+                (truncate(name, longest_name))
             }
         }
-        path.axis d={ "M" (number(left)) " " (number(TOP)) "V" (number(bottom)) "H" (number(right)) } {}
-        text.axis-name x=(number((left + right) / 2.0)) y=(number(height - 8.0)) text-anchor="middle" {
+        path.axis d={ "M" (coord(left)) " " (coord(MARGIN_TOP)) "V" (coord(bottom)) "H" (coord(right)) } {}
+        text.axis-name x=(coord((left + right) / 2.0)) y=(coord(height - 8.0)) text-anchor="middle" {
             (chart.x.label)
         }
     }
 }
 
-fn shortened(name: &str, most: usize) -> String {
+fn truncate(name: &str, most: usize) -> String {
     if name.chars().count() <= most {
         return name.into();
     }
@@ -89,7 +89,7 @@ fn shortened(name: &str, most: usize) -> String {
     format!("{kept}…")
 }
 
-fn dots(
+fn draw_dots(
     chart: &ChartData,
     series: &Series,
     index: usize,
@@ -103,17 +103,17 @@ fn dots(
         g class={ "series " (look.classes()) } data-protocol=[series.protocol.as_deref()] {
             @for point in &series.points {
                 @if let (Some(lower), Some(upper)) = (point.lower, point.upper) {
-                    path.whisker d={ "M" (number(x.at(lower))) " " (number(at(point))) "H" (number(x.at(upper))) }
+                    path.whisker d={ "M" (coord(x.at(lower))) " " (coord(at(point))) "H" (coord(x.at(upper))) }
                     {}
                 }
-                (mark(look, point.hollow, x.at(point.x), at(point), &title_of(series, point, chart)))
+                (mark(look, point.hollow, x.at(point.x), at(point), &tooltip(series, point, chart)))
             }
         }
     }
 }
 
 /// Draws stacked bars, with their segments in the order of the series.
-fn stacks(chart: &ChartData, looks: &Looks, x: &Ruler, top_of: &dyn Fn(usize) -> f64) -> Markup {
+fn draw_stacks(chart: &ChartData, looks: &Looks, x: &Ruler, top_of: &dyn Fn(usize) -> f64) -> Markup {
     let mut reached = vec![0.0; chart.y.categories.len()];
     let mut bars = Vec::new();
     for (index, series) in chart.series.iter().enumerate() {
@@ -130,13 +130,13 @@ fn stacks(chart: &ChartData, looks: &Looks, x: &Ruler, top_of: &dyn Fn(usize) ->
         @for (look, series, parts) in &bars {
             g class={ "series " (look.classes()) } {
                 @for (start, end, top, point) in parts {
-                    rect class={ "bar b" (look.colour) } x=(number(*start)) y=(number(*top))
-                        width=(number((end - start).max(0.0))) height=(number(BAR)) {
-                        title { (title_of(series, point, chart)) }
+                    rect class={ "bar b" (look.colour) } x=(coord(*start)) y=(coord(*top))
+                        width=(coord((end - start).max(0.0))) height=(coord(BAR_HEIGHT)) {
+                        title { (tooltip(series, point, chart)) }
                     }
                     // Label a segment with its value only if the text fits.
-                    @if end - start > shown(point.x, &chart.x).chars().count() as f64 * CHARACTER + 4.0 {
-                        text.in-bar x=(number((start + end) / 2.0)) y=(number(top + 14.0)) text-anchor="middle" {
+                    @if end - start > shown(point.x, &chart.x).chars().count() as f64 * CHAR_WIDTH + 4.0 {
+                        text.in-bar x=(coord((start + end) / 2.0)) y=(coord(top + 14.0)) text-anchor="middle" {
                             (shown(point.x, &chart.x))
                         }
                     }

@@ -4,7 +4,7 @@ use consensus_bench_data::results::{Scalability, ScalabilityCell, UslFit};
 use consensus_bench_data::row::Row;
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
-use super::{card as card_of, ids, view};
+use super::{card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
 const ABOUT: &str = "Closed loops: each client sends its next request when the last one is answered. Lines without \
@@ -18,43 +18,43 @@ const FIT_POINTS: usize = 40;
 pub(super) fn card(material: &Material) -> Option<Card> {
     let mut views = Vec::new();
     for rows in material.scenarios() {
-        for replicas in sizes(&rows) {
-            views.push(view(&rows.title, format!("{replicas} replicas"), by_clients(&rows, replicas)));
+        for replicas in cluster_sizes(&rows) {
+            views.push(view(&rows.title, format!("{replicas} replicas"), chart_by_clients(&rows, replicas)));
         }
-        views.push(view(&rows.title, "by replicas", by_replicas(&rows)));
+        views.push(view(&rows.title, "by replicas", chart_by_replicas(&rows)));
     }
-    card_of(ids::SCALABILITY, "How does it scale?", ABOUT, views)
+    card_from_views(ids::SCALABILITY, "How does it scale?", ABOUT, views)
 }
 
-fn found<'a>(rows: &Rows<'a>) -> Vec<(&'a Row, &'a Scalability)> {
+fn scalability_results<'a>(rows: &Rows<'a>) -> Vec<(&'a Row, &'a Scalability)> {
     rows.shown().filter_map(|result| Some((result, result.scalability.as_ref()?))).collect()
 }
 
-fn sizes(rows: &Rows) -> Vec<usize> {
+fn cluster_sizes(rows: &Rows) -> Vec<usize> {
     let mut sizes: Vec<usize> =
-        found(rows).iter().flat_map(|(_, found)| found.cells.iter().map(|cell| cell.replicas)).collect();
+        scalability_results(rows).iter().flat_map(|(_, found)| found.cells.iter().map(|cell| cell.replicas)).collect();
     sizes.sort_unstable();
     sizes.dedup();
     sizes
 }
 
-fn measured(cell: &ScalabilityCell, x: usize) -> Point {
+fn measured_point(cell: &ScalabilityCell, x: usize) -> Point {
     Point { lower: cell.lower, upper: cell.upper, ..Point::at(x as f64, cell.throughput_per_s) }
 }
 
-fn by_clients(rows: &Rows, replicas: usize) -> ChartData {
+fn chart_by_clients(rows: &Rows, replicas: usize) -> ChartData {
     let mut series = Vec::new();
     let mut fits = Vec::new();
-    for (result, found) in found(rows) {
+    for (result, found) in scalability_results(rows) {
         let (name, protocol) = (rows.name_of(result), Some(result.protocol.clone()));
         let cells: Vec<&ScalabilityCell> =
             found.cells.iter().filter(|cell| cell.replicas == replicas).collect();
         let most = cells.iter().map(|cell| cell.clients).max().unwrap_or(1) as f64;
         if let Some(fit) = found.fits.iter().find(|fit| fit.replicas == replicas) {
             let (name, protocol) = (format!("fit of {name}, R² {:.3}", fit.r_squared), protocol.clone());
-            fits.push(Series { name, protocol, style: Style::Model, points: law(fit, most) });
+            fits.push(Series { name, protocol, style: Style::Model, points: fit_points(fit, most) });
         }
-        let points = cells.iter().map(|cell| measured(cell, cell.clients)).collect();
+        let points = cells.iter().map(|cell| measured_point(cell, cell.clients)).collect();
         series.push(Series { name, protocol, style: Style::Marks, points });
     }
     series.append(&mut fits);
@@ -67,7 +67,7 @@ fn by_clients(rows: &Rows, replicas: usize) -> ChartData {
 }
 
 /// Returns the points of the fitted law, from one client to `most`.
-fn law(fit: &UslFit, most: f64) -> Vec<Point> {
+fn fit_points(fit: &UslFit, most: f64) -> Vec<Point> {
     let (lambda, sigma, kappa) = (fit.lambda_per_s.value, fit.sigma.value, fit.kappa.value);
     let at =
         |clients: f64| lambda * clients / (1.0 + sigma * (clients - 1.0) + kappa * clients * (clients - 1.0));
@@ -78,12 +78,12 @@ fn law(fit: &UslFit, most: f64) -> Vec<Point> {
 }
 
 /// Returns the chart of the highest throughput over all client counts, for each cluster size.
-fn by_replicas(rows: &Rows) -> ChartData {
-    let series = found(rows).into_iter().map(|(result, found)| Series {
+fn chart_by_replicas(rows: &Rows) -> ChartData {
+    let series = scalability_results(rows).into_iter().map(|(result, found)| Series {
         name: rows.name_of(result),
         protocol: Some(result.protocol.clone()),
         style: Style::Line,
-        points: sizes(rows)
+        points: cluster_sizes(rows)
             .into_iter()
             .filter_map(|size| {
                 let here = found.cells.iter().filter(|cell| cell.replicas == size);

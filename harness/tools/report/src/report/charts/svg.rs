@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use super::axes::{Ruler, Tick};
 use super::chart::{Band, ChartData, Form, Point, Reference, Series, Style};
 pub use super::marks::{look_of, shown};
-use super::marks::{mark, number, picture, title_of};
+use super::marks::{mark, coord, svg_element, tooltip};
 use super::{map, rows};
 use crate::report::identity::{Look, Looks};
 
@@ -19,39 +19,39 @@ const RIGHT: f64 = 14.0;
 const TOP: f64 = 22.0;
 const BOTTOM: f64 = 46.0;
 /// The approximate total number of marks in a chart. It is limited because marks dominate the size of a page.
-const MARKS: usize = 240;
+const TARGET_MARK_COUNT: usize = 240;
 
 /// Draws a chart.
 pub fn draw(chart: &ChartData, looks: &Looks) -> Markup {
     match chart.form {
-        Form::Lines => lines(chart, looks),
+        Form::Lines => draw_line_chart(chart, looks),
         Form::Dots | Form::Stacks => rows::draw(chart, looks),
         Form::Map => map::draw(chart),
     }
 }
 
-fn lines(chart: &ChartData, looks: &Looks) -> Markup {
+fn draw_line_chart(chart: &ChartData, looks: &Looks) -> Markup {
     let (right, bottom) = (WIDTH - RIGHT, HEIGHT - BOTTOM);
     let held = chart.held();
     let (x, y) = (Ruler::lay(&chart.x, held.x, LEFT, right), Ruler::lay(&chart.y, held.y, bottom, TOP));
-    let most_marks = (MARKS / chart.series.len().max(1)).clamp(8, 40);
-    picture(
+    let most_marks = (TARGET_MARK_COUNT / chart.series.len().max(1)).clamp(8, 40);
+    svg_element(
         chart,
         WIDTH,
         HEIGHT,
         html! {
-            @for (index, band) in chart.bands.iter().enumerate() { (shade(band, index, &x)) }
-            (grid(&x.ticks(), &y.ticks(), chart))
-            @for reference in &chart.references { (rule(reference, &x, &y)) }
+            @for (index, band) in chart.bands.iter().enumerate() { (draw_band(band, index, &x)) }
+            (draw_grid(&x.ticks(), &y.ticks(), chart))
+            @for reference in &chart.references { (draw_reference(reference, &x, &y)) }
             @for (index, series) in chart.series.iter().enumerate() {
-                (line(chart, series, look_of(series, index, looks), [&x, &y], most_marks))
+                (draw_series(chart, series, look_of(series, index, looks), [&x, &y], most_marks))
             }
         },
     )
 }
 
 /// Draws a band: light shading for a phase, or hatching with a label for a fault.
-fn shade(band: &Band, index: usize, x: &Ruler) -> Markup {
+fn draw_band(band: &Band, index: usize, x: &Ruler) -> Markup {
     let (from, to) = (x.at(band.from), x.at(band.to));
     let class = match (band.is_fault, index % 2) {
         (true, _) => "fault",
@@ -61,15 +61,15 @@ fn shade(band: &Band, index: usize, x: &Ruler) -> Markup {
     // A label that is wider than its band would overlap the next label.
     let fits = band.label.chars().count() as f64 * 6.6 <= to - from || band.is_fault;
     html! {
-        rect class=(class) x=(number(from)) y=(number(TOP)) width=(number((to - from).max(1.0)))
-            height=(number(HEIGHT - BOTTOM - TOP)) { title { (band.label) } }
+        rect class=(class) x=(coord(from)) y=(coord(TOP)) width=(coord((to - from).max(1.0)))
+            height=(coord(HEIGHT - BOTTOM - TOP)) { title { (band.label) } }
         @if fits {
-            text class="band" x=(number(from + 3.0)) y=(number(TOP - 6.0)) { (band.label) }
+            text class="band" x=(coord(from + 3.0)) y=(coord(TOP - 6.0)) { (band.label) }
         }
     }
 }
 
-fn grid(x: &[Tick], y: &[Tick], chart: &ChartData) -> Markup {
+fn draw_grid(x: &[Tick], y: &[Tick], chart: &ChartData) -> Markup {
     let (right, bottom) = (WIDTH - RIGHT, HEIGHT - BOTTOM);
     // Labels on the x axis that would overlap are left out, but their grid lines stay.
     let longest = x.iter().map(|tick| tick.label.chars().count()).max().unwrap_or(0) as f64 * 7.4 + 8.0;
@@ -81,52 +81,52 @@ fn grid(x: &[Tick], y: &[Tick], chart: &ChartData) -> Markup {
     };
     html! {
         @for tick in y {
-            path.grid d={ "M" (number(LEFT)) " " (number(tick.at)) "H" (number(right)) } {}
-            text.tick x=(number(LEFT - 6.0)) y=(number(tick.at + 4.0)) text-anchor="end" { (tick.label) }
+            path.grid d={ "M" (coord(LEFT)) " " (coord(tick.at)) "H" (coord(right)) } {}
+            text.tick x=(coord(LEFT - 6.0)) y=(coord(tick.at + 4.0)) text-anchor="end" { (tick.label) }
         }
         @for tick in x {
-            path.grid d={ "M" (number(tick.at)) " " (number(TOP)) "V" (number(bottom)) } {}
+            path.grid d={ "M" (coord(tick.at)) " " (coord(TOP)) "V" (coord(bottom)) } {}
             @if is_free(tick.at) {
-                text.tick x=(number(tick.at)) y=(number(bottom + 16.0)) text-anchor="middle" { (tick.label) }
+                text.tick x=(coord(tick.at)) y=(coord(bottom + 16.0)) text-anchor="middle" { (tick.label) }
             }
         }
-        path.axis d={ "M" (number(LEFT)) " " (number(TOP)) "V" (number(bottom)) "H" (number(right)) } {}
-        text.axis-name x=(number((LEFT + right) / 2.0)) y=(number(HEIGHT - 8.0)) text-anchor="middle" {
+        path.axis d={ "M" (coord(LEFT)) " " (coord(TOP)) "V" (coord(bottom)) "H" (coord(right)) } {}
+        text.axis-name x=(coord((LEFT + right) / 2.0)) y=(coord(HEIGHT - 8.0)) text-anchor="middle" {
             (chart.x.label)
         }
         // Without bands, the y label goes into the line that their labels would occupy.
         @if chart.bands.is_empty() {
             text.axis-name x="2" y="13" { (chart.y.label) }
         } @else {
-            text.axis-name transform={ "translate(12 " (number((TOP + bottom) / 2.0)) ") rotate(-90)" }
+            text.axis-name transform={ "translate(12 " (coord((TOP + bottom) / 2.0)) ") rotate(-90)" }
                 text-anchor="middle" { (chart.y.label) }
         }
     }
 }
 
-fn rule(reference: &Reference, x: &Ruler, y: &Ruler) -> Markup {
+fn draw_reference(reference: &Reference, x: &Ruler, y: &Ruler) -> Markup {
     let (right, bottom) = (WIDTH - RIGHT, HEIGHT - BOTTOM);
     html! {
         @if reference.of_x {
-            path.rule d={ "M" (number(x.at(reference.at))) " " (number(TOP)) "V" (number(bottom)) } {
+            path.rule d={ "M" (coord(x.at(reference.at))) " " (coord(TOP)) "V" (coord(bottom)) } {
                 title { (reference.label) }
             }
-            text.rule-name x=(number(x.at(reference.at) + 4.0)) y=(number(TOP + 12.0)) { (reference.label) }
+            text.rule-name x=(coord(x.at(reference.at) + 4.0)) y=(coord(TOP + 12.0)) { (reference.label) }
         } @else {
             // Near the top, the label goes below the line, because the axis title is above the plot.
             @let at = y.at(reference.at);
             @let label_y = if at < TOP + 16.0 { at + 13.0 } else { at - 5.0 };
-            path.rule d={ "M" (number(LEFT)) " " (number(y.at(reference.at))) "H" (number(right)) } {
+            path.rule d={ "M" (coord(LEFT)) " " (coord(y.at(reference.at))) "H" (coord(right)) } {
                 title { (reference.label) }
             }
-            text.rule-name x=(number(LEFT + 4.0)) y=(number(label_y)) {
+            text.rule-name x=(coord(LEFT + 4.0)) y=(coord(label_y)) {
                 (reference.label)
             }
         }
     }
 }
 
-fn line(chart: &ChartData, series: &Series, look: Look, [x, y]: [&Ruler; 2], most_marks: usize) -> Markup {
+fn draw_series(chart: &ChartData, series: &Series, look: Look, [x, y]: [&Ruler; 2], most_marks: usize) -> Markup {
     let joined = series.style != Style::Marks;
     let model = if series.style == Style::Model { " model" } else { "" };
     let marked: Vec<&Point> = match series.style {
@@ -142,25 +142,25 @@ fn line(chart: &ChartData, series: &Series, look: Look, [x, y]: [&Ruler; 2], mos
     html! {
         g class={ "series " (look.classes()) (model) } data-protocol=[series.protocol.as_deref()] {
             @if joined {
-                path.ln d=(path(&series.points, x, y)) {
+                path.ln d=(path_data(&series.points, x, y)) {
                     @if marked.is_empty() { title { (series.name) } }
                 }
             }
             @for point in &marked {
                 @if let (Some(lower), Some(upper)) = (point.lower, point.upper) {
-                    path.whisker d={ "M" (number(x.at(point.x))) " " (number(y.at(lower))) "V" (number(y.at(upper))) }
+                    path.whisker d={ "M" (coord(x.at(point.x))) " " (coord(y.at(lower))) "V" (coord(y.at(upper))) }
                     {}
                 }
             }
             @for point in &marked {
-                (mark(look, point.hollow, x.at(point.x), y.at(point.y), &title_of(series, point, chart)))
+                (mark(look, point.hollow, x.at(point.x), y.at(point.y), &tooltip(series, point, chart)))
             }
         }
     }
 }
 
-fn path(points: &[Point], x: &Ruler, y: &Ruler) -> String {
+fn path_data(points: &[Point], x: &Ruler, y: &Ruler) -> String {
     let places: Vec<String> =
-        points.iter().map(|point| format!("{} {}", number(x.at(point.x)), number(y.at(point.y)))).collect();
+        points.iter().map(|point| format!("{} {}", coord(x.at(point.x)), coord(y.at(point.y)))).collect();
     format!("M{}", places.join("L"))
 }

@@ -67,7 +67,7 @@ fn differing_offered_loads_get_one_line_each() {
         result.phases[0].intervals.truncate(longest);
     }
     let offered = |run: &RunResults| -> Vec<(String, Option<String>)> {
-        let card = over_time::load_card(&samples::bare("a", run.clone())).unwrap();
+        let card = over_time::load_card(&samples::material_from_results("a", run.clone())).unwrap();
         let models = card.views[0].chart.series.iter().filter(|series| series.style == Style::Model);
         models.map(|series| (series.name.clone(), series.protocol.clone())).collect()
     };
@@ -104,7 +104,7 @@ fn a_new_level_is_marked_in_the_trend() {
 }
 
 /// Returns the coordinates of all marks and of all points of lines in a picture.
-fn places(svg: &str) -> Vec<(f64, f64)> {
+fn coordinates(svg: &str) -> Vec<(f64, f64)> {
     let number = |text: &str| text.parse::<f64>().unwrap();
     let uses = regex::Regex::new(r#"<use[^>]* x="([^"]+)" y="([^"]+)""#).unwrap();
     let lines = regex::Regex::new(r#"class="ln" d="M([^"]+)""#).unwrap();
@@ -155,7 +155,7 @@ proptest! {
         chart.references.push(Reference { of_x: at > 0.0, at, label: label.clone() });
         let svg = draw(&chart, &Looks::of([label.as_str()])).render().into_string();
         if form == Form::Lines {
-            for (x, y) in places(&svg) {
+            for (x, y) in coordinates(&svg) {
                 prop_assert!((66.0..=506.0).contains(&x) && (22.0..=274.0).contains(&y), "{x} {y}");
             }
         }

@@ -4,7 +4,7 @@ use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::topology::{self, Topology};
 
 use super::chart::{Axis, Card, ChartData, Form, Point, Scale, Series, Style};
-use super::{card as card_of, ids, view};
+use super::{card_from_views, ids, view};
 use crate::report::material::Material;
 
 const ABOUT: &str = "One-way delays between regions. Distances on the map approximate the delays.";
@@ -25,7 +25,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
             views.push(view(topology.name.clone(), "delays", chart(topology)));
         }
     }
-    card_of(ids::TOPOLOGY, "Where are the replicas?", ABOUT, views)
+    card_from_views(ids::TOPOLOGY, "Where are the replicas?", ABOUT, views)
 }
 
 fn chart(topology: &Topology) -> ChartData {

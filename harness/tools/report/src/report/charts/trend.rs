@@ -4,7 +4,7 @@ use consensus_bench_history::{Direction, Trend, drifts, timestamp};
 use consensus_bench_table::quantity;
 
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
-use super::{card as card_of, ids, view};
+use super::{card_from_views, ids, view};
 use crate::report::material::{Material, TRENDS_OF};
 
 const ABOUT: &str = "Earlier runs on this machine with the same scenario and settings, oldest first. A hollow mark is \
@@ -29,7 +29,7 @@ pub(super) fn card(material: &Material) -> Option<Card> {
             views.push(view(&rows.title, metric, chart));
         }
     }
-    card_of(ids::TREND, "Has it become better or worse?", ABOUT, views)
+    card_from_views(ids::TREND, "Has it become better or worse?", ABOUT, views)
 }
 
 fn series(trend: &Trend) -> Series {

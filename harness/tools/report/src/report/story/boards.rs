@@ -12,52 +12,52 @@ use consensus_bench_data::summary::SATURATED_CPU;
 use consensus_bench_table::quantity::counted;
 use consensus_bench_table::{is_rising, read_notes, results_of};
 
-use super::{Board, Group, matrix, row};
+use super::{Board, Group, matrix, board_row};
 use crate::report::charts::ids;
 use crate::report::material::{Material, Rows};
 
 /// A predicate that selects a kind of work.
-type Kind = fn(&Work) -> bool;
+type WorkFilter = fn(&Work) -> bool;
 
-const THROUGHPUT: Kind = |work| matches!(work, Work::Throughput(_));
+const IS_THROUGHPUT: WorkFilter = |work| matches!(work, Work::Throughput(_));
 /// The kinds of work that costs are taken from, in order of preference. Costs are most comparable under one constant
 /// load.
-const COSTS_FROM: [Kind; 6] = [
+const COST_SOURCES: [WorkFilter; 6] = [
     |work| *work == Work::Resources,
     |work| *work == Work::Load,
     |work| *work == Work::Latency,
-    THROUGHPUT,
+    IS_THROUGHPUT,
     |work| matches!(work, Work::Exact(_)),
     |work| matches!(work, Work::Scalability(_)),
 ];
 /// The kinds of work that crash leaders, in order of preference: real time before virtual time.
-const CRASHES_FROM: [Kind; 2] = [
+const CRASH_SOURCES: [WorkFilter; 2] = [
     |work| work.event_load().is_some() && !work.is_virtual(),
     |work| work.event_load().is_some() && work.is_virtual(),
 ];
 
 /// The data from which boards are built.
-pub(super) struct Boards<'a> {
+pub(super) struct BoardBuilder<'a> {
     material: &'a Material,
     scenarios: Vec<Rows<'a>>,
 }
 
-impl<'a> Boards<'a> {
-    pub(super) fn of(material: &'a Material) -> Boards<'a> {
-        Boards { material, scenarios: material.scenarios() }
+impl<'a> BoardBuilder<'a> {
+    pub(super) fn new(material: &'a Material) -> BoardBuilder<'a> {
+        BoardBuilder { material, scenarios: material.scenarios() }
     }
 
     /// Returns the scenarios that have these kinds of work, in the order of `kinds`.
-    fn of_kinds(&self, kinds: &[Kind]) -> Vec<&Rows<'a>> {
+    fn scenarios_matching(&self, kinds: &[WorkFilter]) -> Vec<&Rows<'a>> {
         let of =
-            |&kind: &Kind| self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.work)));
+            |&kind: &WorkFilter| self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.work)));
         kinds.iter().flat_map(of).collect()
     }
 
     /// Returns the board of the highest sustained rate. Without a search for that rate, it ranks the throughput under a
     /// rising load.
     pub(super) fn capacity(&self) -> Option<Board> {
-        let mut board = self.held().or_else(|| {
+        let mut board = self.sustained_rate().or_else(|| {
             let rising = self.scenarios.iter().find(|rows| rows.shown().any(is_rising))?;
             self.board(rising, "throughput_per_s", "commits per second under a rising load", ids::OVER_TIME)
         })?;
@@ -68,8 +68,8 @@ impl<'a> Boards<'a> {
         Some(board)
     }
 
-    fn held(&self) -> Option<Board> {
-        let rows = *self.of_kinds(&[THROUGHPUT]).first()?;
+    fn sustained_rate(&self) -> Option<Board> {
+        let rows = *self.scenarios_matching(&[IS_THROUGHPUT]).first()?;
         let target = rows.shown().find_map(|result| result.throughput.as_ref()).map(|found| found.knee);
         let target = target.map_or_else(String::new, |knee| format!(" with p99 ≤ {} ms", knee.target_p99_ms));
         let label = format!("highest sustainable request rate{target}");
@@ -88,8 +88,8 @@ impl<'a> Boards<'a> {
     pub(super) fn costs(&self) -> Vec<Vec<Board>> {
         // Prefer saturation, because at a constant rate much of the CPU time is spent on wake-ups.
         let saturated = self.material.results().any(|row| row.metric(SATURATED_CPU).is_some());
-        let kinds = Vec::from_iter(saturated.then_some(THROUGHPUT).into_iter().chain(COSTS_FROM));
-        self.until_all_are_shown(&kinds, |rows| self.costs_under(rows))
+        let kinds = Vec::from_iter(saturated.then_some(IS_THROUGHPUT).into_iter().chain(COST_SOURCES));
+        self.cover_all_protocols(&kinds, |rows| self.cost_boards(rows))
     }
 
     /// Returns the board of a deployment's throughput, with the most clients and the smallest cluster.
@@ -108,7 +108,7 @@ impl<'a> Boards<'a> {
         Some(Board { note, ..self.board(rows, &metric, "commits per second", ids::COST)? })
     }
 
-    fn costs_under(&self, rows: &Rows) -> Vec<Board> {
+    fn cost_boards(&self, rows: &Rows) -> Vec<Board> {
         // With known network limits, throughput matters more than the number of messages.
         if let Some(board) = self.deployed_rate(rows) {
             return vec![board];
@@ -124,7 +124,7 @@ impl<'a> Boards<'a> {
                     printable(&cell.topology)
                 );
             }
-            let at_rate = offered_rate(rows).filter(|_| metric == "cpu_ns_per_commit");
+            let at_rate = format_offered_rates(rows).filter(|_| metric == "cpu_ns_per_commit");
             let at_rate = at_rate.map(|rate| format!("At {rate}; wake-ups between requests are included."));
             let reads =
                 read_notes(&results_of(&Vec::from_iter(rows.shown()))).into_iter().map(|note| note + ".");
@@ -147,12 +147,12 @@ impl<'a> Boards<'a> {
         .collect()
     }
 
-    pub(super) fn leader(&self) -> Vec<Board> {
-        let boards = self.until_all_are_shown(&CRASHES_FROM, |rows| {
+    pub(super) fn leader_outages(&self) -> Vec<Board> {
+        let boards = self.cover_all_protocols(&CRASH_SOURCES, |rows| {
             let label = "outage after a leader crash";
             let board = self.board(rows, "crash_leader_unavailability_ns", label, ids::OUTAGE);
             board
-                .map(|board| Board { note: availability(rows) + &losses(rows), ..board })
+                .map(|board| Board { note: describe_availability(rows) + &describe_losses(rows), ..board })
                 .into_iter()
                 .collect()
         });
@@ -161,14 +161,14 @@ impl<'a> Boards<'a> {
 
     /// Returns the boards of successive scenarios until every protocol is on one. A further scenario adds only the
     /// groups that have a new protocol. That protocol's peers appear again, for comparison.
-    fn until_all_are_shown(
+    fn cover_all_protocols(
         &self,
-        kinds: &[Kind],
+        kinds: &[WorkFilter],
         boards_of: impl Fn(&Rows) -> Vec<Board>,
     ) -> Vec<Vec<Board>> {
         let mut shown: BTreeSet<String> = BTreeSet::new();
         let mut all = Vec::new();
-        for rows in self.of_kinds(kinds) {
+        for rows in self.scenarios_matching(kinds) {
             let mut boards = boards_of(rows);
             for board in &mut boards {
                 board.groups.retain(|group| group.rows.iter().any(|row| !shown.contains(&row.protocol)));
@@ -189,8 +189,8 @@ impl<'a> Boards<'a> {
         for result in rows.shown() {
             let Some((found, size)) = matrix::metric_or_smallest(result, metric) else { continue };
             first.get_or_insert_with(|| found.clone());
-            let ranking = matrix::ranking(self.material, result, metric, found.value);
-            let row = row(result, rows.name_of(result), (found, size), ranking);
+            let ranking = matrix::find_ranking(self.material, result, metric, found.value);
+            let row = board_row(result, rows.name_of(result), (found, size), ranking);
             match groups.iter_mut().find(|(peer, _)| are_peer_rows(peer, result)) {
                 Some((_, group)) => group.rows.push(row),
                 None => {
@@ -202,7 +202,7 @@ impl<'a> Boards<'a> {
             }
         }
         let Metric { unit, better, .. } = first?;
-        let groups = groups.into_iter().map(|(_, group)| in_order(group, better)).collect();
+        let groups = groups.into_iter().map(|(_, group)| sorted_with_verdict(group, better)).collect();
         let (scenario, metric) = (rows.scenario.to_string(), metric.to_string());
         let note = String::new();
         Some(Board { scenario, metric, label: label.into(), unit, better, card, note, groups })
@@ -210,7 +210,7 @@ impl<'a> Boards<'a> {
 }
 
 /// Formats the rates of a constant load, which may differ between the rows.
-fn offered_rate(rows: &Rows) -> Option<String> {
+fn format_offered_rates(rows: &Rows) -> Option<String> {
     let mut rates = Vec::from_iter(rows.shown().filter_map(matrix::constant_rate));
     rates.sort();
     rates.dedup();
@@ -218,7 +218,7 @@ fn offered_rate(rows: &Rows) -> Option<String> {
 }
 
 /// Returns a sentence on the availability during the leader's crash, or an empty string if no row measured it.
-fn availability(rows: &Rows) -> String {
+fn describe_availability(rows: &Rows) -> String {
     let of_row = |result: &Row| {
         Some(format!(
             "{} {}",
@@ -232,7 +232,7 @@ fn availability(rows: &Rows) -> String {
     }
 }
 
-fn in_order(mut group: Group, better: Better) -> Group {
+fn sorted_with_verdict(mut group: Group, better: Better) -> Group {
     group.sort(better);
     group.verdict = group.verdict(better);
     group
@@ -245,7 +245,7 @@ pub(super) fn loses_only_as_documented(result: &Row) -> bool {
 
 /// Describes the losses of acknowledged commands. It includes rows whose numbers are withheld, as they are after a
 /// loss.
-fn losses(rows: &Rows) -> String {
+fn describe_losses(rows: &Rows) -> String {
     let (unknown, known): (Vec<&Row>, Vec<&Row>) =
         rows.all.iter().partition(|result| result.commands_lost().is_none() && result.reads_missed_writes());
     let cycles: usize = known.iter().flat_map(|result| &result.faults).map(|fault| fault.cycles.len()).sum();

@@ -12,17 +12,17 @@ use super::families::Family;
 use crate::report::material::Material;
 
 /// The factor within which two rates count as agreeing.
-const AGREE_WITHIN: f64 = 1.15;
+const AGREEMENT_FACTOR: f64 = 1.15;
 
 /// Another way to measure the rate, with the reasons for a higher and for a lower result.
-struct Method {
+struct RateMethod {
     rate_of: fn(&Row, replicas: usize) -> Option<Number>,
     higher: &'static str,
     lower: &'static str,
 }
 
-const METHODS: [Method; 2] = [
-    Method {
+const RATE_METHODS: [RateMethod; 2] = [
+    RateMethod {
         rate_of: |result, replicas| {
             let is_sweep = matches!(result.work, Work::Scalability(_));
             result.number(&Part::Size(replicas).name_of("best_per_s")).filter(|_| is_sweep)
@@ -30,7 +30,7 @@ const METHODS: [Method; 2] = [
         higher: "it takes the best of several short closed loops, whose clients run on the cluster's thread",
         lower: "its closed loops have few requests in flight",
     },
-    Method {
+    RateMethod {
         rate_of: |result, replicas| result.breaking_point().filter(|_| result.scenario.replicas == replicas),
         higher: "a ramp goes on until it misses the target, even while its queue grows",
         lower: "a ramp ends at the first interval that misses the target, on a cluster that has served all earlier phases",
@@ -40,7 +40,7 @@ const METHODS: [Method; 2] = [
 /// Returns a sentence for each scenario and direction in which rates differ from the highest rates of these families.
 pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
     let mut found: Vec<(&str, &str, Vec<String>)> = Vec::new();
-    for method in &METHODS {
+    for method in &RATE_METHODS {
         for family in families {
             let results =
                 || material.results().filter(|one| one.protocol == family.protocol && shows_numbers(one));
@@ -50,9 +50,9 @@ pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
             else {
                 continue;
             };
-            for result in results().filter(|one| is_alike(one, curve)) {
+            for result in results().filter(|one| are_comparable(one, curve)) {
                 let Some(rate) = (method.rate_of)(result, curve.scenario.replicas) else { continue };
-                let Some(why) = reason(method, &rate, &highest) else { continue };
+                let Some(why) = disagreement_reason(method, &rate, &highest) else { continue };
                 let ratio = format!(
                     "{} {}×",
                     family.protocol,
@@ -72,29 +72,29 @@ pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
             ratios.join(", ")
         )
     };
-    lowered_rates(material, families).into_iter().chain(found.into_iter().map(sentence)).collect()
+    describe_lowered_rates(material, families).into_iter().chain(found.into_iter().map(sentence)).collect()
 }
 
 /// Returns a sentence on the families whose highest rate in memory is lower than the rate that young clusters reached.
-pub(crate) fn lowered_rates(material: &Material, families: &[Family]) -> Option<String> {
+pub(crate) fn describe_lowered_rates(material: &Material, families: &[Family]) -> Option<String> {
     let is_of_family =
         |row: &&Row| families.iter().any(|family| family.protocol == row.protocol) && !is_durable(row);
     Some(lowered_by_age(material.results().filter(is_of_family))? + ".")
 }
 
 /// Returns whether two rows have the same network, storage and payload size, so that their rates are comparable.
-fn is_alike(a: &Row, b: &Row) -> bool {
+fn are_comparable(a: &Row, b: &Row) -> bool {
     let (a, b) = (&a.scenario, &b.scenario);
     (&a.network, a.storage, a.payload_bytes) == (&b.network, b.storage, b.payload_bytes)
 }
 
 /// Returns the reason why two rates differ. Returns `None` if they agree, or if one is a bound that allows agreement.
-fn reason(method: &Method, rate: &Number, highest: &Number) -> Option<&'static str> {
+fn disagreement_reason(method: &RateMethod, rate: &Number, highest: &Number) -> Option<&'static str> {
     let ratio = rate.metric.value / highest.metric.value;
-    if ratio > AGREE_WITHIN && highest.kind.is_value() {
+    if ratio > AGREEMENT_FACTOR && highest.kind.is_value() {
         Some(method.higher)
     } else {
-        (ratio < 1.0 / AGREE_WITHIN && rate.kind.is_value()).then_some(method.lower)
+        (ratio < 1.0 / AGREEMENT_FACTOR && rate.kind.is_value()).then_some(method.lower)
     }
 }
 
@@ -112,11 +112,11 @@ mod tests {
             number.kind = NumberKind::AtLeast;
             number
         };
-        let method = &METHODS[0];
-        assert_eq!(reason(method, &rate(110.0), &rate(100.0)), None);
-        assert_eq!(reason(method, &rate(130.0), &rate(100.0)), Some(method.higher));
-        assert_eq!(reason(method, &rate(70.0), &at_least(100.0)), Some(method.lower));
-        assert_eq!(reason(method, &rate(130.0), &at_least(100.0)), None);
-        assert_eq!(reason(method, &at_least(70.0), &rate(100.0)), None);
+        let method = &RATE_METHODS[0];
+        assert_eq!(disagreement_reason(method, &rate(110.0), &rate(100.0)), None);
+        assert_eq!(disagreement_reason(method, &rate(130.0), &rate(100.0)), Some(method.higher));
+        assert_eq!(disagreement_reason(method, &rate(70.0), &at_least(100.0)), Some(method.lower));
+        assert_eq!(disagreement_reason(method, &rate(130.0), &at_least(100.0)), None);
+        assert_eq!(disagreement_reason(method, &at_least(70.0), &rate(100.0)), None);
     }
 }

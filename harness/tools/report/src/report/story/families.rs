@@ -13,32 +13,32 @@ use consensus_bench_stats::median;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{Table, read_notes, shows_numbers};
 
-use super::steps::steps_of;
+use super::steps::next_steps;
 use crate::report::material::Material;
 
 /// A column's heading, its metric, and a function that gives each result a priority. Lower values are preferred, and
 /// `None` excludes the result.
-type Column = (&'static str, &'static str, fn(&ScenarioResult, &Work) -> Option<u8>);
+type ColumnSpec = (&'static str, &'static str, fn(&ScenarioResult, &Work) -> Option<u8>);
 
-const COLUMNS: [Column; 13] = [
+const COLUMNS: [ColumnSpec; 13] = [
     ("highest rate", HIGHEST_RATE, |result, _| Some(is_durable(result).into())),
     ("CPU/commit", SATURATED_CPU, |result, _| Some(is_durable(result).into())),
-    ("p50", "response_ns_p50", under_constant_load),
-    ("p99", "response_ns_p99", under_constant_load),
+    ("p50", "response_ns_p50", constant_load_priority),
+    ("p99", "response_ns_p99", constant_load_priority),
     ("memory", OWN_MEMORY, |result, _| Some((result.scenario.storage != StorageConfig::Memory).into())),
     ("outage", OUTAGE, |_, work| Some(work.is_virtual().into())),
     ("available", AVAILABILITY, |_, work| Some(work.is_virtual().into())),
     ("durable rate", HIGHEST_RATE, |result, _| is_durable(result).then_some(0)),
-    ("durable p50", "response_ns_p50", durable_under_constant_load),
-    ("durable p99", "response_ns_p99", durable_under_constant_load),
+    ("durable p50", "response_ns_p50", durable_load_priority),
+    ("durable p99", "response_ns_p99", durable_load_priority),
     ("longest pause", LONGEST_PAUSE, |_, _| Some(0)),
     ("ageing", AGEING, |_, _| Some(0)),
     ("settled memory", SETTLED_MEMORY, |_, _| Some(0)),
 ];
 /// The number of columns in the first table. The other columns are for a durable cluster and for a long life.
-const FIRST: usize = 7;
+const MAIN_COLUMN_COUNT: usize = 7;
 /// The minimum number of values for a family to count as answered.
-const ANSWERED: usize = 4;
+const MIN_ANSWERED_COLUMNS: usize = 4;
 
 /// A family with the protocol that represents it.
 #[derive(Clone, Debug)]
@@ -82,34 +82,34 @@ pub(crate) fn families_among<'a>(
     }
     let most = chosen.iter().map(|result| count(&result.protocol)).max().unwrap_or(0);
     chosen.retain(|result| 2 * count(&result.protocol) > most);
-    chosen.into_iter().map(|result| Family::of(rows, advice, result)).collect()
+    chosen.into_iter().map(|result| Family::new(rows, advice, result)).collect()
 }
 
-fn under_constant_load(result: &ScenarioResult, work: &Work) -> Option<u8> {
+fn constant_load_priority(result: &ScenarioResult, work: &Work) -> Option<u8> {
     let is_load = matches!(work, Work::Load | Work::Latency | Work::Resources);
     let is_constant = result.scenario.phases.iter().all(|phase| phase.ramp.is_none());
     (is_load && is_constant).then_some(u8::from(*work != Work::Load))
 }
 
-fn durable_under_constant_load(result: &ScenarioResult, work: &Work) -> Option<u8> {
+fn durable_load_priority(result: &ScenarioResult, work: &Work) -> Option<u8> {
     let is_constant = result.scenario.phases.iter().all(|phase| phase.ramp.is_none());
     (is_durable(result) && is_constant && matches!(work, Work::Throughput(_))).then_some(0)
 }
 
 impl<'a> Family<'a> {
-    fn of(
+    fn new(
         rows: &[(&'a ScenarioResult, &Work)],
         advice: Option<&'a Advice>,
         first: &'a ScenarioResult,
     ) -> Family<'a> {
         let own =
             || rows.iter().filter(|(result, _)| result.protocol == first.protocol && shows_numbers(result));
-        let number = |(_, metric, order): Column| {
+        let number = |(_, metric, order): ColumnSpec| {
             let found = own()
                 .filter_map(|&(result, work)| Some((order(result, work)?, result.number(metric)?, result)));
             found.min_by_key(|(order, ..)| *order).map(|(_, number, result)| (number, result))
         };
-        let steps = steps_of(advice, &first.protocol);
+        let steps = next_steps(advice, &first.protocol);
         let numbers = COLUMNS.map(number);
         let is_floor = |result: &&ScenarioResult| {
             let is_beside =
@@ -123,23 +123,23 @@ impl<'a> Family<'a> {
     /// Returns whether the family has a number in most columns, so that it is more informative than the tables of
     /// single scenarios.
     pub fn is_answered(&self) -> bool {
-        self.numbers[..FIRST].iter().flatten().count() >= ANSWERED
+        self.numbers[..MAIN_COLUMN_COUNT].iter().flatten().count() >= MIN_ANSWERED_COLUMNS
     }
 }
 
 /// Returns a table with a row for each family, and a sentence that states where its numbers come from.
 pub fn family_table(families: &[Family]) -> (Table, String) {
-    (table_of(families, &measured(families, 0..FIRST)), sources(families))
+    (table_of(families, &measured_columns(families, 0..MAIN_COLUMN_COUNT)), describe_sources(families))
 }
 
 /// Returns the table and its sources for durable clusters and long lives, or `None` if neither was measured.
-pub(crate) fn second_table(families: &[Family]) -> Option<(Table, String)> {
-    let columns = measured(families, FIRST..COLUMNS.len());
+pub(crate) fn durable_and_long_life_table(families: &[Family]) -> Option<(Table, String)> {
+    let columns = measured_columns(families, MAIN_COLUMN_COUNT..COLUMNS.len());
     let parts = [
-        each(families, FIRST, "durable: with TCP and a log on disk,", |result| {
-            Some(format!("p50 and p99 at {}", rate(result)?))
+        describe_column(families, MAIN_COLUMN_COUNT, "durable: with TCP and a log on disk,", |result| {
+            Some(format!("p50 and p99 at {}", format_rate(result)?))
         }),
-        each(families, FIRST + 3, "ageing:", |_| {
+        describe_column(families, MAIN_COLUMN_COUNT + 3, "ageing:", |_| {
             Some("the cost of a commit at the end of the long life ÷ that at its start; memory follows the compaction interval".into())
         }),
     ];
@@ -148,7 +148,7 @@ pub(crate) fn second_table(families: &[Family]) -> Option<(Table, String)> {
 }
 
 /// Returns a sentence on the measuring conditions: the harness's share of the CPU time, and the machine's speed.
-pub(crate) fn instrument(families: &[Family]) -> Option<String> {
+pub(crate) fn describe_conditions(families: &[Family]) -> Option<String> {
     let share = |family: &Family| {
         let (cpu, result) = family.numbers[1].as_ref()?;
         let share = (result.metric(HARNESS_CPU)?.value / cpu.metric.value).min(1.0);
@@ -156,7 +156,7 @@ pub(crate) fn instrument(families: &[Family]) -> Option<String> {
     };
     let shares = Vec::from_iter(families.iter().filter_map(share)).join(", ");
     let rated =
-        families.iter().flat_map(|family| [0, FIRST].map(|column| family.numbers[column].as_ref())).flatten();
+        families.iter().flat_map(|family| [0, MAIN_COLUMN_COUNT].map(|column| family.numbers[column].as_ref())).flatten();
     let times = Vec::from_iter(rated.filter_map(|(_, result)| result.metric(FIXED_COMPUTATION)));
     let usual = median(&mut Vec::from_iter(times.iter().map(|time| time.value)))?;
     let least = times.iter().filter_map(|time| time.lower).fold(usual, f64::min);
@@ -171,7 +171,7 @@ pub(crate) fn instrument(families: &[Family]) -> Option<String> {
     })
 }
 
-fn measured(families: &[Family], columns: Range<usize>) -> Vec<usize> {
+fn measured_columns(families: &[Family], columns: Range<usize>) -> Vec<usize> {
     columns.filter(|&column| families.iter().any(|family| family.numbers[column].is_some())).collect()
 }
 
@@ -194,7 +194,7 @@ fn table_of(families: &[Family], columns: &[usize]) -> Table {
 }
 
 /// Returns `what`, followed by the distinct texts that `text` returns for the results in a column.
-fn each(
+fn describe_column(
     families: &[Family],
     column: usize,
     what: &str,
@@ -207,13 +207,13 @@ fn each(
     (!texts.is_empty()).then(|| format!("{what} {}", texts.join(" or ")))
 }
 
-fn rate(result: &ScenarioResult) -> Option<String> {
+fn format_rate(result: &ScenarioResult) -> Option<String> {
     let phase = result.scenario.phases.get(result.scenario.measured_phase()?)?;
     Some(quantity::in_unit(phase.rate_per_s, "1/s"))
 }
 
-fn sources(families: &[Family]) -> String {
-    let each = |column, what, text| each(families, column, what, text);
+fn describe_sources(families: &[Family]) -> String {
+    let describe = |column, what, text| describe_column(families, column, what, text);
     let is_aged = families
         .iter()
         .any(|family| family.numbers[0].as_ref().is_some_and(|(_, result)| result.metric(AGED_BY).is_some()));
@@ -225,7 +225,7 @@ fn sources(families: &[Family]) -> String {
         ))
     });
     let parts = [
-        each(
+        describe(
             0,
             if is_aged {
                 "highest rate of an aged cluster with p99 ≤"
@@ -234,15 +234,15 @@ fn sources(families: &[Family]) -> String {
             },
             |result| Some(format!("{} ms and no growing queue", result.scenario.target.response_p99_ms)),
         ),
-        each(1, "CPU time of all replicas", |_| Some("at saturation".into())),
-        each(2, "response times at", rate).map(|times| times + &floor.unwrap_or_default()),
-        each(4, "heap of all replicas after", |_| {
+        describe(1, "CPU time of all replicas", |_| Some("at saturation".into())),
+        describe(2, "response times at", format_rate).map(|times| times + &floor.unwrap_or_default()),
+        describe(4, "heap of all replicas after", |_| {
             Some(format!("{} commands", quantity::count(MEMORY_COMMANDS as f64)))
         }),
-        each(5, "longest gap between commits after", |_| {
+        describe(5, "longest gap between commits after", |_| {
             Some("a crash of the leader (of any replica where there is no leader)".into())
         }),
-        each(6, "share of the time with commits while it is down for", |result| {
+        describe(6, "share of the time with commits while it is down for", |result| {
             let fault = result.faults.iter().find(|fault| fault.fault == "crash_leader")?;
             Some(format!("{:.1} s", fault.cycles.first()?.fault_ns as f64 / 1e9))
         }),

@@ -76,21 +76,21 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
     if is_unsafe || verdict.is_documented_loss() {
         return Cell { text: verdict.label().into(), is_unsafe, disturbed, ..Cell::default() };
     }
-    if let Some(NoNumbers { why, failed }) = without_numbers(result) {
+    if let Some(NoNumbersReason { reason, failed }) = no_numbers_reason(result) {
         let text = if failed { "✗ failed" } else { "not measured" };
-        return Cell { text: text.into(), failed: Some(why), disturbed, ..Cell::default() };
+        return Cell { text: text.into(), failed: Some(reason), disturbed, ..Cell::default() };
     }
     let Some((found, size)) = metric_or_smallest(result, metric) else {
         return Cell { text: "–".into(), disturbed, ..Cell::default() };
     };
-    let ranking = ranking(material, result, metric, found.value);
+    let ranking = find_ranking(material, result, metric, found.value);
     let row_name = result.row_name();
     let place = ranking.and_then(|ranking| ranking.places.iter().find(|place| place.protocol == row_name));
     let shares = |number: usize| {
         ranking.is_some_and(|ranking| ranking.places.iter().filter(|one| one.place == number).count() > 1)
     };
     Cell {
-        text: with_size(shown(&found, result), size) + &context(result, metric).unwrap_or_default(),
+        text: with_cluster_size(shown(&found, result), size) + &context_suffix(result, metric).unwrap_or_default(),
         interrupted: result.outcome == Outcome::Interrupted,
         place: place.map(|place| place.place),
         tie: place.is_some_and(|place| place.tied_with_previous || shares(place.place)),
@@ -100,7 +100,7 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
 }
 
 /// Returns the context that a number needs: the availability beside an outage, or the rate of a constant load.
-fn context(result: &Row, metric: &str) -> Option<String> {
+fn context_suffix(result: &Row, metric: &str) -> Option<String> {
     let key = Key::of(metric);
     match key.is("unavailability_ns") {
         true => Some(format!(
@@ -135,7 +135,7 @@ pub(super) fn metric_or_smallest(result: &Row, metric: &str) -> Option<(Metric, 
 }
 
 /// Appends the cluster size to a number if it differs from the size in the heading.
-pub(super) fn with_size(shown: String, replicas: Option<usize>) -> String {
+pub(super) fn with_cluster_size(shown: String, replicas: Option<usize>) -> String {
     match replicas {
         Some(replicas) => format!("{shown} ({replicas} replicas)"),
         None => shown,
@@ -143,7 +143,7 @@ pub(super) fn with_size(shown: String, replicas: Option<usize>) -> String {
 }
 
 /// Returns the ranking that contains this row with this value.
-pub(super) fn ranking<'a>(
+pub(super) fn find_ranking<'a>(
     material: &'a Material,
     result: &Row,
     metric: &str,
@@ -159,19 +159,19 @@ pub(super) fn ranking<'a>(
 }
 
 /// The reason why a result has no numbers.
-pub(super) struct NoNumbers {
+pub(super) struct NoNumbersReason {
     /// The reason, with its scenario.
-    pub(super) why: String,
+    pub(super) reason: String,
     /// Whether numbers were expected. A measurement that does not apply to a protocol is not a failure.
     pub(super) failed: bool,
 }
 
 /// Returns the reason why a result has no numbers, or `None` if it has some or is unsafe.
-pub(super) fn without_numbers(result: &Row) -> Option<NoNumbers> {
+pub(super) fn no_numbers_reason(result: &Row) -> Option<NoNumbersReason> {
     let of =
-        |failed: bool, why: &str| Some(NoNumbers { why: format!("{}: {why}", result.scenario.name), failed });
-    if let Some(why) = result.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
-        return of(false, why);
+        |failed: bool, reason: &str| Some(NoNumbersReason { reason: format!("{}: {reason}", result.scenario.name), failed });
+    if let Some(reason) = result.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
+        return of(false, reason);
     }
     match &result.outcome {
         Outcome::Failed { reason } => of(true, reason),
@@ -180,8 +180,8 @@ pub(super) fn without_numbers(result: &Row) -> Option<NoNumbers> {
         }
         Outcome::Interrupted if result.metrics.is_empty() => of(true, "it was interrupted"),
         Outcome::Completed if result.metrics.is_empty() => {
-            let why = result.faults.iter().find_map(|fault| fault.not_measured.as_deref());
-            of(false, why.unwrap_or("it has no numbers"))
+            let reason = result.faults.iter().find_map(|fault| fault.not_measured.as_deref());
+            of(false, reason.unwrap_or("it has no numbers"))
         }
         _ => None,
     }

@@ -10,17 +10,17 @@ use consensus_bench_table::quantity;
 use crate::report::material::Material;
 
 /// The smallest confirmed gain that is worth a step.
-const WORTH_A_STEP: f64 = 0.05;
+const MIN_GAIN: f64 = 0.05;
 
 /// Returns the best change of a setting, the best change of code, and a remedy for a long pause, the most promising
 /// first.
-pub(super) fn steps_of<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<&'a Recommendation> {
+pub(super) fn next_steps<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<&'a Recommendation> {
     let all = advice.into_iter().flat_map(|advice| &advice.recommendations);
     let mut steps: Vec<&Recommendation> = Vec::new();
-    for one in all.filter(|one| one.protocol == protocol && is_step(one)) {
+    for one in all.filter(|one| one.protocol == protocol && is_worth_recommending(one)) {
         if steps
             .iter()
-            .all(|step| (is_code(step), step.rule == LONG_LIFE) != (is_code(one), one.rule == LONG_LIFE))
+            .all(|step| (is_code_change(step), step.rule == LONG_LIFE) != (is_code_change(one), one.rule == LONG_LIFE))
         {
             steps.push(one);
         }
@@ -28,13 +28,13 @@ pub(super) fn steps_of<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<&'
     steps
 }
 
-fn is_step(one: &Recommendation) -> bool {
+fn is_worth_recommending(one: &Recommendation) -> bool {
     let is_small =
-        matches!(&one.status, Status::Verified { effect, .. } if (effect.ratio - 1.0).abs() < WORTH_A_STEP);
+        matches!(&one.status, Status::Verified { effect, .. } if (effect.ratio - 1.0).abs() < MIN_GAIN);
     is_measured(one) && !is_small && !matches!(one.change, Change::Surroundings { .. })
 }
 
-fn is_code(one: &Recommendation) -> bool {
+fn is_code_change(one: &Recommendation) -> bool {
     matches!(one.change, Change::Code { .. })
 }
 
@@ -45,16 +45,16 @@ pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Opt
         // `prove` does not run a long life.
         return (format!("{}, {change}", step.reason), None);
     }
-    if is_code(step) {
+    if is_code_change(step) {
         let words = hotspot_in_words(step).unwrap_or_else(|| format!("{change} ({})", step.reason));
-        return (words, proof_of(material, &step.protocol));
+        return (words, prove_command(material, &step.protocol));
     }
     let outcome = gain_and_price(step).map_or_else(String::new, |outcome| format!("; {outcome}"));
-    (format!("{}, {change}{outcome}", load_of(material, step)), None)
+    (format!("{}, {change}{outcome}", describe_trial_load(material, step)), None)
 }
 
 /// Describes the load of a setting's trial. The measured gain and cost are valid only under that load.
-fn load_of(material: &Material, step: &Recommendation) -> String {
+fn describe_trial_load(material: &Material, step: &Recommendation) -> String {
     let Recommendation { protocol, scenario, .. } = step;
     if let Some(cell) = &step.cell {
         return format!("in {scenario} ({cell})");
@@ -71,7 +71,7 @@ fn load_of(material: &Material, step: &Recommendation) -> String {
 
 /// Returns the `prove` command for a protocol, if it applies. It needs a Rust adapter that runs in virtual time and in
 /// a closed loop, which excludes gossip.
-fn proof_of(material: &Material, protocol: &str) -> Option<String> {
+fn prove_command(material: &Material, protocol: &str) -> Option<String> {
     let rows = || material.results().filter(|row| row.protocol == protocol);
     let is_refused = rows().any(|row| row.family == "gossip" || row.metric(THROUGH_PIPE).is_some());
     (!is_refused && rows().any(|row| row.work.is_virtual()))

@@ -9,10 +9,10 @@ use consensus_bench_data::threshold::{Kept, kept};
 use consensus_bench_table::{quantity, shows_numbers};
 
 /// The maximum share of the machine's CPU that the replicas may use.
-const CPU_AT_MOST: f64 = 0.8;
+const MAX_CPU_SHARE: f64 = 0.8;
 /// The number of commands after which a log has been compacted a few times. By default, no system waits for more than
 /// 100,000 entries. Before its first compaction, a log in memory grows like a leak.
-const COMPACTED_AFTER: u64 = 300_000;
+const COMMANDS_UNTIL_COMPACTED: u64 = 300_000;
 
 /// One target with its verdict.
 #[derive(Clone, Debug, PartialEq)]
@@ -30,7 +30,7 @@ pub struct Held {
 pub struct Targets(pub [Held; 3]);
 
 /// One result's verdict on a target.
-struct Judged<'a> {
+struct TargetVerdict<'a> {
     met: Kept,
     /// The limit in the metric's unit, or infinity if there is none.
     limit: f64,
@@ -51,21 +51,21 @@ impl Targets {
             .filter(|result| matches!(result.work, Work::Load | Work::Latency | Work::Resources))
             .filter(|result| result.scenario.phases.iter().all(|phase| phase.ramp.is_none()))
             .collect();
-        Targets([latency(&steady), cpu(&steady), settled(results).unwrap_or_else(|| memory(&steady))])
+        Targets([check_latency(&steady), check_cpu(&steady), check_settled_memory(results).unwrap_or_else(|| check_memory_growth(&steady))])
     }
 }
 
 /// Judges each row that measured `metric`, and returns the worst verdict. Among equal verdicts it returns the value
 /// nearest to its limit or farthest beyond it, according to the metric's better direction.
-fn worst<'a>(
+fn worst_verdict<'a>(
     steady: &[&'a Row],
     metric: &str,
     judge: impl Fn(&'a Row, &Metric) -> (Kept, f64),
-) -> Option<Judged<'a>> {
+) -> Option<TargetVerdict<'a>> {
     let judged = steady.iter().filter_map(|result| {
         let found = result.headline(metric).filter(|metric| metric.value.is_finite())?;
         let ((met, limit), number) = (judge(result, found), result.number_of(found));
-        Some(Judged {
+        Some(TargetVerdict {
             met,
             limit,
             value: number.metric.value,
@@ -74,7 +74,7 @@ fn worst<'a>(
             result,
         })
     });
-    let share = |one: &Judged| match one.better {
+    let share = |one: &TargetVerdict| match one.better {
         Better::Higher => one.limit / one.value,
         _ if one.limit.is_finite() => one.value / one.limit,
         _ => one.value,
@@ -82,7 +82,7 @@ fn worst<'a>(
     judged.max_by(|a, b| a.met.cmp(&b.met).then(share(a).total_cmp(&share(b))))
 }
 
-fn held(target: String, judged: Option<&Judged>, evidence: impl Fn(&Judged, &str) -> String) -> Held {
+fn to_held(target: String, judged: Option<&TargetVerdict>, evidence: impl Fn(&TargetVerdict, &str) -> String) -> Held {
     let Some(judged) = judged else {
         return Held { target, met: None, evidence: "not measured in this run".into() };
     };
@@ -105,12 +105,12 @@ fn held(target: String, judged: Option<&Judged>, evidence: impl Fn(&Judged, &str
 
 /// Checks the latency target. The p99 and the success ratio are judged together, because lost requests make the other
 /// requests' times look better.
-fn latency(steady: &[&Row]) -> Held {
-    let p99 = worst(steady, "response_ns_p99", |result, metric| {
+fn check_latency(steady: &[&Row]) -> Held {
+    let p99 = worst_verdict(steady, "response_ns_p99", |result, metric| {
         let limit = result.scenario.target.response_p99_ms * 1e6;
         (kept(result, metric, f64::NEG_INFINITY, limit), limit)
     });
-    let success = worst(steady, "success_ratio", |result, metric| {
+    let success = worst_verdict(steady, "success_ratio", |result, metric| {
         let least = result.scenario.target.success;
         (kept(result, metric, least, f64::INFINITY), least)
     });
@@ -122,29 +122,29 @@ fn latency(steady: &[&Row]) -> Held {
     let Target { response_p99_ms, success } =
         judged.as_ref().map_or(Target::default(), |worst| worst.result.scenario.target);
     let target = format!("p99 ≤ {response_p99_ms} ms with {} success", quantity::share(success));
-    held(target, judged.as_ref(), |worst, scenario| match by_success {
+    to_held(target, judged.as_ref(), |worst, scenario| match by_success {
         true => format!("{} success in {scenario}", quantity::share(worst.value)),
         false => format!("{} in {scenario}", quantity::in_unit(worst.value, "ns")),
     })
 }
 
-fn cpu(steady: &[&Row]) -> Held {
-    let judged = worst(steady, "cpu_cluster_share", |result, metric| {
-        (kept(result, metric, f64::NEG_INFINITY, CPU_AT_MOST), CPU_AT_MOST)
+fn check_cpu(steady: &[&Row]) -> Held {
+    let judged = worst_verdict(steady, "cpu_cluster_share", |result, metric| {
+        (kept(result, metric, f64::NEG_INFINITY, MAX_CPU_SHARE), MAX_CPU_SHARE)
     });
-    held(format!("CPU ≤ {}", quantity::share(CPU_AT_MOST)), judged.as_ref(), |worst, scenario| {
+    to_held(format!("CPU ≤ {}", quantity::share(MAX_CPU_SHARE)), judged.as_ref(), |worst, scenario| {
         format!("the replicas use {} of the cores in {scenario}", quantity::share(worst.value))
     })
 }
 
 /// Judges memory by a long life, which has been through its compactions unless its time limit ended it.
-fn settled(results: &[&Row]) -> Option<Held> {
+fn check_settled_memory(results: &[&Row]) -> Option<Held> {
     let mut lives = results.iter().filter(|row| shows_numbers(row));
     let (row, level) = lives.find_map(|row| Some((row, row.number(SETTLED_MEMORY)?)))?;
     let (met, seen) = match row.metric(UNSETTLED_GROWTH) {
         None => (Kept::Yes, format!("it settles at {}", level.value_text())),
         Some(growth) => {
-            let is_whole = row.record.life_planned.is_none() && row.safety.acknowledged >= COMPACTED_AFTER;
+            let is_whole = row.record.life_planned.is_none() && row.safety.acknowledged >= COMMANDS_UNTIL_COMPACTED;
             let met = if is_whole { Kept::No } else { Kept::Unknown };
             (met, format!("it still grows by {} per command", quantity::in_unit(growth.value, "bytes")))
         }
@@ -158,21 +158,21 @@ fn settled(results: &[&Row]) -> Option<Held> {
 
 /// Judges memory by its growth under a steady load. The search for bottlenecks has already distinguished growth from
 /// noise.
-fn memory(steady: &[&Row]) -> Held {
+fn check_memory_growth(steady: &[&Row]) -> Held {
     let grows = |result: &Row| {
         let found = result.resources.iter().flat_map(|resources| &resources.bottlenecks);
         found.into_iter().any(|found| found.resource == Resource::Memory && found.unit == "bytes/s")
     };
-    let judged = worst(steady, "memory_growth_bytes_per_s", |result, _| {
+    let judged = worst_verdict(steady, "memory_growth_bytes_per_s", |result, _| {
         let met = match (result.disturbed.is_empty(), grows(result)) {
             (false, _) => Kept::Unknown,
-            (true, true) if result.safety.acknowledged < COMPACTED_AFTER => Kept::Unknown,
+            (true, true) if result.safety.acknowledged < COMMANDS_UNTIL_COMPACTED => Kept::Unknown,
             (true, true) => Kept::No,
             (true, false) => Kept::Yes,
         };
         (met, f64::INFINITY)
     });
-    held("memory stable".into(), judged.as_ref(), |worst, scenario| {
+    to_held("memory stable".into(), judged.as_ref(), |worst, scenario| {
         format!("{} at most, in {scenario}", quantity::in_unit(worst.value, "bytes/s"))
     })
 }

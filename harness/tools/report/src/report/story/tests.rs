@@ -97,7 +97,7 @@ fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
     let lacks = |id| format!("cut_leader: replica {id} did not apply acknowledged command 7");
     row.safety.violations = (0..row.safety.replicas).map(lacks).collect();
     row.withhold();
-    let material = alone(results);
+    let material = material_with(results);
     let story = Story::new(&material);
     assert_eq!(story.protocols[0].unsafe_in, [""; 0]);
     assert_eq!(story.matrix.rows[0].1[0].text, "lost, as documented");
@@ -106,7 +106,7 @@ fn a_documented_loss_of_an_older_result_is_not_called_unsafe() {
 
 #[test]
 fn memory_that_grows_is_a_miss_only_once_logs_were_compacted() {
-    let mut row = of_scenario("resources").remove(0);
+    let mut row = sample_results("resources").remove(0);
     row.disturbed.clear();
     row.metrics.push(Metric::measured("memory_growth_bytes_per_s", 9e6, None, 60));
     row.resources.get_or_insert_default().bottlenecks = vec![Bottleneck {
@@ -176,7 +176,7 @@ fn target_is_judged_by_the_worst_measurement() {
 
 #[test]
 fn low_success_ratio_alone_misses_the_latency_target() {
-    let mut results = of_scenario("latency");
+    let mut results = sample_results("latency");
     results.truncate(1);
     results[0].disturbed.clear();
     let judged = |value: f64, [lower, upper]: [f64; 2]| {
@@ -195,24 +195,24 @@ fn low_success_ratio_alone_misses_the_latency_target() {
     assert_eq!(judged(0.0, [0.0, 0.0]).met, Some(Kept::No));
 }
 
-fn of_scenario(scenario: &str) -> Vec<ScenarioResult> {
+fn sample_results(scenario: &str) -> Vec<ScenarioResult> {
     samples::run().results.into_iter().filter(|result| result.scenario.name == scenario).collect()
 }
 
-fn alone(results: Vec<ScenarioResult>) -> Material {
-    samples::bare("a", RunResults { results, analysis: None, ..samples::run() })
+fn material_with(results: Vec<ScenarioResult>) -> Material {
+    samples::material_from_results("a", RunResults { results, analysis: None, ..samples::run() })
 }
 
 #[test]
 fn ranking_is_computed_over_all_runs() {
-    let (mut first, mut second) = (of_scenario("resources"), of_scenario("resources"));
+    let (mut first, mut second) = (sample_results("resources"), sample_results("resources"));
     first.iter_mut().chain(&mut second).for_each(|result| result.promise = "the same".into());
     first.retain(|result| result.protocol == "raft-rs");
     second.retain(|result| result.protocol == "openraft");
     let cpu = second[0].metrics.iter_mut().find(|one| one.name == "cpu_ns_per_commit").unwrap();
     (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
     second[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
-    let story = Story::new(&Material::together(vec![alone(first), alone(second)]));
+    let story = Story::new(&Material::together(vec![material_with(first), material_with(second)]));
     let group = &story.costs[0][0].groups[0];
     let rows: Vec<_> = group.rows.iter().map(|row| (row.protocol.as_str(), row.place)).collect();
     assert_eq!(rows, [("openraft", Some(1)), ("raft-rs", Some(2))]);
@@ -222,12 +222,12 @@ fn ranking_is_computed_over_all_runs() {
 #[test]
 fn remeasured_row_replaces_the_earlier_one_in_ranking() {
     let first = samples::material();
-    let mut again = of_scenario("resources");
+    let mut again = sample_results("resources");
     again.retain(|result| result.protocol == "openraft");
     let cpu = again[0].metrics.iter_mut().find(|one| one.name == "cpu_ns_per_commit").unwrap();
     (cpu.lower, cpu.value, cpu.upper) = (Some(0.9), 1.0, Some(1.1));
     again[0].phases.iter_mut().for_each(|phase| phase.intervals.clear());
-    let story = Story::new(&Material::together(vec![first, alone(again)]));
+    let story = Story::new(&Material::together(vec![first, material_with(again)]));
     let rows: Vec<_> =
         story.costs[0][0].groups[0].rows.iter().map(|row| (row.protocol.as_str(), row.place)).collect();
     assert_eq!(rows, [("openraft", Some(1)), ("raft-rs", Some(2))]);
@@ -235,7 +235,7 @@ fn remeasured_row_replaces_the_earlier_one_in_ranking() {
 
 #[test]
 fn same_guarantee_under_two_plans_gives_two_groups() {
-    let mut results = of_scenario("fault_tolerance");
+    let mut results = sample_results("fault_tolerance");
     for result in &mut results {
         result.promise = "the same".into();
     }
@@ -246,7 +246,7 @@ fn same_guarantee_under_two_plans_gives_two_groups() {
     }
     results.retain(|result| result.scenario.replicas == 3);
     others.retain(|result| result.scenario.replicas == 5);
-    let story = Story::new(&alone([results, others].concat()));
+    let story = Story::new(&material_with([results, others].concat()));
     let groups: Vec<_> = story.leader[0]
         .groups
         .iter()

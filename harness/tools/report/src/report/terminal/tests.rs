@@ -11,7 +11,7 @@ use crate::report::samples;
 fn the_summary_fits_its_width_and_says_the_same_without_colours() {
     let material = samples::material();
     let plain = summary(&material, false);
-    assert!(plain.lines().all(|line| line.chars().count() <= WIDER), "{plain}");
+    assert!(plain.lines().all(|line| line.chars().count() <= FAMILY_TABLE_WIDTH), "{plain}");
     assert!(!plain.contains('\u{1b}'));
     let coloured = summary(&material, true);
     let codes = regex::Regex::new("\u{1b}\\[[0-9]+m").unwrap();
@@ -57,7 +57,7 @@ fn summary_reports_no_success_after_a_failure() {
     let tell =
         |material: &Material| summary(material, false).split_whitespace().collect::<Vec<_>>().join(" ");
     assert!(tell(&material).contains(well), "{}", tell(&material));
-    assert!(summary(&material, false).lines().all(|line| line.chars().count() <= COLUMNS));
+    assert!(summary(&material, false).lines().all(|line| line.chars().count() <= SUMMARY_WIDTH));
     let mut failed = material.clone();
     failed.runs[0].rows[1].outcome = Outcome::Failed { reason: "no cluster".into() };
     let mut ended = material.clone();
@@ -105,7 +105,7 @@ fn two_rows_of_one_protocol_are_told_apart() {
     material.runs[0].rows.push(durable);
     let reported = summary(&material, false);
     assert!(reported.contains("[channel, memory]") && reported.contains("[channel, wal]"), "{reported}");
-    assert!(reported.lines().all(|line| line.chars().count() <= COLUMNS), "{reported}");
+    assert!(reported.lines().all(|line| line.chars().count() <= SUMMARY_WIDTH), "{reported}");
 }
 
 #[test]
@@ -119,11 +119,11 @@ fn a_sparkline_shows_an_outage() {
 
 #[test]
 fn long_words_are_cut_and_lines_are_wrapped() {
-    let lines = paragraph(&format!("{} {}", "word ".repeat(40), "x".repeat(200)), 2);
-    assert!(lines.len() > 2 && lines.iter().all(|line| line.chars().count() <= COLUMNS), "{lines:?}");
+    let lines = wrap_paragraph(&format!("{} {}", "word ".repeat(40), "x".repeat(200)), 2);
+    assert!(lines.len() > 2 && lines.iter().all(|line| line.chars().count() <= SUMMARY_WIDTH), "{lines:?}");
 }
 
-fn advised(change: Change) -> Recommendation {
+fn recommendation_for(change: Change) -> Recommendation {
     Recommendation {
         rule: "costly-function".into(),
         protocol: "raft-rs".into(),
@@ -164,7 +164,7 @@ fn hotspot() -> Recommendation {
 }
 
 fn linger(status: Status) -> Recommendation {
-    let mut one = advised(Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 });
+    let mut one = recommendation_for(Change::Setting { name: "linger_us".into(), from: 0.0, to: 1_000.0 });
     let shifts = [("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3)]
         .map(|(metric, before, after)| Shift { metric: metric.into(), before, after });
     enter_trial(&mut one, status, &shifts, 0);
@@ -172,7 +172,7 @@ fn linger(status: Status) -> Recommendation {
 }
 
 /// Returns the summary with raft-rs in this family and openraft in another.
-fn of_two_families(family: &str, recommendations: Vec<Recommendation>) -> String {
+fn two_family_summary(family: &str, recommendations: Vec<Recommendation>) -> String {
     let mut material = samples::material();
     for result in material.runs.iter_mut().flat_map(|run| &mut run.rows) {
         result.family = if result.protocol == "openraft" { "paxos" } else { family }.into();
@@ -184,7 +184,7 @@ fn of_two_families(family: &str, recommendations: Vec<Recommendation>) -> String
 #[test]
 fn several_families_are_one_table_with_a_next_step_for_each() {
     let confirmed = linger(Status::Verified { effect: less_cpu_time(0.75), disturbed: Default::default() });
-    let shown = of_two_families("raft", vec![linger(Status::Untested), hotspot(), confirmed]);
+    let shown = two_family_summary("raft", vec![linger(Status::Untested), hotspot(), confirmed]);
     assert!(shown.lines().count() <= 40, "{shown}");
     insta::assert_snapshot!(shown);
 }
@@ -200,13 +200,13 @@ fn setting_without_confirmed_gain_is_not_recommended() {
         Status::Verified { effect: effect(), disturbed: [("threads waited".into(), 20)].into() },
         Status::Verified { effect: less_cpu_time(0.98), disturbed: none() },
     ] {
-        let shown = of_two_families("raft", vec![linger(status)]);
+        let shown = two_family_summary("raft", vec![linger(status)]);
         assert!(shown.contains("raft-rs: nothing to recommend"), "{shown}");
     }
 }
 
 #[test]
 fn prove_command_is_not_offered_for_gossip() {
-    let shown = of_two_families("gossip", vec![hotspot()]);
+    let shown = two_family_summary("gossip", vec![hotspot()]);
     assert!(shown.contains("takes 20 % of the CPU time") && !shown.contains("verify"), "{shown}");
 }
