@@ -88,13 +88,13 @@ impl Admission {
                 }
             }
         }
-        admission.spin_alike();
+        admission.equalize_spinning();
         admission
     }
 
     /// Disables spinning in every scenario that has a job outside this process. Only threads of this process can spin
     /// before a request, which would favour libraries over the other rows of their table.
-    fn spin_alike(&mut self) {
+    fn equalize_spinning(&mut self) {
         let elsewhere = self.admitted.iter().filter(|(_, job)| !job.is_in_this_process());
         let sleeping = BTreeSet::from_iter(elsewhere.map(|(_, job)| job.pair.scenario.name.clone()));
         for (_, job) in &mut self.admitted {

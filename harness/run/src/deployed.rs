@@ -14,7 +14,7 @@ use protocol_core::{
 };
 
 /// The longest assumed one-way delay. A longer delay would give timeouts above a scenario's limit.
-const LONGEST_ONE_WAY: Duration = Duration::from_secs(10);
+const MAX_ONE_WAY_DELAY: Duration = Duration::from_secs(10);
 
 /// Returns the protocol to use in virtual time, placed on the machines of `deployment` if there is one.
 pub fn deployed(
@@ -24,13 +24,13 @@ pub fn deployed(
 ) -> Arc<dyn Protocol> {
     let Some(deployment) = deployment.cloned() else { return protocol };
     let topology = work.topologies().first().and_then(|name| topology::resolve(name).ok());
-    Arc::new(Deployed { protocol, deployment, topology })
+    Arc::new(DeployedProtocol { protocol, deployment, topology })
 }
 
 /// Lengthens the default timeouts of closed loops, so that a heartbeat can queue on its network card behind a copy of
 /// every open command for every peer. Otherwise the run would measure an overloaded leader's elections instead of its
 /// bandwidth.
-pub(crate) fn outlast_backlog(plan: &mut Plan) {
+pub(crate) fn extend_timeouts_for_backlog(plan: &mut Plan) {
     let card = plan.deployment.as_ref().and_then(Deployment::card).filter(|_| plan.scenario.timing.is_none());
     let (Some(card), Work::Exact(exact)) = (card, &plan.work) else { return };
     let [clients, replicas] = [&exact.clients, &exact.replicas].map(|all| all.last().copied().unwrap_or(1));
@@ -38,7 +38,7 @@ pub(crate) fn outlast_backlog(plan: &mut Plan) {
     let backlog = Duration::from_secs_f64(bytes as f64 / card.outgoing.min(card.incoming));
     let known = exact.topologies.iter().filter_map(|name| topology::resolve(name).ok());
     let one_way = known.map(|one| one.largest_one_way(replicas)).max().unwrap_or_default();
-    let stretched = Timing::for_delay((one_way + backlog / 2).min(LONGEST_ONE_WAY));
+    let stretched = Timing::for_delay((one_way + backlog / 2).min(MAX_ONE_WAY_DELAY));
     if stretched.heartbeat >= Timing::for_delay(one_way).heartbeat * 2 {
         let [heartbeat_ms, election_min_ms, election_max_ms] =
             [stretched.heartbeat, stretched.election_min, stretched.election_max]
@@ -62,14 +62,14 @@ pub(crate) fn hint_after_failure(deployment: Option<&Deployment>, work: &Work) -
     }
 }
 
-struct Deployed {
+struct DeployedProtocol {
     protocol: Arc<dyn Protocol>,
     deployment: Deployment,
     /// The first topology. A scenario that names client regions has only one.
     topology: Option<Topology>,
 }
 
-impl Deployed {
+impl DeployedProtocol {
     fn client_delays(&self, spec: &SimulationSpec) -> Result<Vec<Vec<Duration>>, LaunchError> {
         let from = |region: &String| {
             let delays =
@@ -87,16 +87,16 @@ impl Deployed {
 
 /// Scales the costs to a machine with `cores` cores. A replica's steps run on one core. Only the costs of bytes and
 /// cryptography are divided among the cores, at best evenly.
-fn on_cores(costs: Costs, cores: usize) -> Costs {
+fn scale_to_cores(costs: Costs, cores: usize) -> Costs {
     let [byte_ns, sign_ns, verify_ns, mac_ns] =
         [costs.byte_ns, costs.sign_ns, costs.verify_ns, costs.mac_ns].map(|ns| ns / cores as f64);
     Costs { byte_ns, sign_ns, verify_ns, mac_ns, ..costs }
 }
 
-impl Protocol for Deployed {
+impl Protocol for DeployedProtocol {
     fn simulate(&self, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
         let machines = Machines::new(self.deployment.card(), &self.client_delays(spec)?);
-        let costs = on_cores(spec.costs, self.deployment.cores);
+        let costs = scale_to_cores(spec.costs, self.deployment.cores);
         let mut simulation = self.protocol.simulate(&SimulationSpec { costs, ..spec.clone() })?;
         if !simulation.deploy(machines) {
             let why = "its simulation has no model of machines: remove `[scenario.deployment]`";

@@ -11,7 +11,7 @@ const GOSSIP_START_PER_S: f64 = 200.0;
 const GOSSIP_PROBE_S: f64 = 2.0;
 
 /// Gives a search over gossip a suitable latency target and load, unless the plan sets its own latency target.
-pub(crate) fn suit_gossip(plan: &mut Plan) {
+pub(crate) fn adapt_to_gossip(plan: &mut Plan) {
     let Work::Throughput(mut search) = plan.work else { return };
     let scenario = &mut plan.scenario;
     if scenario.target != Target::default() {

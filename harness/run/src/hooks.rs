@@ -12,7 +12,7 @@ use thiserror::Error;
 use crate::run::Pair;
 
 /// The interval at which a running command is polled.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The reason why a hook failed. The message includes the hook's output, which is not shown anywhere else.
 #[derive(Debug, Error)]
@@ -22,7 +22,7 @@ pub enum HookError {
     #[error("{when} hook `{command}`: {source}")]
     Io { when: &'static str, command: String, source: std::io::Error },
     /// The hook exited with a failure.
-    #[error("{when} hook `{command}` ended with {status}{}", shown(output))]
+    #[error("{when} hook `{command}` ended with {status}{}", format_output(output))]
     Failed {
         when: &'static str,
         command: String,
@@ -31,7 +31,7 @@ pub enum HookError {
         output: String,
     },
     /// The hook timed out and was killed.
-    #[error("{when} hook `{command}` did not end within {limit:?} (hooks.timeout_s){}", shown(output))]
+    #[error("{when} hook `{command}` did not end within {limit:?} (hooks.timeout_s){}", format_output(output))]
     TimedOut {
         when: &'static str,
         command: String,
@@ -44,7 +44,7 @@ pub enum HookError {
     Interrupted { when: &'static str, command: String },
 }
 
-fn shown(output: &str) -> String {
+fn format_output(output: &str) -> String {
     let lines: String = output.lines().map(|line| format!("\n    {line}")).collect();
     if lines.is_empty() { "; it printed nothing".into() } else { format!("; it printed{lines}") }
 }
@@ -149,7 +149,7 @@ fn wait(child: &mut Child, limit: Duration) -> std::io::Result<Option<ExitStatus
         match child.try_wait()? {
             Some(status) => return Ok(Some(status)),
             None if Instant::now() >= deadline || interrupt::requested() => return Ok(None),
-            None => std::thread::sleep(LOOK_EVERY),
+            None => std::thread::sleep(POLL_INTERVAL),
         }
     }
 }

@@ -20,9 +20,9 @@ use crate::resources::CLUSTER_THREAD;
 use consensus_bench_load::machine::thread_id;
 
 /// The usual time limit for stopping. A cluster that asks for longer has cleanup to do.
-const USUAL_STOP: Duration = Duration::from_secs(5);
+const DEFAULT_STOP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time that any cluster operation may still take after Ctrl-C.
-const GRACE: Duration = Duration::from_millis(1_300);
+const INTERRUPT_GRACE: Duration = Duration::from_millis(1_300);
 
 /// The reason why an operation on a cluster failed.
 #[derive(Debug, Error)]
@@ -70,7 +70,7 @@ impl Host {
             runtime.shutdown_background();
         })?;
         let launched =
-            wait_for(&handle, "launch", (limit, GRACE), async move { protocol.launch(spec).await });
+            wait_for(&handle, "launch", (limit, INTERRUPT_GRACE), async move { protocol.launch(spec).await });
         match launched {
             Ok(Ok(cluster)) => {
                 let thread_id = id.recv().ok().flatten();
@@ -103,7 +103,7 @@ impl Host {
         limit: Duration,
         future: impl Future<Output = T> + Send + 'static,
     ) -> Result<T, HostError> {
-        wait_for(&self.runtime, what, (limit, GRACE), future)
+        wait_for(&self.runtime, what, (limit, INTERRUPT_GRACE), future)
     }
 }
 
@@ -112,7 +112,7 @@ impl Drop for Host {
         let cluster = self.cluster.clone();
         let limit = self.cluster.slowest_stop();
         // Cleanup in an external cluster must complete even after Ctrl-C.
-        let grace = if limit > USUAL_STOP { limit } else { GRACE };
+        let grace = if limit > DEFAULT_STOP_TIMEOUT { limit } else { INTERRUPT_GRACE };
         let stopped = wait_for(&self.runtime, "stop", (limit, grace), async move { cluster.stop().await });
         if let Some(quit) = self.quit.take() {
             quit.send(()).ok();

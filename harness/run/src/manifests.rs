@@ -10,12 +10,12 @@ use protocol_manifest::{Manifest, Slip};
 
 use crate::suite::Suite;
 
-const LARGEST_FILE_BYTES: u64 = 1 << 20;
+const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// Reads and validates a manifest without running anything. An error is one line without the file's name.
 pub fn read(path: &Path) -> Result<Located, String> {
     let file = path.metadata().map_err(|error| error.to_string())?;
-    if !file.is_file() || file.len() > LARGEST_FILE_BYTES {
+    if !file.is_file() || file.len() > MAX_FILE_BYTES {
         return Err("a manifest must be a file of at most 1 MiB".into());
     }
     let written = text::read(path).map_err(|error| error.to_string())?;

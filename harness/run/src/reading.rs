@@ -47,7 +47,7 @@ pub fn ways_of_reading(protocol: &Descriptor) -> Vec<Reading> {
 
 /// Returns the protocol's guarantee under these settings. Lease reads are linearizable only under further conditions,
 /// so they are not ranked with linearizable reads.
-pub(crate) fn promise_under(protocol: &dyn Protocol, settings: &BTreeMap<String, f64>) -> &'static str {
+pub(crate) fn effective_promise(protocol: &dyn Protocol, settings: &BTreeMap<String, f64>) -> &'static str {
     let descriptor = protocol.descriptor();
     let by_lease = Settings::checked(settings.clone(), &descriptor).is_ok_and(|settings| {
         reads_bypass_log(&descriptor, &settings) && settings.get(&Operation::LEASE_READS) != 0.0
@@ -60,7 +60,7 @@ pub(crate) fn promise_under(protocol: &dyn Protocol, settings: &BTreeMap<String,
 }
 
 /// Returns whether every request is a read.
-pub(crate) fn only_reads(protocol: &Descriptor, settings: &Settings) -> bool {
+pub(crate) fn is_read_only(protocol: &Descriptor, settings: &Settings) -> bool {
     protocol.order == Order::Total && settings.get(&Operation::READ_PERCENT_OF_LOG) >= 100.0
 }
 
@@ -73,7 +73,7 @@ pub(crate) fn reads_bypass_log(protocol: &Descriptor, settings: &Settings) -> bo
 
 /// Returns whether no request reaches the log.
 pub(crate) fn writes_nothing(protocol: &Descriptor, settings: &Settings) -> bool {
-    only_reads(protocol, settings) && reads_bypass_log(protocol, settings)
+    is_read_only(protocol, settings) && reads_bypass_log(protocol, settings)
 }
 
 #[cfg(test)]
@@ -145,7 +145,7 @@ mod tests {
         let suite = Suite::of([Arc::new(Toy(ALL)) as Arc<dyn Protocol>]).unwrap();
         let promises_less = |name: &str| {
             let one = suite.get(name).unwrap();
-            promise_under(&*one.protocol, &one.settings) != one.protocol.promise()
+            effective_promise(&*one.protocol, &one.settings) != one.protocol.promise()
         };
         let names = ["toy", "toy:quorum", "toy:log", "toy:lease"];
         assert_eq!(names.map(promises_less), [false, false, false, true]);

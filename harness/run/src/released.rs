@@ -12,6 +12,6 @@ impl From<Pair> for Job {
 }
 
 /// Returns the placement of the named protocol, with the hosts and generators that the program chose for all its runs.
-pub(crate) fn registered_at(name: &str) -> Where {
+pub(crate) fn registered_placement(name: &str) -> Where {
     placement_of(name)
 }

@@ -22,11 +22,11 @@ use consensus_bench_data::results::Safety;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::workload::Workload;
 
-const POLL: Duration = Duration::from_millis(2);
+const POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The time that replicas get to catch up after Ctrl-C.
-const GRACE: Duration = Duration::from_millis(1_000);
+const INTERRUPT_GRACE: Duration = Duration::from_millis(1_000);
 /// The maximum number of ids that a message lists.
-const NAMED_IDS: usize = 5;
+const MAX_LISTED_IDS: usize = 5;
 
 /// The clients' record of a run: the commands that were sent and acknowledged.
 #[derive(Clone, Debug)]
@@ -42,9 +42,9 @@ pub struct Claims {
 pub async fn settle_and_check(cluster: Arc<dyn Cluster>, claims: Claims, limit: Duration) -> Safety {
     loop {
         match settle(cluster.clone(), claims.clone(), 0, limit).await {
-            Settling::Progresses => {}
-            Settling::Interrupted => return Safety::default(),
-            Settling::Level | Settling::Over => {
+            SettleOutcome::Progressing => {}
+            SettleOutcome::Interrupted => return Safety::default(),
+            SettleOutcome::CaughtUp | SettleOutcome::NoProgress => {
                 let observation = cluster.observe();
                 return check(&cluster.audit(), &observation, &claims);
             }
@@ -53,13 +53,13 @@ pub async fn settle_and_check(cluster: Arc<dyn Cluster>, claims: Claims, limit: 
 }
 
 /// The outcome of a wait for lagging replicas.
-pub(crate) enum Settling {
+pub(crate) enum SettleOutcome {
     /// The replicas are at the same point, and have delivered enough.
-    Level,
+    CaughtUp,
     /// The replicas make no progress, or there is nothing to wait for.
-    Over,
+    NoProgress,
     /// The replicas are still catching up.
-    Progresses,
+    Progressing,
     /// The wait was interrupted, so the logs cannot be judged.
     Interrupted,
 }
@@ -70,11 +70,11 @@ pub(crate) async fn settle(
     claims: Claims,
     deliveries: u64,
     limit: Duration,
-) -> Settling {
+) -> SettleOutcome {
     // Without a total order there is nothing to wait for. A set's acknowledged updates had already reached every
     // replica, and its other updates may never do so. Registers are not checked by their logs.
     if cluster.order() != Order::Total {
-        return Settling::Over;
+        return SettleOutcome::NoProgress;
     }
     let entries = match cluster.mix() {
         Some(mix) => {
@@ -85,26 +85,26 @@ pub(crate) async fn settle(
     let (began, mut halfway) = (tokio::time::Instant::now(), None);
     loop {
         let now = cluster.observe();
-        if settled(&now, entries.max(deliveries)) {
-            return Settling::Level;
+        if is_settled(&now, entries.max(deliveries)) {
+            return SettleOutcome::CaughtUp;
         }
-        if interrupt::is_overdue(GRACE) {
-            return Settling::Interrupted;
+        if interrupt::is_overdue(INTERRUPT_GRACE) {
+            return SettleOutcome::Interrupted;
         }
         if began.elapsed() >= limit / 2 {
             let progress = progress(&now, claims.submitted);
             match (began.elapsed() >= limit, progress > *halfway.get_or_insert(progress)) {
-                (true, true) => return Settling::Progresses,
-                (true, false) => return Settling::Over,
+                (true, true) => return SettleOutcome::Progressing,
+                (true, false) => return SettleOutcome::NoProgress,
                 (false, _) => {}
             }
         }
-        tokio::time::sleep(POLL).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Returns whether all live replicas are at the same point, with at least `deliveries` deliveries.
-pub(crate) fn settled(observation: &Observation, deliveries: u64) -> bool {
+pub(crate) fn is_settled(observation: &Observation, deliveries: u64) -> bool {
     let mut live = observation.replicas.iter().filter(|replica| replica.live && !replica.corrupted);
     let Some(first) = live.next() else { return true };
     first.delivered >= deliveries && live.all(|replica| replica.delivered == first.delivered)
@@ -159,18 +159,18 @@ pub fn check(logs: &[(ReplicaId, AppliedLog)], observation: &Observation, claims
     for (id, log) in logs {
         violations.extend(log.violations().iter().map(|what| format!("replica {id}: {what}")));
         if let Some((reference_id, reference)) = longest {
-            violations.extend(disagreement(*id, log, *reference_id, reference));
+            violations.extend(describe_divergence(*id, log, *reference_id, reference));
         }
-        if must_have_all(log, *id, observation) {
+        if must_have_all_commands(log, *id, observation) {
             // A read may have been answered without a log entry.
             let missing = || claims.acknowledged.difference(log.ids()).filter(|id| !log.is_read(*id));
             lost = lost.max(missing().count() as u64);
-            if let Some(names) = named(missing()) {
+            if let Some(names) = format_ids(missing()) {
                 violations.push(format!("replica {id} did not apply acknowledged {names}"));
             }
         }
         let sent = |id: &CommandId| id.0 >= claims.submitted;
-        if let Some(names) = named(log.ids().difference(&IdSet::default()).filter(sent)) {
+        if let Some(names) = format_ids(log.ids().difference(&IdSet::default()).filter(sent)) {
             violations.push(format!("replica {id} applied commands that no client sent: {names}"));
         }
         applied_twice = applied_twice.max(log.duplicates().saturating_sub(observation.resubmissions));
@@ -197,7 +197,7 @@ pub fn check(logs: &[(ReplicaId, AppliedLog)], observation: &Observation, claims
 }
 
 /// Describes the first replica whose log has a payload that the workload did not send.
-pub(crate) fn other_payload<'a>(
+pub(crate) fn describe_wrong_payload<'a>(
     logs: impl IntoIterator<Item = &'a (ReplicaId, AppliedLog)>,
     workload: &Workload,
 ) -> Option<String> {
@@ -210,8 +210,8 @@ pub(crate) fn conflicts(logs: &[(ReplicaId, AppliedLog)]) -> Vec<String> {
         return Vec::new();
     };
     let conflict = |(id, log): &(ReplicaId, AppliedLog)| {
-        disagreement(*id, log, *longest_id, longest).or_else(|| {
-            let names = named(log.ids().difference(longest.ids()))?;
+        describe_divergence(*id, log, *longest_id, longest).or_else(|| {
+            let names = format_ids(log.ids().difference(longest.ids()))?;
             Some(format!("replica {id} applied {names}, which the longer log of replica {longest_id} lacks"))
         })
     };
@@ -219,7 +219,7 @@ pub(crate) fn conflicts(logs: &[(ReplicaId, AppliedLog)]) -> Vec<String> {
 }
 
 /// Returns whether a replica must have applied every acknowledged command.
-fn must_have_all(log: &AppliedLog, id: ReplicaId, observation: &Observation) -> bool {
+fn must_have_all_commands(log: &AppliedLog, id: ReplicaId, observation: &Observation) -> bool {
     match log.order() {
         Order::Total => true,
         Order::Set => observation.replicas.get(id.index()).is_none_or(|status| status.restarts == 0),
@@ -228,10 +228,10 @@ fn must_have_all(log: &AppliedLog, id: ReplicaId, observation: &Observation) -> 
     }
 }
 
-fn disagreement(id: ReplicaId, log: &AppliedLog, other: ReplicaId, reference: &AppliedLog) -> Option<String> {
+fn describe_divergence(id: ReplicaId, log: &AppliedLog, other: ReplicaId, reference: &AppliedLog) -> Option<String> {
     let range = log.agrees_with(reference).err()?;
-    let mine = named(log.ids().difference(reference.ids()));
-    let theirs = named(reference.ids().difference(log.ids()));
+    let mine = format_ids(log.ids().difference(reference.ids()));
+    let theirs = format_ids(reference.ids().difference(log.ids()));
     let what = match (mine, theirs) {
         (None, None) => "the same commands in another order, or with other payloads".to_string(),
         (mine, theirs) => format!(
@@ -247,11 +247,11 @@ fn disagreement(id: ReplicaId, log: &AppliedLog, other: ReplicaId, reference: &A
 }
 
 /// Formats the first few ids and the number of the rest, or returns `None` if there are no ids.
-fn named(ids: impl Iterator<Item = CommandId>) -> Option<String> {
+fn format_ids(ids: impl Iterator<Item = CommandId>) -> Option<String> {
     let (mut names, mut count) = (Vec::new(), 0usize);
     for id in ids {
         count += 1;
-        if names.len() < NAMED_IDS {
+        if names.len() < MAX_LISTED_IDS {
             names.push(id.0.to_string());
         }
     }

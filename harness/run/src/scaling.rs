@@ -11,19 +11,19 @@ use crate::pair::Job;
 use crate::run::estimate_capacity;
 
 /// A ramp ends at this multiple of the capacity.
-const OVERLOAD: f64 = 1.5;
+const RAMP_OVERLOAD_FACTOR: f64 = 1.5;
 /// The multiple for a stress phase, which ends by itself soon after the breaking point. It is higher because the
 /// estimate may be only half the capacity.
-const OVERLOAD_OF_STRESS: f64 = 3.0;
+const STRESS_OVERLOAD_FACTOR: f64 = 3.0;
 /// The largest share of the capacity that a constant load uses.
-const UTILISATION: f64 = 0.5;
+const MAX_UTILISATION: f64 = 0.5;
 /// Constant loads up to this rate are the same for all protocols, so that their response times are comparable.
-const LIGHT_PER_S: f64 = 10_000.0;
+const MAX_UNSCALED_PER_S: f64 = 10_000.0;
 /// Gossip with at least this capacity spreads updates immediately, and not in rounds.
-const PROMPT_PER_S: f64 = 2_000.0;
+const MIN_EAGER_GOSSIP_PER_S: f64 = 2_000.0;
 /// Scale factors are these steps times a power of ten, so that most runs on one machine get the same load.
 const STEPS: [f64; 7] = [1.0, 1.5, 2.0, 3.0, 5.0, 7.0, 10.0];
-const FACTORS: (f64, f64) = (1e-4, 100.0);
+const FACTOR_RANGE: (f64, f64) = (1e-4, 100.0);
 
 impl Job {
     /// Returns the job with a load that suits its protocol. If the job will be compared with an `earlier` result, it
@@ -33,7 +33,7 @@ impl Job {
         let capacity = |enough_per_s| estimate_capacity(pair, enough_per_s, folder).ok();
         if matches!(plan.work, Work::Throughput(_)) {
             let is_gossip = pair.protocol.descriptor().order == Order::Set;
-            if is_gossip && capacity(PROMPT_PER_S).is_some_and(|capacity| capacity >= PROMPT_PER_S) {
+            if is_gossip && capacity(MIN_EAGER_GOSSIP_PER_S).is_some_and(|capacity| capacity >= MIN_EAGER_GOSSIP_PER_S) {
                 let Scenario { replicas, network, .. } = pair.scenario.clone();
                 self.pair.scenario = Scenario { replicas, network, ..written.clone() };
                 self.change_work(|work| work.clone_from(&plan.work));
@@ -43,7 +43,7 @@ impl Job {
         let Some((needed, may_rise)) = needed_capacity(&written.phases) else { return self };
         let factor = match earlier.and_then(|earlier| earlier.phases.first()) {
             Some(phase) => Some(phase.rate_per_s / written.phases[0].rate_per_s),
-            None if may_rise => capacity(FACTORS.1 * needed).map(|capacity| capacity / needed),
+            None if may_rise => capacity(FACTOR_RANGE.1 * needed).map(|capacity| capacity / needed),
             None => capacity(needed).map(|capacity| (capacity / needed).min(1.0)),
         };
         scale(&mut self.pair.scenario.phases, factor.map_or(1.0, nearest_step));
@@ -61,15 +61,15 @@ fn needed_capacity(phases: &[Phase]) -> Option<(f64, bool)> {
     let highest = phases.iter().map(last_rate).max_by(f64::total_cmp)?;
     match phases.iter().any(|phase| phase.ramp.is_some()) {
         true if phases.iter().any(|phase| phase.kind == PhaseKind::Stress) => {
-            Some((highest / OVERLOAD_OF_STRESS, true))
+            Some((highest / STRESS_OVERLOAD_FACTOR, true))
         }
-        true => Some((highest / OVERLOAD, true)),
-        false => (highest > LIGHT_PER_S).then_some((highest / UTILISATION, false)),
+        true => Some((highest / RAMP_OVERLOAD_FACTOR, true)),
+        false => (highest > MAX_UNSCALED_PER_S).then_some((highest / MAX_UTILISATION, false)),
     }
 }
 
 fn nearest_step(factor: f64) -> f64 {
-    let factor = factor.clamp(FACTORS.0, FACTORS.1);
+    let factor = factor.clamp(FACTOR_RANGE.0, FACTOR_RANGE.1);
     let decade = 10f64.powf(factor.log10().floor());
     let distance = |step: &f64| (step / factor).ln().abs();
     STEPS

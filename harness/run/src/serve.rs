@@ -9,7 +9,7 @@ use protocol_live::{Assignment, Server, Survey, serve, serve_replicas, survey};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::place::{Place, asked, hosts, is_server, starting};
+use crate::place::{Place, host_agent, hosts, is_server, replica_starter};
 use crate::suite::Suite;
 
 /// Surveys the capabilities of a place's hosts for the time `lasts`.
@@ -22,7 +22,7 @@ pub fn survey_hosts(
     // Prefer a library, which is part of this program, because a host may not have any server installed yet.
     let known = suite.all().iter().find(|one| !is_server(&*one.protocol)).or(suite.all().first());
     let question = json!({ "part": "host", "protocol": known.map(|one| &one.name) }).to_string();
-    survey(&hosts::of(place, None)?, &asked(question), folder, lasts)
+    survey(&hosts::resolve(place, None)?, &host_agent(question), folder, lasts)
 }
 
 /// The request to a child process to run one replica.
@@ -52,7 +52,7 @@ impl HostPart {
         let protocol = suite.get(&self.protocol).map_err(|error| error.to_string())?.protocol.clone();
         let served = match Server::behind(&*protocol) {
             Some(server) => server.serve(),
-            None => serve_replicas(starting(self.protocol)),
+            None => serve_replicas(replica_starter(self.protocol)),
         };
         served.map_err(|error| error.to_string())
     }

@@ -15,12 +15,12 @@ use protocol_core::{
 use protocol_live::Service;
 use thiserror::Error;
 
-use crate::deployed::{deployed, outlast_backlog};
-use crate::gossip::suit_gossip;
+use crate::deployed::{deployed, extend_timeouts_for_backlog};
+use crate::gossip::adapt_to_gossip;
 use crate::pair::{Job, Limits, Pair};
 use crate::place::{Place, protocol_at};
 use crate::reading::{Reading, ways_of_reading};
-use crate::released::registered_at;
+use crate::released::registered_placement;
 
 /// A registered protocol.
 #[derive(Clone)]
@@ -79,7 +79,7 @@ pub enum SuiteError {
 }
 
 /// The default percentage of reads for a protocol that is selected by its read mode.
-const HALF: f64 = 50.0;
+const DEFAULT_READ_PERCENT: f64 = 50.0;
 
 /// A set of protocols by name, in the order in which tables show them.
 #[derive(Clone)]
@@ -129,25 +129,25 @@ impl Variant {
             way: way.cloned(),
             place,
         };
-        let name = variant.name_here();
+        let name = variant.name_without_place();
         variant.registration.name = place.map_or(name.clone(), |place| place.name_of(&name));
-        variant.registration.settings.extend(way.iter().flat_map(|way| way.with_reads(HALF)));
+        variant.registration.settings.extend(way.iter().flat_map(|way| way.with_reads(DEFAULT_READ_PERCENT)));
         variant.registration.settings.extend(flag.map(|flag| (flag.to_string(), 1.0)));
-        variant.move_to(None);
+        variant.place_on_hosts(None);
         variant
     }
 
-    fn name_here(&self) -> String {
+    fn name_without_place(&self) -> String {
         let with_flag = |flag: &str| format!("{}+{}", self.base, flag.trim_end_matches("_flag"));
         let name = self.flag.map_or(self.base.clone(), with_flag);
         self.way.as_ref().map_or(name.clone(), |way| way.name_of(&name))
     }
 
     /// Makes the variant's replicas run at its place, on these hosts.
-    fn move_to(&mut self, hosts: Option<&str>) {
+    fn place_on_hosts(&mut self, hosts: Option<&str>) {
         if let Some(place) = self.place {
             self.registration.protocol =
-                protocol_at(place, hosts.map(String::from), &self.name_here(), &self.here);
+                protocol_at(place, hosts.map(String::from), &self.name_without_place(), &self.here);
         }
     }
 
@@ -229,7 +229,7 @@ impl Suite {
         microbenchmarks: &[Microbenchmark],
     ) -> Result<&mut Self, SuiteError> {
         let index = self.registered.iter().position(|known| known.name == name);
-        let index = index.ok_or_else(|| self.unknown(name))?;
+        let index = index.ok_or_else(|| self.unknown_protocol_error(name))?;
         self.registered[index].microbenchmarks = microbenchmarks.into();
         Ok(self)
     }
@@ -243,7 +243,7 @@ impl Suite {
     /// `raft-rs:lease`. A name can also turn on a flag that is off by default: `raft-rs+messages_wait`.
     pub fn get(&self, name: &str) -> Result<&Registration, SuiteError> {
         let mut all = self.registered.iter().chain(self.variants.iter().map(|variant| &variant.registration));
-        all.find(|known| known.name == name).ok_or_else(|| self.unknown(name))
+        all.find(|known| known.name == name).ok_or_else(|| self.unknown_protocol_error(name))
     }
 
     /// Returns the suite with every protocol at this place.
@@ -255,7 +255,7 @@ impl Suite {
     /// Returns the suite with replicas on these hosts, for places that take a host list.
     pub(crate) fn on_hosts(mut self, hosts: Option<&str>) -> Suite {
         for variant in self.variants.iter_mut().filter(|variant| hosts.is_some() && variant.place.is_some()) {
-            variant.move_to(hosts);
+            variant.place_on_hosts(hosts);
             let same = self.registered.iter_mut().filter(|one| one.name == variant.registration.name);
             same.for_each(|one| one.protocol = variant.registration.protocol.clone());
         }
@@ -266,10 +266,10 @@ impl Suite {
         self.variants
             .iter()
             .find(|variant| variant.registration.name == name)
-            .ok_or_else(|| self.unknown(name))
+            .ok_or_else(|| self.unknown_protocol_error(name))
     }
 
-    fn unknown(&self, name: &str) -> SuiteError {
+    fn unknown_protocol_error(&self, name: &str) -> SuiteError {
         let known: Vec<&str> = self.registered.iter().map(|known| known.name.as_str()).collect();
         SuiteError::UnknownProtocol { name: name.into(), known: known.join(", ") }
     }
@@ -404,7 +404,7 @@ impl Registration {
     /// Returns the place of the replicas, or `None` if they are threads of this process.
     #[doc(hidden)]
     pub fn place(&self) -> Option<Place> {
-        registered_at(&self.name).place
+        registered_placement(&self.name).place
     }
 
     /// Checks that the protocol can run in virtual time. The error gives the reason if it cannot.
@@ -422,14 +422,14 @@ impl Registration {
 /// Creates the job of a protocol under a plan, rounding cluster sizes up to sizes that the protocol supports.
 #[doc(hidden)]
 pub fn job_of(one: &Registration, plan: &Plan, limits: Limits) -> Job {
-    let mut plan = with_sizes_for(&one.protocol.descriptor(), plan.clone());
+    let mut plan = round_cluster_sizes(&one.protocol.descriptor(), plan.clone());
     if one.protocol.descriptor().order == Order::Set {
-        suit_gossip(&mut plan);
+        adapt_to_gossip(&mut plan);
     } else {
-        outlast_backlog(&mut plan);
+        extend_timeouts_for_backlog(&mut plan);
     }
     let Plan { mut scenario, work, deployment, placement, .. } = plan;
-    let own = registered_at(&one.name);
+    let own = registered_placement(&one.name);
     let placement = Where {
         place: own.place,
         hosts: placement.hosts.or(own.hosts),
@@ -464,7 +464,7 @@ pub(crate) fn checked_job(one: &Registration, plan: &Plan, limits: Limits) -> Re
 
 /// Rounds every cluster size up to a size that the protocol supports, and removes duplicates. If there are several
 /// sizes, those that are too large are dropped. A size of 0 is a mistake, and is left unchanged.
-fn with_sizes_for(protocol: &Descriptor, mut plan: Plan) -> Plan {
+fn round_cluster_sizes(protocol: &Descriptor, mut plan: Plan) -> Plan {
     let raise = |size: &mut usize| *size = if *size == 0 { 0 } else { protocol.size_for(*size) };
     let fits = |size: usize| size == 0 || protocol.fits(size);
     raise(&mut plan.scenario.replicas);

@@ -119,7 +119,7 @@ pub fn whole_costs(text: &str, fingerprint: &str) -> Vec<ProtocolCosts> {
         rest = rest[costs.byte_offset()..].trim_start().trim_start_matches(',');
         if one.check().is_ok() {
             if version < 3 {
-                count_received_messages(&mut one);
+                correct_message_counts(&mut one);
             }
             found.push(one);
         }
@@ -140,7 +140,7 @@ impl ProtocolCosts {
 }
 
 fn check(path: &Path, mut found: Calibration) -> Result<Calibration, CalibrationError> {
-    bring_up_to_date(&mut found);
+    upgrade_schema(&mut found);
     let broken =
         |reason: String| COSTS.wrong(path, reason + "; remove it and run `cargo consensus-bench calibrate`");
     found.protocols.iter().try_for_each(ProtocolCosts::check).map_err(broken)?;
@@ -152,19 +152,19 @@ fn check(path: &Path, mut found: Calibration) -> Result<Calibration, Calibration
     Ok(found)
 }
 
-fn bring_up_to_date(found: &mut Calibration) {
+fn upgrade_schema(found: &mut Calibration) {
     if found.schema_version < 2 {
-        share_disturbances(found);
+        distribute_disturbances(found);
     }
     if found.schema_version < 3 {
-        found.protocols.iter_mut().for_each(count_received_messages);
+        found.protocols.iter_mut().for_each(correct_message_counts);
     }
     found.schema_version = SCHEMA_VERSION;
 }
 
 /// Corrects costs from version 2 and earlier. They omitted received messages for libraries with their own runtime
 /// (those without wake-ups), so each sent message seemed to cost twice as much.
-fn count_received_messages(costs: &mut ProtocolCosts) {
+fn correct_message_counts(costs: &mut ProtocolCosts) {
     if costs.cells.iter().all(|cell| cell.wake_ups == 0.0) {
         costs.cells.iter_mut().for_each(|cell| cell.messages *= 2.0);
         costs.costs.message_ns /= 2.0;
@@ -173,7 +173,7 @@ fn count_received_messages(costs: &mut ProtocolCosts) {
 
 /// Distributes the disturbances of a version 1 file: each protocol gets all of them, except those that name another
 /// protocol.
-fn share_disturbances(found: &mut Calibration) {
+fn distribute_disturbances(found: &mut Calibration) {
     let prefixes: Vec<String> = found.protocols.iter().map(|costs| format!("{}: ", costs.protocol)).collect();
     let about = |reason: &str| prefixes.iter().position(|prefix| reason.starts_with(prefix));
     for (index, costs) in found.protocols.iter_mut().enumerate() {

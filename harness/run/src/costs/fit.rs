@@ -27,7 +27,7 @@ impl FittedCell {
         self
     }
 
-    fn row(&self) -> Vec<f64> {
+    fn work_amounts(&self) -> Vec<f64> {
         vec![self.wake_ups, self.messages, self.bytes, self.requests, self.deliveries]
     }
 
@@ -35,7 +35,7 @@ impl FittedCell {
     pub fn cost_ns(&self, costs: &WorkCosts) -> f64 {
         let WorkCosts { wake_up_ns, message_ns, byte_ns, request_ns, delivery_ns, .. } = *costs;
         let each = [wake_up_ns, message_ns, byte_ns, request_ns, delivery_ns];
-        let work = self.row().iter().zip(each).map(|(amount, cost)| amount * cost).sum::<f64>();
+        let work = self.work_amounts().iter().zip(each).map(|(amount, cost)| amount * cost).sum::<f64>();
         work + self.cryptography_ns(costs)
     }
 
@@ -46,14 +46,14 @@ impl FittedCell {
 }
 
 /// The maximum share of a loop's time that is attributed to cryptography, because there is always some other work.
-const CRYPTOGRAPHY_AT_MOST: f64 = 0.9;
+const MAX_CRYPTOGRAPHY_SHARE: f64 = 0.9;
 
 /// Scales down the costs of cryptography so that each loop has time left for its other work. The costs were timed
 /// individually, but a replica that verifies a round's signatures as a batch needs less time for each.
 pub fn within(cells: &[FittedCell], timed: WorkCosts) -> WorkCosts {
     let share = |cell: &FittedCell| cell.cryptography_ns(&timed) / cell.measured_ns;
     let most = cells.iter().map(share).fold(0.0, f64::max);
-    let scale = if most > CRYPTOGRAPHY_AT_MOST { CRYPTOGRAPHY_AT_MOST / most } else { 1.0 };
+    let scale = if most > MAX_CRYPTOGRAPHY_SHARE { MAX_CRYPTOGRAPHY_SHARE / most } else { 1.0 };
     let WorkCosts { sign_ns, verify_ns, mac_ns, .. } = timed;
     WorkCosts { sign_ns: scale * sign_ns, verify_ns: scale * verify_ns, mac_ns: scale * mac_ns, ..timed }
 }
@@ -62,7 +62,7 @@ pub fn within(cells: &[FittedCell], timed: WorkCosts) -> WorkCosts {
 /// time in it. The `known` costs of cryptography are subtracted first. Returns `None` if there is no cell, or if a cell
 /// has no time besides cryptography.
 pub fn fit(cells: &mut [FittedCell], known: &WorkCosts) -> Option<WorkCosts> {
-    let rows: Vec<Vec<f64>> = cells.iter().map(FittedCell::row).collect();
+    let rows: Vec<Vec<f64>> = cells.iter().map(FittedCell::work_amounts).collect();
     let rest: Vec<f64> = cells.iter().map(|cell| cell.measured_ns - cell.cryptography_ns(known)).collect();
     let found = fit_non_negative(&rows, &rest)?;
     let [wake_up_ns, message_ns, byte_ns, request_ns, delivery_ns] = found.coefficients[..] else {
@@ -96,7 +96,7 @@ impl ProtocolCosts {
             let logarithms = (work.cost_ns(&costs).ln(), (cell.measured_ns / cell.cost_ns(&costs)).ln());
             (logarithms.0.is_finite() && logarithms.1.is_finite()).then_some(logarithms)
         };
-        let enough = self.cells.len() > work.row().len();
+        let enough = self.cells.len() > work.work_amounts().len();
         let pairs: Option<Vec<(f64, f64)>> =
             if enough { (0..self.cells.len()).map(without).collect() } else { None };
         let interval = pairs.and_then(|pairs| jackknife_plus(&pairs));
@@ -138,7 +138,7 @@ mod tests {
                 ..FittedCell::default()
             };
             let work: f64 = cell
-                .row()
+                .work_amounts()
                 .iter()
                 .zip([700.0, 120.0, 0.5, 300.0, 90.0])
                 .map(|(amount, cost)| amount * cost)

@@ -8,7 +8,7 @@ use super::outage::median_metric;
 
 /// The measurements of the procedures in one cycle.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct ChangeCycle {
+pub(crate) struct ProcedureCosts {
     /// The time from the start of the first procedure to the end of the last.
     pub(crate) took_ns: u64,
     /// The counters of all replicas, from the start until the end of the observation.
@@ -18,7 +18,7 @@ pub(crate) struct ChangeCycle {
 }
 
 /// Returns the medians over the cycles.
-pub(crate) fn change_metrics(has_state: bool, changes: &[ChangeCycle]) -> Vec<Metric> {
+pub(crate) fn procedure_metrics(has_state: bool, changes: &[ProcedureCosts]) -> Vec<Metric> {
     let transfers = changes.iter().filter(|_| has_state);
     let all: [(&str, Vec<f64>); 3] = [
         ("changed_ns", changes.iter().map(|one| one.took_ns as f64).collect()),
@@ -40,7 +40,7 @@ pub(crate) fn transfer_floor(state_bytes: Option<u64>, bandwidth: Option<f64>) -
 /// Returns the minimum numbers of messages and one-way delays for a procedure in Raft. `members` is the size before the
 /// change, and a new member is assumed to need no catching up. An entry makes a round trip to the other live members of
 /// the new configuration; a successor is told to start an election and is elected (Ongaro, 2014, §4.1 and §3.10).
-pub(crate) fn change_floor(procedure: Procedure, members: u64) -> Option<(u64, u64)> {
+pub(crate) fn procedure_floor(procedure: Procedure, members: u64) -> Option<(u64, u64)> {
     let round = |members: u64| 2 * (members - 1);
     match procedure {
         Procedure::Add => Some((round(members + 1), 2)),

@@ -5,7 +5,7 @@ use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::load::PhaseRecord;
 use protocol_core::{Floors, MessageKind, Observation, ReplicaId, SimulationSpec, Timing};
 
-use super::counts;
+use super::has_counters;
 
 /// The lag of each replica, summed over several observations.
 #[derive(Clone, Debug, Default)]
@@ -118,7 +118,7 @@ pub fn conduct_of_phase(
     timing: Timing,
 ) -> Option<ClusterConduct> {
     let (first, last) = (record.intervals.first()?, record.intervals.last()?);
-    if !counts(&last.observed.1.total()) {
+    if !has_counters(&last.observed.1.total()) {
         return None;
     }
     let mut looks = Looks::default();

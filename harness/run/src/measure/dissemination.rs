@@ -3,15 +3,15 @@
 use consensus_bench_data::results::Metric;
 use protocol_core::{Answered, MessageKind, Observation};
 
-use super::exact::{ExactRecord, Times};
+use super::exact::{ExactRecord, TimeCounts};
 
 /// The times that updates took to reach given shares of the replicas, and the number of updates that were late.
 #[derive(Clone, Debug, Default)]
 pub struct Dissemination {
-    half: Times,
-    most: Times,
-    nearly_all: Times,
-    all: Times,
+    half: TimeCounts,
+    most: TimeCounts,
+    nearly_all: TimeCounts,
+    all: TimeCounts,
     complete: u64,
     late: u64,
 }
@@ -68,7 +68,7 @@ pub fn dissemination_metrics(
     let ended = (complete + late) as f64;
     metrics.push(Metric::exact("completeness_ratio", *complete as f64 / ended));
     let spent = record.after.total() - record.before.total();
-    let deliveries = from_others(record.before, record.after) as f64;
+    let deliveries = deliveries_from_peers(record.before, record.after) as f64;
     for (name, kind) in [("payload", MessageKind::Protocol), ("control", MessageKind::Control)] {
         let per_delivery = spent.of(kind).messages as f64 / deliveries;
         metrics.push(Metric::exact(&format!("{name}_messages_per_delivery"), per_delivery));
@@ -83,7 +83,7 @@ pub fn dissemination_metrics(
 }
 
 /// Returns the number of deliveries on replicas that received the update from a peer and not from a client.
-fn from_others(before: &Observation, after: &Observation) -> u64 {
+fn deliveries_from_peers(before: &Observation, after: &Observation) -> u64 {
     let delivered = |observation: &Observation| -> u64 {
         observation.replicas.iter().map(|replica| replica.delivered).sum()
     };

@@ -10,16 +10,16 @@ use protocol_core::{Answered, Counters, Floors, MessageKind, Observation};
 use crate::resources::ThreadHeapCounts;
 
 /// The minimum number of cluster sizes for a growth fit.
-const FEWEST_SIZES: usize = 3;
+const MIN_SIZES_FOR_FIT: usize = 3;
 
 /// A count for each distinct time. It is exact, and small if a simulation repeats the same times.
 #[derive(Clone, Debug, Default)]
-pub struct Times {
+pub struct TimeCounts {
     by_value: BTreeMap<u64, u64>,
     count: u64,
 }
 
-impl Times {
+impl TimeCounts {
     pub(super) fn record(&mut self, ns: u64) {
         *self.by_value.entry(ns).or_default() += 1;
         self.count += 1;
@@ -40,10 +40,10 @@ impl Times {
 /// The latencies of commands, at the replica that accepted them and at the client.
 #[derive(Clone, Debug, Default)]
 pub struct Latencies {
-    at_leader: Times,
-    at_client: Times,
+    at_leader: TimeCounts,
+    at_client: TimeCounts,
     /// The subset of `at_leader` for commands that wrote a register.
-    of_writes: Times,
+    of_writes: TimeCounts,
 }
 
 impl Latencies {
@@ -131,7 +131,7 @@ fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
         ("verifications_per_commit", spent.verifications, floors.verifications_per_batch / batch),
         ("macs_per_commit", spent.macs, floors.macs_per_batch / batch + floors.macs_per_command),
     ] {
-        metrics.extend(over_floor(name, count as f64 / commands, floor));
+        metrics.extend(with_floor_ratio(name, count as f64 / commands, floor));
     }
     if let Some(heap) = record.heap {
         let bytes = heap.allocated_bytes as f64 / commands;
@@ -148,7 +148,7 @@ fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
     }
     if let Some(one_way) = record.one_way_ns.filter(|&one_way| one_way > 0) {
         let rounds = at_leader.quantile(0.5) / one_way as f64;
-        metrics.extend(over_floor("rounds_per_commit", rounds, floors.delays));
+        metrics.extend(with_floor_ratio("rounds_per_commit", rounds, floors.delays));
     }
     metrics.extend(record.recovery_ns.map(|ns| Metric::exact("recovery_ns", ns as f64)));
     metrics.retain(|metric| metric.value.is_finite());
@@ -156,7 +156,7 @@ fn exact_metrics_per(record: &ExactRecord, commands: u64) -> Vec<Metric> {
 }
 
 /// Splits the metric `messages_per_commit` by message variant, for example into `MsgAppend_sent_per_commit`.
-pub(crate) fn shares_of_variants(
+pub(crate) fn message_variant_metrics(
     variants: &[(&str, u64)],
     record: &ExactRecord,
     metrics: &[Metric],
@@ -174,7 +174,7 @@ pub(crate) fn shares_of_variants(
 }
 
 /// Returns a cost and, if it has a floor, its ratio to the floor.
-fn over_floor(name: &str, value: f64, floor: f64) -> Vec<Metric> {
+fn with_floor_ratio(name: &str, value: f64, floor: f64) -> Vec<Metric> {
     let mut metrics = vec![Metric::exact(name, value)];
     if floor > 0.0 {
         metrics.push(Key::new(name).with(Variant::OverFloor).exact(value / floor));
@@ -204,13 +204,13 @@ pub fn growth_fits(cells: &[ExactCell], floors: impl Fn(usize) -> Floors) -> Vec
     for (topology, clients) in groups {
         let of_group: Vec<&ExactCell> =
             cells().filter(|cell| (cell.topology.as_str(), cell.clients) == (topology, clients)).collect();
-        if of_group.len() < FEWEST_SIZES {
+        if of_group.len() < MIN_SIZES_FOR_FIT {
             continue;
         }
         let fit = |of: &dyn Fn(&ExactCell) -> f64| {
             power_law(&of_group.iter().map(|cell| (cell.replicas as f64, of(cell))).collect::<Vec<_>>())
         };
-        let floor_exponent = fit(&floor).map(|law| six_decimals(law.exponent));
+        let floor_exponent = fit(&floor).map(|law| round_to_six_decimals(law.exponent));
         for (cost, law, floor_exponent) in
             [("messages_per_batch", fit(&messages), floor_exponent), ("bytes_per_commit", fit(&bytes), None)]
         {
@@ -219,8 +219,8 @@ pub fn growth_fits(cells: &[ExactCell], floors: impl Fn(usize) -> Floors) -> Vec
                 clients,
                 cost: cost.into(),
                 sizes: of_group.len(),
-                exponent: six_decimals(law.exponent),
-                r_squared: six_decimals(law.r_squared),
+                exponent: round_to_six_decimals(law.exponent),
+                r_squared: round_to_six_decimals(law.r_squared),
                 floor_exponent,
             }));
         }
@@ -238,7 +238,7 @@ pub fn growth_metrics(fits: &[GrowthFit]) -> impl Iterator<Item = Metric> {
 }
 
 /// Rounds to six decimals. Logarithms differ between machines in the last digits, and exact metrics must not.
-fn six_decimals(value: f64) -> f64 {
+fn round_to_six_decimals(value: f64) -> f64 {
     (value * 1e6).round() / 1e6
 }
 
@@ -382,7 +382,7 @@ mod tests {
 
     #[test]
     fn percentiles_are_those_of_the_nearest_rank() {
-        let mut times = Times::default();
+        let mut times = TimeCounts::default();
         assert!(times.quantile(0.5).is_nan());
         [50, 15, 40, 20, 35].into_iter().for_each(|ns| times.record(ns));
         // The example of the nearest-rank method: 15, 20, 35, 40, 50.

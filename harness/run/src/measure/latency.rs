@@ -14,9 +14,9 @@ pub fn latency_metrics(record: &PhaseRecord, seed: u64) -> Vec<Metric> {
         let name = format!("response_ns_{name}");
         metrics.push(phase.quantile(&name, quantile, |recorder| &recorder.response));
     }
-    let moments = Moments::of(record);
-    metrics.push(moments.metric("response_ns_mean", seed, Sum::mean));
-    metrics.push(moments.metric("response_ns_sd", seed, Sum::deviation));
+    let moments = Moments::from_phase(record);
+    metrics.push(moments.metric("response_ns_mean", seed, PowerSums::mean));
+    metrics.push(moments.metric("response_ns_sd", seed, PowerSums::deviation));
     metrics.push(phase.mean("service_ns_mean", |recorder| recorder.service_total_ns));
     for part in Part::ALL {
         let name = part.name();
@@ -42,13 +42,13 @@ impl PhaseTotals<'_> {
 
 /// Sums of powers of a block's response times, from its histogram.
 #[derive(Clone, Copy, Default)]
-struct Sum {
+struct PowerSums {
     count: f64,
     first: f64,
     second: f64,
 }
 
-impl Sum {
+impl PowerSums {
     fn mean(self) -> f64 {
         self.first / self.count
     }
@@ -58,13 +58,13 @@ impl Sum {
     }
 }
 
-struct Moments(Vec<Sum>);
+struct Moments(Vec<PowerSums>);
 
 impl Moments {
-    fn of(record: &PhaseRecord) -> Self {
+    fn from_phase(record: &PhaseRecord) -> Self {
         let recorders = record.intervals.iter().map(|block| &block.recorder).chain(record.tail.iter());
         let sum = |recorder: &Recorder| {
-            let mut sum = Sum::default();
+            let mut sum = PowerSums::default();
             for step in recorder.response.iter_recorded() {
                 let (value, count) = (step.value_iterated_to() as f64, step.count_at_value() as f64);
                 sum.count += count;
@@ -76,14 +76,14 @@ impl Moments {
         Moments(recorders.map(sum).collect())
     }
 
-    fn metric(&self, name: &str, seed: u64, of: impl Fn(Sum) -> f64) -> Metric {
-        let total = |blocks: &[&Sum]| {
-            let add = |a: Sum, b: &&Sum| Sum {
+    fn metric(&self, name: &str, seed: u64, of: impl Fn(PowerSums) -> f64) -> Metric {
+        let total = |blocks: &[&PowerSums]| {
+            let add = |a: PowerSums, b: &&PowerSums| PowerSums {
                 count: a.count + b.count,
                 first: a.first + b.first,
                 second: a.second + b.second,
             };
-            of(blocks.iter().fold(Sum::default(), add))
+            of(blocks.iter().fold(PowerSums::default(), add))
         };
         let value = total(&self.0.iter().collect::<Vec<_>>());
         let bounds = bootstrap_interval(&self.0, RESAMPLES, seed, total);

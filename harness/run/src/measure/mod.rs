@@ -16,25 +16,25 @@ mod virtual_faults;
 use hdrhistogram::Histogram;
 use protocol_core::{Counters, Floors, MessageKind};
 
-pub(crate) use changes::{ChangeCycle, change_floor, change_metrics, transfer_floor};
+pub(crate) use changes::{ProcedureCosts, procedure_floor, procedure_metrics, transfer_floor};
 pub use conduct::{LinkTimes, Looks, conduct, conduct_of_phase};
 pub use consensus_bench_data::results::OF;
 pub use consensus_bench_data::threshold::{ACHIEVED_AT_LEAST, RUN_DELAY_AT_MOST};
 pub use disks::{DiskCycle, disk_metrics, virtual_disk_metrics};
 pub use dissemination::{Churn, Dissemination, dissemination_metrics};
 pub use exact::{ExactRecord, Latencies, exact_metrics, growth_fits, growth_metrics};
-pub(crate) use exact::{closed_loop_metrics, shares_of_variants};
-pub(crate) use generators::{GeneratorRecord, names as names_of_generators};
+pub(crate) use exact::{closed_loop_metrics, message_variant_metrics};
+pub(crate) use generators::{GeneratorRecord, names as generator_names};
 pub use latency::latency_metrics;
 pub(crate) use outage::{
-    Course, acknowledged_in, cycle_of_course, gap_before, longest_outage, p99_of, restart_metric,
+    CyclePeriods, count_acknowledged, fault_cycle_with_periods, longest_gap_before, longest_outage, response_ns_p99, restart_metric,
 };
 pub use outage::{
     FaultMarks, Succession, fault_cycle, fault_metrics, fault_metrics_of_scenario, keep_one_timeline,
     read_metrics, succession_metrics,
 };
 pub(crate) use outside_stalls::{disturbances_outside_stalls, metrics_outside_stalls};
-pub(crate) use reads::{reads_apart, without_floors};
+pub(crate) use reads::{read_write_metrics, remove_floor_ratios};
 pub use target::{Steadiness, derived_metrics, generator_kept_up, overloaded_ns};
 pub use virtual_faults::virtual_fault_metrics;
 
@@ -65,7 +65,7 @@ pub fn phase_metrics(record: &PhaseRecord, floors: Floors, seed: u64) -> Vec<Met
     metrics.push(phase.quantile("queue_delay_ns_p99", 0.99, |recorder| &recorder.queue_delay));
     metrics.push(phase.success());
     metrics.extend(phase.costs(floors));
-    metrics.extend(phase.conduct());
+    metrics.extend(phase.generator_metrics());
     metrics.retain(|metric| metric.value.is_finite());
     metrics
 }
@@ -97,7 +97,7 @@ pub fn disturbances(metrics: &[Metric]) -> Vec<String> {
 /// Converts an interval's record to the form stored in results.
 pub fn interval(record: &IntervalRecord, phase_start_ns: u64) -> Interval {
     let recorder = &record.recorder;
-    let spent = spent(record);
+    let spent = counter_delta(record);
     let protocol = spent.of(MessageKind::Protocol);
     Interval {
         start_s: (record.start_ns - phase_start_ns) as f64 / 1e9,
@@ -169,23 +169,23 @@ impl PhaseTotals<'_> {
     /// Returns the costs per commit.
     fn costs(&self, floors: Floors) -> Vec<Metric> {
         let costs = self.counted_costs(floors);
-        if self.record.intervals.iter().any(|block| counts(&block.observed.1.total())) {
+        if self.record.intervals.iter().any(|block| has_counters(&block.observed.1.total())) {
             return costs;
         }
         // Servers report no counters, so only externally visible costs are known. For servers that run elsewhere, even
         // those are unknown.
-        const SEEN: [&str; 3] = ["bytes_per_commit", "cpu_ns_per_commit", "generator_cpu_ns_per_request"];
-        costs.into_iter().filter(|cost| SEEN.contains(&cost.name.as_str()) && cost.value > 0.0).collect()
+        const EXTERNALLY_VISIBLE: [&str; 3] = ["bytes_per_commit", "cpu_ns_per_commit", "generator_cpu_ns_per_request"];
+        costs.into_iter().filter(|cost| EXTERNALLY_VISIBLE.contains(&cost.name.as_str()) && cost.value > 0.0).collect()
     }
 
     fn counted_costs(&self, floors: Floors) -> Vec<Metric> {
         let commits = |block: &IntervalRecord| block.recorder.succeeded as f64;
-        let protocol = |block: &IntervalRecord| spent(block).of(MessageKind::Protocol);
+        let protocol = |block: &IntervalRecord| counter_delta(block).of(MessageKind::Protocol);
         let messages = self.ratio("messages_per_commit", |block| protocol(block).messages as f64, commits);
         let batch = self.ratio(
             "commands_per_proposal",
-            |block| spent(block).proposed_commands as f64,
-            |block| spent(block).proposals as f64,
+            |block| counter_delta(block).proposed_commands as f64,
+            |block| counter_delta(block).proposals as f64,
         );
         let floor = floors.messages_per_batch / batch.value;
         let over_floor = Metric {
@@ -196,7 +196,7 @@ impl PhaseTotals<'_> {
             ..messages.clone()
         };
         // Only gossip has control messages, so the metric is omitted if it is 0.
-        let control = |block: &IntervalRecord| spent(block).of(MessageKind::Control).messages as f64;
+        let control = |block: &IntervalRecord| counter_delta(block).of(MessageKind::Control).messages as f64;
         let control = self.ratio("control_messages_per_commit", control, commits);
         let control = Some(control).filter(|control| control.value > 0.0);
         let costs = vec![
@@ -205,31 +205,31 @@ impl PhaseTotals<'_> {
             self.ratio("bytes_per_commit", |block| protocol(block).bytes as f64, commits),
             self.ratio(
                 "heartbeats_per_s",
-                |block| spent(block).of(MessageKind::Heartbeat).messages as f64,
+                |block| counter_delta(block).of(MessageKind::Heartbeat).messages as f64,
                 |block| block.duration_ns as f64 / 1e9,
             ),
             batch,
             self.ratio(
                 "messages_per_wake_up",
-                |block| spent(block).drained_messages as f64,
-                |block| spent(block).wake_ups as f64,
+                |block| counter_delta(block).drained_messages as f64,
+                |block| counter_delta(block).wake_ups as f64,
             ),
-            self.ratio("syncs_per_commit", |block| spent(block).syncs as f64, commits),
-            self.ratio("log_bytes_per_commit", |block| spent(block).log_bytes as f64, commits),
+            self.ratio("syncs_per_commit", |block| counter_delta(block).syncs as f64, commits),
+            self.ratio("log_bytes_per_commit", |block| counter_delta(block).log_bytes as f64, commits),
             self.ratio(
                 "allocations_per_commit",
-                |block| heap(block, HeapSpent::allocations_of_others),
+                |block| heap_or_nan(block, HeapSpent::allocations_of_others),
                 commits,
             ),
             self.ratio(
                 "allocated_bytes_per_commit",
-                |block| heap(block, HeapSpent::allocated_bytes_of_others),
+                |block| heap_or_nan(block, HeapSpent::allocated_bytes_of_others),
                 commits,
             ),
-            self.ratio("cpu_ns_per_commit", |block| cpu(block, |cpu| cpu.others_ns()), commits),
+            self.ratio("cpu_ns_per_commit", |block| cpu_or_nan(block, |cpu| cpu.others_ns()), commits),
             self.ratio(
                 "generator_cpu_ns_per_request",
-                |block| cpu(block, |cpu| cpu.thread_ns),
+                |block| cpu_or_nan(block, |cpu| cpu.thread_ns),
                 |block| block.recorder.sent as f64,
             ),
         ];
@@ -237,7 +237,7 @@ impl PhaseTotals<'_> {
     }
 
     /// Returns metrics of how well the generator kept its schedule, and of the run delay.
-    fn conduct(&self) -> Vec<Metric> {
+    fn generator_metrics(&self) -> Vec<Metric> {
         let lateness = &self.record.lateness;
         let late = lateness.value_at_quantile(0.99) as f64;
         let mut metrics = vec![
@@ -280,22 +280,22 @@ fn ratio_of_blocks(name: &str, blocks: &[(f64, f64)], seed: u64) -> Metric {
 }
 
 /// Returns an interval's CPU time, or NaN if the system does not report it. NaN drops the metric.
-fn cpu(block: &IntervalRecord, part: impl Fn(&CpuTimes) -> u64) -> f64 {
+fn cpu_or_nan(block: &IntervalRecord, part: impl Fn(&CpuTimes) -> u64) -> f64 {
     block.cpu.as_ref().map_or(f64::NAN, |cpu| part(cpu) as f64)
 }
 
 /// Returns an interval's heap use, or NaN if it is not counted. NaN drops the metric.
-fn heap(block: &IntervalRecord, part: impl Fn(&HeapSpent) -> u64) -> f64 {
+fn heap_or_nan(block: &IntervalRecord, part: impl Fn(&HeapSpent) -> u64) -> f64 {
     block.heap.as_ref().map_or(f64::NAN, |heap| part(heap) as f64)
 }
 
 /// Returns whether the replicas report counters. Those that do count at least their proposals or messages.
-fn counts(total: &Counters) -> bool {
+fn has_counters(total: &Counters) -> bool {
     total.proposals > 0 || total.traffic.iter().any(|traffic| traffic.messages > 0)
 }
 
 /// Returns the change in the cluster's counters during an interval.
-fn spent(block: &IntervalRecord) -> Counters {
+fn counter_delta(block: &IntervalRecord) -> Counters {
     block.observed.1.total() - block.observed.0.total()
 }
 

@@ -8,17 +8,17 @@ use consensus_bench_load::load::Ended;
 use consensus_bench_stats::{self as stats, median_interval, nearest_rank};
 
 /// The share of the rate before the fault that counts as recovered.
-const BACK_AT: f64 = 0.95;
+const RECOVERED_RATE_SHARE: f64 = 0.95;
 /// The length of a window. The rate must hold in two consecutive windows, so that a burst does not count as recovery.
 const WINDOW_NS: u64 = 100_000_000;
 /// The step by which the windows are moved.
 const STEP_NS: u64 = 10_000_000;
 /// The minimum number of cycles for a 90th percentile, so that a tenth of them is more than one cycle.
-const ENOUGH_FOR_P90: usize = 20;
+const MIN_CYCLES_FOR_P90: usize = 20;
 /// The length of a timeline's bins. Several fit into an outage of 100 ms.
 const BIN_NS: u64 = 20_000_000;
 /// The maximum number of bins in a timeline. A longer observation gets longer bins.
-const MOST_BINS: u64 = 250;
+const MAX_BINS: u64 = 250;
 
 /// The key times of one cycle, in nanoseconds since the load's epoch.
 #[derive(Clone, Debug)]
@@ -45,7 +45,7 @@ pub struct FaultMarks {
 
 /// The periods of a cycle that its metrics refer to, for any number of events.
 #[derive(Clone, Debug)]
-pub(crate) struct Course {
+pub(crate) struct CyclePeriods {
     /// The time from which recovery is measured.
     pub(crate) since_ns: u64,
     /// The periods in which any event was in progress.
@@ -61,17 +61,17 @@ pub fn fault_cycle(trace: &[Ended], marks: &FaultMarks) -> FaultCycle {
     let since_ns = if marks.tolerated { marks.fault_ns } else { marks.end_ns };
     let [during, in_force] =
         [marks.fault_ns, marks.held_ns].map(|from| Vec::from_iter(Some(from..marks.end_ns)));
-    cycle_of_course(trace, marks, &Course { since_ns, during, in_force })
+    fault_cycle_with_periods(trace, marks, &CyclePeriods { since_ns, during, in_force })
 }
 
 /// Computes the numbers of a cycle with any number of events.
-pub(crate) fn cycle_of_course(trace: &[Ended], marks: &FaultMarks, course: &Course) -> FaultCycle {
-    let (cycle, since) = (Cycle::of(trace, marks), course.since_ns);
+pub(crate) fn fault_cycle_with_periods(trace: &[Ended], marks: &FaultMarks, periods: &CyclePeriods) -> FaultCycle {
+    let (cycle, since) = (CycleTrace::new(trace, marks), periods.since_ns);
     let outage = cycle.longest_gap();
     let rate_before_per_s = cycle.acks_in(marks.calm_ns, marks.fault_ns) as f64 * 1e9
         / (marks.fault_ns - marks.calm_ns).max(1) as f64;
     let first_ack = cycle.first_ack(since, marks.tolerated);
-    let recovered = first_ack.and_then(|first| cycle.back_at(first, rate_before_per_s));
+    let recovered = first_ack.and_then(|first| cycle.recovered_at(first, rate_before_per_s));
     FaultCycle {
         replicas: marks.replicas.clone(),
         fault_ns: marks.ended_ns - marks.fault_ns,
@@ -79,15 +79,15 @@ pub(crate) fn cycle_of_course(trace: &[Ended], marks: &FaultMarks, course: &Cour
         unavailability_ns: outage.end - outage.start,
         first_commit_ns: first_ack.map(|at| at - since),
         recovered_ns: recovered.map(|at| at - since),
-        backlog_drain_ns: first_ack.and_then(|first| cycle.drained_after(first)),
-        p99_before_ns: p99_of(cycle.due(marks.calm_ns, marks.fault_ns)).unwrap_or(0),
-        p99_during_ns: p99_of(course.during.iter().flat_map(|time| cycle.due(time.start, time.end)))
+        backlog_drain_ns: first_ack.and_then(|first| cycle.backlog_drain_ns(first)),
+        p99_before_ns: response_ns_p99(cycle.requests_due_in(marks.calm_ns, marks.fault_ns)).unwrap_or(0),
+        p99_during_ns: response_ns_p99(periods.during.iter().flat_map(|time| cycle.requests_due_in(time.start, time.end)))
             .unwrap_or(0),
-        failed: cycle.due(marks.fault_ns, marks.watched_ns).filter(|one| !one.acknowledged).count() as u64,
-        acknowledged_during: course
+        failed: cycle.requests_due_in(marks.fault_ns, marks.watched_ns).filter(|one| !one.acknowledged).count() as u64,
+        acknowledged_during: periods
             .in_force
             .iter()
-            .map(|time| acknowledged_in(cycle.due(time.start, time.end), time))
+            .map(|time| count_acknowledged(cycle.requests_due_in(time.start, time.end), time))
             .sum(),
         views: marks.views,
         seed: None,
@@ -97,14 +97,14 @@ pub(crate) fn cycle_of_course(trace: &[Ended], marks: &FaultMarks, course: &Cour
 }
 
 /// Returns the number of requests that were both due and acknowledged within `time`.
-pub(crate) fn acknowledged_in<'a>(requests: impl IntoIterator<Item = &'a Ended>, time: &Range<u64>) -> u64 {
+pub(crate) fn count_acknowledged<'a>(requests: impl IntoIterator<Item = &'a Ended>, time: &Range<u64>) -> u64 {
     let counts = |one: &&Ended| one.acknowledged && one.intended_ns >= time.start && one.ended_ns < time.end;
     requests.into_iter().filter(counts).count() as u64
 }
 
 /// Returns the longest period without an acknowledgement.
 pub(crate) fn longest_outage(trace: &[Ended], marks: &FaultMarks) -> Range<u64> {
-    Cycle::of(trace, marks).longest_gap()
+    CycleTrace::new(trace, marks).longest_gap()
 }
 
 /// Removes the timelines of all cycles except the cycle with the median outage. There may be a thousand cycles, and
@@ -120,7 +120,7 @@ pub fn keep_one_timeline(cycles: &mut [FaultCycle]) {
     }
 }
 
-struct Cycle<'a> {
+struct CycleTrace<'a> {
     marks: &'a FaultMarks,
     /// The requests that were due between the start of the undisturbed period and the end of the observation.
     requests: Vec<Ended>,
@@ -128,8 +128,8 @@ struct Cycle<'a> {
     acks: Vec<u64>,
 }
 
-impl<'a> Cycle<'a> {
-    fn of(trace: &[Ended], marks: &'a FaultMarks) -> Self {
+impl<'a> CycleTrace<'a> {
+    fn new(trace: &[Ended], marks: &'a FaultMarks) -> Self {
         let span = marks.calm_ns..marks.watched_ns;
         let mut requests: Vec<Ended> =
             trace.iter().filter(|one| span.contains(&one.intended_ns)).copied().collect();
@@ -137,10 +137,10 @@ impl<'a> Cycle<'a> {
         let in_time = trace.iter().filter(|one| one.acknowledged && span.contains(&one.ended_ns));
         let mut acks: Vec<u64> = in_time.map(|one| one.ended_ns).collect();
         acks.sort_unstable();
-        Cycle { marks, requests, acks }
+        CycleTrace { marks, requests, acks }
     }
 
-    fn due(&self, from: u64, to: u64) -> impl Iterator<Item = &Ended> {
+    fn requests_due_in(&self, from: u64, to: u64) -> impl Iterator<Item = &Ended> {
         let later = &self.requests[self.requests.partition_point(|one| one.intended_ns < from)..];
         later.iter().take_while(move |one| one.intended_ns < to)
     }
@@ -153,7 +153,7 @@ impl<'a> Cycle<'a> {
     /// so that no bin mixes the times before and after it. An incomplete last bin is dropped.
     fn timeline(&self) -> FaultTimeline {
         let FaultMarks { calm_ns, fault_ns, watched_ns, .. } = *self.marks;
-        let longer = (watched_ns - calm_ns).div_ceil(BIN_NS * MOST_BINS).max(1);
+        let longer = (watched_ns - calm_ns).div_ceil(BIN_NS * MAX_BINS).max(1);
         let bin = BIN_NS * longer;
         let before = (fault_ns - calm_ns) / bin;
         let after = watched_ns.saturating_sub(fault_ns) / bin;
@@ -170,7 +170,7 @@ impl<'a> Cycle<'a> {
         if !due_after {
             return self.acks.get(self.acks.partition_point(|&at| at < since)).copied();
         }
-        let ended = self.due(since, self.marks.watched_ns).filter(|one| one.acknowledged);
+        let ended = self.requests_due_in(since, self.marks.watched_ns).filter(|one| one.acknowledged);
         ended.map(|one| one.ended_ns).filter(|&at| at < self.marks.watched_ns).min()
     }
 
@@ -188,8 +188,8 @@ impl<'a> Cycle<'a> {
         longest
     }
 
-    fn back_at(&self, first: u64, rate_before_per_s: f64) -> Option<u64> {
-        let wanted = BACK_AT * rate_before_per_s * WINDOW_NS as f64 / 1e9;
+    fn recovered_at(&self, first: u64, rate_before_per_s: f64) -> Option<u64> {
+        let wanted = RECOVERED_RATE_SHARE * rate_before_per_s * WINDOW_NS as f64 / 1e9;
         let last = self.marks.watched_ns.checked_sub(2 * WINDOW_NS)?;
         (first..=last).step_by(STEP_NS as usize).find(|&at| {
             let (middle, end) = (at + WINDOW_NS, at + 2 * WINDOW_NS);
@@ -198,7 +198,7 @@ impl<'a> Cycle<'a> {
     }
 
     /// Returns the time from `first` until the backlog is no larger than its maximum before the fault.
-    fn drained_after(&self, first: u64) -> Option<u64> {
+    fn backlog_drain_ns(&self, first: u64) -> Option<u64> {
         let mut ends: Vec<u64> = self.requests.iter().map(|one| one.ended_ns).collect();
         ends.sort_unstable();
         let mut steps: Vec<(u64, i64)> = self.requests.iter().map(|one| (one.intended_ns, 1)).collect();
@@ -218,7 +218,7 @@ impl<'a> Cycle<'a> {
     }
 }
 
-pub(crate) fn p99_of<'a>(requests: impl Iterator<Item = &'a Ended>) -> Option<u64> {
+pub(crate) fn response_ns_p99<'a>(requests: impl Iterator<Item = &'a Ended>) -> Option<u64> {
     let mut times: Vec<u64> = requests.map(|one| one.ended_ns.saturating_sub(one.intended_ns)).collect();
     times.sort_unstable();
     nearest_rank(&times, 0.99)
@@ -299,15 +299,15 @@ pub(super) fn median_metric(name: &str, mut values: Vec<f64>) -> Metric {
 }
 
 /// Returns the longest time without an acknowledgement before a fault, in nanoseconds.
-pub(crate) fn gap_before(trace: &[Ended], marks: &FaultMarks) -> f64 {
-    let acks = Cycle::of(trace, marks).acks;
+pub(crate) fn longest_gap_before(trace: &[Ended], marks: &FaultMarks) -> f64 {
+    let acks = CycleTrace::new(trace, marks).acks;
     let calm = &acks[..acks.partition_point(|&at| at < marks.fault_ns)];
     calm.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0) as f64
 }
 
 /// Returns the 90th percentile and the maximum of the outages, or nothing if there are too few cycles.
 fn worst_outages(cycles: &[FaultCycle]) -> Vec<Metric> {
-    if cycles.len() < ENOUGH_FOR_P90 {
+    if cycles.len() < MIN_CYCLES_FOR_P90 {
         return Vec::new();
     }
     let mut outages: Vec<u64> = cycles.iter().map(|cycle| cycle.unavailability_ns).collect();

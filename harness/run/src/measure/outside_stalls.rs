@@ -11,9 +11,9 @@ use hdrhistogram::Histogram;
 use super::{ACHIEVED_AT_LEAST, quantile_of_blocks, ratio_of_blocks};
 
 /// The minimum number of remaining requests. Fewer give no 99th percentile, so then nothing is excluded.
-const REMAINING_AT_LEAST: u64 = 100;
+const MIN_REMAINING_REQUESTS: u64 = 100;
 /// A generator is overloaded if its median lateness exceeds this multiple of a sleeping thread's wake-up delay.
-const TIMES_THE_USUAL: f64 = 10.0;
+const MAX_LATENESS_FACTOR: f64 = 10.0;
 
 /// Returns a phase's metrics outside machine stalls.
 ///
@@ -35,7 +35,7 @@ pub(crate) fn metrics_outside_stalls(
     let responses: Vec<&Histogram<u64>> = windows.iter().map(|window| &window.response).collect();
     let remaining: u64 = responses.iter().map(|response| response.len()).sum();
     let throttled = periods.throttled_share();
-    let leaves_out = throttled.is_none() && may_leave_out(stalled.value) && remaining >= REMAINING_AT_LEAST;
+    let leaves_out = throttled.is_none() && may_leave_out(stalled.value) && remaining >= MIN_REMAINING_REQUESTS;
     let percentiles = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)];
     let percentile = |(suffix, quantile)| {
         let of_all = format!("response_ns_{suffix}");
@@ -78,7 +78,7 @@ pub(crate) fn disturbances_outside_stalls(record: &PhaseRecord, metrics: &[Metri
         reasons.push(format!("the generator reached {:.1} % of the offered load{because}", achieved * 100.0));
     }
     let late = record.lateness.value_at_quantile(0.5) as f64;
-    if let Some(usual) = value("wake_up_delay_ns_p50").filter(|&usual| late > TIMES_THE_USUAL * usual) {
+    if let Some(usual) = value("wake_up_delay_ns_p50").filter(|&usual| late > MAX_LATENESS_FACTOR * usual) {
         reasons.push(format!(
             "half of the requests were sent more than {:.0} µs late, compared with the usual {:.0} µs{because}",
             late / 1e3,
@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     const MS: f64 = 1e6;
-    const NEVER: Periods = Periods { all: 30, throttled: 0 };
+    const UNTHROTTLED: Periods = Periods { all: 30, throttled: 0 };
 
     /// Returns a histogram of `count` times near `around_ms`.
     fn times(count: u64, around_ms: f64) -> Histogram<u64> {
@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn requests_during_stalls_are_left_out_while_most_remain() {
-        let (median, metrics, reasons) = phase(1_000, 400, NEVER);
+        let (median, metrics, reasons) = phase(1_000, 400, UNTHROTTLED);
         assert!((6.0..8.0).contains(&median), "{median}");
         assert!(left_out(&metrics).is_some_and(|share| (share - 0.4 / 1.4).abs() < 1e-9));
         assert_eq!(reasons, [""; 0]);
@@ -155,7 +155,7 @@ mod tests {
             (3, 1_451, "99.79 % of the 1454 requests, too many to exclude: at least as fast as shown"),
             (60, 50, "45.45 % of the 110 requests, too few to exclude any: at least as fast as shown"),
         ] {
-            let (median, metrics, reasons) = phase(remaining, others, NEVER);
+            let (median, metrics, reasons) = phase(remaining, others, UNTHROTTLED);
             let of_all = metrics.iter().find(|metric| metric.name == "response_ns_p50").unwrap();
             assert_eq!((median * MS, left_out(&metrics)), (of_all.value, None));
             assert_eq!(reasons, [format!("machine stalls delayed {reason}")]);

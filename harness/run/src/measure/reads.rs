@@ -9,7 +9,7 @@ use super::quantile_of_blocks;
 
 /// Returns the percentiles of reads and of writes, given the reads in each of a phase's blocks. Returns nothing if all
 /// requests were of one kind, or if `reads` does not match the blocks.
-pub(crate) fn reads_apart(record: &PhaseRecord, reads: &[Histogram<u64>], seed: u64) -> Vec<Metric> {
+pub(crate) fn read_write_metrics(record: &PhaseRecord, reads: &[Histogram<u64>], seed: u64) -> Vec<Metric> {
     let within = record.intervals.iter().map(|block| &block.recorder);
     let all: Vec<&Histogram<u64>> = within.chain(&record.tail).map(|recorder| &recorder.response).collect();
     if all.len() != reads.len() {
@@ -36,6 +36,6 @@ pub(crate) fn reads_apart(record: &PhaseRecord, reads: &[Histogram<u64>], seed: 
 }
 
 /// Removes the ratios to floors. Floors describe writes, so they do not apply if some commits are cheaper reads.
-pub(crate) fn without_floors(metrics: &mut Vec<Metric>) {
+pub(crate) fn remove_floor_ratios(metrics: &mut Vec<Metric>) {
     metrics.retain(|metric| Key::of(&metric.name).variant != Variant::OverFloor);
 }

@@ -8,16 +8,16 @@ use consensus_bench_load::load::{BlockCounts, PhaseRecord};
 
 /// The share of the offered load that the generator must reach to count as keeping up. Sending the rest late only
 /// lengthens response times, which count from the due time.
-const KEPT_UP: f64 = 0.97;
+const MIN_SENT_SHARE: f64 = 0.97;
 /// An interval counts as recovered if its p99 is within this factor of the steady p99.
-const RECOVERED_WITHIN: f64 = 1.1;
+const RECOVERED_P99_FACTOR: f64 = 1.1;
 /// The number of consecutive intervals that must count as recovered, so that one lucky interval is not enough.
-const RECOVERED_FOR: usize = 3;
-/// A higher p99 has settled if it meets the latency target for at least the last `1 / SETTLED_FOR` of the recovery
+const MIN_RECOVERED_INTERVALS: usize = 3;
+/// A higher p99 has settled if it meets the latency target for at least the last `1 / SETTLED_TAIL_DIVISOR` of the recovery
 /// phase.
-const SETTLED_FOR: usize = 4;
+const SETTLED_TAIL_DIVISOR: usize = 4;
 /// The share of the steady intervals whose p99 counts as usual.
-const USUAL_INTERVALS: f64 = 0.9;
+const STEADY_P99_QUANTILE: f64 = 0.9;
 
 /// A summary of a whole phase at one rate.
 #[derive(Clone, Copy, Debug)]
@@ -53,7 +53,7 @@ impl Steadiness {
             success_within: succeeded as f64 / asked.max(1) as f64,
             p50_ns: quantile(0.5),
             p99_ns: quantile(0.99),
-            generator_kept_up: covered as f64 >= KEPT_UP * lasted as f64,
+            generator_kept_up: covered as f64 >= MIN_SENT_SHARE * lasted as f64,
         }
     }
 }
@@ -86,23 +86,23 @@ pub fn derived_metrics(
     }
 }
 
-fn within(interval: &Interval) -> f64 {
+fn success_share(interval: &Interval) -> f64 {
     interval.succeeded as f64 / interval.sent.max(interval.succeeded).max(1) as f64
 }
 
-fn meets(interval: &Interval, target: &Target) -> bool {
-    target.holds(interval.p99_ns, within(interval))
+fn meets_target(interval: &Interval, target: &Target) -> bool {
+    target.holds(interval.p99_ns, success_share(interval))
 }
 
 /// Returns how long the stress phase missed the latency target at its end, if it did. This determines the size of the
 /// backlog.
 pub fn overloaded_ns(result: &ScenarioResult) -> Option<f64> {
     let intervals = &result.phases.iter().find(|phase| phase.phase == PhaseKind::Stress)?.intervals;
-    let missed = intervals.iter().rev().take_while(|interval| !meets(interval, &result.scenario.target));
+    let missed = intervals.iter().rev().take_while(|interval| !meets_target(interval, &result.scenario.target));
     missed.map(|interval| interval.duration_s * 1e9).reduce(|sum, ns| sum + ns)
 }
 
-fn achieved(interval: &Interval) -> f64 {
+fn achieved_per_s(interval: &Interval) -> f64 {
     interval.succeeded as f64 / interval.duration_s
 }
 
@@ -115,12 +115,12 @@ fn throughput_summary(
     let seconds: f64 = intervals.iter().map(|interval| interval.duration_s).sum();
     let succeeded: u64 = intervals.iter().map(|interval| interval.succeeded).sum();
     let best = |wanted: &dyn Fn(&Interval) -> bool| {
-        intervals.iter().filter(|interval| wanted(interval)).map(achieved).max_by(f64::total_cmp)
+        intervals.iter().filter(|interval| wanted(interval)).map(achieved_per_s).max_by(f64::total_cmp)
     };
     ThroughputSummary {
         average_per_s: if seconds > 0.0 { succeeded as f64 / seconds } else { 0.0 },
         maximum_per_s: best(&|_| true).unwrap_or(0.0),
-        optimal_per_s: best(&|interval| within(interval) >= target.success),
+        optimal_per_s: best(&|interval| success_share(interval) >= target.success),
         knee,
         curve,
     }
@@ -149,10 +149,10 @@ pub fn generator_kept_up(interval: &Interval) -> bool {
 /// rate that met the target. A miss is ignored as a pause if a later interval met the target at the same or a higher
 /// rate. Returns `None` if no interval missed while the generator kept up.
 fn breaking_point(intervals: &[Interval], target: &Target) -> Option<Metric> {
-    let held = |interval: &&Interval| generator_kept_up(interval) && meets(interval, target);
+    let held = |interval: &&Interval| generator_kept_up(interval) && meets_target(interval, target);
     let breaks = |&index: &usize| {
         let mut later = intervals[index..].iter().filter(held);
-        !meets(&intervals[index], target)
+        !meets_target(&intervals[index], target)
             && later.all(|one| one.offered_per_s < intervals[index].offered_per_s)
     };
     let broke = (0..intervals.len()).find(breaks)?;
@@ -174,22 +174,22 @@ fn steady_p99<'a>(phases: impl Iterator<Item = &'a PhaseResult>) -> Option<f64> 
     let whole = steady.metrics.iter().find(|metric| metric.name == "response_ns_p99")?.value;
     let mut of_intervals = Vec::from_iter(steady.intervals.iter().map(|interval| interval.p99_ns));
     of_intervals.sort_unstable();
-    Some(whole.max(consensus_bench_stats::nearest_rank(&of_intervals, USUAL_INTERVALS).unwrap_or(0) as f64))
+    Some(whole.max(consensus_bench_stats::nearest_rank(&of_intervals, STEADY_P99_QUANTILE).unwrap_or(0) as f64))
 }
 
 /// Returns the time from the start of the recovery phase to the first of several intervals whose p99 is within 10 % of
 /// the steady p99. An overload may leave a lasting change, such as a different broadcast tree. In that case recovery is
 /// the time from which the latency target is always met. Returns `None` if neither happened.
 fn recovery(phase: &PhaseResult, steady_p99: Option<f64>, target: &Target) -> Option<Metric> {
-    let limit = steady_p99? * RECOVERED_WITHIN;
+    let limit = steady_p99? * RECOVERED_P99_FACTOR;
     let calm = |interval: &Interval| interval.succeeded > 0 && interval.p99_ns as f64 <= limit;
-    let back = phase.intervals.windows(RECOVERED_FOR).position(|window| window.iter().all(calm));
+    let back = phase.intervals.windows(MIN_RECOVERED_INTERVALS).position(|window| window.iter().all(calm));
     let misses = |interval: &Interval| {
         interval.succeeded == 0 || interval.failed > 0 || !target.holds(interval.p99_ns, 1.0)
     };
     let for_good = phase.intervals.iter().rposition(misses).map(|last_miss| last_miss + 1);
     let back = back
-        .or(for_good.filter(|first| SETTLED_FOR * (phase.intervals.len() - first) >= phase.intervals.len()))?;
+        .or(for_good.filter(|first| SETTLED_TAIL_DIVISOR * (phase.intervals.len() - first) >= phase.intervals.len()))?;
     // Requests count in the interval in which they end, so the backlog was gone when the first recovered interval
     // began.
     let start_ns = |index: usize| phase.intervals[index].start_s * 1e9;

@@ -11,42 +11,42 @@ use super::Place;
 /// The environment variable that lists the hosts, for places that need a list.
 pub const HOSTS: &str = "CONSENSUS_BENCH_HOSTS";
 /// The environment variable with this program's path on the hosts, if it differs from the local path.
-const PROGRAM: &str = "CONSENSUS_BENCH_REMOTE_PROGRAM";
+const REMOTE_PROGRAM: &str = "CONSENSUS_BENCH_REMOTE_PROGRAM";
 
 /// Returns the [`HOSTS`] variable and its value for a child process.
 pub fn hosts_for_children() -> Option<(&'static str, String)> {
-    Some((HOSTS, chosen(None)?))
+    Some((HOSTS, selected_host_list(None)?))
 }
 
 /// Returns the first host list that is set: the plan's, the program's or the environment's.
-fn chosen(planned: Option<&str>) -> Option<String> {
+fn selected_host_list(planned: Option<&str>) -> Option<String> {
     let list = planned
         .map(String::from)
-        .or(crate::released::registered_at("").hosts)
+        .or(crate::released::registered_placement("").hosts)
         .or_else(|| std::env::var(HOSTS).ok());
     list.filter(|list| !list.trim().is_empty())
 }
 
-pub(super) fn program_there() -> String {
+pub(super) fn remote_program_path() -> String {
     let here = || std::env::current_exe().map(|path| path.to_string_lossy().into_owned()).unwrap_or_default();
-    consensus_bench_data::caller::variable(PROGRAM).unwrap_or_else(here)
+    consensus_bench_data::caller::variable(REMOTE_PROGRAM).unwrap_or_else(here)
 }
 
 /// Returns the hosts of a place. `planned` is the plan's host list.
-pub(crate) fn of(place: Place, planned: Option<&str>) -> io::Result<Vec<HostSpec>> {
-    let names = match (place, chosen(planned)) {
+pub(crate) fn resolve(place: Place, planned: Option<&str>) -> io::Result<Vec<HostSpec>> {
+    let names = match (place, selected_host_list(planned)) {
         (Place::Processes, _) => return Ok(vec![HostSpec::here()]),
-        (Place::Slurm, None) => allocated()?,
-        (_, Some(list)) => named(&list)?,
+        (Place::Slurm, None) => slurm_nodes()?,
+        (_, Some(list)) => parse_host_list(&list)?,
         (_, None) => return Err(io::Error::other("no hosts: name them with --hosts a,b,c")),
     };
-    names.into_iter().map(|name| host(place, name)).collect()
+    names.into_iter().map(|name| host_spec(place, name)).collect()
 }
 
 /// A host's name with its address, if one was given.
-type Named = (String, Option<IpAddr>);
+type NamedHost = (String, Option<IpAddr>);
 
-fn named(list: &str) -> io::Result<Vec<Named>> {
+fn parse_host_list(list: &str) -> io::Result<Vec<NamedHost>> {
     let wrong = |what: &str, why: &str| io::Error::other(format!("--hosts: `{what}` {why}"));
     let one = |text: &str| {
         let (name, address) =
@@ -64,17 +64,17 @@ fn named(list: &str) -> io::Result<Vec<Named>> {
 }
 
 /// Returns the nodes of this process's Slurm allocation.
-fn allocated() -> io::Result<Vec<Named>> {
+fn slurm_nodes() -> io::Result<Vec<NamedHost>> {
     let Ok(nodes) = std::env::var("SLURM_JOB_NODELIST") else {
         let why = "no Slurm allocation: start it in one, as in `salloc --exclusive --nodes 3 cargo consensus-bench run …`";
         return Err(io::Error::other(why));
     };
-    let names = said_by("scontrol", &["show", "hostnames", &nodes])?;
+    let names = command_output("scontrol", &["show", "hostnames", &nodes])?;
     Ok(names.lines().map(|name| (name.trim().to_string(), None)).collect())
 }
 
-fn host(place: Place, (name, address): Named) -> io::Result<HostSpec> {
-    let address = address.map_or_else(|| address_of(place, &name), Ok);
+fn host_spec(place: Place, (name, address): NamedHost) -> io::Result<HostSpec> {
+    let address = address.map_or_else(|| resolve_address(place, &name), Ok);
     let address = address.map_err(|error| {
         io::Error::other(format!("{name}: its address is unknown ({error}); write {name}=ADDRESS"))
     })?;
@@ -88,27 +88,27 @@ fn host(place: Place, (name, address): Named) -> io::Result<HostSpec> {
     Ok(HostSpec { name, address, reach, has_shell: place == Place::Ssh })
 }
 
-fn address_of(place: Place, name: &str) -> io::Result<IpAddr> {
+fn resolve_address(place: Place, name: &str) -> io::Result<IpAddr> {
     let asked = match place {
         Place::Processes => name.to_string(),
         // The name may be an alias from ssh's configuration.
-        Place::Ssh => value_of("hostname ", &said_by("ssh", &["-G", "--", name])?),
+        Place::Ssh => find_value("hostname ", &command_output("ssh", &["-G", "--", name])?),
         Place::Slurm => {
-            let node = said_by("scontrol", &["show", "node", name])?;
-            value_of("NodeAddr=", &node.replace(' ', "\n"))
+            let node = command_output("scontrol", &["show", "node", name])?;
+            find_value("NodeAddr=", &node.replace(' ', "\n"))
         }
-        Place::Kubernetes => said_by("kubectl", &["get", "pod", name, "-o", "jsonpath={.status.podIP}"])?,
+        Place::Kubernetes => command_output("kubectl", &["get", "pod", name, "-o", "jsonpath={.status.podIP}"])?,
     };
     let mut found = (asked.trim(), 0).to_socket_addrs()?;
     found.next().map(|found| found.ip()).ok_or_else(|| io::Error::other("no address"))
 }
 
-fn value_of(key: &str, text: &str) -> String {
+fn find_value(key: &str, text: &str) -> String {
     text.lines().find_map(|line| line.trim().strip_prefix(key)).unwrap_or_default().into()
 }
 
 /// Runs a program and returns its output. If it fails, the error has the last line of its standard error.
-fn said_by(program: &str, arguments: &[&str]) -> io::Result<String> {
+fn command_output(program: &str, arguments: &[&str]) -> io::Result<String> {
     let output = Command::new(program).args(arguments).output();
     let output = output.map_err(|error| io::Error::new(error.kind(), format!("{program}: {error}")))?;
     if !output.status.success() {
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn host_lists_allow_spaces_and_addresses() {
-        let names = named(" a, b = 10.0.0.2 ,,me@c.example=::1").unwrap();
+        let names = parse_host_list(" a, b = 10.0.0.2 ,,me@c.example=::1").unwrap();
         let expected = [("a", None), ("b", Some("10.0.0.2")), ("me@c.example", Some("::1"))];
         let expected = expected.map(|(name, ip)| (name.to_string(), ip.map(|ip| ip.parse().unwrap())));
         assert_eq!(names, expected);
@@ -133,7 +133,7 @@ mod tests {
     #[test]
     fn invalid_host_names_are_rejected() {
         for text in ["-oProxyCommand=x", "a;reboot", "a b", "$(x)", "a=next", "=1.2.3.4"] {
-            let error = named(text).unwrap_err().to_string();
+            let error = parse_host_list(text).unwrap_err().to_string();
             assert!(error.starts_with("--hosts: `"), "{text}: {error}");
         }
     }

@@ -37,12 +37,12 @@ pub(crate) fn protocol_at(
     protocol: &Arc<dyn Protocol>,
 ) -> Arc<dyn Protocol> {
     let question = json!({ "part": "host", "protocol": name }).to_string();
-    let (agent, hosts) = (asked(question), Arc::new(move || hosts::of(place, hosts.as_deref())));
+    let (agent, hosts) = (host_agent(question), Arc::new(move || hosts::resolve(place, hosts.as_deref())));
     match Server::behind(&**protocol) {
         Some(server) => Arc::new(server.on_hosts(agent, hosts)),
         // A replica program is left unchanged, because its jobs at a place are refused.
         None if is_program(&**protocol) => protocol.clone(),
-        None => Arc::new(Distributed::new(protocol.clone(), starting(name.into()), agent, hosts)),
+        None => Arc::new(Distributed::new(protocol.clone(), replica_starter(name.into()), agent, hosts)),
     }
 }
 
@@ -83,12 +83,12 @@ pub fn is_program(protocol: &dyn Protocol) -> bool {
 }
 
 /// Returns whether the protocol's cluster is external, that is, not started by the harness.
-pub(crate) fn runs_already(protocol: &dyn Protocol) -> bool {
+pub(crate) fn is_external(protocol: &dyn Protocol) -> bool {
     Server::behind(protocol).is_some_and(Server::runs_already)
 }
 
 /// Returns the reason why this disk fault cannot be injected into a protocol's nodes at `place`, or `None` if it can.
-pub(crate) fn no_fault_of(
+pub(crate) fn disk_fault_refusal(
     protocol: &dyn Protocol,
     place: Option<Place>,
     trouble: DiskTrouble,
@@ -105,7 +105,7 @@ pub(crate) fn no_fault_of(
 }
 
 /// Returns the maximum request rate for an external cluster, or `None` for clusters that the harness starts.
-pub(crate) fn most_per_s(protocol: &dyn Protocol, settings: &Settings) -> Option<f64> {
+pub(crate) fn rate_limit_per_s(protocol: &dyn Protocol, settings: &Settings) -> Option<f64> {
     Server::behind(protocol)?.most_per_s(settings)
 }
 
@@ -135,21 +135,21 @@ pub fn overhear_all(
 }
 
 /// Returns the agent that starts this program on a host and sends it `question`.
-pub(crate) fn asked(question: String) -> Agent {
+pub(crate) fn host_agent(question: String) -> Agent {
     let variables = std::env::vars().filter(|(name, _)| name.starts_with(PROGRAMS));
     let variables = variables.map(|(name, value)| format!("{name}={value}"));
-    let itself = [format!("{}=1", child::VARIABLE), hosts::program_there()];
+    let itself = [format!("{}=1", child::VARIABLE), hosts::remote_program_path()];
     Agent { command: ["env".into()].into_iter().chain(variables).chain(itself).collect(), question }
 }
 
 /// Starts this program once for each question, on the hosts in round-robin order. The hosts are those of the replicas,
 /// or this machine if there are none.
-pub(crate) fn ask_on_hosts(placement: &Where, questions: Vec<String>) -> io::Result<Vec<Talk>> {
-    let hosts = hosts::of(placement.place.unwrap_or(Place::Processes), placement.hosts.as_deref())?;
-    hosts.iter().cycle().zip(questions).map(|(host, question)| Talk::start(host, &asked(question))).collect()
+pub(crate) fn start_on_hosts(placement: &Where, questions: Vec<String>) -> io::Result<Vec<Talk>> {
+    let hosts = hosts::resolve(placement.place.unwrap_or(Place::Processes), placement.hosts.as_deref())?;
+    hosts.iter().cycle().zip(questions).map(|(host, question)| Talk::start(host, &host_agent(question))).collect()
 }
 
-pub(crate) fn starting(protocol: String) -> Arc<Start> {
+pub(crate) fn replica_starter(protocol: String) -> Arc<Start> {
     Arc::new(move |assignment: &Assignment| {
         let mut program = Command::new(std::env::current_exe()?);
         program.env(child::VARIABLE, "1");

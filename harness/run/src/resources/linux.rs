@@ -39,24 +39,24 @@ impl SystemReader {
 
     /// Reads everything.
     pub(super) fn read(&mut self) -> SystemReading {
-        let process = parsed(&mut self.process_stat, process_stat);
+        let process = read_and_parse(&mut self.process_stat, process_stat);
         let [pressure_cpu, pressure_io, pressure_memory] = &mut self.pressure;
         let threads = self.threads.read(process.map(|(running, _)| running as usize));
         SystemReading {
-            machine_cpu: parsed(&mut self.machine_stat, machine_stat),
+            machine_cpu: read_and_parse(&mut self.machine_stat, machine_stat),
             process_cpu_ns: CpuTimes::now().map(|times| times.process_ns),
             thread_cpu_ns: threads.iter().map(|thread| thread.cpu_ns).collect(),
             run_delay_ns: (!threads.is_empty())
                 .then(|| threads.iter().map(|thread| thread.run_delay_ns).sum()),
-            load_average_1m: parsed(&mut self.load_average, load_average),
-            memory_used_bytes: parsed(&mut self.memory, memory_used),
+            load_average_1m: read_and_parse(&mut self.load_average, load_average),
+            memory_used_bytes: read_and_parse(&mut self.memory, memory_used),
             rss_bytes: process.map(|(_, pages)| pages * self.page_bytes),
-            network_bytes: parsed(&mut self.network, network_bytes),
-            storage_write_bytes: parsed(&mut self.storage, storage_write_bytes),
+            network_bytes: read_and_parse(&mut self.network, network_bytes),
+            storage_write_bytes: read_and_parse(&mut self.storage, storage_write_bytes),
             pressure_us: [
-                parsed(pressure_cpu, pressure_some),
-                parsed(pressure_io, pressure_some),
-                parsed(pressure_memory, pressure_some),
+                read_and_parse(pressure_cpu, pressure_some),
+                read_and_parse(pressure_io, pressure_some),
+                read_and_parse(pressure_memory, pressure_some),
             ],
         }
     }
@@ -67,7 +67,7 @@ impl SystemReader {
     }
 }
 
-fn parsed<T>(file: &mut Option<ProcFile>, parse: impl Fn(&str) -> Option<T>) -> Option<T> {
+fn read_and_parse<T>(file: &mut Option<ProcFile>, parse: impl Fn(&str) -> Option<T>) -> Option<T> {
     parse(file.as_mut()?.read()?)
 }
 
@@ -101,7 +101,7 @@ fn load_average(text: &str) -> Option<f64> {
 
 /// Parses the bytes of memory that are not available without swapping.
 fn memory_used(text: &str) -> Option<u64> {
-    Some((field(text, "MemTotal:")?.checked_sub(field(text, "MemAvailable:")?)?) * KIB)
+    Some((parse_field(text, "MemTotal:")?.checked_sub(parse_field(text, "MemAvailable:")?)?) * KIB)
 }
 
 /// Parses the bytes received and sent on all interfaces.
@@ -118,7 +118,7 @@ fn network_bytes(text: &str) -> Option<u64> {
 }
 
 fn storage_write_bytes(text: &str) -> Option<u64> {
-    field(text, "write_bytes:")
+    parse_field(text, "write_bytes:")
 }
 
 /// Parses the microseconds in which at least one task waited.
@@ -128,7 +128,7 @@ fn pressure_some(text: &str) -> Option<u64> {
 }
 
 /// Parses the number on the line that starts with `name`.
-fn field(text: &str, name: &str) -> Option<u64> {
+fn parse_field(text: &str, name: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix(name))?;
     line.split_ascii_whitespace().next()?.parse().ok()
 }

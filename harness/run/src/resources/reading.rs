@@ -36,7 +36,7 @@ pub(super) struct SystemReading {
 
 /// A reading of the system, the heap and the cluster's counters.
 #[derive(Clone, Debug)]
-pub(super) struct Reading {
+pub(super) struct ResourceReading {
     /// The time of the reading, in nanoseconds since the epoch.
     pub(super) at_ns: u64,
     pub(super) system: SystemReading,
@@ -47,24 +47,24 @@ pub(super) struct Reading {
 /// The readings so far. They are cumulative, so dropping a reading loses only detail: the difference of its neighbours
 /// gives the mean over the longer period.
 #[derive(Debug)]
-pub(super) struct Readings {
-    readings: Vec<Reading>,
-    most: usize,
+pub(super) struct ResourceReadings {
+    readings: Vec<ResourceReading>,
+    max_len: usize,
 }
 
-impl Readings {
-    /// Creates an empty list that keeps at most `most` readings.
-    pub(super) fn new(most: usize) -> Self {
+impl ResourceReadings {
+    /// Creates an empty list that keeps at most `max_len` readings.
+    pub(super) fn new(max_len: usize) -> Self {
         // Allocate everything now, with one spare slot, because later growth would count as the measured system's
         // memory.
-        Readings { readings: Vec::with_capacity(most + 1), most }
+        ResourceReadings { readings: Vec::with_capacity(max_len + 1), max_len }
     }
 
     /// Adds a reading. Returns `true` if every second reading was dropped to make room, in which case the caller should
     /// double its interval. A run of any length then fits, in equal steps.
-    pub(super) fn push(&mut self, reading: Reading) -> bool {
+    pub(super) fn push(&mut self, reading: ResourceReading) -> bool {
         self.readings.push(reading);
-        if self.readings.len() <= self.most {
+        if self.readings.len() <= self.max_len {
             return false;
         }
         let mut index = 0;
@@ -77,7 +77,7 @@ impl Readings {
 
     /// Adds the final reading. It replaces a previous reading that is less than `shortest_ns` old, because rates over a
     /// few microseconds are meaningless.
-    pub(super) fn finish(&mut self, last: Reading, shortest_ns: u64) {
+    pub(super) fn finish(&mut self, last: ResourceReading, shortest_ns: u64) {
         if let [.., _, previous] = &self.readings[..]
             && last.at_ns.saturating_sub(previous.at_ns) < shortest_ns
         {
@@ -93,7 +93,7 @@ impl Readings {
 }
 
 /// Returns the sample between two readings, or `None` if no time passed.
-fn sample(before: &Reading, after: &Reading, names: &[String]) -> Option<ResourceSample> {
+fn sample(before: &ResourceReading, after: &ResourceReading, names: &[String]) -> Option<ResourceSample> {
     let elapsed_ns = after.at_ns.checked_sub(before.at_ns).filter(|&elapsed| elapsed > 0)?;
     let elapsed_s = elapsed_ns as f64 / 1e9;
     let per_s = |amount: u64| amount as f64 / elapsed_s;
@@ -138,8 +138,8 @@ fn machine_share(before: Option<CoreTime>, after: Option<CoreTime>) -> Option<f6
 }
 
 fn thread_cores(
-    before: &Reading,
-    after: &Reading,
+    before: &ResourceReading,
+    after: &ResourceReading,
     names: &[String],
     elapsed_ns: u64,
 ) -> BTreeMap<String, f64> {
@@ -152,10 +152,10 @@ fn thread_cores(
 mod tests {
     use super::*;
 
-    fn reading(at_ms: u64) -> Reading {
+    fn reading(at_ms: u64) -> ResourceReading {
         let mut counters = Counters { syncs: at_ms, log_bytes: 10 * at_ms, ..Counters::default() };
         counters.traffic.fill(Traffic { messages: at_ms, bytes: 100 * at_ms });
-        Reading {
+        ResourceReading {
             at_ns: at_ms * 1_000_000,
             system: SystemReading {
                 machine_cpu: Some(CoreTime { busy: at_ms, all: 2 * at_ms }),
@@ -176,7 +176,7 @@ mod tests {
 
     #[test]
     fn samples_have_rates_from_differences_and_the_latest_levels() {
-        let mut readings = Readings::new(10);
+        let mut readings = ResourceReadings::new(10);
         readings.push(reading(100));
         let mut later = reading(150);
         // A thread whose name was not seen before.
@@ -208,7 +208,7 @@ mod tests {
 
     #[test]
     fn memory_is_bounded_and_thinning_loses_no_time() {
-        let mut readings = Readings::new(8);
+        let mut readings = ResourceReadings::new(8);
         let (mut at, mut step, mut thinned) = (0, 1, 0);
         while at < 1_000 {
             if readings.push(reading(at)) {
@@ -230,7 +230,7 @@ mod tests {
     #[test]
     fn final_reading_replaces_a_very_recent_reading() {
         let of = |last| {
-            let mut readings = Readings::new(8);
+            let mut readings = ResourceReadings::new(8);
             for at in [0, 50, 100] {
                 readings.push(reading(at));
             }
@@ -239,7 +239,7 @@ mod tests {
         };
         assert_eq!(of(110), [50, 110]);
         assert_eq!(of(130), [50, 100, 130]);
-        let mut alone = Readings::new(8);
+        let mut alone = ResourceReadings::new(8);
         alone.push(reading(5));
         alone.finish(reading(5), 25_000_000);
         assert_eq!(alone.samples(&[]), [], "no time passed");

@@ -12,13 +12,13 @@ use protocol_core::{Cluster, Counters, HostUse, ProcessUse};
 use super::linux::SystemReader;
 #[cfg(not(target_os = "linux"))]
 use super::portable::SystemReader;
-use super::reading::{Reading, Readings};
-use super::servers::Servers;
+use super::reading::{ResourceReading, ResourceReadings};
+use super::servers::ProcessTracker;
 use super::{HeapCounts, SAMPLER_THREAD};
 
 /// The maximum number of readings. Beyond it the interval doubles, which happens after 50 s at 50 ms. Results keep
 /// every sample at about 600 bytes each, and baselines are committed, so more detail is not worth its size.
-const MOST_READINGS: usize = 1_000;
+const MAX_READINGS: usize = 1_000;
 
 /// Samples the machine, this process and the cluster on a separate thread.
 ///
@@ -59,27 +59,27 @@ impl Sampler {
     fn start_with(
         epoch: Instant,
         interval: Duration,
-        ask: impl Fn() -> Answer + Send + 'static,
+        ask: impl Fn() -> ClusterUsage + Send + 'static,
     ) -> std::io::Result<Sampler> {
         let (stop, stopping) = sync_channel(1);
-        let mut looks = Looks { epoch, ask, system: SystemReader::new(), servers: Servers::default() };
-        let mut readings = Readings::new(MOST_READINGS);
+        let mut reader = ResourceReader { epoch, ask, system: SystemReader::new(), servers: ProcessTracker::default() };
+        let mut readings = ResourceReadings::new(MAX_READINGS);
         // Take the first reading on this thread, so that nothing after this call is missed.
-        readings.push(looks.look());
+        readings.push(reader.read());
         let thread = std::thread::Builder::new().name(SAMPLER_THREAD.into()).spawn(move || {
             let mut step = interval;
             let mut due = Instant::now() + step;
             while let Err(RecvTimeoutError::Timeout) =
                 stopping.recv_timeout(due.saturating_duration_since(Instant::now()))
             {
-                if readings.push(looks.look()) {
+                if readings.push(reader.read()) {
                     step *= 2;
                 }
                 // Readings that were missed while this thread had no core are skipped.
                 due = (due + step).max(Instant::now());
             }
-            readings.finish(looks.look(), step.as_nanos() as u64 / 2);
-            let names: Vec<String> = looks.servers.names().chain(looks.system.thread_names()).collect();
+            readings.finish(reader.read(), step.as_nanos() as u64 / 2);
+            let names: Vec<String> = reader.servers.names().chain(reader.system.thread_names()).collect();
             readings.samples(&names)
         })?;
         Ok(Sampler { stop, thread })
@@ -97,24 +97,24 @@ impl Sampler {
 }
 
 /// The summed counters of all replicas, the usage of their processes, and the usage of other hosts.
-type Answer = (Counters, Vec<ProcessUse>, Vec<HostUse>);
+type ClusterUsage = (Counters, Vec<ProcessUse>, Vec<HostUse>);
 
-struct Looks<F> {
+struct ResourceReader<F> {
     epoch: Instant,
     ask: F,
     system: SystemReader,
-    servers: Servers,
+    servers: ProcessTracker,
 }
 
-impl<F: Fn() -> Answer> Looks<F> {
-    fn look(&mut self) -> Reading {
+impl<F: Fn() -> ClusterUsage> ResourceReader<F> {
+    fn read(&mut self) -> ResourceReading {
         let at_ns = self.epoch.elapsed().as_nanos() as u64;
         let mut system = self.system.read();
         let heap = HeapCounts::now().map(|heap| heap.live_bytes);
         let (counters, processes, hosts) = (self.ask)();
         self.servers.read(&processes, &hosts, &mut system);
-        let heap_live_bytes = heap.filter(|_| !self.servers.are_known());
-        Reading { at_ns, system, heap_live_bytes, counters }
+        let heap_live_bytes = heap.filter(|_| !self.servers.has_processes());
+        ResourceReading { at_ns, system, heap_live_bytes, counters }
     }
 }
 

@@ -7,11 +7,11 @@ use protocol_core::{HostUse, ProcessUse, ReplicaId};
 use super::reading::SystemReading;
 
 /// The prefix that marks a host's busy time in the list of thread times.
-pub(super) const HOST: &str = "host ";
+pub(super) const HOST_PREFIX: &str = "host ";
 
 /// The usage of all processes seen so far. Processes that have ended are kept, so that counters never decrease.
 #[derive(Debug, Default)]
-pub(super) struct Servers {
+pub(super) struct ProcessTracker {
     seen: BTreeMap<(ReplicaId, u32), ProcessUse>,
     /// The number of replicas in the first reading. A cluster starts with all its replicas.
     replicas: usize,
@@ -19,7 +19,7 @@ pub(super) struct Servers {
     hosts: BTreeMap<String, u64>,
 }
 
-impl Servers {
+impl ProcessTracker {
     /// Replaces this process's usage in `reading` with the usage of `processes`. Does nothing for a cluster without
     /// processes.
     pub(super) fn read(&mut self, processes: &[ProcessUse], hosts: &[HostUse], reading: &mut SystemReading) {
@@ -55,13 +55,13 @@ impl Servers {
     }
 
     /// Returns whether the cluster has separate processes.
-    pub(super) fn are_known(&self) -> bool {
+    pub(super) fn has_processes(&self) -> bool {
         self.replicas > 0
     }
 
     /// Returns the names of the replicas and hosts, whose CPU times precede those of the threads.
     pub(super) fn names(&self) -> impl Iterator<Item = String> {
-        let hosts = self.hosts.keys().map(|name| format!("{HOST}{name}"));
+        let hosts = self.hosts.keys().map(|name| format!("{HOST_PREFIX}{name}"));
         (0..self.replicas).map(|index| format!("node {index}")).chain(hosts)
     }
 }
@@ -76,13 +76,13 @@ mod tests {
             SystemReading { rss_bytes: Some(5), process_cpu_ns: Some(7), ..SystemReading::default() };
         let elsewhere =
             ProcessUse { replica: ReplicaId(0), process: 0, cpu_ns: 0, resident_bytes: 0, stored_bytes: 0 };
-        Servers::default().read(&[elsewhere], &[], &mut own);
+        ProcessTracker::default().read(&[elsewhere], &[], &mut own);
         assert_eq!((own.rss_bytes, own.process_cpu_ns), (None, None));
     }
 
     #[test]
     fn ended_process_keeps_its_cpu_time_but_not_its_memory() {
-        let mut servers = Servers::default();
+        let mut servers = ProcessTracker::default();
         let mut own = SystemReading { rss_bytes: Some(5), ..SystemReading::default() };
         servers.read(&[], &[], &mut own);
         assert_eq!((own.rss_bytes, servers.names().count()), (Some(5), 0), "no cluster of servers");

@@ -6,7 +6,7 @@ use consensus_bench_data::metric::Part;
 use consensus_bench_data::results::{MemoryLevel, Metric, ResourceSample};
 use consensus_bench_stats::{Estimate, bootstrap_interval, theil_sen};
 
-use super::servers::HOST;
+use super::servers::HOST_PREFIX;
 use super::{CLUSTER_THREAD, GENERATOR_THREAD, SAMPLER_THREAD};
 
 /// The number of blocks into which samples are grouped for confidence intervals. Adjacent samples are correlated,
@@ -14,7 +14,7 @@ use super::{CLUSTER_THREAD, GENERATOR_THREAD, SAMPLER_THREAD};
 /// client metrics.
 const BLOCKS: usize = 12;
 /// The minimum number of samples per block. Fewer samples give fewer blocks.
-const SHORTEST_BLOCK: usize = 2;
+const MIN_BLOCK_SAMPLES: usize = 2;
 const RESAMPLES: usize = 200;
 
 /// Returns the samples that lie within a period, given in seconds on the samples' clock.
@@ -27,7 +27,7 @@ pub fn within(samples: &[ResourceSample], from_s: f64, until_s: f64) -> &[Resour
 /// Returns a phase's resource metrics. Rates and shares are time-weighted means with bootstrap intervals over blocks,
 /// and levels are the highest sample. Values that the system does not report are omitted.
 pub fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Metric> {
-    let phase = Phase { samples, seed };
+    let phase = PhaseSamples { samples, seed };
     let thread = |name: &'static str| move |sample: &ResourceSample| sample.cpu_threads.get(name).copied();
     let rate = |of: fn(&ResourceSample) -> f64| move |sample: &ResourceSample| Some(of(sample));
     let mut metrics = vec![
@@ -53,7 +53,7 @@ pub fn resource_metrics(samples: &[ResourceSample], seed: u64) -> Vec<Metric> {
     ];
     let names: BTreeSet<&String> = samples.iter().flat_map(|sample| sample.cpu_threads.keys()).collect();
     metrics.extend(names.into_iter().filter_map(|name| {
-        let host = name.strip_prefix(HOST)?;
+        let host = name.strip_prefix(HOST_PREFIX)?;
         let busy = |sample: &ResourceSample| sample.cpu_threads.get(name).copied();
         Some(phase.mean(&Part::Host(host.into()).name_of("busy_cores"), busy))
     }));
@@ -101,15 +101,15 @@ fn mean_point(block: &[ResourceSample], level: fn(&ResourceSample) -> Option<u64
 
 /// Splits samples into blocks.
 fn blocks(samples: &[ResourceSample]) -> impl Iterator<Item = &[ResourceSample]> {
-    samples.chunks(samples.len().div_ceil(BLOCKS).max(SHORTEST_BLOCK))
+    samples.chunks(samples.len().div_ceil(BLOCKS).max(MIN_BLOCK_SAMPLES))
 }
 
-struct Phase<'a> {
+struct PhaseSamples<'a> {
     samples: &'a [ResourceSample],
     seed: u64,
 }
 
-impl Phase<'_> {
+impl PhaseSamples<'_> {
     /// Returns the time-weighted mean, or `None` if no sample has the value.
     fn mean(&self, name: &str, of: impl Fn(&ResourceSample) -> Option<f64>) -> Option<Metric> {
         // Each block's time-weighted sum and its duration.
@@ -129,23 +129,23 @@ impl Phase<'_> {
         let value = mean(&parts.iter().collect::<Vec<_>>());
         let bounds = bootstrap_interval(&parts, RESAMPLES, self.seed, mean);
         let known = self.samples.iter().filter(|sample| of(sample).is_some()).count();
-        metric(name, value, bounds, known)
+        finite_metric(name, value, bounds, known)
     }
 
     fn highest(&self, name: &str, of: impl Fn(&ResourceSample) -> Option<u64>) -> Option<Metric> {
         let known = self.samples.iter().filter_map(&of).count();
         let highest = self.samples.iter().filter_map(of).max()?;
-        metric(name, highest as f64, None, known)
+        finite_metric(name, highest as f64, None, known)
     }
 
     fn growth(&self) -> Option<Metric> {
         let Estimate { value, interval } = memory_growth(self.samples)?.bytes_per_s;
-        metric("memory_growth_bytes_per_s", value, interval, self.samples.len())
+        finite_metric("memory_growth_bytes_per_s", value, interval, self.samples.len())
     }
 }
 
 /// Returns the metric, or `None` if the value is not finite.
-fn metric(name: &str, value: f64, bounds: Option<(f64, f64)>, n: usize) -> Option<Metric> {
+fn finite_metric(name: &str, value: f64, bounds: Option<(f64, f64)>, n: usize) -> Option<Metric> {
     value.is_finite().then(|| Metric::measured(name, value, bounds, n as u64))
 }
 

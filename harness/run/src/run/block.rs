@@ -119,12 +119,12 @@ pub fn measure_closed(closed: &ClosedStage, shape: BlockShape) -> Result<Measure
     let (mut rounds, mut latencies_ns, mut is_of_processes) = (Vec::new(), Vec::new(), false);
     let mut waited_before = run_delay_ns();
     for _ in 0..shape.rounds {
-        let before = CpuReading::of(closed);
+        let before = CpuReading::now(closed);
         let (took, times) = match shape.with_latencies {
             true => closed.timed_round(clients, commands, limit)?,
             false => (closed.round(clients, commands, limit)?, Vec::new()),
         };
-        let cpu_ns = CpuReading::of(closed).since(&before);
+        let cpu_ns = CpuReading::now(closed).since(&before);
         // A replica program's thread also waits for its own child process, so its run delay does not indicate other
         // load.
         waited_before = waited_before.filter(|_| !matches!(before, CpuReading::Replayed(_)));
@@ -181,7 +181,7 @@ enum CpuReading {
 }
 
 impl CpuReading {
-    fn of(closed: &ClosedStage) -> CpuReading {
+    fn now(closed: &ClosedStage) -> CpuReading {
         let cluster = closed.stage().cluster();
         if let Some(cpu_ns) = cluster.cpu_ns_by_replay(Instant::now()) {
             return CpuReading::Replayed(cpu_ns);

@@ -12,9 +12,9 @@ use crate::resources::{CLUSTER_THREAD, GENERATOR_THREAD};
 
 /// Returns the largest acceptable share of time in which a cluster waits for its core. The kernel threads that write
 /// its log look like other programs, and take a few per cent.
-pub(super) fn most_waited(scenario: &Scenario) -> f64 {
-    const WITH_LOG: f64 = 0.12;
-    if scenario.storage == StorageConfig::Wal { WITH_LOG } else { RUN_DELAY_AT_MOST }
+pub(super) fn max_wait_share(scenario: &Scenario) -> f64 {
+    const MAX_SHARE_WITH_LOG: f64 = 0.12;
+    if scenario.storage == StorageConfig::Wal { MAX_SHARE_WITH_LOG } else { RUN_DELAY_AT_MOST }
 }
 
 /// A reading of the threads' times. The kernel forgets a thread that has ended, so the cluster must be running at both
@@ -60,7 +60,7 @@ impl CoreUse {
     /// acceptable.
     pub fn disturbance(shares: &[f64], scenario: &Scenario) -> Option<String> {
         let mean = shares.iter().sum::<f64>() / shares.len().max(1) as f64;
-        (mean > most_waited(scenario)).then(|| {
+        (mean > max_wait_share(scenario)).then(|| {
             format!("other programs had the cluster's core for {} of the time", quantity::share(mean))
         })
     }

@@ -24,22 +24,22 @@ use crate::resources::{HeapCounts, resident_bytes_in_use};
 use crate::safety::{Claims, settle_and_check};
 
 /// The time for which all groups are measured while idle.
-pub(super) const IDLE: Duration = Duration::from_secs(2);
-/// The busy group receives commands until it has had `COMMANDS` of them, or for the time `BUSY`.
-const COMMANDS: usize = 20_000;
-const BUSY: Duration = Duration::from_secs(2);
+pub(super) const IDLE_DURATION: Duration = Duration::from_secs(2);
+/// The busy group receives commands until it has had `MAX_BUSY_COMMANDS` of them, or for the time `MAX_BUSY_DURATION`.
+const MAX_BUSY_COMMANDS: usize = 20_000;
+const MAX_BUSY_DURATION: Duration = Duration::from_secs(2);
 /// The number of idle groups that each get a command meanwhile, one after the other.
-const ASKED: usize = 200;
+const PROBED_IDLE_GROUPS: usize = 200;
 /// The number of groups from which the memory of all groups is estimated.
-const FIRST: usize = 20;
+const SAMPLE_GROUPS: usize = 20;
 /// The share of the free memory that the groups may use.
-const MOST_OF_MEMORY: f64 = 0.7;
+const MAX_MEMORY_SHARE: f64 = 0.7;
 /// The number of groups that are launched in one step, and from which the idle CPU time of all groups is estimated.
-const STEP: usize = 1_000;
+const GROUPS_PER_STEP: usize = 1_000;
 /// The share of their thread that idle groups may use. Above it, their heartbeats leave no time for commands.
-const MOST_OF_THREAD: f64 = 0.9;
+const MAX_THREAD_SHARE: f64 = 0.9;
 /// The time limit for each step, for all groups together.
-const LONGEST: Duration = Duration::from_secs(300);
+const STEP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns the reason why a pair cannot run in groups, or `None` if it can.
 pub(super) fn refusal(pair: &Pair) -> Option<&'static str> {
@@ -53,15 +53,15 @@ pub(super) fn refusal(pair: &Pair) -> Option<&'static str> {
 }
 
 /// Estimates the memory of `count` groups from a few groups. Returns an error if they do not fit this machine.
-pub(super) fn memory_of(pair: &Pair, count: u64) -> Result<f64, String> {
-    if count <= FIRST as u64 {
+pub(super) fn estimate_memory(pair: &Pair, count: u64) -> Result<f64, String> {
+    if count <= SAMPLE_GROUPS as u64 {
         return Ok(0.0);
     }
     // A protocol that does not start fails again in the run, which reports the reason.
-    let Ok(sample) = Groups::launch(pair).and_then(|mut groups| groups.sample(count as usize)) else {
+    let Ok(estimate) = Groups::launch(pair).and_then(|mut groups| groups.estimate(count as usize)) else {
         return Ok(0.0);
     };
-    sample.misfit.map_or(Ok(sample.memory_bytes), Err)
+    estimate.refusal_reason.map_or(Ok(estimate.memory_bytes), Err)
 }
 
 /// Measures each number of groups. If a number does not fit this machine, only the needs of one group are reported.
@@ -80,12 +80,12 @@ pub(super) fn run(
         progress.step(&format!("{count} groups"));
         let mut groups = Groups::launch(pair)?;
         let before = CoreUse::of(&**groups.host.cluster());
-        let metrics = match groups.sample(count as usize)? {
-            Sample { misfit: Some(why), .. } if result.metrics.is_empty() => {
+        let metrics = match groups.estimate(count as usize)? {
+            GroupEstimate { refusal_reason: Some(why), .. } if result.metrics.is_empty() => {
                 return Err(RunError::Failed(why));
             }
-            Sample { misfit: Some(_), metrics, .. } => metrics,
-            Sample { misfit: None, .. } => groups.measure(count as usize, progress)?,
+            GroupEstimate { refusal_reason: Some(_), metrics, .. } => metrics,
+            GroupEstimate { refusal_reason: None, .. } => groups.measure(count as usize, progress)?,
         };
         waited.push(CoreUse::of(&**groups.host.cluster()).share_waited_since(&before));
         groups.check_and_stop(&mut result.safety)?;
@@ -108,13 +108,13 @@ struct Groups<'a> {
 }
 
 /// An estimate for many groups, made from a few.
-struct Sample {
+struct GroupEstimate {
     /// The metrics of one group.
     metrics: Vec<Metric>,
     /// The memory of all groups.
     memory_bytes: f64,
     /// The reason why the groups do not fit this machine, if they do not.
-    misfit: Option<String>,
+    refusal_reason: Option<String>,
 }
 
 impl<'a> Groups<'a> {
@@ -148,18 +148,18 @@ impl<'a> Groups<'a> {
             }
             Ok::<_, LaunchError>(launched)
         };
-        clusters.extend(host.call("launch of all groups", LONGEST, launching)??);
+        clusters.extend(host.call("launch of all groups", STEP_TIMEOUT, launching)??);
         let known = loops.len();
         for cluster in &clusters[known..] {
             let (runtime, workload) = (host.runtime().clone(), pair.workload()?);
-            loops.push(Arc::new(ClosedLoop::of_workload(cluster.clone(), runtime, workload, LONGEST)));
+            loops.push(Arc::new(ClosedLoop::of_workload(cluster.clone(), runtime, workload, STEP_TIMEOUT)));
         }
-        host.call("first commands", LONGEST, one_by_one(loops[known..].to_vec()))??;
+        host.call("first commands", STEP_TIMEOUT, send_one_to_each(loops[known..].to_vec()))??;
         Ok(())
     }
 
     /// Returns the heap and resident memory per group, excluding the first group.
-    fn memory_of_each(&self) -> [Option<Metric>; 2] {
+    fn memory_per_group(&self) -> [Option<Metric>; 2] {
         let further = self.loops.len() as u64 - 1;
         let each = |name: &str, now: Option<f64>, of_first: Option<f64>| {
             // The kernel counts whole pages, so a few small groups may add nothing.
@@ -172,55 +172,55 @@ impl<'a> Groups<'a> {
         ]
     }
 
-    fn idle_time_of_each(&self) -> Option<Metric> {
-        let ns = idle_share()? * 1e9 / self.loops.len() as f64;
+    fn idle_cpu_per_group(&self) -> Option<Metric> {
+        let ns = measure_idle_cores()? * 1e9 / self.loops.len() as f64;
         Some(Metric::measured("idle_cpu_ns_per_group_and_s", ns, None, 1))
     }
 
     /// Launches enough groups to estimate whether `count` groups fit.
-    fn sample(&mut self, count: usize) -> Result<Sample, RunError> {
+    fn estimate(&mut self, count: usize) -> Result<GroupEstimate, RunError> {
         let [room, reservable] =
-            [free_memory_bytes(), reservable_memory_bytes()].map(|bytes| bytes as f64 * MOST_OF_MEMORY);
-        self.grow_to(count.min(FIRST))?;
-        let each = self.memory_of_each();
+            [free_memory_bytes(), reservable_memory_bytes()].map(|bytes| bytes as f64 * MAX_MEMORY_SHARE);
+        self.grow_to(count.min(SAMPLE_GROUPS))?;
+        let each = self.memory_per_group();
         let [reserved, resident] = each.each_ref().map(|each| Some(each.as_ref()?.value * count as f64));
         let (memory_bytes, reserved) = (resident.or(reserved).unwrap_or(0.0), reserved.unwrap_or(0.0));
         let mut metrics: Vec<Metric> = each.into_iter().flatten().collect();
-        let mut misfit = None;
+        let mut refusal_reason = None;
         if memory_bytes > room {
             let [needed, room] = [memory_bytes, room].map(|bytes| in_unit(bytes, "bytes"));
-            misfit = Some(format!(
+            refusal_reason = Some(format!(
                 "{count} groups need {needed} of memory, but only {room} is available: use fewer groups"
             ));
         } else if reserved > reservable {
             let [needed, room] = [reserved, reservable].map(|bytes| in_unit(bytes, "bytes"));
-            misfit = Some(format!(
+            refusal_reason = Some(format!(
                 "{count} groups need {needed} of address space, but only {room} is available: use fewer groups, or \
                  raise `ulimit -v` and `-d`"
             ));
-        } else if count > STEP {
-            self.grow_to(STEP)?;
-            let idle = self.idle_time_of_each();
+        } else if count > GROUPS_PER_STEP {
+            self.grow_to(GROUPS_PER_STEP)?;
+            let idle = self.idle_cpu_per_group();
             let cores = idle.as_ref().map_or(0.0, |each| each.value * count as f64 / 1e9);
-            misfit = (cores > MOST_OF_THREAD).then(|| {
+            refusal_reason = (cores > MAX_THREAD_SHARE).then(|| {
                 format!("{count} idle groups need {cores:.1} cores, but share one thread: use fewer groups, or a longer `heartbeat_ms`")
             });
             metrics.extend(idle);
         }
-        Ok(Sample { metrics, memory_bytes, misfit })
+        Ok(GroupEstimate { metrics, memory_bytes, refusal_reason })
     }
 
     fn measure(&mut self, count: usize, progress: &Progress) -> Result<Vec<Metric>, RunError> {
         while self.loops.len() < count {
             progress.step(&format!("{count} groups, {} launched", self.loops.len()));
-            self.grow_to(count.min(self.loops.len() + STEP))?;
+            self.grow_to(count.min(self.loops.len() + GROUPS_PER_STEP))?;
         }
         let mut metrics: Vec<Metric> =
-            self.memory_of_each().into_iter().flatten().chain(self.idle_time_of_each()).collect();
+            self.memory_per_group().into_iter().flatten().chain(self.idle_cpu_per_group()).collect();
         let (busy, idle) = self.host.call(
             "work of a group",
-            LONGEST,
-            work(self.loops.clone(), self.pair.scenario.clients),
+            STEP_TIMEOUT,
+            run_busy_and_idle(self.loops.clone(), self.pair.scenario.clients),
         )??;
         metrics.extend([percentiles("busy", &busy), percentiles("idle", &idle)].concat());
         Ok(metrics)
@@ -258,38 +258,38 @@ fn resident_bytes() -> Option<f64> {
 }
 
 /// Measures how many cores this process uses while it is idle.
-fn idle_share() -> Option<f64> {
+fn measure_idle_cores() -> Option<f64> {
     let (started, before) = (Instant::now(), CpuTimes::now()?);
-    std::thread::sleep(IDLE);
+    std::thread::sleep(IDLE_DURATION);
     let spent = CpuTimes::now()? - before;
     Some(spent.process_ns as f64 / started.elapsed().as_nanos() as f64)
 }
 
 /// Sends one command to each group in turn, and returns the latencies.
-async fn one_by_one(loops: Vec<Arc<ClosedLoop>>) -> Result<Vec<Duration>, ClosedLoopError> {
+async fn send_one_to_each(loops: Vec<Arc<ClosedLoop>>) -> Result<Vec<Duration>, ClosedLoopError> {
     let mut took = Vec::with_capacity(loops.len());
     for clients in loops {
-        took.extend(clients.timed_round(1, 1, LONGEST).await?.1);
+        took.extend(clients.timed_round(1, 1, STEP_TIMEOUT).await?.1);
     }
     Ok(took)
 }
 
 /// Loads the first group while sending commands to some of the others. Returns the latencies of the busy group and of
 /// the idle groups.
-async fn work(
+async fn run_busy_and_idle(
     loops: Vec<Arc<ClosedLoop>>,
     clients: usize,
 ) -> Result<(Vec<Duration>, Vec<Duration>), ClosedLoopError> {
-    let others = loops.iter().skip(1).take(ASKED).cloned().collect();
+    let others = loops.iter().skip(1).take(PROBED_IDLE_GROUPS).cloned().collect();
     let busy = async {
         let (started, mut took) = (Instant::now(), Vec::new());
-        while took.len() < COMMANDS && started.elapsed() < BUSY {
+        while took.len() < MAX_BUSY_COMMANDS && started.elapsed() < MAX_BUSY_DURATION {
             // The rounds double in size, so that a slow protocol ends as soon as a fast protocol.
-            took.extend(loops[0].timed_round(clients, took.len().max(clients) as u64, LONGEST).await?.1);
+            took.extend(loops[0].timed_round(clients, took.len().max(clients) as u64, STEP_TIMEOUT).await?.1);
         }
         Ok(took)
     };
-    tokio::try_join!(busy, one_by_one(others))
+    tokio::try_join!(busy, send_one_to_each(others))
 }
 
 /// Returns the median and the 99th percentile.

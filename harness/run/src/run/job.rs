@@ -20,13 +20,13 @@ use protocol_live::COUNT_FLUSHES;
 
 use super::cpu_share::cluster_cpu_share;
 use super::life::{self, Life};
-use super::real_time::phases::Phases;
+use super::real_time::phases::PhaseRunner;
 use super::{Pair, RunError, Stopped, events, groups, isolated, real_time, try_launch, virtual_time};
 use crate::deployed::hint_after_failure;
 use crate::host::HostError;
 use crate::measure::fault_metrics_of_scenario;
 use crate::pair::Job;
-use crate::place::{is_program, is_server, runs_already};
+use crate::place::{is_program, is_server, is_external};
 
 impl Job {
     /// Runs the job, writing histograms and logs to `folder`. Every failure, including a panic of the adapter, is
@@ -40,7 +40,7 @@ impl Job {
 
     fn run_on_this_thread(&self, folder: &Path, progress: &Progress) -> Row {
         let pair = &self.pair;
-        self.guarded(folder, |result, record| match &self.work {
+        self.run_guarded(folder, |result, record| match &self.work {
             Work::Groups { counts } => groups::run(pair, counts, progress, result),
             Work::Events { .. } => {
                 events::run(pair, self.placement.place, &self.episodes(), folder, progress, result, record)
@@ -53,7 +53,7 @@ impl Job {
             Work::Scalability(sweep) => real_time::sweep::run(self, sweep, folder, progress, result),
             Work::Exact(plan) => virtual_time::exact::run(pair, plan, progress, result),
             Work::Load | Work::Latency | Work::Resources | Work::Throughput(_) => {
-                Phases { job: self, folder, progress }.run(None, result)
+                PhaseRunner { job: self, folder, progress }.run(None, result)
             }
         })
     }
@@ -65,7 +65,7 @@ impl Job {
 
     /// Runs the job's load phases, taking turns with other loads.
     pub fn run_in_turns(&self, folder: &Path, turns: Box<dyn Turns + Send>, progress: &Progress) -> Row {
-        self.guarded(folder, |result, _| Phases { job: self, folder, progress }.run(Some(turns), result))
+        self.run_guarded(folder, |result, _| PhaseRunner { job: self, folder, progress }.run(Some(turns), result))
     }
 
     /// Runs the job, using `live` to run the simulated lives of a long life. The second argument of `live` is the slice
@@ -77,7 +77,7 @@ impl Job {
         live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,
     ) -> Row {
         let Work::LongLife(span) = self.work else { return self.run(folder, progress) };
-        self.guarded(folder, |result, record| life::run(self, span, folder, progress, live, (result, record)))
+        self.run_guarded(folder, |result, record| life::run(self, span, folder, progress, live, (result, record)))
     }
 
     /// Returns whether the job is a long life that runs in virtual time, as it does for a library in this process.
@@ -141,7 +141,7 @@ impl Job {
             Work::Events { .. } if protocol.descriptor().name == NO_OP => Ok(Some(
                 "it has no replicas to spare for faults or changes; use `reference`, which has a planted outage".into(),
             )),
-            Work::Events { .. } if runs_already(protocol) => Ok(Some(
+            Work::Events { .. } if is_external(protocol) => Ok(Some(
                 "this cluster is managed externally, so no faults are injected; use a scenario without faults, such \
                  as low_load, high_load and throughput"
                     .into(),
@@ -203,7 +203,7 @@ impl Job {
     }
 
     /// Returns the result for a caller that runs the job although it is refused.
-    fn refused(&self, why: String) -> ScenarioResult {
+    fn refused_result(&self, why: String) -> ScenarioResult {
         let not_run = |episode: Episode| FaultResult {
             not_measured: Some(why.clone()),
             ..FaultResult::empty(episode.name, true)
@@ -217,13 +217,13 @@ impl Job {
         }
     }
 
-    fn guarded(
+    fn run_guarded(
         &self,
         folder: &Path,
         measure: impl FnOnce(&mut ScenarioResult, &mut Record) -> Result<(), RunError>,
     ) -> Row {
         if let Some(why) = self.refusal() {
-            return self.row(self.refused(why));
+            return self.row(self.refused_result(why));
         }
         let (mut result, mut record) = (self.blank(), Record::default());
         let mut served_nothing = false;
@@ -234,7 +234,7 @@ impl Job {
             // An interrupted run has not failed.
             Ok(Err(_)) if interrupt::requested() => result.outcome = Outcome::Interrupted,
             Ok(Err(RunError::Settings(error @ LaunchError::NotSimulated { .. }))) => {
-                return self.row(self.refused(error.to_string()));
+                return self.row(self.refused_result(error.to_string()));
             }
             Ok(Err(error)) => {
                 served_nothing = self.served_nothing(&error);
@@ -257,7 +257,7 @@ impl Job {
             Outcome::Unsafe | Outcome::Failed { .. } => withhold_all_but_faults(&mut result),
             Outcome::Completed | Outcome::Interrupted => {}
         }
-        result.disturbed.extend(self.free_flushes(folder));
+        result.disturbed.extend(self.in_memory_log_warning(folder));
         let is_real = result.outcome == Outcome::Completed && !self.work.is_virtual();
         // Outages are shown beside the election timeout, in real and virtual time, and even if other faults failed.
         if is_real || result.faults.iter().any(|fault| !fault.metrics.is_empty()) {
@@ -270,13 +270,13 @@ impl Job {
             result.metrics.extend(is_piped.then(|| Metric::measured(THROUGH_PIPE, 1.0, None, 1)));
         }
         if is_server(&*self.pair.protocol) {
-            self.drop_uncounted(&mut result);
+            self.remove_unmeasured_metrics(&mut result);
         }
         Row { record, served_nothing, ..self.row(result) }
     }
 
     /// Removes metrics that are not measured for servers. Log bytes are never counted, and flushes only on request.
-    fn drop_uncounted(&self, result: &mut ScenarioResult) {
+    fn remove_unmeasured_metrics(&self, result: &mut ScenarioResult) {
         let counts_flushes = self.pair.settings.get(COUNT_FLUSHES.name).is_some_and(|flag| *flag != 0.0);
         let is_counted = |metric: &Metric| match metric.name.as_str() {
             "syncs_per_s" | "syncs_per_commit" => counts_flushes,
@@ -298,7 +298,7 @@ impl Job {
     }
 
     /// Returns a warning if the logs are on an in-memory file system, where flushes cost nothing.
-    fn free_flushes(&self, folder: &Path) -> Option<String> {
+    fn in_memory_log_warning(&self, folder: &Path) -> Option<String> {
         let scenario = &self.pair.scenario;
         let writes = scenario.storage == StorageConfig::Wal && !self.work.is_virtual();
         let kind = in_memory(folder).filter(|_| writes)?;

@@ -102,7 +102,7 @@ pub fn live_real(
     let lasts = Duration::from_secs_f64(2.0 * load.interval_s * load.intervals as f64);
     let limit = lasts + pair.scenario.timeout() * 2 + pair.limits.start + pair.limits.grace;
     let (book, intervals) = running.wait(limit).map_err(|error| stage.cause_of(error))?;
-    safe(check_book(&stage, &book)?, intervals)
+    intervals_if_safe(check_book(&stage, &book)?, intervals)
 }
 
 /// Runs the load in virtual time, where each interval's requests end before the next interval begins.
@@ -135,10 +135,10 @@ pub fn live_virtual(
         value = adapt(&interval);
         intervals.push(interval);
     }
-    safe(cluster.check_unless_behind()?, intervals)
+    intervals_if_safe(cluster.check_unless_behind()?, intervals)
 }
 
-fn safe(safety: Safety, intervals: Vec<LiveInterval>) -> Result<Vec<LiveInterval>, RunError> {
+fn intervals_if_safe(safety: Safety, intervals: Vec<LiveInterval>) -> Result<Vec<LiveInterval>, RunError> {
     if safety.violations.is_empty() {
         return Ok(intervals);
     }

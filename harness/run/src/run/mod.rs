@@ -244,7 +244,7 @@ impl Pair {
             protocol: self.name.clone(),
             implementation: implementation.into(),
             family: family.name().into(),
-            promise: crate::reading::promise_under(&*self.protocol, &self.settings).into(),
+            promise: crate::reading::effective_promise(&*self.protocol, &self.settings).into(),
             commit_means: commit_means.into(),
             quorums: ClusterQuorums::of(
                 &descriptor,

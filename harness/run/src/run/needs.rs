@@ -12,20 +12,20 @@ use super::groups;
 use crate::pair::Job;
 
 /// The highest throughput of any cluster on one machine. Requests above it form a backlog.
-const MOST_COMMITS_PER_S: f64 = 5e6;
-const MOST_BYTES_PER_S: f64 = 2e9;
+const MAX_COMMITS_PER_S: f64 = 5e6;
+const MAX_BYTES_PER_S: f64 = 2e9;
 /// The memory of a request in flight apart from its payload, on each replica that has it.
 const BYTES_PER_REQUEST: f64 = 200.0;
 /// The memory of each traced request around an event.
-const BYTES_PER_TRACED: f64 = 24.0;
+const BYTES_PER_TRACED_REQUEST: f64 = 24.0;
 /// The fastest library takes this long to simulate one commit on one replica.
-const SIMULATED_S: f64 = 1e-7;
+const SIMULATED_COMMIT_S: f64 = 1e-7;
 /// The time to simulate one request on one replica around events, and the memory that the simulation keeps per request.
-const SIMULATED_AROUND_EVENTS_S: f64 = 1.5e-6;
-const BYTES_PER_SIMULATED: f64 = 400.0;
+const SIMULATED_EVENT_REQUEST_S: f64 = 1.5e-6;
+const BYTES_PER_SIMULATED_REQUEST: f64 = 400.0;
 /// The number of in-memory copies of a state in addition to one per replica. They are in messages and on the way to
 /// logs.
-const COPIES_UNDER_WAY: f64 = 6.0;
+const COPIES_IN_TRANSIT: f64 = 6.0;
 /// The number of copies of a state on each replica's disk while its log is rewritten.
 const COPIES_ON_DISK: f64 = 2.0;
 
@@ -50,7 +50,7 @@ impl Needs {
         }
     }
 
-    fn of(seconds: f64, memory_bytes: f64) -> Needs {
+    fn new(seconds: f64, memory_bytes: f64) -> Needs {
         Needs { seconds, memory_bytes, disk_bytes: 0.0 }
     }
 }
@@ -62,33 +62,33 @@ impl Job {
         let scenario = &self.pair.scenario;
         let parts: Vec<Needs> = match &self.work {
             Work::Groups { counts } => {
-                let memory_bytes = groups::memory_of(&self.pair, counts.first().copied().unwrap_or(1))?;
-                vec![Needs::of(groups::IDLE.as_secs_f64() * counts.len() as f64, memory_bytes)]
+                let memory_bytes = groups::estimate_memory(&self.pair, counts.first().copied().unwrap_or(1))?;
+                vec![Needs::new(groups::IDLE_DURATION.as_secs_f64() * counts.len() as f64, memory_bytes)]
             }
             Work::Events { .. } => {
-                self.episodes().iter().map(|episode| of_episode(scenario, episode)).collect()
+                self.episodes().iter().map(|episode| episode_needs(scenario, episode)).collect()
             }
             // A life's duration depends only on the protocol's speed, so it has no lower bound.
             Work::LongLife(_) => {
-                vec![Needs::of(0.0, under_way(scenario, (scenario.replicas as f64, 256.0)))]
+                vec![Needs::new(0.0, in_flight_bytes(scenario, (scenario.replicas as f64, 256.0)))]
             }
             Work::Scalability(sweep) => {
                 let seconds = sweep.rounds as f64 * sweep.round_s;
                 cells(&sweep.replicas, &sweep.clients)
-                    .map(|cell| Needs::of(seconds, under_way(scenario, cell)))
+                    .map(|cell| Needs::new(seconds, in_flight_bytes(scenario, cell)))
                     .collect()
             }
             Work::Exact(plan) => {
                 let commits = (plan.warm_up_commits + plan.commits) as f64 * plan.topologies.len() as f64;
                 let of_cell =
-                    |cell: (f64, f64)| Needs::of(commits * cell.0 * SIMULATED_S, under_way(scenario, cell));
+                    |cell: (f64, f64)| Needs::new(commits * cell.0 * SIMULATED_COMMIT_S, in_flight_bytes(scenario, cell));
                 cells(&plan.replicas, &plan.clients).map(of_cell).collect()
             }
-            _ => scenario.phases.iter().map(|phase| of_phase(scenario, phase)).collect(),
+            _ => scenario.phases.iter().map(|phase| phase_needs(scenario, phase)).collect(),
         };
         let needs = parts.into_iter().fold(Needs::default(), Needs::then);
-        fits("memory", needs.memory_bytes, Some(free_memory_bytes()))?;
-        fits("disk", needs.disk_bytes, folder.ancestors().find_map(file_system::free_bytes))?;
+        check_fits("memory", needs.memory_bytes, Some(free_memory_bytes()))?;
+        check_fits("disk", needs.disk_bytes, folder.ancestors().find_map(file_system::free_bytes))?;
         Ok(needs)
     }
 }
@@ -98,45 +98,45 @@ fn cells<'a>(replicas: &'a [usize], clients: &'a [usize]) -> impl Iterator<Item 
 }
 
 /// Returns the memory of `requests` requests in flight in a cluster. Replicas in one process may share a payload.
-fn under_way(scenario: &Scenario, (replicas, requests): (f64, f64)) -> f64 {
+fn in_flight_bytes(scenario: &Scenario, (replicas, requests): (f64, f64)) -> f64 {
     requests * (scenario.payload_bytes as f64 + replicas * BYTES_PER_REQUEST)
 }
 
 /// Returns the memory of the requests that queue up until they time out.
-fn backlog(scenario: &Scenario, rate_per_s: f64, seconds: f64) -> f64 {
-    let most_per_s = MOST_COMMITS_PER_S.min(MOST_BYTES_PER_S / scenario.payload_bytes as f64);
+fn backlog_bytes(scenario: &Scenario, rate_per_s: f64, seconds: f64) -> f64 {
+    let most_per_s = MAX_COMMITS_PER_S.min(MAX_BYTES_PER_S / scenario.payload_bytes as f64);
     let piled_up = (rate_per_s - most_per_s) * seconds.min(scenario.timeout().as_secs_f64());
-    under_way(scenario, (1.0, piled_up.clamp(1.0, scenario.max_in_flight.max(1) as f64)))
+    in_flight_bytes(scenario, (1.0, piled_up.clamp(1.0, scenario.max_in_flight.max(1) as f64)))
 }
 
-fn of_phase(scenario: &Scenario, phase: &Phase) -> Needs {
+fn phase_needs(scenario: &Scenario, phase: &Phase) -> Needs {
     // The safety check keeps a bit for each command on each replica.
-    let ids = phase.rate_per_s.min(MOST_COMMITS_PER_S) * phase.duration_s * scenario.replicas as f64 / 8.0;
-    Needs::of(phase.duration_s, backlog(scenario, phase.rate_per_s, phase.duration_s) + ids)
+    let ids = phase.rate_per_s.min(MAX_COMMITS_PER_S) * phase.duration_s * scenario.replicas as f64 / 8.0;
+    Needs::new(phase.duration_s, backlog_bytes(scenario, phase.rate_per_s, phase.duration_s) + ids)
 }
 
-fn of_episode(scenario: &Scenario, episode: &Episode) -> Needs {
+fn episode_needs(scenario: &Scenario, episode: &Episode) -> Needs {
     let (replicas, rate_per_s) = (episode.replicas() as f64, episode.load.rate_per_s);
     let (state, seconds) =
         (episode.state_bytes().unwrap_or(0) as f64, episode.cycle_s() * episode.repeats as f64);
-    let copies = state * (replicas + COPIES_UNDER_WAY);
+    let copies = state * (replicas + COPIES_IN_TRANSIT);
     match episode.load.clock {
         Clock::Real => Needs {
             seconds,
             memory_bytes: copies
-                + backlog(scenario, rate_per_s, seconds)
-                + rate_per_s * seconds * BYTES_PER_TRACED,
+                + backlog_bytes(scenario, rate_per_s, seconds)
+                + rate_per_s * seconds * BYTES_PER_TRACED_REQUEST,
             disk_bytes: state * replicas * COPIES_ON_DISK,
         },
         Clock::Virtual { .. } => {
-            let requests = under_way(scenario, (1.0, rate_per_s * episode.load.before_s));
-            let traced = rate_per_s * episode.cycle_s() * BYTES_PER_SIMULATED;
-            Needs::of(rate_per_s * seconds * replicas * SIMULATED_AROUND_EVENTS_S, copies + requests + traced)
+            let requests = in_flight_bytes(scenario, (1.0, rate_per_s * episode.load.before_s));
+            let traced = rate_per_s * episode.cycle_s() * BYTES_PER_SIMULATED_REQUEST;
+            Needs::new(rate_per_s * seconds * replicas * SIMULATED_EVENT_REQUEST_S, copies + requests + traced)
         }
     }
 }
 
-fn fits(what: &str, needed: f64, free: Option<u64>) -> Result<(), String> {
+fn check_fits(what: &str, needed: f64, free: Option<u64>) -> Result<(), String> {
     let Some(free) = free.filter(|&free| (free as f64) < needed) else { return Ok(()) };
     let [needed, free] = [needed, free as f64].map(|bytes| in_unit(bytes, "bytes"));
     Err(format!(
@@ -150,8 +150,8 @@ mod tests {
 
     #[test]
     fn what_does_not_fit_is_refused() {
-        assert!(fits("disk", 5.0, Some(5)).is_ok() && fits("disk", 5.0, None).is_ok());
-        let refused = fits("disk", 8e9, Some(2_000_000_000)).unwrap_err();
+        assert!(check_fits("disk", 5.0, Some(5)).is_ok() && check_fits("disk", 5.0, None).is_ok());
+        let refused = check_fits("disk", 8e9, Some(2_000_000_000)).unwrap_err();
         assert!(
             refused.contains("8.00 GB of disk, but only 2.00 GB is available to this process"),
             "{refused}"
@@ -161,7 +161,7 @@ mod tests {
     #[test]
     fn backlog_is_assumed_only_beyond_any_machines_capacity() {
         let scenario = Scenario { payload_bytes: 1_000_000, timeout_ms: 10_000.0, ..Scenario::named("a") };
-        assert_eq!(backlog(&scenario, 1_000.0, 60.0), 1_000_200.0);
-        assert_eq!(backlog(&scenario, 3_000.0, 60.0), 10_000.0 * 1_000_200.0);
+        assert_eq!(backlog_bytes(&scenario, 1_000.0, 60.0), 1_000_200.0);
+        assert_eq!(backlog_bytes(&scenario, 3_000.0, 60.0), 10_000.0 * 1_000_200.0);
     }
 }

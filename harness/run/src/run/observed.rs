@@ -3,12 +3,12 @@
 use protocol_core::Observation;
 
 /// Returns whether there is a leader and it is running.
-pub(super) fn is_led(now: &Observation) -> bool {
+pub(super) fn has_live_leader(now: &Observation) -> bool {
     now.leader.is_some_and(|leader| now.replicas.get(leader.index()).is_some_and(|one| one.live))
 }
 
 /// Returns the highest number of commands that any non-Byzantine replica has delivered.
-pub(super) fn most_delivered(now: &Observation) -> u64 {
+pub(super) fn max_delivered(now: &Observation) -> u64 {
     now.replicas
         .iter()
         .filter(|replica| !replica.corrupted)

@@ -10,15 +10,15 @@ use consensus_bench_stats::{median, median_interval, nearest_rank};
 
 use crate::measure::FaultMarks;
 
-const NAME: &str = "availability_ratio";
+const METRIC_NAME: &str = "availability_ratio";
 /// The shortest silence. A shorter delay is jitter of the scheduler or the disk.
-const SHORTEST_SILENCE_NS: u64 = 10_000_000;
+const MIN_SILENCE_NS: u64 = 10_000_000;
 /// A delay counts as a silence above this multiple of the longest gap between commits before the fault, as for outages.
-const TIMES_THE_CALM_GAP: u64 = 3;
+const CALM_GAP_FACTOR: u64 = 3;
 /// The cap on that threshold, so that sparse requests or a single stall cannot hide longer silences.
-const LONGEST_JITTER_NS: u64 = 50_000_000;
+const MAX_JITTER_NS: u64 = 50_000_000;
 /// The cap is raised to this multiple of the spread of the response times, if that is larger.
-const TIMES_THE_SPREAD: u64 = 2;
+const SPREAD_FACTOR: u64 = 2;
 
 /// Returns the availability in the periods of one cycle `during` which an event was in force, or `None` if they are
 /// empty.
@@ -35,7 +35,7 @@ pub(super) fn availability(trace: &[Ended], marks: &FaultMarks, during: &[Range<
     due.sort_unstable();
     let mut commits = Vec::from_iter(requests().filter(|one| one.acknowledged).copied());
     commits.sort_unstable_by_key(|one| (one.ended_ns, one.intended_ns));
-    let tolerated_ns = usual_delay_ns(&commits[..commits.partition_point(|one| one.ended_ns < fault_ns)]);
+    let tolerated_ns = silence_threshold_ns(&commits[..commits.partition_point(|one| one.ended_ns < fault_ns)]);
     let silence_ns = |expected_ns: Option<u64>, came_ns: u64| match expected_ns {
         Some(from_ns) if came_ns > from_ns + tolerated_ns => {
             during.iter().map(|time| came_ns.min(time.end).saturating_sub(from_ns.max(time.start))).sum()
@@ -55,31 +55,31 @@ pub(super) fn availability(trace: &[Ended], marks: &FaultMarks, during: &[Range<
 
 /// Returns how long a commit may be overdue before that counts as a silence, based on the commits before the fault.
 /// Protocols that commit in rounds are always up to a round late.
-fn usual_delay_ns(calm: &[Ended]) -> u64 {
+fn silence_threshold_ns(calm: &[Ended]) -> u64 {
     let mut times = Vec::from_iter(calm.iter().map(|one| one.ended_ns.saturating_sub(one.intended_ns)));
     times.sort_unstable();
     let [fast, slow] = [0.1, 0.9].map(|share| nearest_rank(&times, share).unwrap_or(0));
     let gap = calm.windows(2).map(|pair| pair[1].ended_ns - pair[0].ended_ns).max().unwrap_or(0);
-    (TIMES_THE_CALM_GAP * gap)
-        .clamp(SHORTEST_SILENCE_NS, LONGEST_JITTER_NS.max(TIMES_THE_SPREAD * (slow - fast)))
+    (CALM_GAP_FACTOR * gap)
+        .clamp(MIN_SILENCE_NS, MAX_JITTER_NS.max(SPREAD_FACTOR * (slow - fast)))
 }
 
 /// Returns the median over real-time cycles, with its 95 % interval or its range.
 pub(super) fn availability_metric(cycles: &[f64]) -> Option<Metric> {
-    let (middle, range) = middle_and_range(cycles)?;
+    let (middle, range) = median_and_range(cycles)?;
     let bounds = median_interval(&mut cycles.to_vec()).or((cycles.len() > 1).then_some(range));
-    Some(Metric::measured(NAME, middle, bounds, cycles.len() as u64))
+    Some(Metric::measured(METRIC_NAME, middle, bounds, cycles.len() as u64))
 }
 
 /// Returns the median, minimum and maximum over seeds.
 pub(super) fn virtual_availability_metrics(seeds: &[f64]) -> Vec<Metric> {
-    let Some((middle, (lowest, highest))) = middle_and_range(seeds) else { return Vec::new() };
+    let Some((middle, (lowest, highest))) = median_and_range(seeds) else { return Vec::new() };
     let metric =
-        |(variant, value)| Metric { n: seeds.len() as u64, ..Key::new(NAME).with(variant).exact(value) };
+        |(variant, value)| Metric { n: seeds.len() as u64, ..Key::new(METRIC_NAME).with(variant).exact(value) };
     [(Variant::Plain, middle), (Variant::Lowest, lowest), (Variant::Highest, highest)].map(metric).into()
 }
 
-fn middle_and_range(values: &[f64]) -> Option<(f64, (f64, f64))> {
+fn median_and_range(values: &[f64]) -> Option<(f64, (f64, f64))> {
     let mut values = values.to_vec();
     values.sort_by(f64::total_cmp);
     let range = (*values.first()?, *values.last()?);

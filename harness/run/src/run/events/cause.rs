@@ -10,9 +10,9 @@ use consensus_bench_load::load::Ended;
 
 /// The share of a fault that an outage must cover for the cluster to count as stopped throughout. It is below 1 because
 /// requests in flight are still answered.
-const THROUGHOUT: f64 = 0.9;
+const MIN_COVERED_SHARE: f64 = 0.9;
 /// An outage began before a fault if this many requests were already waiting in it.
-const WAITING: usize = 10;
+const MIN_WAITING_REQUESTS: usize = 10;
 
 /// Returns how long the outage had lasted when the fault that caused it was lifted, or `None` if the cluster recovered
 /// while the fault was in force. The record's times count from `zero_ns`, and the other times from the load's start.
@@ -29,7 +29,7 @@ pub(super) fn unrecovered_ns(
     let stood_still = |fault: &Range<u64>| {
         let covered = || {
             (fault.end - fault.start.max(outage.start)) as f64
-                >= THROUGHOUT * (fault.end - fault.start) as f64
+                >= MIN_COVERED_SHARE * (fault.end - fault.start) as f64
         };
         let served =
             || due_in(fault.clone()).any(|one| one.acknowledged && one.ended_ns < zero_ns + fault.end);
@@ -46,29 +46,29 @@ pub(super) fn unrecovered_ns(
             && stood_still(&(strike.began_ns..strike.lifted_ns))
             && (strike.silenced()
                 || strike.event.severs()
-                || due_in(outage.start..strike.began_ns).count() < WAITING)
-            && !record.strikes.iter().any(|other| explains_better(other, strike, &outage))
+                || due_in(outage.start..strike.began_ns).count() < MIN_WAITING_REQUESTS)
+            && !record.strikes.iter().any(|other| is_likelier_cause(other, strike, &outage))
     };
     let gravest =
-        || record.strikes.iter().filter(may_be_cause).map(|one| (gravity(one), one.lifted_ns)).max();
+        || record.strikes.iter().filter(may_be_cause).map(|one| (severity(one), one.lifted_ns)).max();
     let lifted_ns = beyond_tolerance.or_else(|| gravest().map(|(_, lifted_ns)| lifted_ns))?;
     Some(lifted_ns - outage.start)
 }
 
 /// Returns whether `other` coincided with the outage and is a likelier cause than `strike`, although the cluster
 /// recovered without waiting for its end.
-fn explains_better(other: &Strike, strike: &Strike, outage: &Range<u64>) -> bool {
+fn is_likelier_cause(other: &Strike, strike: &Strike, outage: &Range<u64>) -> bool {
     let came_with_it =
         other.began_ns < outage.end && other.began_ns + (outage.end - outage.start) >= outage.start;
     if other.event.procedure().is_some() {
         return came_with_it && !strike.silenced();
     }
     let silences_the_same = other.silenced() && strike.replicas.iter().all(|id| other.replicas.contains(id));
-    came_with_it && other.lifted_ns > outage.end && (gravity(other) > gravity(strike) || silences_the_same)
+    came_with_it && other.lifted_ns > outage.end && (severity(other) > severity(strike) || silences_the_same)
 }
 
 /// Ranks a fault by how likely it is to stop a cluster that tolerates it.
-fn gravity(strike: &Strike) -> u8 {
+fn severity(strike: &Strike) -> u8 {
     u8::from(strike.silenced()) + u8::from(strike.hit_leader)
 }
 

@@ -5,7 +5,7 @@ use protocol_core::{Action, Behaviour, DiskFault, Fault, ReplicaId};
 
 /// The combined effect of faults on one replica, excluding its links.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(super) struct Condition {
+pub(super) struct ReplicaCondition {
     /// The action that takes the replica down.
     down: Option<Action>,
     is_paused: bool,
@@ -13,10 +13,10 @@ pub(super) struct Condition {
     pub(super) disk: Option<DiskFault>,
 }
 
-impl Condition {
+impl ReplicaCondition {
     /// Combines the events that affect a replica. Disk delays add up, and a disk that stalls or fails is not also slow.
-    pub(super) fn sum<'a>(id: ReplicaId, events: impl Iterator<Item = &'a Event>) -> Condition {
-        let mut sum = Condition::default();
+    pub(super) fn sum<'a>(id: ReplicaId, events: impl Iterator<Item = &'a Event>) -> ReplicaCondition {
+        let mut sum = ReplicaCondition::default();
         for action in events.filter_map(|event| event.on_replica(id)) {
             match (action, sum.disk) {
                 (Action::Fault(Fault::Crash(_)) | Action::Disk(_, DiskFault::PowerFailure), _) => {
@@ -38,9 +38,9 @@ impl Condition {
     /// Moves this condition as close to `wanted` as is possible now, and returns the actions that do so.
     ///
     /// A replica that is down or paused accepts no action. It gets the remaining faults when it runs again.
-    pub(super) fn approach(
+    pub(super) fn transition_to(
         &mut self,
-        mut wanted: Condition,
+        mut wanted: ReplicaCondition,
         id: ReplicaId,
         mut is_live: bool,
     ) -> Vec<Action> {
@@ -54,7 +54,7 @@ impl Condition {
         }
         self.down = wanted.down;
         if !is_live {
-            (self.is_paused, self.behaviour, wanted) = (false, None, Condition::default());
+            (self.is_paused, self.behaviour, wanted) = (false, None, ReplicaCondition::default());
         }
         if self.is_paused && wanted.is_paused {
             return actions;
@@ -67,7 +67,7 @@ impl Condition {
             actions.push(Action::Fault(Fault::Corrupt(id, wanted.behaviour.unwrap_or(Behaviour::Honest))));
         }
         actions.extend(wanted.is_paused.then_some(Action::Fault(Fault::Pause(id))));
-        *self = Condition { down: self.down, ..wanted };
+        *self = ReplicaCondition { down: self.down, ..wanted };
         actions
     }
 }
@@ -82,17 +82,17 @@ mod tests {
 
     const ID: ReplicaId = ReplicaId(1);
 
-    fn of(kinds: &[&str]) -> Condition {
+    fn of(kinds: &[&str]) -> ReplicaCondition {
         let event =
             |name: &&str| Event::new(EventKind::all().find(|kind| kind.name() == *name).unwrap(), None);
-        Condition::sum(ID, Vec::from_iter(kinds.iter().map(event)).iter())
+        ReplicaCondition::sum(ID, Vec::from_iter(kinds.iter().map(event)).iter())
     }
 
     #[test]
     fn the_end_of_one_fault_leaves_the_others_in_force() {
         let (fault, disk) = (Action::Fault, |fault| Action::Disk(ID, fault));
         let slow = |ms| disk(DiskFault::Slow(Duration::from_millis(ms)));
-        let (mut given, mut is_live) = (Condition::default(), true);
+        let (mut given, mut is_live) = (ReplicaCondition::default(), true);
         for (in_force, actions) in [
             (&["disk_slow"][..], vec![slow(100)]),
             (&["disk_slow", "control"], vec![]),
@@ -105,13 +105,13 @@ mod tests {
             (&["disk_slow", "pause"], vec![fault(Fault::Restart(ID)), slow(100), fault(Fault::Pause(ID))]),
             (&[], vec![fault(Fault::Resume(ID)), disk(DiskFault::Heal)]),
         ] {
-            assert_eq!(given.approach(of(in_force), ID, is_live), actions, "{in_force:?}");
+            assert_eq!(given.transition_to(of(in_force), ID, is_live), actions, "{in_force:?}");
             is_live = !in_force.contains(&"crash");
         }
     }
 
     #[test]
     fn replica_that_stopped_by_itself_is_not_resumed() {
-        assert_eq!(of(&["pause", "silent"]).approach(of(&[]), ID, false), []);
+        assert_eq!(of(&["pause", "silent"]).transition_to(of(&[]), ID, false), []);
     }
 }

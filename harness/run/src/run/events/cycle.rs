@@ -11,27 +11,27 @@ use consensus_bench_data::row::{CycleRecord, Demand, Strike, joined};
 use protocol_core::{Fault, Observation, ReplicaId};
 
 use super::super::RunError;
-use super::super::observed::{is_led, most_delivered, view};
+use super::super::observed::{has_live_leader, max_delivered, view};
 use super::error::EventError;
 use super::moments::moments;
-use super::operator::{Operator, Step};
-use super::scene::Scene;
-use super::strikes::Given;
+use super::operator::{Operator, CompletedProcedure};
+use super::scene::LoadedCluster;
+use super::strikes::InjectedFault;
 use super::timeline::Timeline;
 use super::tolerance::Tolerance;
-use crate::measure::{ChangeCycle, Course, DiskCycle, FaultMarks, Succession};
+use crate::measure::{ProcedureCosts, CyclePeriods, DiskCycle, FaultMarks, Succession};
 use crate::safety::conflicts;
 
 /// The minimum period in which requests count as due during a procedure. Most procedures end before the next request.
-const DURING_NS: u64 = 100_000_000;
+const MIN_PROCEDURE_WINDOW_NS: u64 = 100_000_000;
 /// The number of times that the leader is sampled in the undisturbed period, and the number of leader changes from
 /// which leadership counts as rotating.
-const LOOKS: u32 = 24;
-const TURNS: usize = 6;
+const LEADER_SAMPLES: u32 = 24;
+const ROTATION_THRESHOLD: usize = 6;
 
 /// The parameters that differ between cycles, and between real and virtual time.
 #[derive(Clone, Copy)]
-pub(super) struct Cycle {
+pub(super) struct CycleSpec {
     /// The index of the repetition.
     pub(super) index: usize,
     /// The time added to the undisturbed period, so that events occur at different points between two heartbeats.
@@ -41,12 +41,12 @@ pub(super) struct Cycle {
 }
 
 /// The observations of one cycle.
-pub(super) struct Seen {
+pub(super) struct ObservedCycle {
     pub(super) record: CycleRecord,
-    /// The time on the scene's clock from which the record counts.
+    /// The time on the cluster's clock from which the record counts.
     pub(super) zero_ns: u64,
     pub(super) marks: FaultMarks,
-    pub(super) course: Course,
+    pub(super) periods: CyclePeriods,
     /// The succession after the first fault that silenced a leader, or else after the first fault that affected a
     /// leader.
     pub(super) succession: Succession,
@@ -54,15 +54,15 @@ pub(super) struct Seen {
     pub(super) leader_rotates: bool,
     pub(super) disks: Vec<DiskCycle>,
     /// The measurements of the procedures, or `None` if there were none.
-    pub(super) change: Option<ChangeCycle>,
+    pub(super) change: Option<ProcedureCosts>,
     /// The catch-up time from the end of the last event, or `None` if it is not measured.
     pub(super) caught_up_ns: Option<u64>,
 }
 
-impl Cycle {
+impl CycleSpec {
     /// Runs the cycle. Afterwards the members are running, and no other replica is.
-    pub(super) fn run(self, scene: &mut dyn Scene, tolerance: &Tolerance) -> Result<Seen, EventError> {
-        let mut timeline = Timeline::new(scene, tolerance, self.index);
+    pub(super) fn run(self, cluster: &mut dyn LoadedCluster, tolerance: &Tolerance) -> Result<ObservedCycle, EventError> {
+        let mut timeline = Timeline::new(cluster, tolerance, self.index);
         let mut seen = self.watch(&mut timeline);
         // A procedure may hang because replicas have diverged.
         if matches!(seen, Err(EventError::Run(_)))
@@ -74,33 +74,33 @@ impl Cycle {
         seen
     }
 
-    fn watch(self, timeline: &mut Timeline) -> Result<Seen, EventError> {
+    fn watch(self, timeline: &mut Timeline) -> Result<ObservedCycle, EventError> {
         let (tolerance, episode) = (timeline.tolerance, timeline.tolerance.episode);
         let operator = Operator::new(timeline, self.bandwidth);
         let planned = operator.prepare(timeline)?;
-        let calm_ns = timeline.scene.now_ns();
+        let calm_ns = timeline.cluster.now_ns();
         let leader_rotates =
-            pass_calm(timeline, Duration::from_nanos(nanos(episode.load.before_s)) + self.offset)?;
-        let limit = timeline.scene.pace().limit;
-        let before = wait(timeline, None, limit, |_, now| (tolerance.leaderless || is_led(now), 0))?;
+            wait_undisturbed(timeline, Duration::from_nanos(nanos(episode.load.before_s)) + self.offset)?;
+        let limit = timeline.cluster.config().limit;
+        let before = wait(timeline, None, limit, |_, now| (tolerance.leaderless || has_live_leader(now), 0))?;
         let before = before.ok_or(RunError::NoLeader(limit))?;
         let zero_ns = timeline.start(leader_rotates, &before);
-        let mut steps: Vec<Step> = Vec::new();
+        let mut steps: Vec<CompletedProcedure> = Vec::new();
         for one in planned {
             timeline.pass(Duration::from_nanos(
-                (zero_ns + episode.span_ns(&one.event).start).saturating_sub(timeline.scene.now_ns()),
+                (zero_ns + episode.span_ns(&one.event).start).saturating_sub(timeline.cluster.now_ns()),
             ))?;
-            steps.push(operator.carry_out(timeline, &one)?);
+            steps.push(operator.execute(timeline, &one)?);
         }
         timeline.finish()?;
-        let record = record_of(timeline, &steps, zero_ns);
+        let record = cycle_record(timeline, &steps, zero_ns);
         let (caught_up_ns, watched_ns, after) = recover(timeline)?;
         compare_logs(timeline)?;
-        operator.stop_others(timeline)?;
-        let over = &timeline.strikes.over;
+        operator.stop_non_members(timeline)?;
+        let over = &timeline.faults.over;
         // On a timeline, the record marks such a fault instead, so that the other events keep their numbers.
-        if !episode.is_timeline() && over.iter().any(Given::is_unseen) {
-            return Err(EventError::Unseen);
+        if !episode.is_timeline() && over.iter().any(InjectedFault::affected_no_flush) {
+            return Err(EventError::NoFlushAffected);
         }
         let of_all =
             |time: fn(&Strike) -> u64| record.strikes.iter().map(move |strike| zero_ns + time(strike));
@@ -115,17 +115,17 @@ impl Cycle {
             tolerated: record.is_tolerated(),
             views: view(&after).saturating_sub(view(&before)),
         };
-        let of_leaders = over.iter().filter(|given| given.succession.is_some());
-        let first_of_leader = of_leaders.min_by_key(|given| (!given.event.silences(), given.began_ns));
-        Ok(Seen {
-            course: course_of(&record, zero_ns),
+        let of_leaders = over.iter().filter(|injected| injected.succession.is_some());
+        let first_of_leader = of_leaders.min_by_key(|injected| (!injected.event.silences(), injected.began_ns));
+        Ok(ObservedCycle {
+            periods: cycle_periods(&record, zero_ns),
             record,
             zero_ns,
             marks,
-            succession: first_of_leader.and_then(|given| given.succession).unwrap_or_default(),
+            succession: first_of_leader.and_then(|injected| injected.succession).unwrap_or_default(),
             leader_rotates,
-            disks: over.iter().flat_map(|given| &given.disks).map(|(_, disk)| *disk).collect(),
-            change: steps.first().zip(steps.last()).map(|(first, last)| ChangeCycle {
+            disks: over.iter().flat_map(|injected| &injected.disks).map(|(_, disk)| *disk).collect(),
+            change: steps.first().zip(steps.last()).map(|(first, last)| ProcedureCosts {
                 took_ns: last.done_ns - first.began_ns,
                 sent: after.total() - before.total(),
                 leader_cpu_ns: steps.iter().map(|step| step.leader_cpu_ns).sum(),
@@ -136,18 +136,18 @@ impl Cycle {
 }
 
 /// Builds the cycle's record once all events are over.
-fn record_of(timeline: &Timeline, steps: &[Step], zero_ns: u64) -> CycleRecord {
-    let of_fault = |given: &Given| Strike {
-        event: given.event,
-        replicas: given.hit.iter().map(|id| id.0).collect(),
-        hit_leader: given.leader.is_some(),
-        began_ns: given.began_ns - zero_ns,
-        held_ns: given.held_ns - zero_ns,
-        lifted_ns: given.end_ns - zero_ns,
-        ended_ns: given.ended_ns - zero_ns,
-        met_no_flush: given.is_unseen(),
+fn cycle_record(timeline: &Timeline, steps: &[CompletedProcedure], zero_ns: u64) -> CycleRecord {
+    let of_fault = |injected: &InjectedFault| Strike {
+        event: injected.event,
+        replicas: injected.hit.iter().map(|id| id.0).collect(),
+        hit_leader: injected.leader.is_some(),
+        began_ns: injected.began_ns - zero_ns,
+        held_ns: injected.held_ns - zero_ns,
+        lifted_ns: injected.end_ns - zero_ns,
+        ended_ns: injected.ended_ns - zero_ns,
+        met_no_flush: injected.affected_no_flush(),
     };
-    let of_step = |step: &Step| Strike {
+    let of_step = |step: &CompletedProcedure| Strike {
         event: step.event,
         replicas: vec![step.replica.0],
         hit_leader: false,
@@ -158,7 +158,7 @@ fn record_of(timeline: &Timeline, steps: &[Step], zero_ns: u64) -> CycleRecord {
         met_no_flush: false,
     };
     let mut strikes =
-        Vec::from_iter(timeline.strikes.over.iter().map(of_fault).chain(steps.iter().map(of_step)));
+        Vec::from_iter(timeline.faults.over.iter().map(of_fault).chain(steps.iter().map(of_step)));
     strikes
         .sort_by(|one, other| one.began_ns.cmp(&other.began_ns).then_with(|| one.event.order(&other.event)));
     let rosters =
@@ -169,11 +169,11 @@ fn record_of(timeline: &Timeline, steps: &[Step], zero_ns: u64) -> CycleRecord {
 
 /// Returns the time until which requests count as due during an event.
 fn counts_until_ns(strike: &Strike) -> u64 {
-    strike.event.procedure().map_or(strike.lifted_ns, |_| strike.lifted_ns.max(strike.began_ns + DURING_NS))
+    strike.event.procedure().map_or(strike.lifted_ns, |_| strike.lifted_ns.max(strike.began_ns + MIN_PROCEDURE_WINDOW_NS))
 }
 
 /// Returns the periods of a record that its cycle's metrics refer to.
-fn course_of(record: &CycleRecord, zero_ns: u64) -> Course {
+fn cycle_periods(record: &CycleRecord, zero_ns: u64) -> CyclePeriods {
     let with_events =
         |from: fn(&Strike) -> u64| joined(record.strikes.iter().map(|one| from(one)..counts_until_ns(one)));
     let (during, beyond) = (with_events(|strike| strike.began_ns), record.stretches(Demand::MayStop));
@@ -182,7 +182,7 @@ fn course_of(record: &CycleRecord, zero_ns: u64) -> Course {
     let in_force = if beyond.is_empty() { with_events(|strike| strike.held_ns) } else { beyond };
     let [during, in_force] = [during, in_force]
         .map(|times| times.iter().map(|time| zero_ns + time.start..zero_ns + time.end).collect());
-    Course { since_ns: zero_ns + since_ns, during, in_force }
+    CyclePeriods { since_ns: zero_ns + since_ns, during, in_force }
 }
 
 /// Compares the logs of all running replicas after procedures, including replicas that are no longer members.
@@ -190,120 +190,120 @@ fn compare_logs(timeline: &Timeline) -> Result<(), EventError> {
     if timeline.tolerance.episode.procedures().next().is_none() {
         return Ok(());
     }
-    let found = conflicts(&timeline.scene.audit()?);
+    let found = conflicts(&timeline.cluster.audit()?);
     if found.is_empty() { Ok(()) } else { Err(EventError::Conflicts(found)) }
 }
 
 /// Waits out the undisturbed period, and returns whether leadership rotates. Rotation is checked only where a successor
 /// is reported: in real time, and for disk faults.
-fn pass_calm(timeline: &mut Timeline, calm: Duration) -> Result<bool, EventError> {
+fn wait_undisturbed(timeline: &mut Timeline, calm: Duration) -> Result<bool, EventError> {
     let has_disks = timeline.tolerance.episode.faults().any(|event| event.disk_trouble().is_some());
-    if !timeline.scene.pace().is_real && !has_disks {
+    if !timeline.cluster.config().is_real && !has_disks {
         return timeline.pass(calm).map(|()| false);
     }
-    let (began_ns, mut leaders) = (timeline.scene.now_ns(), Vec::new());
-    for look in 1..=LOOKS {
+    let (began_ns, mut leaders) = (timeline.cluster.now_ns(), Vec::new());
+    for sample in 1..=LEADER_SAMPLES {
         // The steps are unequal, because equal steps could see the same proposer every time.
-        let due_ns = began_ns + (calm * (look * look) / (LOOKS * LOOKS)).as_nanos() as u64;
-        timeline.pass(Duration::from_nanos(due_ns.saturating_sub(timeline.scene.now_ns())))?;
-        leaders.extend(timeline.scene.observe()?.leader);
+        let due_ns = began_ns + (calm * (sample * sample) / (LEADER_SAMPLES * LEADER_SAMPLES)).as_nanos() as u64;
+        timeline.pass(Duration::from_nanos(due_ns.saturating_sub(timeline.cluster.now_ns())))?;
+        leaders.extend(timeline.cluster.observe()?.leader);
     }
     leaders.dedup();
-    Ok(!timeline.tolerance.leaderless && leaders.len() > TURNS)
+    Ok(!timeline.tolerance.leaderless && leaders.len() > ROTATION_THRESHOLD)
 }
 
 /// Waits until the cluster serves again and its members have caught up, and then observes it. Returns the catch-up
 /// time, the end of the observation and the cluster's final state.
 fn recover(timeline: &mut Timeline) -> Result<(Option<u64>, u64, Observation), EventError> {
-    let (pace, tolerance) = (timeline.scene.pace(), timeline.tolerance);
+    let (config, tolerance) = (timeline.cluster.config(), timeline.tolerance);
     let after = Duration::from_nanos(nanos(tolerance.episode.load.after_s));
-    let Some(during) = timeline.strikes.over.last().map(|last| last.during.clone()) else {
+    let Some(during) = timeline.faults.over.last().map(|last| last.during.clone()) else {
         timeline.pass(after)?;
-        return Ok((None, timeline.scene.now_ns(), timeline.scene.observe()?));
+        return Ok((None, timeline.cluster.now_ns(), timeline.cluster.observe()?));
     };
     // If the load has no writes, only answers show that the cluster serves.
-    let served = |scene: &dyn Scene, now: &Observation| match tolerance.writes {
-        true => scene.writes_served(now),
-        false => scene.acknowledged(),
+    let served = |cluster: &dyn LoadedCluster, now: &Observation| match tolerance.writes {
+        true => cluster.writes_served(now),
+        false => cluster.acknowledged(),
     };
-    let served_before = served(timeline.scene, &during);
+    let served_before = served(timeline.cluster, &during);
     let mut caught_up_ns = None;
-    if pace.catch_up_look.is_some() {
-        let end_ns = timeline.scene.now_ns();
+    if config.catch_up_poll_interval.is_some() {
+        let end_ns = timeline.cluster.now_ns();
         catch_up(timeline, &during)?;
-        caught_up_ns = Some(timeline.scene.now_ns() - end_ns);
+        caught_up_ns = Some(timeline.cluster.now_ns() - end_ns);
     }
     // A cluster without a leader may need another election. The observation starts once it serves again.
-    let serves = |scene: &dyn Scene, now: &Observation| (served(scene, now) > served_before, 0);
-    wait_or_restart(timeline, None, serves)?.ok_or(RunError::NotServed(pace.limit))?;
+    let serves = |cluster: &dyn LoadedCluster, now: &Observation| (served(cluster, now) > served_before, 0);
+    wait_or_restart(timeline, None, serves)?.ok_or(RunError::NotServed(config.limit))?;
     timeline.pass(after)?;
-    let (watched_ns, now) = (timeline.scene.now_ns(), timeline.scene.observe()?);
+    let (watched_ns, now) = (timeline.cluster.now_ns(), timeline.cluster.observe()?);
     if caught_up_ns.is_some() {
         return Ok((caught_up_ns, watched_ns, now));
     }
     let now = catch_up(timeline, &now)?;
     // Restarting a replica that is stuck after a disk fault is not part of the outage.
-    let has_disks = timeline.strikes.over.iter().any(|given| !given.disks.is_empty());
-    Ok((None, if has_disks { watched_ns } else { timeline.scene.now_ns() }, now))
+    let has_disks = timeline.faults.over.iter().any(|injected| !injected.disks.is_empty());
+    Ok((None, if has_disks { watched_ns } else { timeline.cluster.now_ns() }, now))
 }
 
 /// Waits until all members are running and have delivered as much as the most advanced replica in `then`. If the
 /// protocol lets a replica miss writes, the members only have to be running.
 fn catch_up(timeline: &mut Timeline, then: &Observation) -> Result<Observation, EventError> {
-    let (pace, members) = (timeline.scene.pace(), timeline.members.clone());
-    let owed = if timeline.tolerance.leaderless { 0 } else { most_delivered(then) };
-    let have_all = |_: &dyn Scene, now: &Observation| {
+    let (config, members) = (timeline.cluster.config(), timeline.members.clone());
+    let owed = if timeline.tolerance.leaderless { 0 } else { max_delivered(then) };
+    let have_all = |_: &dyn LoadedCluster, now: &Observation| {
         let members = || members.iter().map(|id| &now.replicas[id.index()]);
         let progress = members().map(|member| member.delivered.min(owed)).sum();
         (members().all(|member| member.live && member.delivered >= owed), progress)
     };
-    Ok(wait_or_restart(timeline, pace.catch_up_look, have_all)?.ok_or(RunError::NotCaughtUp(pace.limit))?)
+    Ok(wait_or_restart(timeline, config.catch_up_poll_interval, have_all)?.ok_or(RunError::NotCaughtUp(config.limit))?)
 }
 
 /// Calls [`wait`], and restarts the replicas that had disk faults once if the cluster does not reach the state without
 /// that.
 fn wait_or_restart(
     timeline: &mut Timeline,
-    look: Option<Duration>,
-    state: impl Fn(&dyn Scene, &Observation) -> (bool, u64),
+    poll_interval: Option<Duration>,
+    state: impl Fn(&dyn LoadedCluster, &Observation) -> (bool, u64),
 ) -> Result<Option<Observation>, EventError> {
-    let (pace, members) = (timeline.scene.pace(), timeline.members.clone());
+    let (config, members) = (timeline.cluster.config(), timeline.members.clone());
     let may_be_stuck = |(id, disk): &(ReplicaId, DiskCycle)| !disk.restart_needed && members.contains(id);
-    let disks = timeline.strikes.over.iter().flat_map(|given| &given.disks);
+    let disks = timeline.faults.over.iter().flat_map(|injected| &injected.disks);
     let suspects = BTreeSet::from_iter(disks.filter(|one| may_be_stuck(one)).map(|(id, _)| *id));
     if !suspects.is_empty() {
-        if let Some(now) = wait(timeline, look, pace.patience, &state)? {
+        if let Some(now) = wait(timeline, poll_interval, config.restart_timeout, &state)? {
             return Ok(Some(now));
         }
         timeline
-            .strikes
+            .faults
             .over
             .iter_mut()
-            .flat_map(|given| &mut given.disks)
+            .flat_map(|injected| &mut injected.disks)
             .for_each(|(_, disk)| disk.restart_needed = true);
         for id in suspects {
-            if timeline.scene.observe()?.replicas[id.index()].live {
+            if timeline.cluster.observe()?.replicas[id.index()].live {
                 timeline.inject(Fault::Crash(id))?;
             }
             timeline.inject(Fault::Restart(id))?;
         }
     }
-    wait(timeline, look, pace.limit, state)
+    wait(timeline, poll_interval, config.limit, state)
 }
 
 /// Continues under load until `state` reports that it is done. Returns `None` if its progress count does not rise for
 /// `limit`.
 fn wait(
     timeline: &mut Timeline,
-    look: Option<Duration>,
+    poll_interval: Option<Duration>,
     limit: Duration,
-    state: impl Fn(&dyn Scene, &Observation) -> (bool, u64),
+    state: impl Fn(&dyn LoadedCluster, &Observation) -> (bool, u64),
 ) -> Result<Option<Observation>, EventError> {
-    let (pace, began_ns) = (timeline.scene.pace(), timeline.scene.now_ns());
+    let (config, began_ns) = (timeline.cluster.config(), timeline.cluster.now_ns());
     let (mut most, mut moved_ns) = (0, began_ns);
     loop {
-        let now = timeline.scene.observe()?;
-        let ((is_done, progress), now_ns) = (state(timeline.scene, &now), timeline.scene.now_ns());
+        let now = timeline.cluster.observe()?;
+        let ((is_done, progress), now_ns) = (state(timeline.cluster, &now), timeline.cluster.now_ns());
         if is_done {
             return Ok(Some(now));
         }
@@ -313,6 +313,6 @@ fn wait(
         if now_ns - moved_ns >= limit.as_nanos() as u64 {
             return Ok(None);
         }
-        timeline.pass(look.unwrap_or_else(|| pace.next_look(Duration::from_nanos(now_ns - began_ns))))?;
+        timeline.pass(poll_interval.unwrap_or_else(|| config.next_poll_delay(Duration::from_nanos(now_ns - began_ns))))?;
     }
 }

@@ -15,7 +15,7 @@ pub(super) enum EventError {
     #[error(
         "nothing was flushed during the fault, so it had no effect; a setting may make the server flush before it responds"
     )]
-    Unseen,
+    NoFlushAffected,
     /// Logs that the final check would not see conflict with each other.
     #[error("the logs of replicas conflict")]
     Conflicts(Vec<String>),
@@ -26,7 +26,7 @@ pub(super) enum EventError {
 
 impl EventError {
     /// Adds the seed that reproduces a failure to its message.
-    pub(super) fn of_seed(self, seed: u64) -> EventError {
+    pub(super) fn with_seed(self, seed: u64) -> EventError {
         if let EventError::Run(error) = self { failed(format!("seed {seed}: {error}")) } else { self }
     }
 }

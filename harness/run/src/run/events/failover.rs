@@ -8,17 +8,17 @@ use consensus_bench_load::load::Ended;
 use protocol_core::Observation;
 use serde_json::{Value, json};
 
-use super::super::observed::{is_led, view};
+use super::super::observed::{has_live_leader, view};
 use crate::measure::{FaultMarks, Succession};
 
 /// The time shown before the fault and after the first answer.
-const AROUND_NS: u64 = 200_000_000;
+const MARGIN_NS: u64 = 200_000_000;
 /// The maximum number of requests in a trace. More would make the file slow to open.
-const MOST_REQUESTS: usize = 20_000;
+const MAX_REQUESTS: usize = 20_000;
 
 /// The part of an observation that the trace shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Sight {
+struct ClusterState {
     leader: Option<usize>,
     term: u64,
     live: Vec<bool>,
@@ -26,16 +26,16 @@ struct Sight {
 
 /// The observed states of the cluster, each with the time at which it was first seen.
 #[derive(Debug, Default)]
-pub(super) struct Sights(RefCell<Vec<(u64, Sight)>>);
+pub(super) struct StateHistory(RefCell<Vec<(u64, ClusterState)>>);
 
-impl Sights {
-    pub(super) fn note(&self, at_ns: u64, now: &Observation) {
+impl StateHistory {
+    pub(super) fn record(&self, at_ns: u64, now: &Observation) {
         let live: Vec<bool> = now.replicas.iter().map(|one| one.live).collect();
-        let leader = now.leader.filter(|_| is_led(now)).map(|leader| leader.index());
-        let sight = Sight { leader, term: view(now), live };
+        let leader = now.leader.filter(|_| has_live_leader(now)).map(|leader| leader.index());
+        let state = ClusterState { leader, term: view(now), live };
         let mut seen = self.0.borrow_mut();
-        if seen.last().is_none_or(|(_, last)| *last != sight) {
-            seen.push((at_ns, sight));
+        if seen.last().is_none_or(|(_, last)| *last != state) {
+            seen.push((at_ns, state));
         }
     }
 }
@@ -47,24 +47,24 @@ pub(super) struct Failover<'a> {
     pub(super) marks: &'a FaultMarks,
     pub(super) succession: &'a Succession,
     pub(super) cycle: &'a FaultCycle,
-    pub(super) sights: &'a Sights,
+    pub(super) states: &'a StateHistory,
     pub(super) requests: &'a [Ended],
 }
 
 /// The process id in the trace. Viewers treat process 0 and thread 0 as a machine's idle time.
-const PROCESS: u64 = 1;
+const PROCESS_ID: u64 = 1;
 /// The tracks of the trace, from top to bottom. Requests get as many tracks as they need.
-const FAULT: u64 = 1;
-const OUTAGE: u64 = 2;
-const REPLICAS: u64 = 3;
+const FAULT_TRACK: u64 = 1;
+const OUTAGE_TRACK: u64 = 2;
+const FIRST_REPLICA_TRACK: u64 = 3;
 
 impl Failover<'_> {
     /// Returns the whole trace.
     pub(super) fn trace(&self) -> Value {
         let mut events = vec![
-            named("process_name", FAULT, &self.title),
-            named("thread_name", FAULT, "fault"),
-            named("thread_name", OUTAGE, "outage"),
+            name_event("process_name", FAULT_TRACK, &self.title),
+            name_event("thread_name", FAULT_TRACK, "fault"),
+            name_event("thread_name", OUTAGE_TRACK, "outage"),
         ];
         events.extend(self.outage());
         events.extend(self.replicas());
@@ -73,30 +73,30 @@ impl Failover<'_> {
     }
 
     fn starts_ns(&self) -> u64 {
-        self.marks.fault_ns.saturating_sub(AROUND_NS).max(self.marks.calm_ns)
+        self.marks.fault_ns.saturating_sub(MARGIN_NS).max(self.marks.calm_ns)
     }
 
     fn ends_ns(&self) -> u64 {
         let served = self.cycle.first_commit_ns.unwrap_or(self.marks.watched_ns - self.marks.fault_ns);
-        (self.marks.fault_ns + served + AROUND_NS).min(self.marks.watched_ns)
+        (self.marks.fault_ns + served + MARGIN_NS).min(self.marks.watched_ns)
     }
 
     /// Converts a time to microseconds since the trace's start, the unit of the format.
-    fn us(&self, at_ns: u64) -> f64 {
+    fn to_trace_us(&self, at_ns: u64) -> f64 {
         at_ns.saturating_sub(self.starts_ns()) as f64 / 1e3
     }
 
     fn slice(&self, name: &str, track: u64, (from, to): (u64, u64)) -> Value {
         let (from, to) = (from.max(self.starts_ns()), to.min(self.ends_ns()));
         json!({
-            "ph": "X", "name": name, "pid": PROCESS, "tid": track,
-            "ts": self.us(from), "dur": to.saturating_sub(from) as f64 / 1e3,
+            "ph": "X", "name": name, "pid": PROCESS_ID, "tid": track,
+            "ts": self.to_trace_us(from), "dur": to.saturating_sub(from) as f64 / 1e3,
         })
     }
 
     fn outage(&self) -> Vec<Value> {
         let FaultMarks { fault_ns, end_ns, .. } = *self.marks;
-        let mut events = vec![self.slice("fault", FAULT, (fault_ns, end_ns))];
+        let mut events = vec![self.slice("fault", FAULT_TRACK, (fault_ns, end_ns))];
         let served = self.cycle.first_commit_ns;
         let steps = [
             ("until others notice", self.succession.new_term_ns),
@@ -106,24 +106,24 @@ impl Failover<'_> {
         let mut from = fault_ns;
         for (name, since_fault) in steps {
             let Some(to) = since_fault.map(|ns| fault_ns + ns).filter(|&to| to > from) else { continue };
-            events.push(self.slice(name, OUTAGE, (from, to)));
+            events.push(self.slice(name, OUTAGE_TRACK, (from, to)));
             from = to;
         }
         events
     }
 
     fn replicas(&self) -> Vec<Value> {
-        let sights = self.sights.0.borrow();
-        let count = sights.first().map_or(0, |(_, sight)| sight.live.len());
+        let states = self.states.0.borrow();
+        let count = states.first().map_or(0, |(_, state)| state.live.len());
         let mut events = Vec::new();
         for replica in 0..count {
-            let track = REPLICAS + replica as u64;
-            events.push(named("thread_name", track, &format!("replica {replica}")));
+            let track = FIRST_REPLICA_TRACK + replica as u64;
+            events.push(name_event("thread_name", track, &format!("replica {replica}")));
             let mut last: Option<(u64, String)> = None;
-            for (at, sight) in sights.iter() {
-                let name = match sight {
-                    sight if !sight.live[replica] => "down".to_string(),
-                    sight if sight.leader == Some(replica) => format!("leads, term {}", sight.term),
+            for (at, state) in states.iter() {
+                let name = match state {
+                    state if !state.live[replica] => "down".to_string(),
+                    state if state.leader == Some(replica) => format!("leads, term {}", state.term),
                     _ => "follows".into(),
                 };
                 if last.as_ref().is_none_or(|(_, known)| *known != name)
@@ -141,13 +141,13 @@ impl Failover<'_> {
 
     fn requests(&self) -> Vec<Value> {
         let span = self.starts_ns()..self.ends_ns();
-        let shown = self.requests.iter().filter(|one| span.contains(&one.intended_ns)).take(MOST_REQUESTS);
+        let shown = self.requests.iter().filter(|one| span.contains(&one.intended_ns)).take(MAX_REQUESTS);
         let ends = |(id, one): (usize, &Ended)| {
             let name = if one.acknowledged { "request" } else { "failed" };
             let end = |phase: &str, at| {
                 json!({
                     "ph": phase, "cat": "request", "name": name, "id2": { "local": id.to_string() },
-                    "pid": PROCESS, "tid": FAULT, "ts": self.us(at),
+                    "pid": PROCESS_ID, "tid": FAULT_TRACK, "ts": self.to_trace_us(at),
                 })
             };
             [end("b", one.intended_ns), end("e", one.ended_ns.min(self.ends_ns()))]
@@ -156,8 +156,8 @@ impl Failover<'_> {
     }
 }
 
-fn named(what: &str, track: u64, name: &str) -> Value {
-    json!({ "ph": "M", "name": what, "pid": PROCESS, "tid": track, "args": { "name": name } })
+fn name_event(what: &str, track: u64, name: &str) -> Value {
+    json!({ "ph": "M", "name": what, "pid": PROCESS_ID, "tid": track, "args": { "name": name } })
 }
 
 #[cfg(test)]
@@ -199,11 +199,11 @@ mod tests {
                 Ended { intended_ns: due, ended_ns: served + MS, acknowledged: true }
             })
             .collect();
-        let sights = Sights::default();
-        sights.note(0, &seen(Some(0), 1, [true; 3]));
-        sights.note(1_001 * MS, &seen(None, 1, [false, true, true]));
-        sights.note(1_300 * MS, &seen(Some(2), 2, [false, true, true]));
-        sights.note(1_302 * MS, &seen(Some(2), 2, [false, true, true]));
+        let states = StateHistory::default();
+        states.record(0, &seen(Some(0), 1, [true; 3]));
+        states.record(1_001 * MS, &seen(None, 1, [false, true, true]));
+        states.record(1_300 * MS, &seen(Some(2), 2, [false, true, true]));
+        states.record(1_302 * MS, &seen(Some(2), 2, [false, true, true]));
         let succession = Succession { new_term_ns: Some(250 * MS), new_leader_ns: Some(300 * MS) };
         let cycle = fault_cycle(&requests, &marks);
         let (title, succession) = ("toy".into(), &succession);
@@ -212,7 +212,7 @@ mod tests {
             marks: &marks,
             succession,
             cycle: &cycle,
-            sights: &sights,
+            states: &states,
             requests: &requests,
         };
         let trace = failover.trace();

@@ -7,11 +7,11 @@ use super::tolerance::Tolerance;
 
 /// Returns the reason why a fault would have no replicas to affect at its time, with its line and key, or `None` if all
 /// faults are feasible.
-pub(super) fn impossible_fault(tolerance: &Tolerance) -> Option<String> {
+pub(super) fn find_infeasible_fault(tolerance: &Tolerance) -> Option<String> {
     let episode = tolerance.episode;
     let faults = Vec::from_iter(episode.faults());
     faults.iter().enumerate().find_map(|(index, event)| {
-        let why = why_not(tolerance, event, &faults[..=index])?;
+        let why = infeasibility_reason(tolerance, event, &faults[..=index])?;
         let target =
             event.target.filter(|_| episode.is_timeline()).map(|one| format!("target = {}: ", one.name()));
         Some(episode.about(event, &(target.unwrap_or_default() + &why)))
@@ -20,7 +20,7 @@ pub(super) fn impossible_fault(tolerance: &Tolerance) -> Option<String> {
 
 /// Returns the reason why `event` is not feasible. `so_far` holds the faults that begin no later than `event`,
 /// including itself.
-fn why_not(tolerance: &Tolerance, event: &Event, so_far: &[&Event]) -> Option<String> {
+fn infeasibility_reason(tolerance: &Tolerance, event: &Event, so_far: &[&Event]) -> Option<String> {
     let episode = tolerance.episode;
     let at_ns = episode.span_ns(event).start;
     let (members, down) = members_at(episode, at_ns);

@@ -12,19 +12,19 @@ use protocol_core::{Counters, Traffic};
 
 use super::availability::{availability, availability_metric, virtual_availability_metrics};
 use super::cause::unrecovered_ns;
-use super::cycle::Seen;
+use super::cycle::ObservedCycle;
 use super::tolerance::Tolerance;
-use crate::measure::p99_of;
+use crate::measure::response_ns_p99;
 use crate::measure::{
-    FaultMarks, acknowledged_in, change_metrics, cycle_of_course, disk_metrics, fault_metrics, gap_before,
+    FaultMarks, count_acknowledged, procedure_metrics, fault_cycle_with_periods, disk_metrics, fault_metrics, longest_gap_before,
     longest_outage, read_metrics, restart_metric, succession_metrics, transfer_floor, virtual_disk_metrics,
     virtual_fault_metrics,
 };
 
 /// The evaluated cycles of one cluster, or of all clusters of an episode.
 #[derive(Default)]
-pub(super) struct Judged {
-    pub(super) seen: Vec<Seen>,
+pub(super) struct EvaluatedCycles {
+    pub(super) seen: Vec<ObservedCycle>,
     /// The cycles of writes if reads are evaluated separately, and otherwise of all requests.
     pub(super) cycles: Vec<FaultCycle>,
     /// The same cycles for reads only. It is empty unless reads are evaluated separately.
@@ -47,17 +47,17 @@ pub(super) struct Judged {
 
 /// The results of one cluster.
 pub(super) struct ClusterRun {
-    pub(super) judged: Judged,
+    pub(super) evaluated: EvaluatedCycles,
     pub(super) safety: Safety,
 }
 
-impl Judged {
+impl EvaluatedCycles {
     /// Evaluates the cycles of one cluster. A leader may still answer reads when it can no longer write, so with a
     /// leader the main metrics cover writes, and reads are evaluated separately.
-    pub(super) fn of(tolerance: &Tolerance, seen: Vec<Seen>, trace: Trace, seed: Option<u64>) -> Judged {
+    pub(super) fn new(tolerance: &Tolerance, seen: Vec<ObservedCycle>, trace: Trace, seed: Option<u64>) -> EvaluatedCycles {
         let cycles_of = |ends: &[Ended]| {
-            let cycle = |one: &Seen| {
-                let found = cycle_of_course(ends, &one.marks, &one.course);
+            let cycle = |one: &ObservedCycle| {
+                let found = fault_cycle_with_periods(ends, &one.marks, &one.periods);
                 let p99_before_ns = p99_undisturbed(ends, &one.marks).unwrap_or(found.p99_before_ns);
                 FaultCycle { seed, caught_up_ns: one.caught_up_ns, p99_before_ns, ..found }
             };
@@ -65,24 +65,24 @@ impl Judged {
         };
         let false_acknowledgements =
             seen.iter().map(|one| false_acknowledgements(tolerance, one, &trace)).sum();
-        let (judged, of_reads) = if tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty() {
+        let (evaluated, of_reads) = if tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty() {
             (trace.writes, cycles_of(&trace.reads))
         } else {
             (trace.together(), Vec::new())
         };
-        let gaps_before_ns = seen.iter().map(|one| gap_before(&judged, &one.marks)).collect();
-        let p99_after_ns = seen.iter().filter_map(|one| p99_after(&judged, &one.marks)).collect();
+        let gaps_before_ns = seen.iter().map(|one| longest_gap_before(&evaluated, &one.marks)).collect();
+        let p99_after_ns = seen.iter().filter_map(|one| p99_after(&evaluated, &one.marks)).collect();
         let with_faults = seen.iter().filter(|_| tolerance.episode.faults().next().is_some());
         let availability =
-            with_faults.filter_map(|one| availability(&judged, &one.marks, &one.course.during)).collect();
-        let unrecovered = |one: &Seen| {
-            unrecovered_ns(&judged, longest_outage(&judged, &one.marks), &one.record, one.zero_ns)
+            with_faults.filter_map(|one| availability(&evaluated, &one.marks, &one.periods.during)).collect();
+        let unrecovered = |one: &ObservedCycle| {
+            unrecovered_ns(&evaluated, longest_outage(&evaluated, &one.marks), &one.record, one.zero_ns)
         };
         // For a single fault, the other metrics already show whether the cluster recovered.
         let unrecovered_ns =
             seen.iter().filter(|_| tolerance.episode.is_timeline()).filter_map(unrecovered).collect();
-        Judged {
-            cycles: cycles_of(&judged),
+        EvaluatedCycles {
+            cycles: cycles_of(&evaluated),
             seen,
             of_reads,
             gaps_before_ns,
@@ -96,7 +96,7 @@ impl Judged {
     }
 
     /// Adds the cycles of another cluster.
-    pub(super) fn include(&mut self, other: Judged) {
+    pub(super) fn include(&mut self, other: EvaluatedCycles) {
         self.seen.extend(other.seen);
         self.cycles.extend(other.cycles);
         self.of_reads.extend(other.of_reads);
@@ -123,7 +123,7 @@ impl Judged {
         let (episode, seen) = (tolerance.episode, &self.seen);
         let changes: Vec<_> = seen.iter().filter_map(|one| one.change).collect();
         let disks: Vec<_> = seen.iter().flat_map(|one| one.disks.iter().copied()).collect();
-        let mut others = change_metrics(episode.state_bytes().is_some(), &changes);
+        let mut others = procedure_metrics(episode.state_bytes().is_some(), &changes);
         others.extend(transfer_floor(episode.state_bytes(), bandwidth));
         let unrecovered = self.unrecovered_ns.iter().min();
         others.extend(unrecovered.map(|&ns| {
@@ -169,12 +169,12 @@ impl Judged {
         metrics.extend(calm.map(|ns| Metric::exact("response_ns_p99_before", ns as f64)));
         metrics.extend(virtual_availability_metrics(&self.availability));
         metrics.extend(virtual_disk_metrics(&disks));
-        metrics.extend(self.costs_of_recovery());
+        metrics.extend(self.recovery_costs());
         metrics
     }
 
     /// Returns the costs of recovery, each as its maximum over the cycles.
-    fn costs_of_recovery(&self) -> impl Iterator<Item = Metric> {
+    fn recovery_costs(&self) -> impl Iterator<Item = Metric> {
         let traffic = || self.work.iter().map(|work| work.traffic);
         let worst = [
             ("response_ns_p99_after", self.p99_after_ns.iter().copied().max()),
@@ -189,11 +189,11 @@ impl Judged {
 
 /// Counts the commands that were due and acknowledged while no quorum was available. Reads are excluded if there is a
 /// leader, which may answer them alone, or a disk fault, because reads need no disk.
-fn false_acknowledgements(tolerance: &Tolerance, seen: &Seen, trace: &Trace) -> u64 {
+fn false_acknowledgements(tolerance: &Tolerance, seen: &ObservedCycle, trace: &Trace) -> u64 {
     let lacks_disks = tolerance.episode.faults().any(|event| event.seizes() == Some(Seizure::Disk));
     let reads = if tolerance.leaderless && !lacks_disks { &trace.reads[..] } else { &[] };
     let count = |time: Range<u64>| {
-        acknowledged_in(
+        count_acknowledged(
             trace.writes.iter().chain(reads),
             &(seen.zero_ns + time.start..seen.zero_ns + time.end),
         )
@@ -204,9 +204,9 @@ fn false_acknowledgements(tolerance: &Tolerance, seen: &Seen, trace: &Trace) -> 
 /// Returns the 99th percentile of the requests that began and ended before the first event. Requests still in flight
 /// are excluded, because the event affects them and on slow links they exceed 1 % of the requests.
 fn p99_undisturbed(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {
-    p99_of(ends.iter().filter(|one| one.intended_ns >= marks.calm_ns && one.ended_ns < marks.fault_ns))
+    response_ns_p99(ends.iter().filter(|one| one.intended_ns >= marks.calm_ns && one.ended_ns < marks.fault_ns))
 }
 
 fn p99_after(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {
-    p99_of(ends.iter().filter(|one| (marks.ended_ns..marks.watched_ns).contains(&one.intended_ns)))
+    response_ns_p99(ends.iter().filter(|one| (marks.ended_ns..marks.watched_ns).contains(&one.intended_ns)))
 }

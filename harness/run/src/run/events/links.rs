@@ -11,7 +11,7 @@ type Link = (ReplicaId, ReplicaId);
 
 /// The combined effect of faults on one link.
 #[derive(Clone, Copy, Default, PartialEq)]
-struct Condition {
+struct LinkCondition {
     is_cut: bool,
     extra_delay: Duration,
     loss: f64,
@@ -19,7 +19,7 @@ struct Condition {
 
 /// The way in which a cluster restores a link that passed no messages.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Mending {
+pub(super) enum HealMode {
     /// All links are healed together, which creates new connections.
     AllAtOnce,
     /// Each link recovers by itself once its loss is below 100 %. This applies to the TCP connections of servers, which
@@ -30,16 +30,16 @@ pub(super) enum Mending {
 
 /// The combined effect of some events on all links.
 #[derive(Default)]
-pub(super) struct Links(BTreeMap<Link, Condition>);
+pub(super) struct LinkConditions(BTreeMap<Link, LinkCondition>);
 
-impl Links {
+impl LinkConditions {
     /// Combines events, each given as a list of faults. Delays add up, and each loss applies to the messages that the
     /// other losses let through.
-    pub(super) fn sum<'a>(events: impl IntoIterator<Item = &'a [Fault]>) -> Links {
-        let mut sum = Links::default();
+    pub(super) fn sum<'a>(events: impl IntoIterator<Item = &'a [Fault]>) -> LinkConditions {
+        let mut sum = LinkConditions::default();
         for faults in events {
             // An event lists a link twice if it affects both of its ends.
-            for (link, own) in BTreeMap::from_iter(faults.iter().filter_map(|&fault| Condition::of(fault))) {
+            for (link, own) in BTreeMap::from_iter(faults.iter().filter_map(|&fault| LinkCondition::from_fault(fault))) {
                 let all = sum.0.entry(link).or_default();
                 all.is_cut |= own.is_cut;
                 all.extra_delay += own.extra_delay;
@@ -52,21 +52,21 @@ impl Links {
     /// Returns the faults that begin an event. `self` must already include the event.
     pub(super) fn begin(&self, own: &[Fault]) -> Vec<Fault> {
         let with_others = |&fault| match fault {
-            Fault::Degrade { from, to, .. } => self.on((from, to)).degrade((from, to)),
+            Fault::Degrade { from, to, .. } => self.condition((from, to)).degrade((from, to)),
             other => other,
         };
         own.iter().map(with_others).collect()
     }
 
     /// Returns the faults that end an event and leave `self`, the sum of the other events, in force.
-    pub(super) fn end(&self, own: &[Fault], mending: Mending) -> Vec<Fault> {
-        let own = Links::sum([own]).0;
-        let comes_back = |(&link, own): (&Link, &Condition)| {
-            let left = self.on(link);
+    pub(super) fn end(&self, own: &[Fault], heal_mode: HealMode) -> Vec<Fault> {
+        let own = LinkConditions::sum([own]).0;
+        let comes_back = |(&link, own): (&Link, &LinkCondition)| {
+            let left = self.condition(link);
             !left.is_cut && (own.is_cut || own.loss >= 1.0 && left.loss < 1.0)
         };
         if !own.is_empty()
-            && (self.0.is_empty() || mending == Mending::AllAtOnce && own.iter().any(comes_back))
+            && (self.0.is_empty() || heal_mode == HealMode::AllAtOnce && own.iter().any(comes_back))
         {
             let cuts =
                 self.0.iter().filter(|(_, left)| left.is_cut).map(|(&(from, to), _)| Fault::Cut { from, to });
@@ -79,33 +79,33 @@ impl Links {
         }
         own.iter()
             .filter(|(_, own)| own.is_degraded())
-            .map(|(&link, _)| self.on(link).degrade(link))
+            .map(|(&link, _)| self.condition(link).degrade(link))
             .collect()
     }
 
-    fn on(&self, link: Link) -> Condition {
+    fn condition(&self, link: Link) -> LinkCondition {
         self.0.get(&link).copied().unwrap_or_default()
     }
 }
 
-impl Mending {
+impl HealMode {
     /// Converts a fault to a form that this kind of mending can end.
-    pub(super) fn form_of(self, fault: Fault) -> Fault {
+    pub(super) fn adapt_fault(self, fault: Fault) -> Fault {
         match (self, fault) {
-            (Mending::OneByOne, Fault::Cut { from, to }) => {
-                Condition { loss: 1.0, ..Condition::default() }.degrade((from, to))
+            (HealMode::OneByOne, Fault::Cut { from, to }) => {
+                LinkCondition { loss: 1.0, ..LinkCondition::default() }.degrade((from, to))
             }
             _ => fault,
         }
     }
 }
 
-impl Condition {
-    fn of(fault: Fault) -> Option<(Link, Condition)> {
+impl LinkCondition {
+    fn from_fault(fault: Fault) -> Option<(Link, LinkCondition)> {
         match fault {
-            Fault::Cut { from, to } => Some(((from, to), Condition { is_cut: true, ..Condition::default() })),
+            Fault::Cut { from, to } => Some(((from, to), LinkCondition { is_cut: true, ..LinkCondition::default() })),
             Fault::Degrade { from, to, extra_delay, loss } => {
-                Some(((from, to), Condition { is_cut: false, extra_delay, loss }))
+                Some(((from, to), LinkCondition { is_cut: false, extra_delay, loss }))
             }
             _ => None,
         }
@@ -131,8 +131,8 @@ mod tests {
         Fault::Degrade { from: ReplicaId(0), to: ReplicaId(1), extra_delay: Duration::from_millis(ms), loss }
     }
 
-    fn sum(events: &[Fault]) -> Links {
-        Links::sum(events.chunks(1))
+    fn sum(events: &[Fault]) -> LinkConditions {
+        LinkConditions::sum(events.chunks(1))
     }
 
     #[test]
@@ -144,7 +144,7 @@ mod tests {
             [degrade(0, 1.0)]
         );
         let twice = [degrade(5, 0.1); 2];
-        assert_eq!(Links::sum([&twice[..]]).begin(&twice), twice);
+        assert_eq!(LinkConditions::sum([&twice[..]]).begin(&twice), twice);
     }
 
     #[test]
@@ -158,13 +158,13 @@ mod tests {
             (CUT, vec![slow, OTHER_CUT], vec![Fault::Heal, OTHER_CUT, slow]),
             (dead, vec![slow], vec![Fault::Heal, slow]),
         ] {
-            assert_eq!(sum(&others).end(&[ends], Mending::AllAtOnce), given, "{ends:?} beside {others:?}");
+            assert_eq!(sum(&others).end(&[ends], HealMode::AllAtOnce), given, "{ends:?} beside {others:?}");
         }
     }
 
     #[test]
     fn a_cut_between_servers_is_never_lifted_to_end_another() {
-        let [ends, stays] = [CUT, OTHER_CUT].map(|cut| Mending::OneByOne.form_of(cut));
-        assert_eq!(sum(&[stays]).end(&[ends], Mending::OneByOne), [degrade(0, 0.0)]);
+        let [ends, stays] = [CUT, OTHER_CUT].map(|cut| HealMode::OneByOne.adapt_fault(cut));
+        assert_eq!(sum(&[stays]).end(&[ends], HealMode::OneByOne), [degrade(0, 0.0)]);
     }
 }

@@ -37,13 +37,13 @@ pub use tolerance::bears_faults;
 use super::core_use::CoreUse;
 use super::{Pair, RunError};
 use crate::measure::{fault_metrics_of_scenario, keep_one_timeline};
-use crate::place::{Place, is_server, no_fault_of};
+use crate::place::{Place, is_server, disk_fault_refusal};
 use error::EventError;
-use feasible::impossible_fault;
-use judged::{ClusterRun, Judged};
-use real_time::Witness;
+use feasible::find_infeasible_fault;
+use judged::{ClusterRun, EvaluatedCycles};
+use real_time::ClusterTrace;
 use tolerance::Tolerance;
-use virtual_time::Simulated;
+use virtual_time::SimulatedEpisode;
 
 /// Returns the reason why a protocol cannot run an episode or its numbers would be meaningless, or `None` if it can
 /// run.
@@ -58,11 +58,11 @@ pub(super) fn refusal(
     }
     let tolerance = tolerance(pair, episode)?;
     let out_of_reach =
-        || episode.faults().find_map(|event| no_fault_of(&*pair.protocol, place, event.disk_trouble()?));
-    let why = tolerance.means_nothing().or_else(out_of_reach).map(String::from);
-    match (why.or_else(|| impossible_fault(&tolerance)), &episode.load.clock) {
+        || episode.faults().find_map(|event| disk_fault_refusal(&*pair.protocol, place, event.disk_trouble()?));
+    let why = tolerance.meaningless_reason().or_else(out_of_reach).map(String::from);
+    match (why.or_else(|| find_infeasible_fault(&tolerance)), &episode.load.clock) {
         (None, Clock::Virtual { topology, clients }) => {
-            Simulated::new(pair, &tolerance, (topology, *clients))?.refusal()
+            SimulatedEpisode::new(pair, &tolerance, (topology, *clients))?.refusal()
         }
         (why, _) => Ok(why),
     }
@@ -100,17 +100,17 @@ pub(super) fn run(
                 progress,
                 found: &mut found,
                 result,
-                judged: Judged::default(),
+                evaluated: EvaluatedCycles::default(),
                 is_safe: true,
             };
             let ended = run.measure();
-            let judged = run.judged;
-            if !judged.seen.is_empty() {
-                found.tolerated = judged.is_tolerated();
-                let cycles = judged.seen.into_iter().map(|seen| seen.record).collect();
+            let evaluated = run.evaluated;
+            if !evaluated.seen.is_empty() {
+                found.tolerated = evaluated.is_tolerated();
+                let cycles = evaluated.seen.into_iter().map(|seen| seen.record).collect();
                 record.episodes.push(EpisodeRecord { name: episode.name.clone(), cycles });
             }
-            found.cycles = judged.cycles;
+            found.cycles = evaluated.cycles;
             keep_one_timeline(&mut found.cycles);
             match ended {
                 // An interrupted episode has not failed.
@@ -163,7 +163,7 @@ struct EpisodeRun<'a> {
     progress: &'a Progress,
     found: &'a mut FaultResult,
     result: &'a mut ScenarioResult,
-    judged: Judged,
+    evaluated: EvaluatedCycles,
     is_safe: bool,
 }
 
@@ -178,20 +178,20 @@ impl EpisodeRun<'_> {
                 (pair.scenario.network.bandwidth_bytes_per_s, Vec::new())
             }
             Clock::Virtual { topology, clients } => {
-                let mut simulated = Simulated::new(pair, tolerance, (topology, *clients))?;
+                let mut simulated = SimulatedEpisode::new(pair, tolerance, (topology, *clients))?;
                 for index in 0..episode.repeats {
                     let seed = pair.scenario.seed.wrapping_add(index as u64);
                     self.progress.step(&format!("{}, seed {seed}", episode.name));
-                    let judged = self.check(simulated.run(index, true).map_err(|error| error.of_seed(seed))?);
-                    self.judged.include(judged);
+                    let evaluated = self.check(simulated.run(index, true).map_err(|error| error.with_seed(seed))?);
+                    self.evaluated.include(evaluated);
                 }
-                let costs = simulated.costs_of_change()?.map(|(run, costs)| (self.check(run), costs));
+                let costs = simulated.measure_change_costs()?.map(|(run, costs)| (self.check(run), costs));
                 self.result.exact.get_or_insert_default().events += simulated.events;
                 (simulated.bandwidth, costs.map(|(_, costs)| costs).unwrap_or_default())
             }
         };
         if self.is_safe {
-            self.found.metrics = self.judged.metrics(tolerance, pair.scenario.seed, bandwidth);
+            self.found.metrics = self.evaluated.metrics(tolerance, pair.scenario.seed, bandwidth);
             self.found.metrics.extend(costs);
         }
         Ok(())
@@ -206,20 +206,20 @@ impl EpisodeRun<'_> {
         let is_reused =
             is_server(&*pair.protocol) && shows_its_health && episode.procedures().next().is_none();
         let per_cluster = if is_reused { episode.repeats } else { 1 };
-        let mut witnesses: Vec<Witness> = Vec::new();
+        let mut cluster_traces: Vec<ClusterTrace> = Vec::new();
         for first in (0..episode.repeats).step_by(per_cluster).take_while(|_| !interrupt::requested()) {
             let (cycles, fsync) = (first..first + per_cluster, &mut self.result.fsync);
             match real_time::run(pair, tolerance, cycles, (self.folder, self.progress), fsync) {
-                Ok((run, witness)) => {
-                    let judged = self.check(run);
-                    self.judged.include(judged);
-                    witnesses.push(witness);
+                Ok((run, cluster_trace)) => {
+                    let evaluated = self.check(run);
+                    self.evaluated.include(evaluated);
+                    cluster_traces.push(cluster_trace);
                 }
                 // Earlier clusters keep their numbers.
                 Err(_) if interrupt::requested() => break,
                 // Occasionally a fault meets no flush, and the cycle is skipped. If that happens in the first cycle,
                 // the system may never flush, and is not tried again.
-                Err(EventError::Unseen) if !witnesses.is_empty() => {}
+                Err(EventError::NoFlushAffected) if !cluster_traces.is_empty() => {}
                 Err(error) => return Err(error),
             }
         }
@@ -227,25 +227,25 @@ impl EpisodeRun<'_> {
             return Ok(());
         }
         let waited = CoreUse::disturbance(
-            &Vec::from_iter(witnesses.iter().map(|witness| witness.waited_share)),
+            &Vec::from_iter(cluster_traces.iter().map(|cluster_trace| cluster_trace.waited_share)),
             &pair.scenario,
         );
         if let Some(why) = waited.filter(|_| self.result.disturbed.is_empty()) {
             self.result.disturbed.push(format!("in {}, {why}", episode.name));
         }
-        real_time::write_failover(pair, &episode.name, self.folder, &self.judged, &witnesses)
+        real_time::write_failover(pair, &episode.name, self.folder, &self.evaluated, &cluster_traces)
     }
 
     /// Records a cluster's safety check immediately, so that a later failing cycle cannot hide this cluster's
     /// violations.
-    fn check(&mut self, ClusterRun { judged, mut safety }: ClusterRun) -> Judged {
-        let (name, count) = (&self.found.fault, judged.false_acknowledgements);
+    fn check(&mut self, ClusterRun { evaluated, mut safety }: ClusterRun) -> EvaluatedCycles {
+        let (name, count) = (&self.found.fault, evaluated.false_acknowledgements);
         safety.violations.extend((count > 0).then(|| {
             format!("{name}: {count} commands were acknowledged while a majority could not take part")
         }));
         self.is_safe &= safety.violations.is_empty();
         self.found.note_check(&mut safety);
         self.result.safety.include(safety);
-        judged
+        evaluated
     }
 }

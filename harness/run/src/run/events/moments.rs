@@ -6,7 +6,7 @@ use consensus_bench_data::row::{Demand, Moment, Strike};
 use consensus_bench_data::scenario::{DiskTrouble, FaultKind, FaultTarget};
 use protocol_core::{Members, ReplicaId};
 
-use super::reach::Severed;
+use super::reach::SeveredLinks;
 use super::tolerance::Tolerance;
 
 /// The members of a cluster, according to the operator's changes.
@@ -23,13 +23,13 @@ pub(super) struct Roster {
 /// others, so only replicas that lack the same ability are counted together.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Ability {
-    Hear,
-    Speak,
-    Save,
+    Receive,
+    Send,
+    Persist,
 }
 
 impl Roster {
-    pub(super) fn of(members: Members) -> Roster {
+    pub(super) fn new(members: Members) -> Roster {
         Roster { next: members.clone(), members, down: Members::new() }
     }
 }
@@ -76,19 +76,19 @@ fn moment(
     };
     let (faulty, all, both) =
         (out(&|_| true), &roster.members | &roster.next, [&roster.members, &roster.next]);
-    let severed = Severed::by(strikes, from_ns);
+    let severed = SeveredLinks::from_strikes(strikes, from_ns);
     let is_tolerated = both.iter().all(|members| {
-        members.len() - severed.best_connected(&(*members - &faulty)) <= tolerance.tolerates(members.len())
+        members.len() - severed.max_direct_peers(&(*members - &faulty)) <= tolerance.tolerates(members.len())
     });
     // No election was in progress when the first fault removed the leader.
     let first = strikes.iter().find(|strike| strike.silenced());
     let leader_lost = first
         .filter(|one| one.hit_leader && one.event.target == Some(FaultTarget::Majority) && is_in_force(one));
-    let joined = severed.largest_part(&(&all - &out(&|strike| is_absent(tolerance, strike))));
+    let joined = severed.largest_component(&(&all - &out(&|strike| is_absent(tolerance, strike))));
     let lacks_quorum = |ability| {
-        let left = all.difference(&out(&|strike| takes(tolerance, strike, ability))).count();
+        let left = all.difference(&out(&|strike| removes_ability(tolerance, strike, ability))).count();
         let left = left.min(joined);
-        let needs_leader = leader_lost.is_some_and(|strike| takes(tolerance, strike, ability));
+        let needs_leader = leader_lost.is_some_and(|strike| removes_ability(tolerance, strike, ability));
         both.iter().all(|members| tolerance.must_stop(members.len(), left, needs_leader))
     };
     // In real time, injecting or lifting one fault may lift the others for an instant.
@@ -99,7 +99,7 @@ fn moment(
         true => Demand::GoOn,
         false
             if !is_in_flux
-                && [Ability::Hear, Ability::Speak, Ability::Save].into_iter().any(lacks_quorum) =>
+                && [Ability::Receive, Ability::Send, Ability::Persist].into_iter().any(lacks_quorum) =>
         {
             Demand::MustStop
         }
@@ -111,19 +111,19 @@ fn moment(
 
 /// Returns whether a fault's replicas can neither receive nor send, and so cannot relay messages.
 fn is_absent(tolerance: &Tolerance, strike: &Strike) -> bool {
-    takes(tolerance, strike, Ability::Hear) && takes(tolerance, strike, Ability::Speak)
+    removes_ability(tolerance, strike, Ability::Receive) && removes_ability(tolerance, strike, Ability::Send)
 }
 
 /// Returns whether a fault that silences its replicas certainly takes this ability from them. A Byzantine replica may
 /// still vote, a flush that failed once may be retried, and under partial connectivity every replica reaches the hub.
-fn takes(tolerance: &Tolerance, strike: &Strike, ability: Ability) -> bool {
+fn removes_ability(tolerance: &Tolerance, strike: &Strike, ability: Ability) -> bool {
     match strike.event.kind {
         EventKind::Fault(FaultKind::Crash | FaultKind::Pause | FaultKind::Cut | FaultKind::Loss)
         | EventKind::Disk(DiskTrouble::PowerFailure) => true,
-        EventKind::Fault(FaultKind::CutIncoming) => ability == Ability::Hear,
-        EventKind::Fault(FaultKind::CutOutgoing) => ability == Ability::Speak,
+        EventKind::Fault(FaultKind::CutIncoming) => ability == Ability::Receive,
+        EventKind::Fault(FaultKind::CutOutgoing) => ability == Ability::Send,
         EventKind::Disk(DiskTrouble::Stall | DiskTrouble::Fail | DiskTrouble::Full) => {
-            ability == Ability::Save && tolerance.waits_for_disks
+            ability == Ability::Persist && tolerance.waits_for_disks
         }
         _ => false,
     }
@@ -134,13 +134,13 @@ mod tests {
     use consensus_bench_data::plan::Episode;
     use protocol_core::Quorums;
 
-    use super::super::tolerance::tests::{ALIKE, ByQuorums, EAGER, LED, LED_BY_ONE, episode, tolerance};
+    use super::super::tolerance::tests::{LEADERLESS_MAJORITY, QuorumsFn, LEADERLESS_WRITES_ALONE, LEADER_MAJORITY, LEADER_COMMITS_ALONE, episode, tolerance};
     use super::*;
 
     /// Returns the demands if the events affect the replicas in `hit` as planned. Replica 0 is the leader.
     fn demands(
         episode: &Episode,
-        quorums: ByQuorums,
+        quorums: QuorumsFn,
         hit: &[&[u32]],
         rosters: &[(u64, Roster)],
     ) -> Vec<Demand> {
@@ -162,7 +162,7 @@ mod tests {
     }
 
     fn three() -> Roster {
-        Roster::of(ReplicaId::all(3).collect())
+        Roster::new(ReplicaId::all(3).collect())
     }
 
     #[test]
@@ -181,7 +181,7 @@ mod tests {
                 "{{ kind = '{first}', target = 'leader', for_s = 3 }}, {{ kind = '{second}', target = 'follower', at_s = 1, for_s = 1 }}"
             );
             assert_eq!(
-                demands(&episode("event", &events), LED, &[&[0], &[other]], &[(0, three())]),
+                demands(&episode("event", &events), LEADER_MAJORITY, &[&[0], &[other]], &[(0, three())]),
                 expected,
                 "{events}"
             );
@@ -190,18 +190,18 @@ mod tests {
 
     #[test]
     fn a_cluster_must_stop_only_where_its_quorum_is_missing() {
-        const FLEXIBLE: ByQuorums = |_, _| Ok(Quorums::from([("commit", 2), ("election", 4)]));
+        const FLEXIBLE: QuorumsFn = |_, _| Ok(Quorums::from([("commit", 2), ("election", 4)]));
         let majority = episode("fault", "{ kind = 'cut', target = 'majority' }");
         for (quorums, demand) in [
-            (LED, Demand::MustStop),
-            (LED_BY_ONE, Demand::MayStop),
-            (ALIKE, Demand::MustStop),
-            (EAGER, Demand::MayStop),
+            (LEADER_MAJORITY, Demand::MustStop),
+            (LEADER_COMMITS_ALONE, Demand::MayStop),
+            (LEADERLESS_MAJORITY, Demand::MustStop),
+            (LEADERLESS_WRITES_ALONE, Demand::MayStop),
         ] {
             assert_eq!(demands(&majority, quorums, &[&[0, 1]], &[(0, three())]), [demand]);
         }
         // The three remaining replicas can commit, but they cannot elect a leader.
-        let five = [(0, Roster::of(ReplicaId::all(5).collect()))];
+        let five = [(0, Roster::new(ReplicaId::all(5).collect()))];
         assert_eq!(demands(&majority, FLEXIBLE, &[&[0, 1]], &five), [Demand::MustStop]);
         assert_eq!(demands(&majority, FLEXIBLE, &[&[1, 2]], &five), [Demand::MayStop]);
     }
@@ -211,6 +211,6 @@ mod tests {
         let crash = episode("event", "{ kind = 'crash', target = 'leader', for_s = 2 }");
         let rosters =
             [(0, Roster { down: Members::from([ReplicaId(2)]), ..three() }), (1_000_000_000, three())];
-        assert_eq!(demands(&crash, LED, &[&[0]], &rosters), [Demand::MustStop, Demand::GoOn]);
+        assert_eq!(demands(&crash, LEADER_MAJORITY, &[&[0]], &rosters), [Demand::MustStop, Demand::GoOn]);
     }
 }

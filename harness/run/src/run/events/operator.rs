@@ -8,19 +8,19 @@ use consensus_bench_data::scenario::Procedure;
 use protocol_core::{Change, ChangeError, Fault, Members, Observation, Protocol, ReplicaId, Standing};
 
 use super::super::RunError;
-use super::super::observed::{is_led, most_delivered};
+use super::super::observed::{has_live_leader, max_delivered};
 use super::error::{EventError, failed};
 use super::timeline::Timeline;
 
 /// The time after which a change that has not taken effect is requested again.
-const ASK_AGAIN_NS: u64 = 50_000_000;
+const RETRY_INTERVAL_NS: u64 = 50_000_000;
 /// A fault follows the start of a change by one to four times this delay, depending on the cycle, so that it hits
 /// different steps of the change.
-const MEETS_AFTER: Duration = Duration::from_micros(400);
+const FAULT_DELAY_STEP: Duration = Duration::from_micros(400);
 /// During a wait, the polling interval grows to the elapsed time divided by this, which bounds the relative error.
-const LOOKS: u32 = 500;
+const POLL_BACKOFF_DIVISOR: u32 = 500;
 /// The slowest rate at which a state is expected to be saved or sent.
-const SLOWEST_BYTES_PER_S: f64 = 5e6;
+const MIN_STATE_BYTES_PER_S: f64 = 5e6;
 
 /// Returns whether a protocol supports all changes that a procedure needs.
 pub(super) fn is_supported(procedure: Procedure, protocol: &dyn Protocol) -> bool {
@@ -35,13 +35,13 @@ pub(super) fn is_supported(procedure: Procedure, protocol: &dyn Protocol) -> boo
 }
 
 /// Returns the extra time that a step may take to save a state, or to send it at `bandwidth` bytes per second.
-pub(super) fn time_for_state(state_bytes: Option<u64>, bandwidth: Option<f64>) -> Duration {
-    let rate = bandwidth.map_or(SLOWEST_BYTES_PER_S, |rate| SLOWEST_BYTES_PER_S.min(rate / 4.0));
+pub(super) fn state_transfer_time(state_bytes: Option<u64>, bandwidth: Option<f64>) -> Duration {
+    let rate = bandwidth.map_or(MIN_STATE_BYTES_PER_S, |rate| MIN_STATE_BYTES_PER_S.min(rate / 4.0));
     Duration::from_secs_f64(state_bytes.unwrap_or(0) as f64 / rate)
 }
 
 /// A procedure for which the cluster has been prepared.
-pub(super) struct Planned {
+pub(super) struct PreparedProcedure {
     pub(super) event: Event,
     procedure: Procedure,
     /// The replica that is down and will be started.
@@ -51,7 +51,7 @@ pub(super) struct Planned {
 }
 
 /// A procedure that was carried out.
-pub(super) struct Step {
+pub(super) struct CompletedProcedure {
     pub(super) event: Event,
     /// The replica that joined, left or became the leader.
     pub(super) replica: ReplicaId,
@@ -68,16 +68,16 @@ pub(super) struct Operator {
 
 impl Operator {
     pub(super) fn new(timeline: &Timeline, bandwidth: Option<f64>) -> Operator {
-        let for_state = time_for_state(timeline.tolerance.episode.state_bytes(), bandwidth);
-        Operator { limit: timeline.scene.pace().limit + for_state }
+        let for_state = state_transfer_time(timeline.tolerance.episode.state_bytes(), bandwidth);
+        Operator { limit: timeline.cluster.config().limit + for_state }
     }
 
     /// Takes down the replicas that will join, return or be replaced, and gives the others their state.
-    pub(super) fn prepare(&self, timeline: &mut Timeline) -> Result<Vec<Planned>, EventError> {
+    pub(super) fn prepare(&self, timeline: &mut Timeline) -> Result<Vec<PreparedProcedure>, EventError> {
         let episode = timeline.tolerance.episode;
         let plan =
-            |&event: &Event| Some(Planned { event, procedure: event.procedure()?, away: None, dead: None });
-        let mut planned: Vec<Planned> = episode.events.iter().filter_map(plan).collect();
+            |&event: &Event| Some(PreparedProcedure { event, procedure: event.procedure()?, away: None, dead: None });
+        let mut planned: Vec<PreparedProcedure> = episode.events.iter().filter_map(plan).collect();
         if !planned.is_empty() {
             self.catch_up(timeline)?;
         }
@@ -106,18 +106,18 @@ impl Operator {
         Ok(planned)
     }
 
-    pub(super) fn carry_out(&self, timeline: &mut Timeline, planned: &Planned) -> Result<Step, EventError> {
-        let Planned { event, procedure, away, dead } = *planned;
+    pub(super) fn execute(&self, timeline: &mut Timeline, planned: &PreparedProcedure) -> Result<CompletedProcedure, EventError> {
+        let PreparedProcedure { event, procedure, away, dead } = *planned;
         let (leader, follower) = self.roles(timeline)?;
-        let cpu_before = timeline.scene.cpu_ns(leader);
+        let cpu_before = timeline.cluster.cpu_ns(leader);
         // The start-up time of a process is not a property of the protocol, so it is not timed.
         away.map_or(Ok(()), |id| timeline.inject(Fault::Restart(id)))?;
-        let began_ns = timeline.scene.now_ns();
+        let began_ns = timeline.cluster.now_ns();
         let replica = away.unwrap_or(if procedure == Procedure::RemoveLeader { leader } else { follower });
         match procedure {
             Procedure::MoveLeader => {
                 let has_moved = |leader, _: &Standing| leader == replica;
-                self.ask_leader(timeline, "the leader did not move", Change::Leader(replica), has_moved)?;
+                self.request_change(timeline, "the leader did not move", Change::Leader(replica), has_moved)?;
             }
             Procedure::RemoveFollower | Procedure::RemoveLeader => {
                 timeline.members.remove(&replica);
@@ -127,36 +127,36 @@ impl Operator {
             _ => {
                 timeline.members.retain(|&id| Some(id) != dead);
                 timeline.members.insert(replica);
-                self.meet_fault(timeline, procedure, leader)?;
+                self.inject_during_change(timeline, procedure, leader)?;
                 self.set_members(timeline)?;
             }
         }
         if let Some(state_bytes) = procedure.state_bytes() {
             self.wait(timeline, "no snapshot arrived", |timeline, _| {
-                Ok(timeline.scene.standing(replica)?.state_bytes == state_bytes)
+                Ok(timeline.cluster.standing(replica)?.state_bytes == state_bytes)
             })?;
             self.catch_up(timeline)?;
         }
-        let (done_ns, cpu_after) = (timeline.scene.now_ns(), timeline.scene.cpu_ns(leader));
+        let (done_ns, cpu_after) = (timeline.cluster.now_ns(), timeline.cluster.cpu_ns(leader));
         match procedure {
             Procedure::AddWithCrash => timeline.inject(Fault::Restart(leader))?,
             Procedure::AddWithCut => timeline.inject(Fault::Heal)?,
             _ => {}
         }
         let leader_cpu_ns = cpu_after.zip(cpu_before).map(|(after, before)| after.saturating_sub(before));
-        Ok(Step { event, replica, began_ns, done_ns, leader_cpu_ns })
+        Ok(CompletedProcedure { event, replica, began_ns, done_ns, leader_cpu_ns })
     }
 
     /// Stops the replicas that were removed. They receive no more commands, so the safety check must not expect any.
-    pub(super) fn stop_others(&self, timeline: &mut Timeline) -> Result<(), EventError> {
-        let (now, members) = (timeline.scene.observe()?, timeline.members.clone());
+    pub(super) fn stop_non_members(&self, timeline: &mut Timeline) -> Result<(), EventError> {
+        let (now, members) = (timeline.cluster.observe()?, timeline.members.clone());
         let mut others = ReplicaId::all(now.replicas.len())
             .filter(|id| !members.contains(id) && now.replicas[id.index()].live);
         others.try_for_each(|id| timeline.inject(Fault::Crash(id)))
     }
 
     /// Begins the change and then crashes or cuts off the leader, for the procedures that include such a fault.
-    fn meet_fault(
+    fn inject_during_change(
         &self,
         timeline: &mut Timeline,
         procedure: Procedure,
@@ -170,12 +170,12 @@ impl Operator {
                 .collect(),
             _ => return Ok(()),
         };
-        timeline.members_change();
-        timeline.scene.change(leader, Change::Members(timeline.members.clone()))?.map_err(failed)?;
-        timeline.pass(MEETS_AFTER * (1 + timeline.cycle as u32 % 4))?;
+        timeline.begin_member_change();
+        timeline.cluster.change(leader, Change::Members(timeline.members.clone()))?.map_err(failed)?;
+        timeline.pass(FAULT_DELAY_STEP * (1 + timeline.cycle as u32 % 4))?;
         faults.into_iter().try_for_each(|fault| timeline.inject(fault))?;
         self.wait(timeline, "no other replica became leader", |_, now| {
-            Ok(is_led(now) && now.leader != Some(leader))
+            Ok(has_live_leader(now) && now.leader != Some(leader))
         })
         .map(drop)
     }
@@ -184,7 +184,7 @@ impl Operator {
     fn roles(&self, timeline: &mut Timeline) -> Result<(ReplicaId, ReplicaId), EventError> {
         let mut roles = None;
         self.wait(timeline, "no replica led", |timeline, now| {
-            let leader = now.leader.filter(|leader| is_led(now) && timeline.members.contains(leader));
+            let leader = now.leader.filter(|leader| has_live_leader(now) && timeline.members.contains(leader));
             let follows = |&&id: &&ReplicaId| Some(id) != leader && now.replicas[id.index()].live;
             roles = leader
                 .zip(timeline.members.iter().rev().filter(follows).cycle().nth(timeline.cycle).copied());
@@ -196,19 +196,19 @@ impl Operator {
     /// Requests the wanted members, and waits until one of them is the leader and has applied the change.
     fn set_members(&self, timeline: &mut Timeline) -> Result<(), EventError> {
         let (wanted, replicas) = (timeline.members.clone(), timeline.tolerance.episode.replicas());
-        timeline.members_change();
-        self.ask_leader(
+        timeline.begin_member_change();
+        self.request_change(
             timeline,
             "the members did not change",
             Change::Members(wanted.clone()),
             |leader, standing| wanted.contains(&leader) && standing.has_members(&wanted, replicas),
         )?;
-        timeline.members_changed();
+        timeline.finish_member_change();
         Ok(())
     }
 
     /// Requests a change until `is_done`. A new leader is asked immediately, and the same leader again periodically.
-    fn ask_leader(
+    fn request_change(
         &self,
         timeline: &mut Timeline,
         failure: &str,
@@ -217,14 +217,14 @@ impl Operator {
     ) -> Result<(), EventError> {
         let mut asked = None;
         let asking = |timeline: &mut Timeline, now: &Observation| {
-            let Some(leader) = now.leader.filter(|_| is_led(now)) else { return Ok(false) };
-            if is_done(leader, &timeline.scene.standing(leader)?) {
+            let Some(leader) = now.leader.filter(|_| has_live_leader(now)) else { return Ok(false) };
+            if is_done(leader, &timeline.cluster.standing(leader)?) {
                 return Ok(true);
             }
-            let now_ns = timeline.scene.now_ns();
-            if asked.is_none_or(|(id, at_ns)| id != leader || now_ns >= at_ns + ASK_AGAIN_NS) {
+            let now_ns = timeline.cluster.now_ns();
+            if asked.is_none_or(|(id, at_ns)| id != leader || now_ns >= at_ns + RETRY_INTERVAL_NS) {
                 asked = Some((leader, now_ns));
-                match timeline.scene.change(leader, change.clone())? {
+                match timeline.cluster.change(leader, change.clone())? {
                     // The replicas that the change needs will be back when the faults are over.
                     Err(ChangeError::Down(_) | ChangeError::NoQuorum { .. }) if timeline.is_busy() => {}
                     answer => answer.map_err(failed)?,
@@ -238,18 +238,18 @@ impl Operator {
     /// Gives a replica its state, and waits until saving the state no longer delays the replica.
     fn compact(&self, timeline: &mut Timeline, id: ReplicaId, state_bytes: u64) -> Result<(), EventError> {
         // The replica may still be saving a snapshot from the previous replica.
-        self.keep_up(timeline, id)?;
-        timeline.scene.change(id, Change::Compact { state_bytes })?.map_err(failed)?;
+        self.wait_for_progress(timeline, id)?;
+        timeline.cluster.change(id, Change::Compact { state_bytes })?.map_err(failed)?;
         self.wait(timeline, "no snapshot was taken", |timeline, _| {
-            Ok(timeline.scene.standing(id)?.compactions > 0)
+            Ok(timeline.cluster.standing(id)?.compactions > 0)
         })?;
-        self.keep_up(timeline, id)
+        self.wait_for_progress(timeline, id)
     }
 
     /// Waits until a replica has applied new commands several times, because the first may have been flushed long ago.
-    fn keep_up(&self, timeline: &mut Timeline, id: ReplicaId) -> Result<(), EventError> {
+    fn wait_for_progress(&self, timeline: &mut Timeline, id: ReplicaId) -> Result<(), EventError> {
         (0..3).try_for_each(|_| {
-            let most = most_delivered(&timeline.scene.observe()?);
+            let most = max_delivered(&timeline.cluster.observe()?);
             let has_more =
                 |_: &mut Timeline, now: &Observation| Ok(now.replicas[id.index()].delivered > most);
             self.wait(timeline, "a member applied nothing new", has_more).map(drop)
@@ -258,7 +258,7 @@ impl Operator {
 
     /// Waits until every running member that is not silenced has applied as much as the most advanced replica has now.
     fn catch_up(&self, timeline: &mut Timeline) -> Result<(), EventError> {
-        let (most, members) = (most_delivered(&timeline.scene.observe()?), running_members(timeline)?);
+        let (most, members) = (max_delivered(&timeline.cluster.observe()?), running_members(timeline)?);
         let all_have = |timeline: &mut Timeline, now: &Observation| {
             Ok(members
                 .iter()
@@ -273,14 +273,14 @@ impl Operator {
         failure: &str,
         mut holds: impl FnMut(&mut Timeline, &Observation) -> Result<bool, EventError>,
     ) -> Result<Observation, EventError> {
-        let (began_ns, limit) = (timeline.scene.now_ns(), self.limit);
+        let (began_ns, limit) = (timeline.cluster.now_ns(), self.limit);
         let mut calm_ns = began_ns;
         loop {
-            let now = timeline.scene.observe()?;
+            let now = timeline.cluster.observe()?;
             if holds(timeline, &now)? {
                 return Ok(now);
             }
-            let now_ns = timeline.scene.now_ns();
+            let now_ns = timeline.cluster.now_ns();
             // A fault may stop a replica, and delay a step for as long as the fault lasts.
             if timeline.is_busy() {
                 calm_ns = now_ns;
@@ -291,13 +291,13 @@ impl Operator {
                 return Err(failed(format!("{failure} within {limit:.0?}")));
             }
             timeline.pass(
-                timeline.scene.pace().operator_look.max(Duration::from_nanos(now_ns - began_ns) / LOOKS),
+                timeline.cluster.config().operator_poll_interval.max(Duration::from_nanos(now_ns - began_ns) / POLL_BACKOFF_DIVISOR),
             )?;
         }
     }
 }
 
 fn running_members(timeline: &Timeline) -> Result<Vec<ReplicaId>, RunError> {
-    let now = timeline.scene.observe()?;
+    let now = timeline.cluster.observe()?;
     Ok(timeline.members.iter().copied().filter(|id| now.replicas[id.index()].live).collect())
 }

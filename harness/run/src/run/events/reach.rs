@@ -6,11 +6,11 @@ use consensus_bench_data::row::Strike;
 use protocol_core::{Fault, Members, ReplicaId};
 
 /// The directed links that pass no messages.
-pub(super) struct Severed(BTreeSet<(ReplicaId, ReplicaId)>);
+pub(super) struct SeveredLinks(BTreeSet<(ReplicaId, ReplicaId)>);
 
-impl Severed {
+impl SeveredLinks {
     /// Returns the links that single-link faults sever at `at_ns`.
-    pub(super) fn by(strikes: &[Strike], at_ns: u64) -> Severed {
+    pub(super) fn from_strikes(strikes: &[Strike], at_ns: u64) -> SeveredLinks {
         let in_force =
             strikes.iter().filter(|one| one.event.severs() && (one.held_ns..one.lifted_ns).contains(&at_ns));
         let faults = in_force.flat_map(|one| {
@@ -20,24 +20,24 @@ impl Severed {
             Fault::Cut { from, to } | Fault::Degrade { from, to, .. } => Some((from, to)),
             _ => None,
         };
-        Severed(faults.filter_map(link).collect())
+        SeveredLinks(faults.filter_map(link).collect())
     }
 
     /// Returns the largest number of `replicas` that one of them exchanges messages with directly, including itself.
     /// That replica could be the leader.
-    pub(super) fn best_connected(&self, replicas: &Members) -> usize {
+    pub(super) fn max_direct_peers(&self, replicas: &Members) -> usize {
         if self.0.is_empty() {
             return replicas.len();
         }
         let peers = |&one| {
-            replicas.iter().filter(|&&other| self.passes(one, other) && self.passes(other, one)).count()
+            replicas.iter().filter(|&&other| self.is_open(one, other) && self.is_open(other, one)).count()
         };
         replicas.iter().map(peers).max().unwrap_or(0)
     }
 
     /// Returns the size of the largest connected component of `replicas`, ignoring the direction of links. No quorum
     /// can be larger.
-    pub(super) fn largest_part(&self, replicas: &Members) -> usize {
+    pub(super) fn largest_component(&self, replicas: &Members) -> usize {
         if self.0.is_empty() {
             return replicas.len();
         }
@@ -46,7 +46,7 @@ impl Severed {
             let (mut part, mut next) = (vec![first], 0);
             while let Some(&one) = part.get(next) {
                 part.extend(
-                    left.extract_if(.., |other| self.passes(one, *other) || self.passes(*other, one)),
+                    left.extract_if(.., |other| self.is_open(one, *other) || self.is_open(*other, one)),
                 );
                 next += 1;
             }
@@ -55,7 +55,7 @@ impl Severed {
         largest
     }
 
-    fn passes(&self, from: ReplicaId, to: ReplicaId) -> bool {
+    fn is_open(&self, from: ReplicaId, to: ReplicaId) -> bool {
         !self.0.contains(&(from, to))
     }
 }
@@ -69,9 +69,9 @@ mod tests {
         let pairs = (0..5).flat_map(|from| (0..5).map(move |to| (from, to)));
         let cut = pairs
             .filter(|&(from, to)| from != to && !open.contains(&(from, to)) && !open.contains(&(to, from)));
-        let severed = Severed(cut.map(|(from, to)| (ReplicaId(from), ReplicaId(to))).collect());
+        let severed = SeveredLinks(cut.map(|(from, to)| (ReplicaId(from), ReplicaId(to))).collect());
         let all = ReplicaId::all(5).collect();
-        [severed.best_connected(&all), severed.largest_part(&all)]
+        [severed.max_direct_peers(&all), severed.largest_component(&all)]
     }
 
     #[test]

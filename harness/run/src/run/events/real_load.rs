@@ -30,7 +30,7 @@ pub(super) fn under_load<T>(
     stage: &Stage,
     progress: &Progress,
     act: impl FnOnce(Instant, Arc<Book>) -> T,
-) -> Result<(T, LoadRecord), RunError> {
+) -> Result<(T, FaultLoadRecord), RunError> {
     let (started, has_started) = channel();
     let over = Arc::new(AtomicBool::new(false));
     let mut open = OpenLoad::of(pair)?;
@@ -57,7 +57,7 @@ struct FaultLoad {
 }
 
 /// The data that the load recorded.
-pub(super) struct LoadRecord {
+pub(super) struct FaultLoadRecord {
     pub(super) claims: Claims,
     pub(super) trace: Trace,
     pub(super) registers: Option<Registers>,
@@ -65,7 +65,7 @@ pub(super) struct LoadRecord {
 
 impl FaultLoad {
     /// Sends requests on the load's own thread until `over` is set.
-    fn drive(self, cluster: &Arc<dyn Cluster>) -> Result<LoadRecord, RunError> {
+    fn drive(self, cluster: &Arc<dyn Cluster>) -> Result<FaultLoadRecord, RunError> {
         let FaultLoad { open, rate_per_s, .. } = self;
         let clients = open.start_with(cluster, Pacer::start(), Book::traced)?;
         self.started.send((clients.pacer.epoch(), clients.book.clone())).ok();
@@ -83,6 +83,6 @@ impl FaultLoad {
         }
         let book = clients.finish();
         let claims = Claims { submitted: book.submitted(), acknowledged: book.acknowledged() };
-        Ok(LoadRecord { claims, trace: book.take_trace_apart(), registers: book.take_registers() })
+        Ok(FaultLoadRecord { claims, trace: book.take_trace_apart(), registers: book.take_registers() })
     }
 }

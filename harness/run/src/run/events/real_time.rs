@@ -16,31 +16,31 @@ use protocol_core::{
     Action, AppliedLog, Change, ChangeError, DiskSeen, Fault, Observation, ReplicaId, Standing, patient,
 };
 
-use super::super::observed::{is_led, most_delivered};
+use super::super::observed::{has_live_leader, max_delivered};
 use super::super::{Pair, RunError, Stage};
-use super::cycle::{Cycle, Seen};
+use super::cycle::{CycleSpec, ObservedCycle};
 use super::error::{EventError, failed};
-use super::failover::{Failover, Sights};
-use super::judged::{ClusterRun, Judged};
-use super::links::Mending;
-use super::operator::time_for_state;
+use super::failover::{Failover, StateHistory};
+use super::judged::{ClusterRun, EvaluatedCycles};
+use super::links::HealMode;
+use super::operator::state_transfer_time;
 use super::real_load::under_load;
-use super::scene::{Pace, Probe, Scene};
+use super::scene::{WatchConfig, ReadProbe, LoadedCluster};
 use super::tolerance::Tolerance;
 use crate::measure::FaultMarks;
 use crate::place::is_server;
 use crate::run::core_use::CoreUse;
-use crate::safety::{self, Claims, settled};
+use crate::safety::{self, Claims, is_settled};
 
 /// The interval at which a sleep checks for an interrupt.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Replicas whose progress is unchanged for this long without load are assumed to deliver nothing more.
-const AT_REST: Duration = Duration::from_secs(1);
+const QUIET_PERIOD: Duration = Duration::from_secs(1);
 
 /// The data of one cluster that a failover trace needs.
-pub(super) struct Witness {
+pub(super) struct ClusterTrace {
     cycles: usize,
-    sights: Sights,
+    states: StateHistory,
     requests: Vec<Ended>,
     /// The share of the time in which other programs had the cluster's core.
     pub(super) waited_share: f64,
@@ -53,21 +53,21 @@ pub(super) fn run(
     cycles: Range<usize>,
     (folder, progress): (&Path, &Progress),
     fsync: &mut Option<FsyncCalibration>,
-) -> Result<(ClusterRun, Witness), EventError> {
+) -> Result<(ClusterRun, ClusterTrace), EventError> {
     let (episode, bandwidth) = (tolerance.episode, pair.scenario.network.bandwidth_bytes_per_s);
     let is_server = is_server(&*pair.protocol);
-    let pace = Pace {
-        look: Duration::from_millis(2),
-        operator_look: Duration::from_micros(500),
-        catch_up_look: None,
+    let config = WatchConfig {
+        poll_interval: Duration::from_millis(2),
+        operator_poll_interval: Duration::from_micros(500),
+        catch_up_poll_interval: None,
         is_real: true,
         limit: pair.limits.settle,
-        patience: patient(Duration::from_secs(10)),
-        mending: if is_server { Mending::OneByOne } else { Mending::AllAtOnce },
+        restart_timeout: patient(Duration::from_secs(10)),
+        heal_mode: if is_server { HealMode::OneByOne } else { HealMode::AllAtOnce },
     };
     // Replicas do not answer while they copy a state.
     let limits = episode.state_bytes().map_or(pair.limits, |bytes| {
-        pair.limits.for_start_of(pace.limit + time_for_state(Some(bytes), bandwidth))
+        pair.limits.for_start_of(config.limit + state_transfer_time(Some(bytes), bandwidth))
     });
     // Clusters with the same seed would draw the same election timeouts.
     let seed = pair.scenario.seed.wrapping_add(cycles.start as u64);
@@ -75,12 +75,12 @@ pub(super) fn run(
     let stage =
         Stage::launch(pair, &Scenario { replicas: episode.replicas(), ..pair.scenario.clone() }, folder)?;
     *fsync = stage.fsync();
-    let sights = Sights::default();
+    let states = StateHistory::default();
     let planned = (episode.load.rate_per_s, episode.cycle_s() * cycles.len() as f64);
     let before = CoreUse::of(&**stage.cluster());
     let (seen, load) = under_load(pair, planned, &stage, progress, |epoch, book| {
-        let mut scene = RealScene { stage: &stage, epoch, book, sights: &sights, pace, is_server };
-        scene.cycles(tolerance, cycles, bandwidth, progress)
+        let mut cluster = RealTimeCluster { stage: &stage, epoch, book, states: &states, config, is_server };
+        cluster.cycles(tolerance, cycles, bandwidth, progress)
     })?;
     let (seen, waited_share) = (seen?, CoreUse::of(&**stage.cluster()).share_waited_since(&before));
     let may_lose = episode.events.iter().any(|event| allows_loss(pair.protocol.promise(), &event.name()));
@@ -95,20 +95,20 @@ pub(super) fn run(
     let may_forget = episode.faults().any(|event| event.disk_trouble().is_some_and(DiskTrouble::forgets));
     if may_forget && safety.violations.is_empty() && !interrupt::requested() {
         progress.step(&format!("{}, restart of all", episode.name));
-        restart_all(&stage, pace)?;
+        restart_all(&stage, config)?;
         // Check the same commands again. Any that are missing now were only in memory.
         safety = check(load.claims)?;
     }
     if let Some(registers) = load.registers {
         registers.judge(&mut safety);
     }
-    let witness =
-        Witness { cycles: seen.len(), sights, requests: load.trace.clone().together(), waited_share };
-    let judged = Judged::of(tolerance, seen, load.trace, None);
+    let cluster_trace =
+        ClusterTrace { cycles: seen.len(), states, requests: load.trace.clone().together(), waited_share };
+    let evaluated = EvaluatedCycles::new(tolerance, seen, load.trace, None);
     if safety.violations.is_empty() {
         stage.replica_stopped().map_or(Ok(()), Err)?;
     }
-    Ok((ClusterRun { judged, safety }, witness))
+    Ok((ClusterRun { evaluated, safety }, cluster_trace))
 }
 
 /// Checks a system whose documentation says that a fault can lose acknowledged writes. Such a loss is counted but is
@@ -116,7 +116,7 @@ pub(super) fn run(
 /// counts as a violation.
 fn check_allowing_loss(stage: &Stage, claims: Claims) -> Result<Safety, RunError> {
     let mut early = None;
-    if rests_short_of(stage, claims.acknowledged.len())? {
+    if has_settled_below(stage, claims.acknowledged.len())? {
         let (cluster, limits) = (stage.cluster().clone(), stage.limits());
         let reading = async move { (cluster.observe(), cluster.audit()) };
         let (now, logs) = stage.call("safety check", limits.settle + limits.grace, reading)?;
@@ -130,27 +130,27 @@ fn check_allowing_loss(stage: &Stage, claims: Claims) -> Result<Safety, RunError
 }
 
 /// Returns whether all replicas stopped at the same point, with fewer than `commands` commands.
-fn rests_short_of(stage: &Stage, commands: u64) -> Result<bool, RunError> {
+fn has_settled_below(stage: &Stage, commands: u64) -> Result<bool, RunError> {
     let began = Instant::now();
     let (mut held, mut moved) = (None, began);
     while began.elapsed() < stage.limits().settle && !interrupt::requested() {
         let now = stage.observe()?;
-        if settled(&now, commands) {
+        if is_settled(&now, commands) {
             break;
         }
-        let level = settled(&now, 0).then(|| most_delivered(&now));
+        let level = is_settled(&now, 0).then(|| max_delivered(&now));
         if level.is_none() || level != held {
             (held, moved) = (level, Instant::now());
-        } else if moved.elapsed() >= AT_REST {
+        } else if moved.elapsed() >= QUIET_PERIOD {
             return Ok(true);
         }
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(false)
 }
 
 /// Restarts all running replicas at once, which discards everything that was only in their memory.
-fn restart_all(stage: &Stage, pace: Pace) -> Result<(), EventError> {
+fn restart_all(stage: &Stage, config: WatchConfig) -> Result<(), EventError> {
     let now = stage.observe()?;
     let running: Vec<ReplicaId> =
         ReplicaId::all(now.replicas.len()).filter(|id| now.replicas[id.index()].live).collect();
@@ -158,9 +158,9 @@ fn restart_all(stage: &Stage, pace: Pace) -> Result<(), EventError> {
         running.iter().try_for_each(|&id| act(stage, Action::Fault(fault(id))))?;
     }
     let began = Instant::now();
-    let are_back = |now: &Observation| is_led(now) && running.iter().all(|id| now.replicas[id.index()].live);
-    while !are_back(&stage.observe()?) && began.elapsed() < pace.limit {
-        sleep(pace.next_look(began.elapsed()))?;
+    let are_back = |now: &Observation| has_live_leader(now) && running.iter().all(|id| now.replicas[id.index()].live);
+    while !are_back(&stage.observe()?) && began.elapsed() < config.limit {
+        sleep(config.next_poll_delay(began.elapsed()))?;
     }
     Ok(())
 }
@@ -170,56 +170,56 @@ pub(super) fn write_failover(
     pair: &Pair,
     name: &str,
     folder: &Path,
-    judged: &Judged,
-    witnesses: &[Witness],
+    evaluated: &EvaluatedCycles,
+    cluster_traces: &[ClusterTrace],
 ) -> Result<(), EventError> {
-    let witnesses = witnesses.iter().flat_map(|witness| std::iter::repeat_n(witness, witness.cycles));
-    let mut cycles: Vec<_> = judged.cycles.iter().zip(judged.seen.iter().zip(witnesses)).collect();
+    let cluster_traces = cluster_traces.iter().flat_map(|cluster_trace| std::iter::repeat_n(cluster_trace, cluster_trace.cycles));
+    let mut cycles: Vec<_> = evaluated.cycles.iter().zip(evaluated.seen.iter().zip(cluster_traces)).collect();
     cycles.sort_by_key(|(cycle, _)| cycle.unavailability_ns);
     let median = cycles.get(cycles.len().saturating_sub(1) / 2);
-    let Some((cycle, (Seen { marks, succession, course, .. }, Witness { sights, requests, .. }))) =
+    let Some((cycle, (ObservedCycle { marks, succession, periods, .. }, ClusterTrace { states, requests, .. }))) =
         median.filter(|(_, (seen, _))| seen.succession.new_leader_ns.is_some())
     else {
         return Ok(());
     };
     // The failover begins with the fault that removed the leader.
     let marks = &FaultMarks {
-        fault_ns: if marks.tolerated { course.since_ns } else { marks.fault_ns },
+        fault_ns: if marks.tolerated { periods.since_ns } else { marks.fault_ns },
         ..marks.clone()
     };
     let trace =
-        Failover { title: format!("{}: {name}", pair.name), marks, succession, cycle, sights, requests }
+        Failover { title: format!("{}: {name}", pair.name), marks, succession, cycle, states, requests }
             .trace();
     let path = folder.join(file_name(&format!("{}.{}.{name}.trace", pair.scenario.name, pair.name), "json"));
     write_atomically(&path, trace.to_string().as_bytes()).map_err(failed)
 }
 
-struct RealScene<'a> {
+struct RealTimeCluster<'a> {
     stage: &'a Stage,
     epoch: Instant,
     /// The clients' record of their requests.
     book: Arc<Book>,
-    sights: &'a Sights,
-    pace: Pace,
+    states: &'a StateHistory,
+    config: WatchConfig,
     is_server: bool,
 }
 
-impl RealScene<'_> {
+impl RealTimeCluster<'_> {
     fn cycles(
         &mut self,
         tolerance: &Tolerance,
         cycles: Range<usize>,
         bandwidth: Option<f64>,
         progress: &Progress,
-    ) -> Result<Vec<Seen>, EventError> {
+    ) -> Result<Vec<ObservedCycle>, EventError> {
         let (episode, mut seen) = (tolerance.episode, Vec::new());
         for index in cycles {
             progress.step(&format!("{}, cycle {} of {}", episode.name, index + 1, episode.repeats));
-            match (Cycle { index, offset: Duration::ZERO, bandwidth }).run(self, tolerance) {
+            match (CycleSpec { index, offset: Duration::ZERO, bandwidth }).run(self, tolerance) {
                 // An interrupted cycle is discarded, and the earlier cycles are kept.
                 _ if interrupt::requested() => break,
                 // Earlier cycles have shown that the system does flush.
-                Err(EventError::Unseen) if !seen.is_empty() => {}
+                Err(EventError::NoFlushAffected) if !seen.is_empty() => {}
                 cycle => seen.push(cycle?),
             }
         }
@@ -227,9 +227,9 @@ impl RealScene<'_> {
     }
 }
 
-impl Scene for RealScene<'_> {
-    fn pace(&self) -> Pace {
-        self.pace
+impl LoadedCluster for RealTimeCluster<'_> {
+    fn config(&self) -> WatchConfig {
+        self.config
     }
 
     fn now_ns(&self) -> u64 {
@@ -242,7 +242,7 @@ impl Scene for RealScene<'_> {
 
     fn observe(&self) -> Result<Observation, RunError> {
         let now = self.stage.observe()?;
-        self.sights.note(self.now_ns(), &now);
+        self.states.record(self.now_ns(), &now);
         Ok(now)
     }
 
@@ -276,7 +276,7 @@ impl Scene for RealScene<'_> {
     }
 
     // One task injects all faults, so replicas that share the cluster's thread cannot run in between.
-    fn act_at_once(&mut self, faults: Vec<Fault>) -> Result<(), EventError> {
+    fn inject_all(&mut self, faults: Vec<Fault>) -> Result<(), EventError> {
         if faults.is_empty() {
             return Ok(());
         }
@@ -290,11 +290,11 @@ impl Scene for RealScene<'_> {
         self.stage.call("inject", self.stage.limits().grace, all)?.map_err(EventError::Refused)
     }
 
-    fn probe_reads(&self, id: ReplicaId) -> Option<Probe> {
+    fn probe_reads(&self, id: ReplicaId) -> Option<ReadProbe> {
         let (cluster, (sender, answer)) = (self.stage.cluster().clone(), channel());
         let asking = async move { sender.send(cluster.answers_reads(id).await).ok() };
         let spawn = || self.stage.runtime().spawn(asking).abort_handle();
-        self.is_server.then(spawn).map(|task| Probe { asked: Instant::now(), answer, task })
+        self.is_server.then(spawn).map(|task| ReadProbe { asked: Instant::now(), answer, task })
     }
 
     fn cpu_ns(&self, id: ReplicaId) -> Option<u64> {
@@ -316,7 +316,7 @@ fn sleep(time: Duration) -> Result<(), RunError> {
         if left.is_zero() {
             return Ok(());
         }
-        std::thread::sleep(left.min(LOOK_EVERY));
+        std::thread::sleep(left.min(POLL_INTERVAL));
     }
     Err(RunError::Failed("interrupted".into()))
 }

@@ -10,64 +10,64 @@ use tokio::task::AbortHandle;
 
 use super::super::RunError;
 use super::error::EventError;
-use super::links::Mending;
+use super::links::HealMode;
 
 /// The polling intervals and time limits for watching a cluster. Every poll disturbs a real-time cluster, but polls are
 /// free in virtual time.
 #[derive(Clone, Copy)]
-pub(super) struct Pace {
+pub(super) struct WatchConfig {
     /// The polling interval during a wait.
-    pub(super) look: Duration,
+    pub(super) poll_interval: Duration,
     /// The polling interval while an operator's step is timed.
-    pub(super) operator_look: Duration,
+    pub(super) operator_poll_interval: Duration,
     /// The polling interval while replicas catch up after faults, or `None` if catching up is not timed.
-    pub(super) catch_up_look: Option<Duration>,
+    pub(super) catch_up_poll_interval: Option<Duration>,
     /// Whether time is real. If so, polls become rarer during a long wait, and each stage of a failover is recorded.
     pub(super) is_real: bool,
     /// The longest time that the cluster may go without progress on something that it must do.
     pub(super) limit: Duration,
     /// The time that a replica gets to recover after its disk works again, before it is restarted.
-    pub(super) patience: Duration,
+    pub(super) restart_timeout: Duration,
     /// The way in which the cluster's links are restored.
-    pub(super) mending: Mending,
+    pub(super) heal_mode: HealMode,
 }
 
-impl Pace {
+impl WatchConfig {
     /// During a real-time wait, the polling interval grows to the elapsed time divided by this.
-    const LOOKS: u32 = 200;
+    const POLL_BACKOFF_DIVISOR: u32 = 200;
 
     /// Returns the time until the next poll, given the time waited so far.
-    pub(super) fn next_look(&self, waited: Duration) -> Duration {
-        if self.is_real { self.look.max(waited / Pace::LOOKS) } else { self.look }
+    pub(super) fn next_poll_delay(&self, waited: Duration) -> Duration {
+        if self.is_real { self.poll_interval.max(waited / WatchConfig::POLL_BACKOFF_DIVISOR) } else { self.poll_interval }
     }
 }
 
 /// A background check of whether a replica answers reads. The timeline never waits for it.
-pub(super) struct Probe {
+pub(super) struct ReadProbe {
     pub(super) asked: Instant,
     pub(super) answer: Receiver<Option<bool>>,
     pub(super) task: AbortHandle,
 }
 
-impl Probe {
+impl ReadProbe {
     /// The time that even a healthy replica may take to answer.
-    const FAIR: Duration = Duration::from_millis(200);
+    const RESPONSE_TIMEOUT: Duration = Duration::from_millis(200);
 
     /// Returns whether the replica has answered, or `None` if clients cannot query it or it had too little time.
     pub(super) fn answer(self) -> Option<bool> {
-        self.answer.try_recv().unwrap_or_else(|_| (self.asked.elapsed() >= Probe::FAIR).then_some(false))
+        self.answer.try_recv().unwrap_or_else(|_| (self.asked.elapsed() >= ReadProbe::RESPONSE_TIMEOUT).then_some(false))
     }
 }
 
-impl Drop for Probe {
+impl Drop for ReadProbe {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
 /// A cluster under load.
-pub(super) trait Scene {
-    fn pace(&self) -> Pace;
+pub(super) trait LoadedCluster {
+    fn config(&self) -> WatchConfig;
     fn now_ns(&self) -> u64;
     /// Lets time pass under load.
     fn pass(&mut self, time: Duration) -> Result<(), RunError>;
@@ -84,12 +84,12 @@ pub(super) trait Scene {
     fn writes_served(&self, now: &Observation) -> u64;
 
     /// Injects link faults as close together as possible, and returns the first error.
-    fn act_at_once(&mut self, faults: Vec<Fault>) -> Result<(), EventError> {
+    fn inject_all(&mut self, faults: Vec<Fault>) -> Result<(), EventError> {
         faults.into_iter().try_for_each(|fault| self.act(Action::Fault(fault)))
     }
 
     /// Starts a read from one replica, or returns `None` if clients cannot query it.
-    fn probe_reads(&self, _id: ReplicaId) -> Option<Probe> {
+    fn probe_reads(&self, _id: ReplicaId) -> Option<ReadProbe> {
         None
     }
 

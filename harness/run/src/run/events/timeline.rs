@@ -7,34 +7,34 @@ use consensus_bench_data::plan::{Event, Seizure};
 use protocol_core::{Action, Fault, Members, Observation, ReplicaId};
 
 use super::super::RunError;
-use super::super::observed::is_led;
+use super::super::observed::has_live_leader;
 use super::error::EventError;
-use super::links::Mending;
+use super::links::HealMode;
 use super::moments::Roster;
-use super::scene::Scene;
-use super::strikes::{Given, Strikes};
+use super::scene::LoadedCluster;
+use super::strikes::{InjectedFault, FaultTracker};
 use super::tolerance::Tolerance;
 use crate::measure::Succession;
 
 /// The polling interval for replicas that may still stop because of a failed flush.
-const WATCH_EVERY_NS: u64 = 20_000_000;
+const DISK_POLL_INTERVAL_NS: u64 = 20_000_000;
 
-/// A scene with its pending, active and finished faults.
+/// A cluster with its pending, active and finished faults.
 pub(super) struct Timeline<'a> {
-    pub(super) scene: &'a mut dyn Scene,
+    pub(super) cluster: &'a mut dyn LoadedCluster,
     pub(super) tolerance: &'a Tolerance<'a>,
     /// The index of the repetition. Each repetition affects different followers, because some are better placed than
     /// others.
     pub(super) cycle: usize,
     /// The replicas that should currently be members.
     pub(super) members: Members,
-    pub(super) strikes: Strikes,
+    pub(super) faults: FaultTracker,
     /// The faults that never found a replica to affect.
     pub(super) missed: Vec<Event>,
     /// The current roster. `rosters` holds every roster so far, each with its start time.
     roster: Roster,
     pub(super) rosters: Vec<(u64, Roster)>,
-    pending: Vec<Pending>,
+    pending: Vec<PendingFault>,
     /// The leader followed by its followers when the timeline began, for faults that name these roles.
     roles: Vec<ReplicaId>,
     /// The members when the timeline began, for faults that name a replica by number. A replica that has yet to join
@@ -47,7 +47,7 @@ pub(super) struct Timeline<'a> {
 }
 
 /// A fault that has not begun yet.
-struct Pending {
+struct PendingFault {
     event: Event,
     due_ns: u64,
     /// The next time to look for replicas to affect. It is later than `due_ns` if an earlier attempt found none.
@@ -56,17 +56,17 @@ struct Pending {
 
 impl<'a> Timeline<'a> {
     /// Creates a timeline on which nothing is scheduled yet.
-    pub(super) fn new(scene: &'a mut dyn Scene, tolerance: &'a Tolerance<'a>, cycle: usize) -> Self {
+    pub(super) fn new(cluster: &'a mut dyn LoadedCluster, tolerance: &'a Tolerance<'a>, cycle: usize) -> Self {
         let episode = tolerance.episode;
         let members: Members = ReplicaId::all(episode.replicas()).collect();
-        let roster = Roster::of(members.clone());
-        let mending = if episode.is_timeline() { scene.pace().mending } else { Mending::AllAtOnce };
+        let roster = Roster::new(members.clone());
+        let heal_mode = if episode.is_timeline() { cluster.config().heal_mode } else { HealMode::AllAtOnce };
         Timeline {
-            scene,
+            cluster,
             tolerance,
             cycle,
             members,
-            strikes: Strikes::new(episode.replicas(), mending),
+            faults: FaultTracker::new(episode.replicas(), heal_mode),
             missed: Vec::new(),
             rosters: vec![(0, roster.clone())],
             roster,
@@ -83,10 +83,10 @@ impl<'a> Timeline<'a> {
         let leader = self.leader(now);
         self.numbered = self.members.iter().copied().collect();
         self.roles = leader.into_iter().chain(self.followers(leader, |_| true)).collect();
-        let (episode, zero_ns) = (self.tolerance.episode, self.scene.now_ns());
+        let (episode, zero_ns) = (self.tolerance.episode, self.cluster.now_ns());
         let pending = |&event: &Event| {
             let due_ns = zero_ns + episode.span_ns(&event).start;
-            Pending { event, due_ns, next_ns: due_ns }
+            PendingFault { event, due_ns, next_ns: due_ns }
         };
         (self.pending, self.leader_rotates) = (episode.faults().map(pending).collect(), leader_rotates);
         zero_ns
@@ -94,16 +94,16 @@ impl<'a> Timeline<'a> {
 
     /// Lets time pass, beginning and ending faults as they fall due.
     pub(super) fn pass(&mut self, time: Duration) -> Result<(), EventError> {
-        let until_ns = self.scene.now_ns() + time.as_nanos() as u64;
+        let until_ns = self.cluster.now_ns() + time.as_nanos() as u64;
         loop {
-            self.act_on_what_is_due()?;
-            let now_ns = self.scene.now_ns();
+            self.process_due_faults()?;
+            let now_ns = self.cluster.now_ns();
             if now_ns >= until_ns {
                 return Ok(());
             }
             let next_ns = self.next_ns().map_or(until_ns, |next_ns| next_ns.min(until_ns));
-            let next_ns = if self.watches_disks() { next_ns.min(now_ns + WATCH_EVERY_NS) } else { next_ns };
-            self.scene.pass(Duration::from_nanos(next_ns.saturating_sub(now_ns)))?;
+            let next_ns = if self.watches_disks() { next_ns.min(now_ns + DISK_POLL_INTERVAL_NS) } else { next_ns };
+            self.cluster.pass(Duration::from_nanos(next_ns.saturating_sub(now_ns)))?;
         }
     }
 
@@ -111,7 +111,7 @@ impl<'a> Timeline<'a> {
     pub(super) fn finish(&mut self) -> Result<(), EventError> {
         self.pass(Duration::ZERO)?;
         while let Some(next_ns) = self.next_ns() {
-            self.pass(Duration::from_nanos(next_ns.saturating_sub(self.scene.now_ns())))?;
+            self.pass(Duration::from_nanos(next_ns.saturating_sub(self.cluster.now_ns())))?;
         }
         Ok(())
     }
@@ -119,65 +119,65 @@ impl<'a> Timeline<'a> {
     /// Lifts as many faults as possible after an error, so that the cluster can settle for the safety check.
     pub(super) fn abandon(&mut self) {
         self.pending.clear();
-        while let Some(last) = self.strikes.in_force.len().checked_sub(1) {
-            self.strikes.end(self.scene, last).ok();
+        while let Some(last) = self.faults.in_force.len().checked_sub(1) {
+            self.faults.end(self.cluster, last).ok();
         }
     }
 
     /// Returns whether a fault is in force or pending.
     pub(super) fn is_busy(&self) -> bool {
-        !self.pending.is_empty() || !self.strikes.in_force.is_empty()
+        !self.pending.is_empty() || !self.faults.in_force.is_empty()
     }
 
     /// Returns whether a fault keeps a replica from taking part.
     pub(super) fn is_silenced(&self, id: ReplicaId) -> bool {
-        self.strikes.at(id).any(Event::silences)
+        self.faults.at(id).any(Event::silences)
     }
 
     /// Injects a fault that is not part of the timeline, such as the operator's crash of a replica.
     pub(super) fn inject(&mut self, fault: Fault) -> Result<(), EventError> {
         if let Fault::Restart(id) = fault {
             self.roster.down.remove(&id);
-            self.note_roster();
+            self.record_roster();
         }
-        self.scene.act(Action::Fault(fault))?;
+        self.cluster.act(Action::Fault(fault))?;
         if let Fault::Crash(id) = fault {
             self.roster.down.insert(id);
-            self.note_roster();
+            self.record_roster();
         }
         Ok(())
     }
 
     /// Records that the wanted members are about to be requested.
-    pub(super) fn members_change(&mut self) {
+    pub(super) fn begin_member_change(&mut self) {
         self.roster.next.clone_from(&self.members);
-        self.note_roster();
+        self.record_roster();
     }
 
     /// Records that the cluster has the wanted members.
-    pub(super) fn members_changed(&mut self) {
+    pub(super) fn finish_member_change(&mut self) {
         self.roster.members.clone_from(&self.members);
-        self.note_roster();
+        self.record_roster();
     }
 
-    fn note_roster(&mut self) {
-        self.rosters.push((self.scene.now_ns(), self.roster.clone()));
+    fn record_roster(&mut self) {
+        self.rosters.push((self.cluster.now_ns(), self.roster.clone()));
     }
 
     /// Returns the time of the next action or poll.
     fn next_ns(&self) -> Option<u64> {
-        let in_force = || self.strikes.in_force.iter();
-        let watched = in_force().filter(|_| self.scene.pace().is_real).flat_map(|given| {
-            given
+        let in_force = || self.faults.in_force.iter();
+        let watched = in_force().filter(|_| self.cluster.config().is_real).flat_map(|injected| {
+            injected
                 .awaits_successor()
-                .then(|| self.next_look_ns(given.began_ns))
+                .then(|| self.next_poll_ns(injected.began_ns))
                 .into_iter()
-                .chain(given.probe_ns())
+                .chain(injected.probe_ns())
         });
         self.pending
             .iter()
             .map(|one| one.next_ns)
-            .chain(in_force().map(|given| given.end_ns))
+            .chain(in_force().map(|injected| injected.end_ns))
             .chain(watched)
             .min()
     }
@@ -185,45 +185,45 @@ impl<'a> Timeline<'a> {
     /// Returns whether to watch for replicas that stop after a failed flush. Later events must not meet a replica that
     /// an earlier event has stopped unnoticed.
     fn watches_disks(&self) -> bool {
-        self.tolerance.episode.is_timeline() && self.strikes.with_failed_flush().next().is_some()
+        self.tolerance.episode.is_timeline() && self.faults.with_failed_flush().next().is_some()
     }
 
-    fn next_look_ns(&self, since_ns: u64) -> u64 {
-        let now_ns = self.scene.now_ns();
-        now_ns + self.scene.pace().next_look(Duration::from_nanos(now_ns - since_ns)).as_nanos() as u64
+    fn next_poll_ns(&self, since_ns: u64) -> u64 {
+        let now_ns = self.cluster.now_ns();
+        now_ns + self.cluster.config().next_poll_delay(Duration::from_nanos(now_ns - since_ns)).as_nanos() as u64
     }
 
-    fn act_on_what_is_due(&mut self) -> Result<(), EventError> {
-        if self.scene.pace().is_real {
-            self.strikes.watch(self.scene)?;
+    fn process_due_faults(&mut self) -> Result<(), EventError> {
+        if self.cluster.config().is_real {
+            self.faults.watch(self.cluster)?;
         }
-        let (episode, now_ns) = (self.tolerance.episode, self.scene.now_ns());
-        let is_due = |one: &Pending| one.next_ns <= now_ns;
+        let (episode, now_ns) = (self.tolerance.episode, self.cluster.now_ns());
+        let is_due = |one: &PendingFault| one.next_ns <= now_ns;
         // In real time a fault begins slightly late. It must still end before a fault that is planned to begin at its
         // end.
         let planned_ns =
             self.pending.iter().filter(|one| is_due(one)).map(|one| episode.span_ns(&one.event).start).max();
-        let is_over = |given: &Given| {
-            given.end_ns <= now_ns
-                || !given.was_postponed && Some(episode.span_ns(&given.event).end) <= planned_ns
+        let is_over = |injected: &InjectedFault| {
+            injected.end_ns <= now_ns
+                || !injected.was_postponed && Some(episode.span_ns(&injected.event).end) <= planned_ns
         };
-        while let Some(index) = self.strikes.in_force.iter().position(is_over) {
-            self.strikes.end(self.scene, index)?;
+        while let Some(index) = self.faults.in_force.iter().position(is_over) {
+            self.faults.end(self.cluster, index)?;
             self.calm_ns = now_ns;
         }
         if self.watches_disks() {
             let (members, down) = (&self.members, &self.roster.down);
-            self.strikes.restart_late(self.scene, |id| members.contains(&id) && !down.contains(&id))?;
+            self.faults.restart_after_failed_flush(self.cluster, |id| members.contains(&id) && !down.contains(&id))?;
         }
         // Simultaneous faults refer to the same leader.
         let Some(mut index) = self.pending.iter().position(is_due) else { return Ok(()) };
-        let leader = self.leader(&self.scene.observe()?);
+        let leader = self.leader(&self.cluster.observe()?);
         while let Some(found) = self.pending[index..].iter().position(is_due) {
             index += found;
-            if self.begin(index, leader)? || self.gives_up(index, leader)? {
+            if self.begin(index, leader)? || self.give_up_if_overdue(index, leader)? {
                 self.pending.remove(index);
             } else {
-                self.pending[index].next_ns = self.next_look_ns(self.pending[index].due_ns);
+                self.pending[index].next_ns = self.next_poll_ns(self.pending[index].due_ns);
                 index += 1;
             }
         }
@@ -231,15 +231,15 @@ impl<'a> Timeline<'a> {
     }
 
     fn leader(&self, now: &Observation) -> Option<ReplicaId> {
-        if self.tolerance.leaderless { Some(ReplicaId(0)) } else { now.leader.filter(|_| is_led(now)) }
+        if self.tolerance.leaderless { Some(ReplicaId(0)) } else { now.leader.filter(|_| has_live_leader(now)) }
     }
 
     /// Returns whether a pending fault has waited too long for its replicas. It keeps waiting as long as another fault
     /// is in force.
-    fn gives_up(&mut self, index: usize, leader: Option<ReplicaId>) -> Result<bool, RunError> {
-        let (Pending { event, due_ns, .. }, limit) = (&self.pending[index], self.scene.pace().limit);
-        let waited = Duration::from_nanos(self.scene.now_ns() - self.calm_ns.max(*due_ns));
-        if waited < limit || !self.strikes.in_force.is_empty() {
+    fn give_up_if_overdue(&mut self, index: usize, leader: Option<ReplicaId>) -> Result<bool, RunError> {
+        let (PendingFault { event, due_ns, .. }, limit) = (&self.pending[index], self.cluster.config().limit);
+        let waited = Duration::from_nanos(self.cluster.now_ns() - self.calm_ns.max(*due_ns));
+        if waited < limit || !self.faults.in_force.is_empty() {
             return Ok(false);
         }
         leader.ok_or(RunError::NoLeader(limit))?;
@@ -253,7 +253,7 @@ impl<'a> Timeline<'a> {
     /// faults are not avoided, so that a harmless fault never changes which replicas the others affect.
     fn targets(&self, event: &Event, leader: Option<ReplicaId>, now: &Observation) -> Option<Vec<ReplicaId>> {
         let (seizes, is_live) = (event.seizes(), |id: ReplicaId| now.replicas[id.index()].live);
-        let is_seized = |id| seizes.is_some() && self.strikes.at(id).any(|other| other.seizes() == seizes);
+        let is_seized = |id| seizes.is_some() && self.faults.at(id).any(|other| other.seizes() == seizes);
         let is_free = |id: &ReplicaId| !self.roster.down.contains(id) && !is_seized(*id);
         let mut hit = Vec::new();
         for named in event.named() {
@@ -269,13 +269,13 @@ impl<'a> Timeline<'a> {
         }
         let mut others = self.followers(leader, is_free);
         let effect = |event: &Event| (event.kind, event.loss, event.extra_delay_ms, event.jump_ms);
-        let same_at = |id| self.strikes.at(id).filter(|other| effect(other) == effect(event)).count();
+        let same_at = |id| self.faults.at(id).filter(|other| effect(other) == effect(event)).count();
         others.sort_by_cached_key(|&id| (!is_live(id), self.is_silenced(id), same_at(id)));
         hit.extend(others.get(..followers)?);
         // Postponed faults must not add up to more Byzantine replicas than the protocol tolerates.
-        let alike = self.strikes.in_force.iter().filter(|given| given.event.seizes() == seizes);
+        let alike = self.faults.in_force.iter().filter(|injected| injected.event.seizes() == seizes);
         let too_many = seizes == Some(Seizure::Behaviour)
-            && hit.len() + alike.map(|given| given.hit.len()).sum::<usize>()
+            && hit.len() + alike.map(|injected| injected.hit.len()).sum::<usize>()
                 > self.tolerance.tolerates(self.members.len());
         (!hit.is_empty() && !too_many).then_some(hit)
     }
@@ -291,20 +291,20 @@ impl<'a> Timeline<'a> {
 
     /// Begins a pending fault if its replicas are available, and returns whether it did.
     fn begin(&mut self, index: usize, leader: Option<ReplicaId>) -> Result<bool, EventError> {
-        let (Pending { event, due_ns, next_ns }, now) = (&self.pending[index], self.scene.observe()?);
+        let (PendingFault { event, due_ns, next_ns }, now) = (&self.pending[index], self.cluster.observe()?);
         let Some(hit) = self.targets(event, leader, &now) else { return Ok(false) };
-        let mut given = Given::new(*event, hit, leader.filter(|_| !self.tolerance.leaderless), now);
+        let mut injected = InjectedFault::new(*event, hit, leader.filter(|_| !self.tolerance.leaderless), now);
         let is_out = |&&id: &&ReplicaId| {
             self.is_silenced(id)
                 || self.roster.down.contains(&id)
-                || event.silences() && given.hit.contains(&id)
+                || event.silences() && injected.hit.contains(&id)
         };
         let can_be_replaced =
             self.members.iter().filter(is_out).count() <= self.tolerance.tolerates(self.members.len());
-        given.succession =
-            given.leader.filter(|_| can_be_replaced && !self.leader_rotates).map(|_| Succession::default());
-        given.was_postponed = next_ns > due_ns;
+        injected.succession =
+            injected.leader.filter(|_| can_be_replaced && !self.leader_rotates).map(|_| Succession::default());
+        injected.was_postponed = next_ns > due_ns;
         let span = self.tolerance.episode.span_ns(event);
-        self.strikes.begin(self.scene, given, span.end - span.start).map(|()| true)
+        self.faults.begin(self.cluster, injected, span.end - span.start).map(|()| true)
     }
 }

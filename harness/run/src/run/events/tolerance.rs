@@ -5,7 +5,7 @@ use consensus_bench_data::plan::{Clock, Episode, Event, EventKind};
 use consensus_bench_data::scenario::{FaultKind, FaultTarget};
 use protocol_core::{Descriptor, FaultModel, Order, Settings};
 
-use crate::reading::{only_reads, writes_nothing};
+use crate::reading::{is_read_only, writes_nothing};
 
 /// An episode with the fault tolerance of a protocol in its cluster.
 pub(super) struct Tolerance<'a> {
@@ -22,12 +22,12 @@ pub(super) struct Tolerance<'a> {
 }
 
 /// The largest cluster size for which the tolerance is queried.
-const LARGEST: usize = 1_000;
+const MAX_CLUSTER_SIZE: usize = 1_000;
 
 /// Returns whether a protocol tolerates a fault in this cluster, or in a cluster of any size. A protocol that never
 /// does guarantees nothing about replicas that return, or about messages lost in a cut.
 pub fn bears_faults(protocol: &Descriptor, replicas: usize, settings: &Settings) -> bool {
-    let mut sizes = protocol.cluster_sizes.0..=protocol.cluster_sizes.1.min(LARGEST);
+    let mut sizes = protocol.cluster_sizes.0..=protocol.cluster_sizes.1.min(MAX_CLUSTER_SIZE);
     // The settings may be valid only for this size, so other sizes use the defaults.
     let usual = Settings::default();
     (protocol.tolerates)(replicas, settings) > 0
@@ -44,7 +44,7 @@ impl<'a> Tolerance<'a> {
         Tolerance {
             episode,
             leaderless: !protocol.has_leader(episode.members, &settings),
-            writes: !only_reads(&protocol, &settings),
+            writes: !is_read_only(&protocol, &settings),
             waits_for_disks,
             protocol,
             settings,
@@ -90,7 +90,7 @@ impl<'a> Tolerance<'a> {
     }
 
     /// Returns the reason why the episode is meaningless for the protocol, if it is.
-    pub(super) fn means_nothing(&self) -> Option<&'static str> {
+    pub(super) fn meaningless_reason(&self) -> Option<&'static str> {
         if self.protocol.order == Order::Set && self.episode.load.clock != Clock::Real {
             return Some("it has no leader and needs no majority; `cost` and `wan` measure its recovery");
         }
@@ -100,10 +100,10 @@ impl<'a> Tolerance<'a> {
         if is_idle && (self.episode.faults().any(needs_writes) || self.episode.state_bytes().is_some()) {
             return Some("all requests are reads, so nothing reaches a log: lower the share of reads");
         }
-        self.episode.faults().find_map(|event| self.fault_means_nothing(event))
+        self.episode.faults().find_map(|event| self.meaningless_fault_reason(event))
     }
 
-    fn fault_means_nothing(&self, event: &Event) -> Option<&'static str> {
+    fn meaningless_fault_reason(&self, event: &Event) -> Option<&'static str> {
         let protocol = &self.protocol;
         if event.behaviour().is_some_and(|behaviour| !protocol.particulars.behaviours.contains(&behaviour)) {
             return Some(match protocol.fault_model {
@@ -137,10 +137,10 @@ pub(super) mod tests {
         plan.work.episodes(&plan.scenario).remove(0)
     }
 
-    pub(in super::super) type ByQuorums = fn(usize, &Settings) -> Result<Quorums, LaunchError>;
+    pub(in super::super) type QuorumsFn = fn(usize, &Settings) -> Result<Quorums, LaunchError>;
 
     /// Returns a register protocol that tolerates one failure and has these quorum sizes.
-    fn registers(quorums: ByQuorums) -> Descriptor {
+    fn registers(quorums: QuorumsFn) -> Descriptor {
         Descriptor {
             tolerates: |_, _| 1,
             order: Order::Reads,
@@ -150,13 +150,13 @@ pub(super) mod tests {
         }
     }
 
-    pub(in super::super) const LED: ByQuorums = |_, _| Ok(Quorums::from([("commit", 2), ("election", 2)]));
-    pub(in super::super) const LED_BY_ONE: ByQuorums =
+    pub(in super::super) const LEADER_MAJORITY: QuorumsFn = |_, _| Ok(Quorums::from([("commit", 2), ("election", 2)]));
+    pub(in super::super) const LEADER_COMMITS_ALONE: QuorumsFn =
         |_, _| Ok(Quorums::from([("commit", 1), ("election", 2)]));
-    pub(in super::super) const ALIKE: ByQuorums = |_, _| Ok(Quorums::from([("write", 2), ("read", 2)]));
-    pub(in super::super) const EAGER: ByQuorums = |_, _| Ok(Quorums::from([("write", 1), ("read", 2)]));
+    pub(in super::super) const LEADERLESS_MAJORITY: QuorumsFn = |_, _| Ok(Quorums::from([("write", 2), ("read", 2)]));
+    pub(in super::super) const LEADERLESS_WRITES_ALONE: QuorumsFn = |_, _| Ok(Quorums::from([("write", 1), ("read", 2)]));
 
-    pub(in super::super) fn tolerance(episode: &Episode, quorums: ByQuorums) -> Tolerance<'_> {
+    pub(in super::super) fn tolerance(episode: &Episode, quorums: QuorumsFn) -> Tolerance<'_> {
         Tolerance::new(episode, registers(quorums), Settings::default(), true)
     }
 
@@ -169,14 +169,14 @@ pub(super) mod tests {
             ("{ kind = 'loss', target = 'majority' }", true),
             ("{ kind = 'loss', target = 'majority', loss = 1 }", false),
         ] {
-            assert_eq!(tolerance(&episode("event", events), LED).tolerates_each(), tolerated, "{events}");
+            assert_eq!(tolerance(&episode("event", events), LEADER_MAJORITY).tolerates_each(), tolerated, "{events}");
         }
     }
 
     #[test]
     fn registers_have_a_leader_where_one_is_elected() {
         let crash = episode("fault", "{ kind = 'crash', target = 'leader' }");
-        for (quorums, leaderless) in [(LED, false), (LED_BY_ONE, false), (ALIKE, true), (EAGER, true)] {
+        for (quorums, leaderless) in [(LEADER_MAJORITY, false), (LEADER_COMMITS_ALONE, false), (LEADERLESS_MAJORITY, true), (LEADERLESS_WRITES_ALONE, true)] {
             assert_eq!(tolerance(&crash, quorums).leaderless, leaderless);
         }
     }

@@ -12,7 +12,7 @@ use crate::run::virtual_time::VirtualClients;
 use crate::run::virtual_time::simulated::SECOND_NS;
 
 /// The record of one request, in nanoseconds of virtual time.
-struct Sent {
+struct SentRequest {
     due_ns: u64,
     is_read: bool,
     /// The time of the acknowledgement, or `None` if there has been none.
@@ -27,7 +27,7 @@ pub(super) struct VirtualLoad {
     period_ns: u64,
     timeout_ns: u64,
     /// The requests, indexed by command id.
-    sent: Vec<Sent>,
+    sent: Vec<SentRequest>,
     acknowledged: u64,
 }
 
@@ -42,7 +42,7 @@ impl VirtualLoad {
     ) -> Result<Self, RunError> {
         let period_ns = ((clients as f64 / rate_per_s * SECOND_NS as f64).round() as u64).max(1);
         Ok(VirtualLoad {
-            clients: VirtualClients::of(protocol, spec, scenario.payload_bytes)?,
+            clients: VirtualClients::start(protocol, spec, scenario.payload_bytes)?,
             next_ns: (0..clients).map(|_| random.random_range(0..period_ns)).collect(),
             period_ns,
             timeout_ns: scenario.timeout().as_nanos() as u64,
@@ -77,7 +77,7 @@ impl VirtualLoad {
                 return;
             }
             *next += self.period_ns;
-            self.sent.push(Sent { due_ns, is_read: self.clients.next_is_read(), acknowledged_ns: None });
+            self.sent.push(SentRequest { due_ns, is_read: self.clients.next_is_read(), acknowledged_ns: None });
             self.clients.send(Time(due_ns), Time(due_ns.saturating_add(self.timeout_ns)));
         }
     }
@@ -105,7 +105,7 @@ impl VirtualLoad {
     /// Returns the ends of all requests in chronological order. A request that exceeded the timeout ends at the
     /// timeout.
     pub(super) fn trace(&self) -> Trace {
-        let ended = |sent: &Sent| {
+        let ended = |sent: &SentRequest| {
             let limit = sent.due_ns.saturating_add(self.timeout_ns);
             let in_time = sent.acknowledged_ns.filter(|&at| at <= limit);
             Ended {

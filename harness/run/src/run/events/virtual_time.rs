@@ -11,35 +11,35 @@ use protocol_core::{
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::super::observed::most_delivered;
+use super::super::observed::max_delivered;
 use super::super::{Pair, RunError};
-use super::cycle::Cycle;
+use super::cycle::CycleSpec;
 use super::error::EventError;
-use super::judged::{ClusterRun, Judged};
-use super::links::Mending;
-use super::scene::{Pace, Scene};
+use super::judged::{ClusterRun, EvaluatedCycles};
+use super::links::HealMode;
+use super::scene::{WatchConfig, LoadedCluster};
 use super::tolerance::Tolerance;
 use super::virtual_load::VirtualLoad;
-use crate::measure::change_floor;
+use crate::measure::procedure_floor;
 use crate::run::virtual_time::simulate;
 use crate::run::virtual_time::simulated::{spec, uniform_delay};
 
-const PACE: Pace = Pace {
-    look: Duration::from_millis(1),
-    operator_look: Duration::from_micros(50),
-    catch_up_look: Some(Duration::from_micros(100)),
+const CONFIG: WatchConfig = WatchConfig {
+    poll_interval: Duration::from_millis(1),
+    operator_poll_interval: Duration::from_micros(50),
+    catch_up_poll_interval: Some(Duration::from_micros(100)),
     is_real: false,
     limit: Duration::from_secs(60),
-    patience: Duration::from_secs(10),
-    mending: Mending::AllAtOnce,
+    restart_timeout: Duration::from_secs(10),
+    heal_mode: HealMode::AllAtOnce,
 };
 /// The wait after the first answer, by which the requests that waited for the first leader have been answered.
-const STARTED: Duration = Duration::from_millis(100);
+const STARTUP_DELAY: Duration = Duration::from_millis(100);
 /// The link bandwidth for state transfers if the topology specifies none: 1 Gbit/s.
-const BANDWIDTH: f64 = 125e6;
+const DEFAULT_BYTES_PER_S: f64 = 125e6;
 
 /// An episode on a topology.
-pub(super) struct Simulated<'a> {
+pub(super) struct SimulatedEpisode<'a> {
     pair: &'a Pair,
     tolerance: &'a Tolerance<'a>,
     spec: SimulationSpec,
@@ -47,12 +47,12 @@ pub(super) struct Simulated<'a> {
     /// The bandwidth of the fastest link between two replicas, if a state is transferred. No transfer can be faster.
     pub(super) bandwidth: Option<f64>,
     /// The bandwidth of the slowest link, which determines the time limit for a transfer.
-    least_bandwidth: Option<f64>,
+    min_bandwidth: Option<f64>,
     /// The number of events in all simulations so far.
     pub(super) events: u64,
 }
 
-impl<'a> Simulated<'a> {
+impl<'a> SimulatedEpisode<'a> {
     pub(super) fn new(
         pair: &'a Pair,
         tolerance: &'a Tolerance<'a>,
@@ -63,14 +63,14 @@ impl<'a> Simulated<'a> {
         let mut rates = Vec::new();
         for (from, links) in spec.links.iter_mut().enumerate().filter(|_| episode.state_bytes().is_some()) {
             for (to, link) in links.iter_mut().enumerate() {
-                let rate = *link.bandwidth.get_or_insert(BANDWIDTH);
+                let rate = *link.bandwidth.get_or_insert(DEFAULT_BYTES_PER_S);
                 // A replica never transfers a state to itself.
                 rates.extend((from != to).then_some(rate));
             }
         }
         rates.sort_by(f64::total_cmp);
-        let (least_bandwidth, bandwidth) = (rates.first().copied(), rates.last().copied());
-        Ok(Simulated { pair, tolerance, spec, clients, bandwidth, least_bandwidth, events: 0 })
+        let (min_bandwidth, bandwidth) = (rates.first().copied(), rates.last().copied());
+        Ok(SimulatedEpisode { pair, tolerance, spec, clients, bandwidth, min_bandwidth, events: 0 })
     }
 
     /// Returns the reason why the simulation does not support one of the faults, or `None` if it supports all.
@@ -102,30 +102,30 @@ impl<'a> Simulated<'a> {
         if !is_loaded {
             load.stop_sending();
         }
-        let seen = Cycle { index, offset, bandwidth: self.least_bandwidth }.run(&mut load, self.tolerance)?;
+        let seen = CycleSpec { index, offset, bandwidth: self.min_bandwidth }.run(&mut load, self.tolerance)?;
         let work = load.clients.simulation.observe().total();
         let to_down = load.clients.simulation.sent().to_down();
         let safety = load.end()?;
         self.events += load.clients.simulation.events();
-        let mut judged = Judged::of(self.tolerance, vec![seen], load.trace(), Some(seed));
-        judged.work.push(work);
-        judged.to_down.push(Traffic {
+        let mut evaluated = EvaluatedCycles::new(self.tolerance, vec![seen], load.trace(), Some(seed));
+        evaluated.work.push(work);
+        evaluated.to_down.push(Traffic {
             messages: to_down.messages - at_launch.messages,
             bytes: to_down.bytes - at_launch.bytes,
         });
-        Ok(ClusterRun { judged, safety })
+        Ok(ClusterRun { evaluated, safety })
     }
 
     /// Measures the messages of a single change and their floors in an extra cycle without load. Returns `None` for
     /// other episodes.
-    pub(super) fn costs_of_change(&mut self) -> Result<Option<(ClusterRun, Vec<Metric>)>, EventError> {
+    pub(super) fn measure_change_costs(&mut self) -> Result<Option<(ClusterRun, Vec<Metric>)>, EventError> {
         let Episode { events, members, .. } = self.tolerance.episode;
         let procedure = if let [event] = &events[..] { event.procedure() } else { None };
-        let Some((messages, delays)) = procedure.and_then(|one| change_floor(one, *members as u64)) else {
+        let Some((messages, delays)) = procedure.and_then(|one| procedure_floor(one, *members as u64)) else {
             return Ok(None);
         };
         let run = self.run(0, false)?;
-        let changes = run.judged.seen.iter().filter_map(|seen| seen.change);
+        let changes = run.evaluated.seen.iter().filter_map(|seen| seen.change);
         let sent: u64 = changes.map(|change| change.sent.of(MessageKind::Protocol).messages).sum();
         let mut metrics = vec![
             Metric::exact("messages_per_change", sent as f64),
@@ -140,17 +140,17 @@ impl<'a> Simulated<'a> {
 
 fn await_service(load: &mut VirtualLoad) -> Result<(), RunError> {
     while load.acknowledged() == 0 {
-        if Duration::from_nanos(load.now_ns()) >= PACE.limit {
-            return Err(RunError::NoFirstCommit(PACE.limit));
+        if Duration::from_nanos(load.now_ns()) >= CONFIG.limit {
+            return Err(RunError::NoFirstCommit(CONFIG.limit));
         }
-        load.pass(PACE.look)?;
+        load.pass(CONFIG.poll_interval)?;
     }
-    load.pass(STARTED)
+    load.pass(STARTUP_DELAY)
 }
 
-impl Scene for VirtualLoad {
-    fn pace(&self) -> Pace {
-        PACE
+impl LoadedCluster for VirtualLoad {
+    fn config(&self) -> WatchConfig {
+        CONFIG
     }
 
     fn now_ns(&self) -> u64 {
@@ -191,6 +191,6 @@ impl Scene for VirtualLoad {
     }
 
     fn writes_served(&self, now: &Observation) -> u64 {
-        most_delivered(now)
+        max_delivered(now)
     }
 }

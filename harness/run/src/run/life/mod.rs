@@ -18,7 +18,7 @@ use consensus_bench_load::progress::Progress;
 use protocol_core::Role;
 
 pub use numbers::{Life, Pause};
-pub(super) use real_time::RealLife;
+pub(super) use real_time::RealTimeLife;
 pub use virtual_time::simulated_life;
 
 use super::{Pair, RunError};
@@ -27,20 +27,20 @@ use crate::pair::Job;
 const LIVES: usize = 3;
 /// The minimum number of commands in a life. They take 125 s of virtual time, which is longer than the expiry times of
 /// common libraries.
-const FEWEST_COMMANDS: u64 = 400_000;
+const MIN_COMMANDS: u64 = 400_000;
 /// A life lasts for this many compaction intervals.
 const COMPACTIONS: f64 = 3.5;
 /// The size of the bursts in which commands arrive, and so the largest batch.
-const BURST: u64 = 64;
+const BURST_SIZE: u64 = 64;
 
 /// Returns the number of commands in a life that covers three compactions of the pair's protocol.
-pub(super) fn usual_commands(pair: &Pair) -> Result<u64, RunError> {
+pub(super) fn default_commands(pair: &Pair) -> Result<u64, RunError> {
     let (descriptor, settings) = (pair.protocol.descriptor(), pair.checked_settings()?);
     let intervals =
         descriptor.settings().filter(|tunable| tunable.role == Role::SnapshotInterval).map(|tunable| {
-            settings.get(tunable) * if tunable.name.ends_with("_batches") { BURST as f64 } else { 1.0 }
+            settings.get(tunable) * if tunable.name.ends_with("_batches") { BURST_SIZE as f64 } else { 1.0 }
         });
-    Ok(FEWEST_COMMANDS.max((COMPACTIONS * intervals.fold(0.0, f64::max)) as u64))
+    Ok(MIN_COMMANDS.max((COMPACTIONS * intervals.fold(0.0, f64::max)) as u64))
 }
 
 /// Runs the job's life and fills the result. `live` runs one life in virtual time, and profiles the given slice.
@@ -52,9 +52,9 @@ pub(super) fn run(
     live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,
     (result, record): (&mut ScenarioResult, &mut Record),
 ) -> Result<(), RunError> {
-    let commands = span.commands.map_or_else(|| usual_commands(&job.pair), Ok)?;
+    let commands = span.commands.map_or_else(|| default_commands(&job.pair), Ok)?;
     let simulated =
-        job.has_simulated_life().then(|| shortest_of_lives(span, progress, live, record)).transpose()?;
+        job.has_simulated_life().then(|| minima_of_lives(span, progress, live, record)).transpose()?;
     // A closed loop adapts to a protocol that is too slow for the simulated load.
     let life = match simulated.filter(|life| !life.was_overloaded || !life.safety.violations.is_empty()) {
         Some(life) => life,
@@ -72,7 +72,7 @@ pub(super) fn run(
 }
 
 /// Returns the per-slice minima of all lives, and records the function that caused the longest pause.
-fn shortest_of_lives(
+fn minima_of_lives(
     span: Lifespan,
     progress: &Progress,
     mut live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,

@@ -13,12 +13,12 @@ use serde::{Deserialize, Serialize};
 /// A slice is compared with the median of this many slices on each side.
 const NEIGHBOURS: usize = 16;
 /// For the cost per commit, a slice is capped at this multiple of that median. The excess is a pause.
-const CAP: f64 = 3.0;
+const SLICE_CAP_FACTOR: f64 = 3.0;
 /// Memory has settled if the last quarter's peak exceeds the previous quarter's peak by at most this share, or by at
 /// most these bytes.
-const SETTLED_WITHIN: (f64, f64) = (0.05, 65_536.0);
+const SETTLED_TOLERANCE: (f64, f64) = (0.05, 65_536.0);
 /// The minimum number of slices for metrics about tenths and quarters of a life.
-const FEWEST_SLICES: usize = 10;
+const MIN_SLICES: usize = 10;
 
 /// The measurements of one life, or the minima of several.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -100,7 +100,7 @@ impl Life {
         let pause = |slice: usize| Pause {
             slice,
             after_commands: self.slice_commands * (slice as u64 + 1),
-            ns: (self.slices_ns[slice] - around(&self.slices_ns, slice)).max(0.0),
+            ns: (self.slices_ns[slice] - local_median(&self.slices_ns, slice)).max(0.0),
         };
         let mut pauses = Vec::from_iter((1..self.slices_ns.len()).map(pause));
         pauses.sort_by(|a, b| b.ns.total_cmp(&a.ns));
@@ -110,7 +110,7 @@ impl Life {
     /// Returns the slices of the last tenth, or `None` if the life is too short.
     pub fn old_age(&self) -> Option<Range<usize>> {
         let slices = self.slices_ns.len();
-        (slices >= FEWEST_SLICES).then(|| slices - slices / 10..slices)
+        (slices >= MIN_SLICES).then(|| slices - slices / 10..slices)
     }
 
     /// Returns the time per commit in these slices, excluding pauses. The time is scaled to the machine speed at which
@@ -118,8 +118,8 @@ impl Life {
     pub fn cost_ns(&self, slices: Range<usize>, computation_ns: Option<f64>) -> f64 {
         let commands = self.slice_commands * slices.len() as u64;
         let of_slice = |slice: usize| {
-            let speed = computation_ns.map_or(1.0, |usual| usual / around(&self.computations_ns, slice));
-            speed * self.slices_ns[slice].min(CAP * around(&self.slices_ns, slice))
+            let speed = computation_ns.map_or(1.0, |usual| usual / local_median(&self.computations_ns, slice));
+            speed * self.slices_ns[slice].min(SLICE_CAP_FACTOR * local_median(&self.slices_ns, slice))
         };
         slices.map(of_slice).sum::<f64>() / commands.max(1) as f64
     }
@@ -131,7 +131,7 @@ impl Life {
 
     /// Returns the replicas' peak memory in one quarter of the life, where quarter 0 is the last.
     pub fn peak_bytes(&self, quarter: usize) -> Option<f64> {
-        let length = Some(self.heap_bytes.len()).filter(|&slices| slices >= FEWEST_SLICES)? / 4;
+        let length = Some(self.heap_bytes.len()).filter(|&slices| slices >= MIN_SLICES)? / 4;
         self.heap_bytes.rchunks(length).nth(quarter)?.iter().copied().reduce(f64::max)
     }
 
@@ -145,7 +145,7 @@ impl Life {
             values.extend([(YOUNG_COST, young), (AGED_COST, aged), (AGEING, aged / young)]);
         }
         if let Some((last, before)) = self.peak_bytes(0).zip(self.peak_bytes(1)) {
-            let grows = last - before > (SETTLED_WITHIN.0 * before).max(SETTLED_WITHIN.1);
+            let grows = last - before > (SETTLED_TOLERANCE.0 * before).max(SETTLED_TOLERANCE.1);
             values.push((SETTLED_MEMORY, last));
             values.extend(grows.then(|| (UNSETTLED_GROWTH, 4.0 * (last - before) / self.commands() as f64)));
         }
@@ -154,7 +154,7 @@ impl Life {
 }
 
 /// Returns the median of the values near an index.
-fn around(values: &[f64], index: usize) -> f64 {
+fn local_median(values: &[f64], index: usize) -> f64 {
     let near = index.saturating_sub(NEIGHBOURS)..values.len().min(index + NEIGHBOURS + 1);
     median(&mut values[near].to_vec()).unwrap_or_default()
 }

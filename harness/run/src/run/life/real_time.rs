@@ -20,31 +20,31 @@ use crate::resources::HeapCounts;
 const CLIENTS: usize = 256;
 const CLIENTS_WITH_LOG: usize = 2_048;
 /// The maximum total size of the payloads in flight.
-const BYTES_IN_FLIGHT: usize = 4 << 20;
-const SLICE: Duration = Duration::from_millis(20);
+const MAX_BYTES_IN_FLIGHT: usize = 4 << 20;
+const SLICE_DURATION: Duration = Duration::from_millis(20);
 
 /// A cluster during its life.
-pub(in crate::run) struct RealLife {
+pub(in crate::run) struct RealTimeLife {
     pub(in crate::run) closed: ClosedStage,
     /// The shape of the round that makes up one slice.
     pub(in crate::run) shape: BlockShape,
     slices: Vec<MeasuredRound>,
 }
 
-impl RealLife {
-    pub(in crate::run) fn begin(pair: &Pair, folder: &Path) -> Result<RealLife, RunError> {
+impl RealTimeLife {
+    pub(in crate::run) fn begin(pair: &Pair, folder: &Path) -> Result<RealTimeLife, RunError> {
         let closed = launch_serving(pair, &pair.scenario, folder)?;
         let has_log = pair.scenario.storage == StorageConfig::Wal && !is_server(&*pair.protocol);
         let most = if has_log { CLIENTS_WITH_LOG } else { CLIENTS };
         // With too many requests in flight, a slow protocol would exceed the clients' timeout.
         let answered = BlockShape::round(16, 64).sized_to(&closed, pair.scenario.timeout() / 2, 1)?.commands;
         let clients =
-            most.min(answered as usize).min(BYTES_IN_FLIGHT / pair.scenario.payload_bytes.max(1)).max(1);
-        let shape = BlockShape::round(clients, 4 * clients as u64).sized_to(&closed, SLICE, 2)?;
-        Ok(RealLife { closed, shape, slices: Vec::new() })
+            most.min(answered as usize).min(MAX_BYTES_IN_FLIGHT / pair.scenario.payload_bytes.max(1)).max(1);
+        let shape = BlockShape::round(clients, 4 * clients as u64).sized_to(&closed, SLICE_DURATION, 2)?;
+        Ok(RealTimeLife { closed, shape, slices: Vec::new() })
     }
 
-    pub(in crate::run) fn live_a_slice(&mut self) -> Result<(), RunError> {
+    pub(in crate::run) fn run_slice(&mut self) -> Result<(), RunError> {
         self.slices.extend(measure_closed(&self.closed, self.shape)?.rounds);
         Ok(())
     }
@@ -54,7 +54,7 @@ impl RealLife {
     }
 
     /// Returns the pauses that were longer than `limit`, each with whether the replicas spent it mostly on the CPU.
-    pub(in crate::run) fn pauses_beyond(&self, limit: Duration) -> Vec<(Pause, bool)> {
+    pub(in crate::run) fn pauses_longer_than(&self, limit: Duration) -> Vec<(Pause, bool)> {
         let limit_ns = limit.as_nanos() as f64;
         if self.slices.iter().all(|slice| slice.took <= limit) {
             return Vec::new();
@@ -95,13 +95,13 @@ pub(super) fn live(
 ) -> Result<Life, RunError> {
     let heap_before =
         HeapCounts::now().filter(|_| !is_program(&*pair.protocol) && !is_server(&*pair.protocol));
-    let mut living = RealLife::begin(pair, folder)?;
+    let mut living = RealTimeLife::begin(pair, folder)?;
     let cluster = living.closed.stage().cluster().clone();
     let (started, before, mut memory) = (Instant::now(), CoreUse::of(&*cluster), Vec::new());
     while living.commands() < commands && started.elapsed().as_secs_f64() < limit_s && !interrupt::requested()
     {
         progress.step(&format!("{} commands", living.commands()));
-        living.live_a_slice()?;
+        living.run_slice()?;
         let resident: u64 = cluster.processes().iter().map(|process| process.resident_bytes).sum();
         let heap = HeapCounts::now()
             .zip(heap_before)

@@ -9,15 +9,15 @@ use consensus_bench_load::resources::kept_by_thread;
 
 use super::super::virtual_time::{VirtualClients, simulation_spec};
 use super::super::{Pair, RunError};
-use super::{BURST, Life, usual_commands};
+use super::{BURST_SIZE, Life, default_commands};
 
 /// The interval between bursts, which gives 3,200 commands per second.
-const BURST_EVERY: Duration = Duration::from_millis(20);
+const BURST_INTERVAL: Duration = Duration::from_millis(20);
 /// The delays of a burst's last commands. They arrive alone, so that the life also shows the cost per batch.
-const ALONE_AFTER: [Duration; 2] = [Duration::from_millis(7), Duration::from_millis(14)];
+const SINGLE_COMMAND_DELAYS: [Duration; 2] = [Duration::from_millis(7), Duration::from_millis(14)];
 const BURSTS_PER_SLICE: u32 = 4;
 /// The clients' timeout. Gossip may miss a replica, and then no answer would ever come.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Runs one life on this thread, and checks its safety. `before_slice` is called with the index of each slice, and once more
 /// after the last one.
@@ -26,14 +26,14 @@ pub fn simulated_life(
     span: Lifespan,
     before_slice: &mut dyn FnMut(usize),
 ) -> Result<Life, RunError> {
-    let slice_commands = BURST * u64::from(BURSTS_PER_SLICE);
-    let planned_commands = span.commands.map_or_else(|| usual_commands(pair), Ok)?;
+    let slice_commands = BURST_SIZE * u64::from(BURSTS_PER_SLICE);
+    let planned_commands = span.commands.map_or_else(|| default_commands(pair), Ok)?;
     let spec = simulation_spec(pair, "lan", pair.scenario.replicas, pair.scenario.seed)?;
     let mut life = Life { slice_commands, planned_commands, ..Life::default() };
     let (mut clock, before) = (OwnClock::of_this_thread(), kept_by_thread());
-    let mut clients = VirtualClients::of(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
+    let mut clients = VirtualClients::start(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
     // The election is not part of the life.
-    clients.send(clients.now(), clients.now() + PATIENCE);
+    clients.send(clients.now(), clients.now() + CLIENT_TIMEOUT);
     clients.drain()?;
     let (born, mut spent_ns, mut failed) = (clients.now(), 0, 0);
     while life.was_cut_short()
@@ -42,15 +42,15 @@ pub fn simulated_life(
         && !interrupt::requested()
     {
         let start = clients.now();
-        for at in (0..BURSTS_PER_SLICE).map(|burst| start + BURST_EVERY * burst) {
-            let together = std::iter::repeat_n(at, BURST as usize - ALONE_AFTER.len());
+        for at in (0..BURSTS_PER_SLICE).map(|burst| start + BURST_INTERVAL * burst) {
+            let together = std::iter::repeat_n(at, BURST_SIZE as usize - SINGLE_COMMAND_DELAYS.len());
             together
-                .chain(ALONE_AFTER.map(|after| at + after))
-                .for_each(|at| clients.send(at, at + PATIENCE));
+                .chain(SINGLE_COMMAND_DELAYS.map(|after| at + after))
+                .for_each(|at| clients.send(at, at + CLIENT_TIMEOUT));
         }
         life.computations_ns.push(fixed_computation_ns() as f64);
         before_slice(life.slices_ns.len());
-        let took_ns = clock.time(|| clients.simulation.run_until(start + BURST_EVERY * BURSTS_PER_SLICE));
+        let took_ns = clock.time(|| clients.simulation.run_until(start + BURST_INTERVAL * BURSTS_PER_SLICE));
         failed += clients.take_answers().iter().filter(|answer| answer.outcome.is_err()).count();
         life.was_overloaded =
             failed as f64 > (1.0 - pair.scenario.target.success) * clients.submitted() as f64;

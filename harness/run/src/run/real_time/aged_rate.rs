@@ -15,30 +15,30 @@ use protocol_core::Order;
 use super::super::RunError;
 use super::closed::ClosedStage;
 use crate::pair::Job;
-use crate::place::{most_per_s, runs_already};
+use crate::place::{rate_limit_per_s, is_external};
 use crate::resources::HeapCounts;
 use crate::run::block::{ROUND_LIMIT, launch_serving};
-use crate::run::life::{RealLife, usual_commands};
+use crate::run::life::{RealTimeLife, default_commands};
 
 /// The time for which the rate must be sustainable.
-const HOLDS_FOR_S: f64 = 60.0;
+const SUSTAIN_DURATION_S: f64 = 60.0;
 /// The share of requests that the latency target's percentile allows to be late.
-const MAY_BE_LATE: f64 = 0.01;
-/// Ageing takes at most this many times as long as a confirming probe, and at most `HOLDS_FOR_S`.
-const TIMES_A_PROBE: f64 = 24.0;
+const MAX_LATE_SHARE: f64 = 0.01;
+/// Ageing takes at most this many times as long as a confirming probe, and at most `SUSTAIN_DURATION_S`.
+const MAX_AGEING_PROBES: f64 = 24.0;
 /// A cluster whose memory still grows is aged up to this multiple of the usual life, because its tables have yet to
 /// double.
-const LONGER_WHILE_GROWING: f64 = 1.25;
+const GROWING_LIFE_FACTOR: f64 = 1.25;
 /// The number of pairs of rounds in which the aged and the young cluster alternate.
-const PAIRS: usize = 7;
+const ROUND_PAIRS: usize = 7;
 /// The smallest slowdown that so few pairs can distinguish from noise.
-const SLOWER_FROM: f64 = 1.1;
+const MIN_SLOWDOWN: f64 = 1.1;
 /// A pause without CPU time may be a machine stall, unless it occurs at least this often.
-const RECURRING: usize = 3;
+const MIN_RECURRING_PAUSES: usize = 3;
 /// Pauses from this share of the latency target upwards are used to detect growth with the cluster's age.
-const NOTICEABLE: f64 = 0.05;
+const NOTICEABLE_PAUSE_SHARE: f64 = 0.05;
 /// Gossip below this rate spreads updates in rounds, so a closed loop would mostly wait.
-const PROMPT_PER_S: f64 = 2_000.0;
+const MIN_EAGER_GOSSIP_PER_S: f64 = 2_000.0;
 
 /// A pause that is longer than the latency target.
 #[derive(Clone, Copy, Debug)]
@@ -59,18 +59,18 @@ pub(super) fn measure(
     let pair = &job.pair;
     let Some(young_per_s) = result.metric(HIGHEST_RATE).map(|rate| rate.value) else { return Ok(()) };
     // A closed loop would exceed a limit that the user has set, or load a cluster that others use.
-    let is_limited = most_per_s(&*pair.protocol, &pair.checked_settings()?).is_some()
-        || runs_already(&*pair.protocol)
+    let is_limited = rate_limit_per_s(&*pair.protocol, &pair.checked_settings()?).is_some()
+        || is_external(&*pair.protocol)
         || young_per_s >= search.highest_per_s;
-    if is_limited || pair.protocol.descriptor().order == Order::Set && young_per_s < PROMPT_PER_S {
+    if is_limited || pair.protocol.descriptor().order == Order::Set && young_per_s < MIN_EAGER_GOSSIP_PER_S {
         return Ok(());
     }
-    let limit = Duration::from_secs_f64(HOLDS_FOR_S.min(TIMES_A_PROBE * search.confirm_s));
+    let limit = Duration::from_secs_f64(SUSTAIN_DURATION_S.min(MAX_AGEING_PROBES * search.confirm_s));
     let target_s = pair.scenario.target.response_p99_ms / 1e3;
-    let mut life = RealLife::begin(pair, folder)?;
-    let still_grows = age(&mut life, usual_commands(pair)? as f64, (young_per_s, target_s), limit)?;
+    let mut life = RealTimeLife::begin(pair, folder)?;
+    let still_grows = age(&mut life, default_commands(pair)? as f64, (young_per_s, target_s), limit)?;
     let (commands, overruns) = (life.commands() as f64, overruns(&life, target_s));
-    let busy_pauses = life.pauses_beyond(Duration::from_secs_f64(NOTICEABLE * target_s)).into_iter();
+    let busy_pauses = life.pauses_longer_than(Duration::from_secs_f64(NOTICEABLE_PAUSE_SHARE * target_s)).into_iter();
     let busy_pauses = Vec::from_iter(
         busy_pauses
             .filter(|(_, was_busy)| *was_busy)
@@ -96,8 +96,8 @@ pub(super) fn measure(
         true => age_of_first_overrun(&busy_pauses, target_s).map(|age| age.max(commands)),
         false => None,
     };
-    let known_per_s = known_commands.map_or(f64::INFINITY, |commands| commands / HOLDS_FOR_S);
-    let aged = |per_s: f64| rate_despite(&overruns, per_s / slowdown, commands).min(known_per_s);
+    let known_per_s = known_commands.map_or(f64::INFINITY, |commands| commands / SUSTAIN_DURATION_S);
+    let aged = |per_s: f64| rate_with_overruns(&overruns, per_s / slowdown, commands).min(known_per_s);
     let [usual, slow] =
         [young_per_s, slow_per_s.unwrap_or(young_per_s)].map(|per_s| aged(per_s) / young_per_s);
     let lowered =
@@ -117,7 +117,7 @@ pub(super) fn measure(
 /// Ages the cluster for its usual life, or until no later pause can matter. Returns whether its memory grew in the
 /// second half of that life, or `true` if ageing ended before that half.
 fn age(
-    life: &mut RealLife,
+    life: &mut RealTimeLife,
     usual: f64,
     (young_per_s, target_s): (f64, f64),
     limit: Duration,
@@ -125,13 +125,13 @@ fn age(
     let (until, mut heap_at_half, mut grows) = (Instant::now() + limit, None, false);
     let heap = || HeapCounts::now().map(|heap| heap.live_bytes as f64);
     while Instant::now() < until && !interrupt::requested() {
-        life.live_a_slice()?;
+        life.run_slice()?;
         let commands = life.commands() as f64;
         heap_at_half = heap_at_half.or_else(|| heap().filter(|_| commands >= usual / 2.0));
         grows = heap().zip(heap_at_half).is_some_and(|(now, half)| now > 1.2 * half);
-        let is_old = commands >= usual * if grows { LONGER_WHILE_GROWING } else { 1.0 };
+        let is_old = commands >= usual * if grows { GROWING_LIFE_FACTOR } else { 1.0 };
         if is_old
-            || commands >= HOLDS_FOR_S * rate_despite(&overruns(life, target_s), young_per_s, f64::INFINITY)
+            || commands >= SUSTAIN_DURATION_S * rate_with_overruns(&overruns(life, target_s), young_per_s, f64::INFINITY)
         {
             break;
         }
@@ -139,9 +139,9 @@ fn age(
     Ok(grows || (life.commands() as f64) < usual / 2.0)
 }
 
-fn overruns(life: &RealLife, target_s: f64) -> Vec<Overrun> {
-    let pauses = life.pauses_beyond(Duration::from_secs_f64(target_s));
-    let are_recurring = pauses.iter().filter(|(_, was_busy)| !was_busy).count() >= RECURRING;
+fn overruns(life: &RealTimeLife, target_s: f64) -> Vec<Overrun> {
+    let pauses = life.pauses_longer_than(Duration::from_secs_f64(target_s));
+    let are_recurring = pauses.iter().filter(|(_, was_busy)| !was_busy).count() >= MIN_RECURRING_PAUSES;
     let own = pauses.into_iter().filter(|(_, was_busy)| *was_busy || are_recurring);
     own.map(|(pause, _)| Overrun {
         after_commands: pause.after_commands as f64,
@@ -161,16 +161,16 @@ fn age_of_first_overrun(pauses: &[(f64, f64)], target_s: f64) -> Option<f64> {
 }
 
 /// Returns the aged cluster's slowdown relative to a cluster of the ladder's age, or 1 if it is within the noise.
-fn slowdown_against(aged: &RealLife, young: &ClosedStage, young_commands: u64) -> Result<f64, RunError> {
+fn slowdown_against(aged: &RealTimeLife, young: &ClosedStage, young_commands: u64) -> Result<f64, RunError> {
     let (clients, commands) = (aged.shape.clients, aged.shape.commands);
     young.round(clients, young_commands.max(1), ROUND_LIMIT)?;
     let mut ratios = Vec::new();
-    for _ in (0..PAIRS).take_while(|_| !interrupt::requested()) {
+    for _ in (0..ROUND_PAIRS).take_while(|_| !interrupt::requested()) {
         let old = aged.closed.round(clients, commands, ROUND_LIMIT)?;
         ratios.push(old.as_secs_f64() / young.round(clients, commands, ROUND_LIMIT)?.as_secs_f64());
     }
     // All pairs except one must agree.
-    let is_slower = ratios.iter().filter(|&&ratio| ratio > SLOWER_FROM).count() + 1 >= PAIRS;
+    let is_slower = ratios.iter().filter(|&&ratio| ratio > MIN_SLOWDOWN).count() + 1 >= ROUND_PAIRS;
     Ok(median(&mut ratios).filter(|_| is_slower).unwrap_or(1.0))
 }
 
@@ -179,13 +179,13 @@ fn slowdown_against(aged: &RealLife, young: &ClosedStage, young_commands: u64) -
 ///
 /// Requests are late while a pause exceeds the latency target, and afterwards until the spare capacity has cleared the
 /// backlog.
-fn rate_despite(overruns: &[Overrun], capacity_per_s: f64, lived_commands: f64) -> f64 {
+fn rate_with_overruns(overruns: &[Overrun], capacity_per_s: f64, lived_commands: f64) -> f64 {
     const STEP: f64 = 0.99;
     let holds = |rate_per_s: &f64| {
-        let commands = lived_commands.min(HOLDS_FOR_S * rate_per_s);
+        let commands = lived_commands.min(SUSTAIN_DURATION_S * rate_per_s);
         let met = overruns.iter().filter(|overrun| overrun.after_commands <= commands);
         let spare = 1.0 - rate_per_s / capacity_per_s;
-        met.map(|overrun| overrun.by_s).sum::<f64>() <= spare * MAY_BE_LATE * commands / rate_per_s
+        met.map(|overrun| overrun.by_s).sum::<f64>() <= spare * MAX_LATE_SHARE * commands / rate_per_s
     };
     let rates = std::iter::successors(Some(capacity_per_s), |rate_per_s| Some(STEP * rate_per_s));
     rates.take_while(|&rate_per_s| rate_per_s > 1.0).find(holds).unwrap_or(capacity_per_s.min(1.0))
@@ -198,7 +198,7 @@ mod tests {
     fn rate(overruns: &[(f64, f64)], lived_commands: f64) -> f64 {
         let overruns =
             Vec::from_iter(overruns.iter().map(|&(after_commands, by_s)| Overrun { after_commands, by_s }));
-        rate_despite(&overruns, 100_000.0, lived_commands)
+        rate_with_overruns(&overruns, 100_000.0, lived_commands)
     }
 
     #[test]

@@ -11,10 +11,10 @@ use super::open::OpenLoad;
 use super::stage::Stage;
 use crate::measure::Steadiness;
 
-const FIRST_PER_S: f64 = 1_000.0;
+const START_PER_S: f64 = 1_000.0;
 const PROBE_S: f64 = 0.08;
 /// The cluster is saturated unless doubling the load raises its commits by more than this factor.
-const GROWTH: f64 = 1.3;
+const MIN_GROWTH_FACTOR: f64 = 1.3;
 
 /// Doubles the load on one cluster until its commits stop growing, or reach `enough_per_s`.
 pub(crate) fn estimate(pair: &Pair, enough_per_s: f64, folder: &Path) -> Result<f64, RunError> {
@@ -24,7 +24,7 @@ pub(crate) fn estimate(pair: &Pair, enough_per_s: f64, folder: &Path) -> Result<
         // An estimate needs no safety check.
         let clients = load.start_with(cluster, Pacer::start(), |book| book.watched(None))?;
         let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: PROBE_S });
-        Ok(most_commits(enough_per_s, |rate_per_s| {
+        Ok(find_max_throughput(enough_per_s, |rate_per_s| {
             let probe =
                 Phase { kind: PhaseKind::Stress, duration_s: PROBE_S, requests: None, rate_per_s, ramp };
             Steadiness::of(&clients.run(0, &probe)).achieved_per_s
@@ -35,15 +35,15 @@ pub(crate) fn estimate(pair: &Pair, enough_per_s: f64, folder: &Path) -> Result<
 
 /// Returns the highest throughput found by doubling the rate. `commits_at` offers a rate and returns the commits per
 /// second. A single machine stall does not end the search.
-fn most_commits(enough_per_s: f64, mut commits_at: impl FnMut(f64) -> f64) -> f64 {
-    let (mut rate, mut most) = (FIRST_PER_S, 0.0_f64);
+fn find_max_throughput(enough_per_s: f64, mut commits_at: impl FnMut(f64) -> f64) -> f64 {
+    let (mut rate, mut most) = (START_PER_S, 0.0_f64);
     while most < enough_per_s && !interrupt::requested() {
         let (before, mut commits) = (most, commits_at(rate));
-        if commits <= GROWTH * before {
+        if commits <= MIN_GROWTH_FACTOR * before {
             commits = commits.max(commits_at(rate));
         }
         most = most.max(commits);
-        if commits <= GROWTH * before {
+        if commits <= MIN_GROWTH_FACTOR * before {
             break;
         }
         rate *= 2.0;
@@ -62,8 +62,8 @@ mod tests {
             true => 0.0,
             false => rate.min(50_000.0),
         };
-        assert_eq!(most_commits(f64::INFINITY, stalls_once), 50_000.0);
-        assert_eq!(most_commits(3_000.0, |rate| rate), 4_000.0);
-        assert_eq!(most_commits(f64::INFINITY, |_| 0.0), 0.0);
+        assert_eq!(find_max_throughput(f64::INFINITY, stalls_once), 50_000.0);
+        assert_eq!(find_max_throughput(3_000.0, |rate| rate), 4_000.0);
+        assert_eq!(find_max_throughput(f64::INFINITY, |_| 0.0), 0.0);
     }
 }

@@ -10,12 +10,12 @@ use protocol_core::{Answers, Cluster, Command, Reply, Request};
 use super::super::RunError;
 
 /// The time to wait for a first command's answer before sending another command.
-const FIRST_COMMANDS_APART: Duration = Duration::from_secs(1);
+const RESEND_INTERVAL: Duration = Duration::from_secs(1);
 /// The number of late answers that shows that lateness is systematic. The first commands, sent a second apart, may only
 /// have waited for a leader.
-const ENOUGH_LATE: u64 = 30;
+const MAX_LATE_ANSWERS: u64 = 30;
 /// The delay before the next command after a first command has failed.
-const REFUSED_AGAIN_NS: u64 = 10_000_000;
+const RETRY_DELAY_NS: u64 = 10_000_000;
 
 /// Sends one command after another until one is acknowledged, which implies a leader. It does not wait out any
 /// command's timeout, because gossip may lose the first command permanently.
@@ -37,21 +37,21 @@ pub fn await_first_commit(
             let command = Command::new(id, book.payload_of(id, payload));
             cluster.submit(Request::new(command, Instant::now(), deadline, Reply::new(id, answers)));
         }
-        let next = deadline.min(Instant::now() + FIRST_COMMANDS_APART);
+        let next = deadline.min(Instant::now() + RESEND_INTERVAL);
         while book.open() > 0 && book.counts().1 == 0 && Instant::now() < next {
             pacer.sleep_until(pacer.now_ns() + 200_000);
         }
         if book.counts().1 > 0 {
             return Ok(());
         }
-        if book.late() >= ENOUGH_LATE {
+        if book.late() >= MAX_LATE_ANSWERS {
             let timeout = book.timeout();
             return Err(RunError::Failed(format!(
                 "commands are acknowledged, but none within the time-out of {timeout:?}: give the scenario a longer `timeout_ms`"
             )));
         }
         // Pause, so that an immediate refusal does not cause a busy loop.
-        pacer.sleep_until(pacer.now_ns() + REFUSED_AGAIN_NS);
+        pacer.sleep_until(pacer.now_ns() + RETRY_DELAY_NS);
     }
     Err(RunError::NoFirstCommit(limit))
 }

@@ -32,7 +32,7 @@ pub struct GeneratorPart {
 
 /// A request from the coordinator to a generator.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Order {
+pub(super) enum GeneratorRequest {
     /// Report the generator's clock.
     Clock,
     /// Send the generator's share of a phase, starting at `start_ns` on its own clock.
@@ -46,7 +46,7 @@ pub(super) enum Order {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Answer {
+pub(super) enum GeneratorResponse {
     Clock(u64),
     Phase(Box<Sent>),
     Ramp(u64, u64),
@@ -71,14 +71,14 @@ impl GeneratorPart {
         // The coordinator reports and handles Ctrl-C.
         interrupt::listen_silently().map_err(|error| error.to_string())?;
         let workload = Workload::of(&protocol.descriptor(), &self.settings, self.scenario.payload_bytes);
-        self.obey(&cluster, &workload, &orders())
+        self.handle_requests(&cluster, &workload, &spawn_request_reader())
     }
 
-    fn obey(
+    fn handle_requests(
         self,
         cluster: &Arc<dyn Cluster>,
         workload: &Workload,
-        orders: &Receiver<Order>,
+        requests: &Receiver<GeneratorRequest>,
     ) -> Result<(), String> {
         let GeneratorPart { scenario, share, .. } = self;
         let pacer = Pacer::start();
@@ -88,15 +88,15 @@ impl GeneratorPart {
             Book::new(pacer.epoch(), scenario.timeout(), in_flight).of_workload(workload).of_share(share);
         let book = Arc::new(book.beside(watch.as_ref().map(|watch| watch.stalls().clone())));
         let progress = Progress::default();
-        while let Ok(order) = orders.recv() {
-            let answer = match order {
-                Order::Clock => Answer::Clock(pacer.now_ns()),
-                Order::Claims => Answer::Claims {
+        while let Ok(request) = requests.recv() {
+            let answer = match request {
+                GeneratorRequest::Clock => GeneratorResponse::Clock(pacer.now_ns()),
+                GeneratorRequest::Claims => GeneratorResponse::Claims {
                     submitted: book.submitted(),
                     acknowledged: book.acknowledged(),
                     resubmissions: cluster.observe().resubmissions,
                 },
-                Order::Phase { phase, seed, start_ns } => {
+                GeneratorRequest::Phase { phase, seed, start_ns } => {
                     let load = OpenLoop {
                         cluster,
                         book: &book,
@@ -107,63 +107,63 @@ impl GeneratorPart {
                         progress: &progress,
                     };
                     if let Some(watch) = &watch {
-                        MachineRecord::begin(watch);
+                        MachineRecord::reset(watch);
                     }
                     pacer.sleep_until(start_ns);
-                    let mut record = run_phase_with_others(&pacer, &load, &phase, &mut Coordinator(orders));
+                    let mut record = run_phase_with_others(&pacer, &load, &phase, &mut Coordinator(requests));
                     drain(&pacer, &book);
                     record.tail = Some(book.turn(Recorder::new(scenario.timeout())));
                     let windows = record.intervals.len() + 1;
                     let machine =
-                        watch.as_ref().map(|watch| MachineRecord::of(watch, &pacer, &book, windows));
-                    Answer::Phase(Box::new(Sent { record: record.into(), machine }))
+                        watch.as_ref().map(|watch| MachineRecord::collect(watch, &pacer, &book, windows));
+                    GeneratorResponse::Phase(Box::new(Sent { record: record.into(), machine }))
                 }
-                Order::Ramp(..) | Order::Stop => continue,
+                GeneratorRequest::Ramp(..) | GeneratorRequest::Stop => continue,
             };
-            answer.say()?;
+            answer.send()?;
         }
         Ok(())
     }
 }
 
-impl Answer {
-    fn say(&self) -> Result<(), String> {
+impl GeneratorResponse {
+    fn send(&self) -> Result<(), String> {
         say!("{}", serde_json::to_string(self).map_err(|error| error.to_string())?);
         Ok(())
     }
 }
 
 /// The connection to the coordinator, which represents the other generators.
-struct Coordinator<'a>(&'a Receiver<Order>);
+struct Coordinator<'a>(&'a Receiver<GeneratorRequest>);
 
 impl Others for Coordinator<'_> {
     fn sum(&mut self, own: (u64, u64)) -> (u64, u64) {
         // A failure can be ignored, because this process ends when the coordinator exits.
-        Answer::Ramp(own.0, own.1).say().ok();
+        GeneratorResponse::Ramp(own.0, own.1).send().ok();
         match self.0.recv() {
-            Ok(Order::Ramp(succeeded, due)) => (succeeded, due),
+            Ok(GeneratorRequest::Ramp(succeeded, due)) => (succeeded, due),
             _ => own,
         }
     }
 }
 
 /// Reads requests on a separate thread, which ends this process when the coordinator exits.
-fn orders() -> Receiver<Order> {
-    let (sender, orders) = channel();
+fn spawn_request_reader() -> Receiver<GeneratorRequest> {
+    let (sender, requests) = channel();
     std::thread::spawn(move || {
         for line in said_to_us() {
             match serde_json::from_str(&line) {
-                Ok(order) => {
-                    if matches!(order, Order::Stop) {
+                Ok(request) => {
+                    if matches!(request, GeneratorRequest::Stop) {
                         interrupt::request();
                     }
                     // `Stop` is forwarded too, because a ramp may be waiting for its next rate.
-                    sender.send(order).ok();
+                    sender.send(request).ok();
                 }
                 Err(error) => eprintln!("a request that can't be parsed: {error}"),
             }
         }
         std::process::exit(0);
     });
-    orders
+    requests
 }

@@ -20,18 +20,18 @@ use protocol_live::Talk;
 use serde_json::json;
 
 use super::super::{Pair, RunError};
-use super::generator::{Answer, GeneratorPart, Order};
+use super::generator::{GeneratorResponse, GeneratorPart, GeneratorRequest};
 use super::machine_record::MachineRecord;
-use crate::measure::{GeneratorRecord, names_of_generators};
-use crate::place::ask_on_hosts;
+use crate::measure::{GeneratorRecord, generator_names};
+use crate::place::start_on_hosts;
 use crate::safety::Claims;
 
 /// The number of round trips used to compare two processes' clocks. The fastest round trip is used.
-const ROUNDS: usize = 16;
+const CLOCK_SYNC_ROUNDS: usize = 16;
 /// The lead time of an agreed start, in addition to the time that the request takes to arrive.
-const AHEAD_NS: u64 = 20_000_000;
+const START_LEAD_NS: u64 = 20_000_000;
 /// The time that a generator may take to answer, in addition to the duration of its work.
-const PATIENCE: Duration = Duration::from_secs(20);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The generator processes of a cluster's load. There are none if this process sends the load.
 #[derive(Default)]
@@ -48,7 +48,7 @@ pub(super) struct Generators {
 struct Generator {
     talk: Talk,
     /// The generator's clock minus this process's clock.
-    ahead_ns: i128,
+    clock_offset_ns: i128,
 }
 
 impl Generators {
@@ -74,8 +74,8 @@ impl Generators {
             question["part"] = "generator".into();
             question.to_string()
         };
-        let talks = ask_on_hosts(placement, (0..of).map(question).collect()).map_err(failed)?;
-        let all = talks.into_iter().map(|talk| Generator { talk, ahead_ns: 0 }).collect();
+        let talks = start_on_hosts(placement, (0..of).map(question).collect()).map_err(failed)?;
+        let all = talks.into_iter().map(|talk| Generator { talk, clock_offset_ns: 0 }).collect();
         Ok(Generators { all, ..Generators::default() })
     }
 
@@ -96,36 +96,36 @@ impl Generators {
         if self.all.is_empty() {
             return Ok(run_phase_in_turns(pacer, load, phase, turns));
         }
-        self.compare_clocks(pacer).map_err(failed)?;
+        self.estimate_clock_offsets(pacer).map_err(failed)?;
         // The error is half the slowest round trip.
-        let start_ns = pacer.now_ns() + AHEAD_NS + 4 * self.clock_error_ns;
+        let start_ns = pacer.now_ns() + START_LEAD_NS + 4 * self.clock_error_ns;
         for generator in &self.all {
-            let theirs = (i128::from(start_ns) + generator.ahead_ns).max(0) as u64;
-            let order = Order::Phase { phase: phase.clone(), seed: load.seed, start_ns: theirs };
-            generator.tell(&order).map_err(failed)?;
+            let theirs = (i128::from(start_ns) + generator.clock_offset_ns).max(0) as u64;
+            let request = GeneratorRequest::Phase { phase: phase.clone(), seed: load.seed, start_ns: theirs };
+            generator.send(&request).map_err(failed)?;
         }
         pacer.sleep_until(start_ns);
         let mut record = run_phase_with_others(pacer, load, phase, self);
         if interrupt::requested() {
             // A generator that has exited is reported when its answer is read.
-            self.all.iter().for_each(|generator| drop(generator.tell(&Order::Stop)));
+            self.all.iter().for_each(|generator| drop(generator.send(&GeneratorRequest::Stop)));
         }
         drain(pacer, load.book);
         record.tail = Some(load.book.turn(Recorder::new(load.timeout)));
         // A generator that cannot keep up takes up to twice the planned time.
-        let patience = patient(PATIENCE) + load.timeout + Duration::from_secs_f64(phase.duration_s);
+        let patience = patient(RESPONSE_TIMEOUT) + load.timeout + Duration::from_secs_f64(phase.duration_s);
         let mut parts = Vec::new();
         self.machines.clear();
         self.records.clear();
         let hosts: Vec<&str> = self.all.iter().map(|generator| generator.talk.name()).collect();
-        for (generator, name) in self.all.iter().zip(names_of_generators(&hosts)) {
-            let mut answer = generator.hear(patience).map_err(failed)?;
+        for (generator, name) in self.all.iter().zip(generator_names(&hosts)) {
+            let mut answer = generator.receive(patience).map_err(failed)?;
             // After an interrupt, a generator's ramp counts may still be unread.
-            while let (Answer::Ramp(..), true) = (&answer, interrupt::requested()) {
-                answer = generator.hear(patience).map_err(failed)?;
+            while let (GeneratorResponse::Ramp(..), true) = (&answer, interrupt::requested()) {
+                answer = generator.receive(patience).map_err(failed)?;
             }
             match answer {
-                Answer::Phase(sent) => {
+                GeneratorResponse::Phase(sent) => {
                     let outside_stalls = sent.machine.as_ref().map(MachineRecord::outside_stalls);
                     self.records.push(GeneratorRecord {
                         name,
@@ -135,7 +135,7 @@ impl Generators {
                     parts.push(sent.record);
                     self.machines.extend(sent.machine);
                 }
-                other => return Err(generator.misunderstood(&other)),
+                other => return Err(generator.unexpected_response(&other)),
             }
         }
         Ok(record.together(parts, load.timeout))
@@ -147,17 +147,17 @@ impl Generators {
     }
 
     /// Merges the stall records of all machines for the last phase.
-    pub(super) fn all_machines(&mut self, own: Option<MachineRecord>) -> Option<MachineRecord> {
-        own.into_iter().chain(self.machines.drain(..)).reduce(MachineRecord::together)
+    pub(super) fn merge_machine_records(&mut self, own: Option<MachineRecord>) -> Option<MachineRecord> {
+        own.into_iter().chain(self.machines.drain(..)).reduce(MachineRecord::merge)
     }
 
     /// Returns the merged claims of all clients, and the number of commands that generators resent.
     pub(super) fn claims(&self, mut own: Claims) -> Result<(Claims, u64), RunError> {
         let mut sent_again = 0;
         for generator in &self.all {
-            generator.tell(&Order::Claims).map_err(failed)?;
-            match generator.hear(patient(PATIENCE)).map_err(failed)? {
-                Answer::Claims { submitted, acknowledged, resubmissions } => {
+            generator.send(&GeneratorRequest::Claims).map_err(failed)?;
+            match generator.receive(patient(RESPONSE_TIMEOUT)).map_err(failed)? {
+                GeneratorResponse::Claims { submitted, acknowledged, resubmissions } => {
                     own.submitted = own.submitted.max(submitted);
                     let theirs: Vec<_> = acknowledged.difference(&own.acknowledged).collect();
                     for id in theirs {
@@ -165,7 +165,7 @@ impl Generators {
                     }
                     sent_again += resubmissions;
                 }
-                other => return Err(generator.misunderstood(&other)),
+                other => return Err(generator.unexpected_response(&other)),
             }
         }
         Ok((own, sent_again))
@@ -184,19 +184,19 @@ impl Generators {
     }
 
     /// Estimates each generator's clock offset from the fastest round trip, which has the smallest error.
-    fn compare_clocks(&mut self, pacer: &Pacer) -> io::Result<()> {
+    fn estimate_clock_offsets(&mut self, pacer: &Pacer) -> io::Result<()> {
         for generator in &mut self.all {
             let mut fastest = u64::MAX;
-            for _ in 0..ROUNDS {
+            for _ in 0..CLOCK_SYNC_ROUNDS {
                 let asked_ns = pacer.now_ns();
-                generator.tell(&Order::Clock)?;
-                let Answer::Clock(theirs) = generator.hear(patient(PATIENCE))? else {
+                generator.send(&GeneratorRequest::Clock)?;
+                let GeneratorResponse::Clock(theirs) = generator.receive(patient(RESPONSE_TIMEOUT))? else {
                     return Err(io::Error::other("a generator sent an unexpected response"));
                 };
                 let took = pacer.now_ns() - asked_ns;
                 if took < fastest {
                     fastest = took;
-                    generator.ahead_ns = i128::from(theirs) - i128::from(asked_ns + took / 2);
+                    generator.clock_offset_ns = i128::from(theirs) - i128::from(asked_ns + took / 2);
                 }
             }
             self.clock_error_ns = self.clock_error_ns.max(fastest / 2);
@@ -210,27 +210,27 @@ impl Others for Generators {
         let mut all = own;
         for generator in &self.all {
             // A generator that has exited is noticed at the end of the phase.
-            if let Ok(Answer::Ramp(succeeded, due)) = generator.hear(patient(PATIENCE)) {
+            if let Ok(GeneratorResponse::Ramp(succeeded, due)) = generator.receive(patient(RESPONSE_TIMEOUT)) {
                 all = (all.0 + succeeded, all.1 + due);
             }
         }
-        self.all.iter().for_each(|generator| drop(generator.tell(&Order::Ramp(all.0, all.1))));
+        self.all.iter().for_each(|generator| drop(generator.send(&GeneratorRequest::Ramp(all.0, all.1))));
         all
     }
 }
 
 impl Generator {
-    fn tell(&self, order: &Order) -> io::Result<()> {
-        self.talk.say(&serde_json::to_string(order)?)
+    fn send(&self, request: &GeneratorRequest) -> io::Result<()> {
+        self.talk.say(&serde_json::to_string(request)?)
     }
 
-    fn hear(&self, patience: Duration) -> io::Result<Answer> {
+    fn receive(&self, patience: Duration) -> io::Result<GeneratorResponse> {
         let line = self.talk.hear(patience)?;
         let wrong = |_| io::Error::other(format!("{}: another program answers: {line}", self.talk.name()));
         serde_json::from_str(&line).map_err(wrong)
     }
 
-    fn misunderstood(&self, answer: &Answer) -> RunError {
+    fn unexpected_response(&self, answer: &GeneratorResponse) -> RunError {
         RunError::Failed(format!(
             "{}: the generator sent an unexpected response: {answer:?}",
             self.talk.name()

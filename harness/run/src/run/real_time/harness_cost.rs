@@ -18,9 +18,9 @@ use crate::run::block::measure_open;
 /// then go into wake-ups.
 const WORK_US: f64 = 2.0;
 /// The maximum payload size. Larger commands would fill the memory at this rate.
-const MOST_BYTES: usize = 1_024;
+const MAX_PAYLOAD_BYTES: usize = 1_024;
 const WARM_UP: Duration = Duration::from_millis(20);
-const LENGTH: Duration = Duration::from_millis(150);
+const DURATION: Duration = Duration::from_millis(150);
 
 /// Adds the metric if the result has the saturated CPU time of a library without a log.
 pub(super) fn measure(job: &Job, folder: &Path, result: &mut ScenarioResult) -> Result<(), RunError> {
@@ -36,7 +36,7 @@ pub(super) fn measure(job: &Job, folder: &Path, result: &mut ScenarioResult) -> 
         protocol: Arc::new(Reference),
         scenario: Scenario {
             replicas: 1,
-            payload_bytes: own.payload_bytes.min(MOST_BYTES),
+            payload_bytes: own.payload_bytes.min(MAX_PAYLOAD_BYTES),
             ..Scenario::named("harness")
         },
         settings: [(WORK.name.into(), WORK_US)].into(),
@@ -47,7 +47,7 @@ pub(super) fn measure(job: &Job, folder: &Path, result: &mut ScenarioResult) -> 
         path: folder.into(),
         source,
     })?;
-    let measured = measure_open(&pair, 1e6 / WORK_US, WARM_UP, LENGTH, scratch.path())?;
+    let measured = measure_open(&pair, 1e6 / WORK_US, WARM_UP, DURATION, scratch.path())?;
     let beyond_work = measured.metric("cpu_ns_per_commit").map(|cpu| (cpu.value - 1e3 * WORK_US).max(0.0));
     result.metrics.extend(beyond_work.map(|ns| Metric::measured(HARNESS_CPU, ns, None, 1)));
     Ok(())

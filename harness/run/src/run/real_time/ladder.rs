@@ -17,37 +17,37 @@ use std::collections::VecDeque;
 use consensus_bench_data::scenario::{KneeSearch, Phase, Target};
 use consensus_bench_stats::order;
 
-use super::rung::{ALL_SERVED, Judge, Probe, Rung};
+use super::rung::{MIN_SUCCESS_FOR_CAPACITY, ProbeCriteria, Probe, Rung};
 
 /// The rungs as shares of the estimated capacity. The last rung saturates the cluster, and so measures the capacity.
-const SHARES: [f64; 6] = [0.05, 0.2, 0.4, 0.6, 0.8, OVERLOAD];
-const OVERLOAD: f64 = 1.15;
+const RUNG_SHARES: [f64; 6] = [0.05, 0.2, 0.4, 0.6, 0.8, OVERLOAD_FACTOR];
+const OVERLOAD_FACTOR: f64 = 1.15;
 /// The rung at the knee lies at most this share below the measured capacity.
-const BELOW_CAPACITY: f64 = 0.01;
+const KNEE_MARGIN: f64 = 0.01;
 /// The share by which two measurements of the same capacity may differ.
 const CAPACITY_ERROR: f64 = 0.01;
 /// If a saturated cluster commits this many times as much at a higher rate, the machine was slower at the lower one.
-const OTHER_SPEED: f64 = 1.15;
+const SPEED_CHANGE_FACTOR: f64 = 1.15;
 /// The maximum number of rungs that are discarded because the machine was slow.
-const MOST_RETRIES: usize = 2;
+const MAX_RETRIES: usize = 2;
 /// A probe of the estimate is clearly saturated if it commits less than this share of its rate. It is too short to
 /// distinguish a slight overload from a stall.
-const CLEARLY_SATURATED: f64 = 0.8;
+const CLEAR_SATURATION_SHARE: f64 = 0.8;
 /// The factor by which the rate is lowered while no rate holds.
-const STEP_DOWN: f64 = 4.0;
+const STEP_DOWN_FACTOR: f64 = 4.0;
 /// A lower rung is left out if its probes would have fewer requests.
-const FEWEST_REQUESTS: f64 = 10.0;
-const MOST_ADDED_RUNGS: usize = 12;
-const MOST_ROUNDS: usize = 5;
+const MIN_REQUESTS: f64 = 10.0;
+const MAX_ADDED_RUNGS: usize = 12;
+const MAX_ROUNDS: usize = 5;
 /// A search with a coarser precision than this repeats no probes and ages no cluster.
-pub(super) const ROUGH: f64 = 0.25;
+pub(super) const ROUGH_PRECISION: f64 = 0.25;
 /// The factor by which the rate stays below a rate limit, so that the limit admits the bursts of random arrivals.
-const BELOW_A_LIMIT: f64 = 1.1;
+const RATE_LIMIT_HEADROOM: f64 = 1.1;
 
 /// Keeps a ladder and the phases before it below a cluster's rate limit. Requests above the limit would be refused
 /// faster than any real answer, and would not measure the cluster.
-pub(super) fn keep_below(search: &mut KneeSearch, phases: &mut [Phase], most_per_s: f64) {
-    search.highest_per_s = search.highest_per_s.min(most_per_s / BELOW_A_LIMIT);
+pub(super) fn apply_rate_limit(search: &mut KneeSearch, phases: &mut [Phase], most_per_s: f64) {
+    search.highest_per_s = search.highest_per_s.min(most_per_s / RATE_LIMIT_HEADROOM);
     search.start_per_s = search.start_per_s.min(search.highest_per_s);
     for phase in phases {
         phase.rate_per_s = phase.rate_per_s.min(search.highest_per_s);
@@ -56,13 +56,13 @@ pub(super) fn keep_below(search: &mut KneeSearch, phases: &mut [Phase], most_per
 
 /// Returns the longest time that one cluster's probes may take, if each is followed by a wait of `after_probe_s`.
 pub(super) fn longest_s(limits: &KneeSearch, after_probe_s: f64) -> f64 {
-    let confirmations = (MOST_ADDED_RUNGS * MOST_ROUNDS) as f64;
+    let confirmations = (MAX_ADDED_RUNGS * MAX_ROUNDS) as f64;
     2.0 * limits.longest_s(after_probe_s) + confirmations * (2.0 * limits.confirm_s + after_probe_s)
 }
 
 /// A probe to run.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Step {
+pub(super) struct PlannedProbe {
     pub(super) rate_per_s: f64,
     pub(super) duration_s: f64,
     /// Whether the probe begins a round, which gets a fresh cluster.
@@ -75,13 +75,13 @@ pub(super) struct Ladder {
     target: Target,
     seed: u64,
     /// The probes of the capacity estimate, in order. They are not part of the curve.
-    scouts: Vec<Rung>,
+    estimate_rungs: Vec<Rung>,
     /// The rungs by ascending rate. The list is empty during the estimate.
     rungs: Vec<Rung>,
     added_rungs: usize,
     /// The number of rungs that were dropped because the machine was slow during their probes.
     retries: usize,
-    steps: VecDeque<Step>,
+    steps: VecDeque<PlannedProbe>,
     /// The lowest capacity that any probe has shown, including probes of dropped rungs.
     lowest_capacity_per_s: f64,
     /// The times of a fixed computation, one before each probe.
@@ -90,12 +90,12 @@ pub(super) struct Ladder {
 
 impl Ladder {
     pub(super) fn new(limits: KneeSearch, target: Target, seed: u64) -> Ladder {
-        let (scouts, rungs, steps, computations_ns) = Default::default();
+        let (estimate_rungs, rungs, steps, computations_ns) = Default::default();
         let mut ladder = Ladder {
             limits,
             target,
             seed,
-            scouts,
+            estimate_rungs,
             rungs,
             added_rungs: 0,
             retries: 0,
@@ -103,33 +103,33 @@ impl Ladder {
             lowest_capacity_per_s: f64::INFINITY,
             computations_ns,
         };
-        ladder.scout(limits.start_per_s);
+        ladder.add_estimate_probe(limits.start_per_s);
         ladder
     }
 
     /// Returns the next probe, or `None` if all have run.
-    pub(super) fn next(&self) -> Option<Step> {
+    pub(super) fn next(&self) -> Option<PlannedProbe> {
         self.steps.front().copied()
     }
 
     /// Records the result of the [next](Ladder::next) probe.
-    pub(super) fn note(&mut self, probe: Probe) {
+    pub(super) fn record(&mut self, probe: Probe) {
         let Some(step) = self.steps.pop_front() else { return };
         let Some(index) = self.rungs.iter().position(|rung| rung.rate_per_s == step.rate_per_s) else {
-            self.scouts.last_mut().into_iter().for_each(|scout| scout.probes.push(probe));
-            return self.estimate_further();
+            self.estimate_rungs.last_mut().into_iter().for_each(|rung| rung.probes.push(probe));
+            return self.continue_estimate();
         };
         self.rungs[index].probes.push(probe);
-        let (judge, rung) = (self.judge(), &self.rungs[index]);
+        let (criteria, rung) = (self.criteria(), &self.rungs[index]);
         self.lowest_capacity_per_s =
-            judge.capacity_per_s(&probe).into_iter().fold(self.lowest_capacity_per_s, f64::min);
-        let passed = rung.count(|probe| judge.passes(probe));
+            criteria.capacity_per_s(&probe).into_iter().fold(self.lowest_capacity_per_s, f64::min);
+        let passed = rung.count(|probe| criteria.passes(probe));
         if rung.confirming && 2 * passed.max(rung.probes.len() - passed) > self.rounds() {
             // The remaining probes could not change the majority.
             self.steps.clear();
         }
-        if self.steps.is_empty() && self.added_rungs < MOST_ADDED_RUNGS {
-            if let Some((index, _)) = self.slowed().filter(|_| self.retries < MOST_RETRIES) {
+        if self.steps.is_empty() && self.added_rungs < MAX_ADDED_RUNGS {
+            if let Some((index, _)) = self.find_slowed_rung().filter(|_| self.retries < MAX_RETRIES) {
                 self.rungs.remove(index);
                 self.retries += 1;
             }
@@ -138,73 +138,73 @@ impl Ladder {
     }
 
     pub(super) fn probes_so_far(&self) -> u64 {
-        self.scouts.iter().chain(&self.rungs).map(|rung| rung.probes.len() as u64).sum()
+        self.estimate_rungs.iter().chain(&self.rungs).map(|rung| rung.probes.len() as u64).sum()
     }
 
     /// Returns the number of rounds. Long probes vary less, and a rough answer needs no repetition.
     fn rounds(&self) -> usize {
         match self.limits {
-            KneeSearch { precision, .. } if precision > ROUGH => 1,
+            KneeSearch { precision, .. } if precision > ROUGH_PRECISION => 1,
             KneeSearch { probe_s, precision, .. } if probe_s >= 1.0 || precision > 0.05 => 3,
-            _ => MOST_ROUNDS,
+            _ => MAX_ROUNDS,
         }
     }
 
-    fn judge(&self) -> Judge {
-        let probes = self.scouts.iter().chain(&self.rungs).flat_map(|rung| &rung.probes);
+    fn criteria(&self) -> ProbeCriteria {
+        let probes = self.estimate_rungs.iter().chain(&self.rungs).flat_map(|rung| &rung.probes);
         let lowest_p99 = probes.filter(|probe| probe.commits > 0).map(|probe| probe.p99_ns).reduce(f64::min);
-        Judge { target: self.target, unloaded_s: lowest_p99.unwrap_or(0.0) / 1e9 }
+        ProbeCriteria { target: self.target, unloaded_s: lowest_p99.unwrap_or(0.0) / 1e9 }
     }
 
-    fn scout(&mut self, rate_per_s: f64) {
-        if self.scouts.last().is_none_or(|last| last.rate_per_s != rate_per_s) {
-            self.scouts.push(Rung { rate_per_s, confirming: false, probes: Vec::new() });
+    fn add_estimate_probe(&mut self, rate_per_s: f64) {
+        if self.estimate_rungs.last().is_none_or(|last| last.rate_per_s != rate_per_s) {
+            self.estimate_rungs.push(Rung { rate_per_s, confirming: false, probes: Vec::new() });
         }
-        self.steps.push_back(Step { rate_per_s, duration_s: self.limits.probe_s / 2.0, begins_round: false });
+        self.steps.push_back(PlannedProbe { rate_per_s, duration_s: self.limits.probe_s / 2.0, begins_round: false });
     }
 
     /// Continues the estimate. It doubles the rate until a rate is clearly too high twice, and then builds the ladder.
-    fn estimate_further(&mut self) {
-        let judge = self.judge();
+    fn continue_estimate(&mut self) {
+        let criteria = self.criteria();
         let achieved =
-            |rung: &Rung| rung.probes.iter().map(|one| judge.achieved_per_s(one)).fold(0.0, f64::max);
-        let is_saturated = |rung: &Rung| achieved(rung) < CLEARLY_SATURATED * rung.rate_per_s;
-        let holds = |rung: &&Rung| rung.count(|probe| judge.meets_target(probe)) > 0 && !is_saturated(rung);
+            |rung: &Rung| rung.probes.iter().map(|one| criteria.achieved_per_s(one)).fold(0.0, f64::max);
+        let is_saturated = |rung: &Rung| achieved(rung) < CLEAR_SATURATION_SHARE * rung.rate_per_s;
+        let holds = |rung: &&Rung| rung.count(|probe| criteria.meets_target(probe)) > 0 && !is_saturated(rung);
         let by_rate = |a: &&Rung, b: &&Rung| a.rate_per_s.total_cmp(&b.rate_per_s);
-        let held = self.scouts.iter().filter(holds).max_by(by_rate);
+        let held = self.estimate_rungs.iter().filter(holds).max_by(by_rate);
         let is_above = |rung: &&Rung| held.is_none_or(|held| rung.rate_per_s > held.rate_per_s);
-        let failed = self.scouts.iter().filter(is_above).min_by(by_rate);
+        let failed = self.estimate_rungs.iter().filter(is_above).min_by(by_rate);
         let highest_per_s = self.limits.highest_per_s;
         match (held, failed) {
             (None, Some(failed)) if failed.rate_per_s > 1.0 => {
-                self.scout((failed.rate_per_s / STEP_DOWN).max(1.0));
+                self.add_estimate_probe((failed.rate_per_s / STEP_DOWN_FACTOR).max(1.0));
             }
             (None, _) => self.add_rung(1.0),
             (Some(held), None) if held.rate_per_s >= highest_per_s => self.build(highest_per_s),
             (Some(held), Some(failed)) if failed.rate_per_s <= 2.0 * held.rate_per_s => {
                 if failed.probes.len() < 2
-                    && self.scouts.last().is_some_and(|last| std::ptr::eq(last, failed))
+                    && self.estimate_rungs.last().is_some_and(|last| std::ptr::eq(last, failed))
                 {
-                    self.scout(failed.rate_per_s);
+                    self.add_estimate_probe(failed.rate_per_s);
                 } else if is_saturated(failed) {
                     self.build(achieved(failed).max(achieved(held)));
                 } else {
                     self.build((held.rate_per_s * failed.rate_per_s).sqrt());
                 }
             }
-            (Some(held), _) => self.scout((2.0 * held.rate_per_s).min(highest_per_s)),
+            (Some(held), _) => self.add_estimate_probe((2.0 * held.rate_per_s).min(highest_per_s)),
         }
     }
 
     fn build(&mut self, estimate_per_s: f64) {
-        let top = (OVERLOAD * estimate_per_s).min(self.limits.highest_per_s);
-        let mut rates = Vec::from_iter(SHARES.map(|share| self.tidy(top * (share / OVERLOAD))));
+        let top = (OVERLOAD_FACTOR * estimate_per_s).min(self.limits.highest_per_s);
+        let mut rates = Vec::from_iter(RUNG_SHARES.map(|share| self.round_rate(top * (share / OVERLOAD_FACTOR))));
         rates.dedup();
-        let too_sparse = rates.iter().filter(|rate| *rate * self.limits.probe_s < FEWEST_REQUESTS).count();
+        let too_sparse = rates.iter().filter(|rate| *rate * self.limits.probe_s < MIN_REQUESTS).count();
         rates.drain(..too_sparse.min(rates.len().saturating_sub(2)));
         for round in 0..self.rounds() {
             let indices = order(rates.len(), round as u64, self.seed).into_iter().enumerate();
-            self.steps.extend(indices.map(|(turn, index)| Step {
+            self.steps.extend(indices.map(|(turn, index)| PlannedProbe {
                 rate_per_s: rates[index],
                 duration_s: self.limits.probe_s,
                 begins_round: turn == 0,
@@ -220,7 +220,7 @@ impl Ladder {
         self.rungs.retain(|rung| rung.rate_per_s != rate_per_s);
         let place = self.rungs.partition_point(|rung| rung.rate_per_s < rate_per_s);
         self.rungs.insert(place, Rung { rate_per_s, confirming: true, probes: Vec::new() });
-        let step = |round| Step { rate_per_s, duration_s: self.limits.confirm_s, begins_round: round == 0 };
+        let step = |round| PlannedProbe { rate_per_s, duration_s: self.limits.confirm_s, begins_round: round == 0 };
         self.steps = (0..self.rounds()).map(step).collect();
     }
 
@@ -229,18 +229,18 @@ impl Ladder {
     fn rate_to_add(&self) -> Option<f64> {
         let Some(index) = self.highest_held() else {
             let lowest = self.rungs.first()?.rate_per_s;
-            return (lowest > 1.0).then(|| self.tidy(lowest / STEP_DOWN));
+            return (lowest > 1.0).then(|| self.round_rate(lowest / STEP_DOWN_FACTOR));
         };
         let (held, precision) = (&self.rungs[index], self.limits.precision);
         let narrowing = match self.rungs.get(index + 1).map(|failed| failed.rate_per_s) {
-            None => Some(self.tidy(OVERLOAD * held.rate_per_s)),
+            None => Some(self.round_rate(OVERLOAD_FACTOR * held.rate_per_s)),
             Some(failed) => {
                 let capacity = self.capacities_above(index).filter(|&one| one >= held.rate_per_s);
                 let (ceiling, guess) = match capacity.reduce(f64::min).filter(|&one| one < failed) {
-                    Some(capacity) => (capacity, capacity / (1.0 + BELOW_CAPACITY.min(precision / 2.0))),
+                    Some(capacity) => (capacity, capacity / (1.0 + KNEE_MARGIN.min(precision / 2.0))),
                     None => (failed, (held.rate_per_s * failed).sqrt()),
                 };
-                (ceiling > (1.0 + precision) * held.rate_per_s).then(|| self.tidy(guess))
+                (ceiling > (1.0 + precision) * held.rate_per_s).then(|| self.round_rate(guess))
             }
         };
         narrowing.filter(|&rate| rate > held.rate_per_s).or((!held.confirming).then_some(held.rate_per_s))
@@ -249,33 +249,33 @@ impl Ladder {
     /// Returns the commits per second of the saturated rungs above `index`. Rungs with failed requests are skipped,
     /// because some of their commits were not counted.
     fn capacities_above(&self, index: usize) -> impl Iterator<Item = f64> {
-        let judge = self.judge();
-        let shows_capacity = move |probe: &Probe| judge.is_saturated(probe) && probe.success >= ALL_SERVED;
+        let criteria = self.criteria();
+        let shows_capacity = move |probe: &Probe| criteria.is_saturated(probe) && probe.success >= MIN_SUCCESS_FOR_CAPACITY;
         let saturated = self.rungs[index + 1..].iter().filter(move |rung| rung.mostly(shows_capacity));
-        saturated.map(move |rung| rung.median(|probe| judge.achieved_per_s(probe)))
+        saturated.map(move |rung| rung.median(|probe| criteria.achieved_per_s(probe)))
     }
 
     /// Returns whether a rung's rate is sustainable. A probe is too short to show a very slowly growing backlog, so the
     /// saturated cluster must also commit at least that rate.
     fn holds(&self, index: usize) -> bool {
-        let (judge, rung) = (self.judge(), &self.rungs[index]);
+        let (criteria, rung) = (self.criteria(), &self.rungs[index]);
         // An even lower capacity would have failed this rung's probes, so it means a collapsed cluster or a slow
         // machine.
-        let lowest = judge.least_pace(self.limits.probe_s) * (1.0 - CAPACITY_ERROR) * rung.rate_per_s;
+        let lowest = criteria.min_capacity_share(self.limits.probe_s) * (1.0 - CAPACITY_ERROR) * rung.rate_per_s;
         let just_below = lowest..rung.rate_per_s;
-        rung.mostly(|probe| judge.passes(probe))
+        rung.mostly(|probe| criteria.passes(probe))
             && !self.capacities_above(index).any(|one| just_below.contains(&one))
     }
 
     /// Returns the index of the rung just above the knee, with the slow and the fast capacity, if that rung was
     /// saturated only because the machine was slow.
-    fn slowed(&self) -> Option<(usize, [f64; 2])> {
-        let (judge, index) = (self.judge(), self.highest_held()? + 1);
+    fn find_slowed_rung(&self) -> Option<(usize, [f64; 2])> {
+        let (criteria, index) = (self.criteria(), self.highest_held()? + 1);
         let is_saturated =
-            |rung: &&Rung| rung.mostly(|one| judge.is_saturated(one) && !judge.blames_generator(one));
-        let slow = self.rungs.get(index).filter(is_saturated)?.median(|probe| judge.achieved_per_s(probe));
+            |rung: &&Rung| rung.mostly(|one| criteria.is_saturated(one) && !criteria.is_generator_bound(one));
+        let slow = self.rungs.get(index).filter(is_saturated)?.median(|probe| criteria.achieved_per_s(probe));
         let fast = self.capacities_above(index).reduce(f64::max)?;
-        (fast > OTHER_SPEED * slow.max(self.rungs[index].rate_per_s / OTHER_SPEED))
+        (fast > SPEED_CHANGE_FACTOR * slow.max(self.rungs[index].rate_per_s / SPEED_CHANGE_FACTOR))
             .then_some((index, [slow, fast]))
     }
 
@@ -284,7 +284,7 @@ impl Ladder {
     }
 
     /// Clamps a rate to the limits, and rounds it down to four significant digits.
-    fn tidy(&self, rate_per_s: f64) -> f64 {
+    fn round_rate(&self, rate_per_s: f64) -> f64 {
         if rate_per_s >= self.limits.highest_per_s {
             return self.limits.highest_per_s;
         }

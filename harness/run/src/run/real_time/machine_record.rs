@@ -20,14 +20,14 @@ pub(super) struct MachineRecord {
 
 impl MachineRecord {
     /// Collects the record for the book's last `windows` windows.
-    pub(super) fn of(watch: &StallWatch, pacer: &Pacer, book: &Book, windows: usize) -> Self {
+    pub(super) fn collect(watch: &StallWatch, pacer: &Pacer, book: &Book, windows: usize) -> Self {
         let delays = watch.stalls().take_delays();
         let outside_stalls = outside_stalls(watch, pacer, book, windows);
         MachineRecord { outside_stalls, delays, periods: watch.take_periods() }
     }
 
     /// Discards the measurements from before a phase.
-    pub(super) fn begin(watch: &StallWatch) {
+    pub(super) fn reset(watch: &StallWatch) {
         watch.stalls().take_delays();
         watch.take_periods();
     }
@@ -38,7 +38,7 @@ impl MachineRecord {
     }
 
     /// Merges the record of another machine.
-    pub(super) fn together(mut self, other: MachineRecord) -> Self {
+    pub(super) fn merge(mut self, other: MachineRecord) -> Self {
         self.outside_stalls = OutsideStalls::together(self.outside_stalls, other.outside_stalls);
         // This cannot fail, because all histograms have the same bounds.
         self.delays.add(&other.delays).ok();

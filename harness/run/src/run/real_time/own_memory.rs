@@ -15,9 +15,9 @@ use super::stage::Stage;
 use crate::resources::HeapCounts;
 
 /// The commands may take this many times as long as the measured phase.
-const LONGEST: f64 = 2.0;
+const MAX_DURATION_FACTOR: f64 = 2.0;
 /// The share of the commands that has to be committed.
-const COMMITTED: f64 = 0.99;
+const MIN_COMMITTED_SHARE: f64 = 0.99;
 
 /// Adds the metric to the result, unless there is no counting allocator or the scenario's rate is too low or too high.
 pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -> Result<(), RunError> {
@@ -25,7 +25,7 @@ pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -
         return Ok(());
     };
     let (rate_per_s, duration_s) = (measured.rate_per_s, MEMORY_COMMANDS as f64 / measured.rate_per_s);
-    let Some(before) = HeapCounts::now().filter(|_| duration_s <= LONGEST * measured.duration_s) else {
+    let Some(before) = HeapCounts::now().filter(|_| duration_s <= MAX_DURATION_FACTOR * measured.duration_s) else {
         return Ok(());
     };
     let stage = Stage::launch(pair, &pair.scenario, folder)?;
@@ -42,7 +42,7 @@ pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -
         return Ok(());
     }
     let safety = check_book(&stage, &book)?;
-    let is_complete = safety.acknowledged as f64 >= COMMITTED * MEMORY_COMMANDS as f64;
+    let is_complete = safety.acknowledged as f64 >= MIN_COMMITTED_SHARE * MEMORY_COMMANDS as f64;
     // A request that the cluster still holds would keep the book alive, which would then count as the cluster's.
     let is_alone = Arc::into_inner(book).is_some();
     let after = HeapCounts::now().filter(|_| is_complete && is_alone);

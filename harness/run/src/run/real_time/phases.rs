@@ -24,17 +24,17 @@ use super::generators::Generators;
 use super::ladder::{self, Ladder};
 use super::machine_record::{MachineRecord, outside_stalls};
 use super::open::OpenLoad;
-use super::probes::{LONGEST_CALM, Probing};
+use super::probes::{RECOVERY_TIMEOUT, ProbeRunner};
 use super::stage::Stage;
 use super::{aged_rate, harness_cost, own_memory};
 use crate::histogram_log::{self, LogError};
 use crate::host::HostError;
 use crate::measure::{
     GeneratorRecord, conduct_of_phase, derived_metrics, disturbances, disturbances_outside_stalls, interval,
-    latency_metrics, metrics_outside_stalls, phase_metrics, reads_apart, without_floors,
+    latency_metrics, metrics_outside_stalls, phase_metrics, read_write_metrics, remove_floor_ratios,
 };
 use crate::pair::Job;
-use crate::place::{is_program, most_per_s};
+use crate::place::{is_program, rate_limit_per_s};
 use crate::reading::reads_bypass_log;
 use crate::resources::{Sampler, memory_growth, resource_metrics, within};
 use crate::safety::Claims;
@@ -42,16 +42,16 @@ use consensus_bench_load::machine::CpuTimes;
 use consensus_bench_load::machine::stall_watch::StallWatch;
 
 /// The interval at which resource usage is sampled.
-const SAMPLE_EVERY: Duration = Duration::from_millis(50);
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The context of a running job of phases.
-pub(crate) struct Phases<'a> {
+pub(crate) struct PhaseRunner<'a> {
     pub(crate) job: &'a Job,
     pub(crate) folder: &'a Path,
     pub(crate) progress: &'a Progress,
 }
 
-impl Phases<'_> {
+impl PhaseRunner<'_> {
     /// Runs the scenario's phases and then its ladder, and stores the measurements in `result`.
     pub(crate) fn run(
         &self,
@@ -61,31 +61,31 @@ impl Phases<'_> {
         let pair = &self.job.pair;
         let mut scenario = pair.scenario.clone();
         let Work::Throughput(mut search) = self.job.work else {
-            report(pair, self.on_fresh_cluster(&scenario, turns, None, result)?, self.folder, result)?;
+            report(pair, self.run_on_fresh_cluster(&scenario, turns, None, result)?, self.folder, result)?;
             let has_numbers = result.safety.violations.is_empty() && !interrupt::requested();
             if has_numbers && self.job.work == Work::Resources && self.job.is_in_this_process() {
                 own_memory::measure(pair, self.folder, result)?;
             }
             return Ok(());
         };
-        if let Some(most_per_s) = most_per_s(&*pair.protocol, &pair.checked_settings()?) {
-            ladder::keep_below(&mut search, &mut scenario.phases, most_per_s);
+        if let Some(most_per_s) = rate_limit_per_s(&*pair.protocol, &pair.checked_settings()?) {
+            ladder::apply_rate_limit(&mut search, &mut scenario.phases, most_per_s);
         }
         // A ramp may end in an overload, which must not be paused, so all phases share one turn.
         turns.iter_mut().for_each(|turns| turns.wait());
-        let mut load = self.on_fresh_cluster(&scenario, None, None, result)?;
+        let mut load = self.run_on_fresh_cluster(&scenario, None, None, result)?;
         scenario.phases.retain(|phase| phase.kind == PhaseKind::WarmUp);
         load.ladder = Some(Ladder::new(search, scenario.target, scenario.seed));
         while load.ladder.as_ref().and_then(Ladder::next).is_some()
             && result.safety.violations.is_empty()
             && !interrupt::requested()
         {
-            let probed = self.on_fresh_cluster(&scenario, turns, load.ladder.take(), result)?;
+            let probed = self.run_on_fresh_cluster(&scenario, turns, load.ladder.take(), result)?;
             (turns, load.ladder) = (probed.turns, probed.ladder);
         }
         let slow_per_s = load.ladder.as_ref().and_then(Ladder::slow_capacity_per_s);
         report(pair, load, self.folder, result)?;
-        if search.precision > ladder::ROUGH || !result.safety.violations.is_empty() || interrupt::requested()
+        if search.precision > ladder::ROUGH_PRECISION || !result.safety.violations.is_empty() || interrupt::requested()
         {
             return Ok(());
         }
@@ -96,7 +96,7 @@ impl Phases<'_> {
     }
 
     /// Launches a cluster, runs the phases and then the probes on it, and adds its safety check to the result.
-    fn on_fresh_cluster(
+    fn run_on_fresh_cluster(
         &self,
         scenario: &Scenario,
         turns: Option<Box<dyn Turns + Send>>,
@@ -114,7 +114,7 @@ impl Phases<'_> {
         let spins = spins && scenario.phases.iter().any(is_low_and_constant);
         let mut open = OpenLoad::of(pair)?;
         open.progress = self.progress.clone();
-        let driver = Driver {
+        let inputs = LoadInputs {
             scenario: scenario.clone(),
             cluster_thread: stage.cluster_thread(),
             runtime: stage.runtime().clone(),
@@ -126,7 +126,7 @@ impl Phases<'_> {
             ladder,
             measures_cpu: !is_program(&*pair.protocol),
         };
-        let load = stage.start_load(move |cluster| drive(cluster, driver))?;
+        let load = stage.start_load(move |cluster| run_load(cluster, inputs))?;
         let mut load = load.wait(limit).map_err(|error| stage.cause_of(error))?;
         // A cluster that has run out of space may be unreadable, and its numbers are not reliable.
         if let Some(why) = stage.cluster().refuses() {
@@ -156,7 +156,7 @@ pub(crate) fn limit(pair: &Pair) -> Duration {
     let planned: f64 = pair.scenario.phases.iter().map(|phase| phase.duration_s).sum();
     let search = match &Work::from(&pair.scenario) {
         Work::Throughput(search) => {
-            let after_probe_s = (pair.scenario.timeout() + LONGEST_CALM).as_secs_f64();
+            let after_probe_s = (pair.scenario.timeout() + RECOVERY_TIMEOUT).as_secs_f64();
             ladder::longest_s(search, after_probe_s)
         }
         _ => 0.0,
@@ -176,7 +176,7 @@ struct LoadRecord {
     sent_again: u64,
     /// The metrics about the generators.
     metrics: Vec<Metric>,
-    phases: Vec<DrivenPhase>,
+    phases: Vec<MeasuredPhase>,
     ladder: Option<Ladder>,
     turns: Option<Box<dyn Turns + Send>>,
     /// The metrics about the cluster's hosts.
@@ -204,7 +204,7 @@ impl LoadRecord {
     }
 }
 
-struct DrivenPhase {
+struct MeasuredPhase {
     kind: PhaseKind,
     record: PhaseRecord,
     /// The machine's stalls, or `None` if the machine was not watched.
@@ -218,7 +218,7 @@ struct DrivenPhase {
 }
 
 /// The inputs of the load's thread.
-struct Driver {
+struct LoadInputs {
     scenario: Scenario,
     cluster_thread: Option<i32>,
     runtime: tokio::runtime::Handle,
@@ -234,13 +234,13 @@ struct Driver {
 }
 
 /// Runs the whole load. It is called on the load's own thread.
-fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunError> {
-    let Driver { cluster_thread, open, mut turns, mut generators, spin, mut ladder, .. } = driver;
-    let scenario = &driver.scenario;
+fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord, RunError> {
+    let LoadInputs { cluster_thread, open, mut turns, mut generators, spin, mut ladder, .. } = inputs;
+    let scenario = &inputs.scenario;
     let pacer = Pacer::start();
     // Start the other threads before this thread is pinned, because they would inherit its affinity.
-    let sample = || Sampler::of_cluster(pacer.epoch(), SAMPLE_EVERY, cluster.clone());
-    let sampler = driver.is_sampled.then(sample).transpose().map_err(HostError::Thread)?;
+    let sample = || Sampler::of_cluster(pacer.epoch(), SAMPLE_INTERVAL, cluster.clone());
+    let sampler = inputs.is_sampled.then(sample).transpose().map_err(HostError::Thread)?;
     // The control threads would take a few per cent of a saturated core from the probes.
     let watch = ladder.is_none().then(|| StallWatch::start(&pacer, cluster_thread)).flatten();
     let stalls = watch.as_ref().map(|watch| watch.stalls().clone());
@@ -252,13 +252,13 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
         book.beside(stalls).recording_parts(ladder.is_none())
     })?;
     let (pacer, book) = (&clients.pacer, clients.book.clone());
-    let mut phases: Vec<DrivenPhase> = Vec::with_capacity(scenario.phases.len());
+    let mut phases: Vec<MeasuredPhase> = Vec::with_capacity(scenario.phases.len());
     for (index, phase) in scenario.phases.iter().enumerate() {
         if interrupt::requested() || cluster.refuses().is_some() {
             break;
         }
         if let Some(watch) = &watch {
-            MachineRecord::begin(watch);
+            MachineRecord::reset(watch);
         }
         let turns = turns.as_deref_mut().filter(|_| ladder.is_none()).map(|turns| turns as &mut dyn Turns);
         let spin = spin.clone().filter(|_| is_low_and_constant(phase));
@@ -268,13 +268,13 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
         let record = generators.run_phase(pacer, &clients.open_loop(index as u64), phase, turns)?;
         let spun_ns = spun_so_far().zip(spun_before).map(|(after, before)| after - before);
         let windows = record.intervals.len() + usize::from(record.tail.is_some());
-        let machine = watch.as_ref().map(|watch| MachineRecord::of(watch, pacer, &book, windows));
-        let machine = generators.all_machines(machine);
+        let machine = watch.as_ref().map(|watch| MachineRecord::collect(watch, pacer, &book, windows));
+        let machine = generators.merge_machine_records(machine);
         let mut reads = book.take_reads();
         // Blocks from before the phase are dropped.
         let reads = reads.split_off(reads.len().saturating_sub(windows));
         let generators = generators.take_records();
-        phases.push(DrivenPhase { kind: phase.kind, record, machine, generators, reads, spun_ns });
+        phases.push(MeasuredPhase { kind: phase.kind, record, machine, generators, reads, spun_ns });
     }
     drain(pacer, &book);
     if let Some(last) = phases.last_mut().filter(|last| last.record.tail.is_none()) {
@@ -287,15 +287,15 @@ fn drive(cluster: &Arc<dyn Cluster>, driver: Driver) -> Result<LoadRecord, RunEr
     }
     drop(watch);
     if let Some(ladder) = &mut ladder {
-        let (first_seed, measures_cpu) = (scenario.phases.len() as u64, driver.measures_cpu);
+        let (first_seed, measures_cpu) = (scenario.phases.len() as u64, inputs.measures_cpu);
         let turns = turns.as_deref_mut().map(|turns| turns as &mut (dyn Turns + Send));
-        Probing {
+        ProbeRunner {
             pacer,
             scenario,
             generators: &mut generators,
             turns,
             measures_cpu,
-            runtime: &driver.runtime,
+            runtime: &inputs.runtime,
         }
         .run(ladder, |probe| clients.open_loop(first_seed + probe))?;
     }
@@ -335,7 +335,7 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
     let scenario = &pair.scenario;
     let floors = (pair.protocol.descriptor().floors)(scenario.replicas);
     let measured = scenario.measured_phase();
-    for (index, DrivenPhase { kind, record, machine, generators, reads, spun_ns }) in
+    for (index, MeasuredPhase { kind, record, machine, generators, reads, spun_ns }) in
         load.phases.iter().enumerate()
     {
         let delays = machine.as_ref().map(|machine| &machine.delays);
@@ -346,7 +346,7 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
             phase.metrics.extend(outside);
         }
         if reads_bypass_log(&pair.protocol.descriptor(), &pair.checked_settings()?) {
-            without_floors(&mut phase.metrics);
+            remove_floor_ratios(&mut phase.metrics);
         }
         let name = format!("{}.{}.{index}-{}", scenario.name, result.protocol, kind.name());
         match write_histograms(folder, &name, record, delays, generators) {
@@ -365,7 +365,7 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
             result.metrics.extend(latency_metrics(record, scenario.seed));
             // Each generator knows only its own reads.
             if generators.is_empty() {
-                result.metrics.extend(reads_apart(record, reads, scenario.seed));
+                result.metrics.extend(read_write_metrics(record, reads, scenario.seed));
             }
             result.metrics.extend(generators.iter().flat_map(|one| one.metrics(scenario.seed)));
             result.metrics.extend(load.metrics.clone());

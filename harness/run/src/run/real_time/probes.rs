@@ -12,23 +12,23 @@ use tokio::runtime::Handle;
 use super::super::RunError;
 use super::first_commit::await_first_commit;
 use super::generators::Generators;
-use super::ladder::{Ladder, Step};
+use super::ladder::{Ladder, PlannedProbe};
 use super::rung::Probe;
 use crate::measure::Steadiness;
 use crate::run::core_use::CoreUse;
 
 /// The time that an overloaded system gets to answer within the latency target again.
-pub(super) const LONGEST_CALM: Duration = Duration::from_secs(10);
+pub(super) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 /// The polling interval for the last commit, and so the precision of its time.
-const LOOK_EVERY_NS: u64 = 100_000;
+const POLL_INTERVAL_NS: u64 = 100_000;
 /// The share by which a probe's request count may exceed the count that its rate implies.
-const SURPLUS: f64 = 0.005;
-/// The request count from which the number of Poisson arrivals varies by less than `SURPLUS`.
+const MAX_SURPLUS_SHARE: f64 = 0.005;
+/// The request count from which the number of Poisson arrivals varies by less than `MAX_SURPLUS_SHARE`.
 const MANY_REQUESTS: f64 = 200_000.0;
-const MOST_SEEDS: u64 = 1_000;
+const MAX_SEEDS: u64 = 1_000;
 
 /// The context for probing one cluster.
-pub(super) struct Probing<'a> {
+pub(super) struct ProbeRunner<'a> {
     pub(super) pacer: &'a Pacer,
     pub(super) scenario: &'a Scenario,
     pub(super) generators: &'a mut Generators,
@@ -40,7 +40,7 @@ pub(super) struct Probing<'a> {
     pub(super) runtime: &'a Handle,
 }
 
-impl Probing<'_> {
+impl ProbeRunner<'_> {
     /// Probes until the ladder needs a fresh cluster or has ended. `load` returns the load for a probe's number.
     pub(super) fn run<'a>(
         &mut self,
@@ -61,9 +61,9 @@ impl Probing<'_> {
             if interrupt::requested() {
                 break;
             }
-            ladder.note(probe);
+            ladder.record(probe);
             if !self.scenario.target.holds(probe.p99_ns as u64, probe.success) {
-                await_calm(self.pacer, &load, self.scenario);
+                await_recovery(self.pacer, &load, self.scenario);
                 break;
             }
         }
@@ -76,13 +76,13 @@ impl Probing<'_> {
         const TIMES: usize = 20;
         let (sender, receiver) = std::sync::mpsc::channel();
         self.runtime.spawn(async move { sender.send((0..TIMES).map(|_| fixed_computation_ns()).min()) });
-        Some(receiver.recv_timeout(LONGEST_CALM).ok()?? as f64)
+        Some(receiver.recv_timeout(RECOVERY_TIMEOUT).ok()?? as f64)
     }
 
     fn probe(
         &mut self,
         load: &OpenLoop<'_>,
-        Step { rate_per_s, duration_s, .. }: Step,
+        PlannedProbe { rate_per_s, duration_s, .. }: PlannedProbe,
     ) -> Result<Probe, RunError> {
         // Use a single interval: parts of a probe are not reported, and each would end slightly late.
         let ramp = Some(Ramp { increment_per_s: 0.0, interval_s: duration_s });
@@ -131,7 +131,7 @@ impl Probing<'_> {
                 drain(self.pacer, load.book);
                 return last_commit_ns;
             }
-            self.pacer.sleep_until(self.pacer.now_ns() + LOOK_EVERY_NS);
+            self.pacer.sleep_until(self.pacer.now_ns() + POLL_INTERVAL_NS);
             load.book.give_up_overdue();
         }
     }
@@ -139,23 +139,23 @@ impl Probing<'_> {
 
 /// Returns the first seed from `seed` on whose schedule has the request count that the rate implies. Otherwise a short
 /// probe would pass too high a rate whenever it happened to send fewer requests.
-pub(super) fn seed_with_exact_count(arrivals: Arrivals, step: Step, seed: u64) -> u64 {
+pub(super) fn seed_with_exact_count(arrivals: Arrivals, step: PlannedProbe, seed: u64) -> u64 {
     let wanted = (step.rate_per_s * step.duration_s).ceil();
     if arrivals == Arrivals::Constant || wanted >= MANY_REQUESTS {
         return seed;
     }
     let is_exact = |&seed: &u64| {
         let count = Schedule::new(arrivals, step.rate_per_s, step.duration_s, seed).count();
-        (wanted..=wanted * (1.0 + SURPLUS)).contains(&(count as f64))
+        (wanted..=wanted * (1.0 + MAX_SURPLUS_SHARE)).contains(&(count as f64))
     };
-    (0..MOST_SEEDS).map(|later| seed.wrapping_add(later)).find(is_exact).unwrap_or(seed)
+    (0..MAX_SEEDS).map(|later| seed.wrapping_add(later)).find(is_exact).unwrap_or(seed)
 }
 
 /// Waits, up to a limit, until a request is answered within the latency target again. Some systems keep working on
 /// abandoned requests. The safety check would have to wait for that work, and an external cluster is reused by the next
 /// probe.
-fn await_calm(pacer: &Pacer, load: &OpenLoop<'_>, scenario: &Scenario) {
-    let (deadline, in_time) = (Instant::now() + LONGEST_CALM, scenario.target.response_p99_ms / 1e3);
+fn await_recovery(pacer: &Pacer, load: &OpenLoop<'_>, scenario: &Scenario) {
+    let (deadline, in_time) = (Instant::now() + RECOVERY_TIMEOUT, scenario.target.response_p99_ms / 1e3);
     while Instant::now() < deadline && !interrupt::requested() {
         let (asked, left) = (Instant::now(), deadline.saturating_duration_since(Instant::now()));
         let answered = await_first_commit(pacer, load.cluster, load.book, load.payload, left);
@@ -176,7 +176,7 @@ mod tests {
     fn probe_request_count_matches_its_rate() {
         for (rate_per_s, counts) in [(8.0, 2..=2), (1_000.0, 250..=251), (50_000.0, 12_500..=12_562)] {
             for probe in 0..20 {
-                let step = Step { rate_per_s, duration_s: 0.25, begins_round: false };
+                let step = PlannedProbe { rate_per_s, duration_s: 0.25, begins_round: false };
                 let seed = seed_with_exact_count(Arrivals::Poisson, step, probe << 32);
                 let count = Schedule::new(Arrivals::Poisson, rate_per_s, 0.25, seed).count();
                 assert!(counts.contains(&count), "{count} requests at {rate_per_s}/s");

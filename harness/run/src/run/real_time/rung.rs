@@ -4,11 +4,11 @@ use consensus_bench_data::scenario::Target;
 use consensus_bench_stats::median;
 
 /// A cluster keeps pace if it commits this share of the offered rate.
-const KEEPS_PACE: f64 = 0.98;
+const MIN_PACE_SHARE: f64 = 0.98;
 /// An overtime of this share of the planned length is too long to be caused by one slow flush.
-const CLEAR_OVERTIME: f64 = 0.1;
+const CLEAR_OVERTIME_SHARE: f64 = 0.1;
 /// If this share of a probe's requests succeeds, its commit count covers all of the cluster's work.
-pub(super) const ALL_SERVED: f64 = 0.99;
+pub(super) const MIN_SUCCESS_FOR_CAPACITY: f64 = 0.99;
 /// Replicas that use this much of a core are saturated, even if the generator's limit ended the ladder.
 pub(super) const BUSY_CORES: f64 = 0.9;
 
@@ -34,13 +34,13 @@ pub(super) struct Probe {
 
 /// The criteria by which probes are judged.
 #[derive(Clone, Copy)]
-pub(super) struct Judge {
+pub(super) struct ProbeCriteria {
     pub(super) target: Target,
     /// The response time without any backlog. The wait for the last commit takes this long at every rate.
     pub(super) unloaded_s: f64,
 }
 
-impl Judge {
+impl ProbeCriteria {
     /// Returns the time by which the backlog prolonged the probe.
     fn overtime_s(&self, probe: &Probe) -> f64 {
         probe.sending_s + (probe.draining_s - self.unloaded_s).max(0.0) - probe.planned_s
@@ -48,13 +48,13 @@ impl Judge {
 
     /// Returns whether the work took longer than the schedule, which means that the backlog was growing.
     pub(super) fn is_saturated(&self, probe: &Probe) -> bool {
-        probe.planned_s < KEEPS_PACE * (probe.planned_s + self.overtime_s(probe))
+        probe.planned_s < MIN_PACE_SHARE * (probe.planned_s + self.overtime_s(probe))
     }
 
     /// Returns the lowest capacity, as a share of the offered rate, at which a probe of this length does not count as
     /// saturated.
-    pub(super) fn least_pace(&self, planned_s: f64) -> f64 {
-        1.0 / (1.0 / KEEPS_PACE + self.unloaded_s / planned_s)
+    pub(super) fn min_capacity_share(&self, planned_s: f64) -> f64 {
+        1.0 / (1.0 / MIN_PACE_SHARE + self.unloaded_s / planned_s)
     }
 
     /// Returns the commits per second. A saturated probe is measured until its last commit, so that neither a backlog
@@ -81,12 +81,12 @@ impl Judge {
         let achieved_per_s = self.achieved_per_s(probe);
         let is_busy = probe.cpu_ns_per_commit? * achieved_per_s >= BUSY_CORES * 1e9;
         let overtime_s = self.overtime_s(probe);
-        let grew = overtime_s >= CLEAR_OVERTIME * probe.planned_s && probe.p50_ns / 1e9 >= overtime_s / 4.0;
-        (is_busy && grew && probe.success >= ALL_SERVED).then_some(achieved_per_s)
+        let grew = overtime_s >= CLEAR_OVERTIME_SHARE * probe.planned_s && probe.p50_ns / 1e9 >= overtime_s / 4.0;
+        (is_busy && grew && probe.success >= MIN_SUCCESS_FOR_CAPACITY).then_some(achieved_per_s)
     }
 
     /// Returns whether the backlog was mostly in the generator, in which case the probe hardly measures the cluster.
-    pub(super) fn blames_generator(&self, probe: &Probe) -> bool {
+    pub(super) fn is_generator_bound(&self, probe: &Probe) -> bool {
         self.is_saturated(probe) && probe.sending_s - probe.planned_s > self.overtime_s(probe) / 2.0
     }
 }

@@ -19,11 +19,11 @@ use tokio::runtime::Handle;
 use super::super::{Limits, Pair, RunError};
 use crate::host::{Host, HostError};
 use crate::place::is_server;
-use crate::safety::{Claims, Settling, check, check_unless_behind, other_payload, settle, stopped};
+use crate::safety::{Claims, SettleOutcome, check, check_unless_behind, describe_wrong_payload, settle, stopped};
 
 /// The wait before a server's logs are read again. It is longer than the heartbeat that tells followers of the last
 /// commit.
-const READ_AGAIN_AFTER: Duration = Duration::from_secs(1);
+const REREAD_DELAY: Duration = Duration::from_secs(1);
 
 /// A launched cluster. Dropping it stops the cluster and removes its logs.
 pub struct Stage {
@@ -149,10 +149,10 @@ impl Stage {
             }
             let settling = settle(self.cluster().clone(), claims.clone(), deliveries, self.limits.settle);
             let may_go_on = match self.call("safety check", limit, settling)? {
-                Settling::Progresses => continue,
-                Settling::Interrupted => return Ok(Safety::default()),
-                Settling::Level => true,
-                Settling::Over => false,
+                SettleOutcome::Progressing => continue,
+                SettleOutcome::Interrupted => return Ok(Safety::default()),
+                SettleOutcome::CaughtUp => true,
+                SettleOutcome::NoProgress => false,
             };
             let cluster = self.cluster().clone();
             let (mut observation, logs) =
@@ -174,7 +174,7 @@ impl Stage {
             // are missing each time.
             if may_catch_up && self.is_server && safety.lost < lost_before && !interrupt::requested() {
                 lost_before = safety.lost;
-                std::thread::sleep(READ_AGAIN_AFTER);
+                std::thread::sleep(REREAD_DELAY);
                 continue;
             }
             // A log read back from a server has no slots, so a gap cannot be distinguished from a missing end.
@@ -186,7 +186,7 @@ impl Stage {
             let has_payloads =
                 |log: &AppliedLog| !self.is_server || log.sample().is_some_and(|(_, bytes, _)| bytes > 0);
             let sampled = logs.iter().filter(|(_, log)| has_payloads(log));
-            safety.violations.extend(sent.and_then(|sent| other_payload(sampled, sent)));
+            safety.violations.extend(sent.and_then(|sent| describe_wrong_payload(sampled, sent)));
             return Ok(safety);
         }
     }
@@ -238,8 +238,8 @@ pub struct Load<T> {
 impl<T> Load<T> {
     /// Waits for the load to end, for at most `limit`, and only briefly after Ctrl-C.
     pub fn wait(self, limit: Duration) -> Result<T, RunError> {
-        const GRACE: Duration = Duration::from_millis(800);
-        match interrupt::receive(&self.receiver, limit, GRACE) {
+        const INTERRUPT_GRACE: Duration = Duration::from_millis(800);
+        match interrupt::receive(&self.receiver, limit, INTERRUPT_GRACE) {
             Ok(record) => record,
             Err(RecvTimeoutError::Timeout) => Err(RunError::LoadHung(limit)),
             Err(RecvTimeoutError::Disconnected) => Err(HostError::Panicked { what: "load" }.into()),

@@ -19,8 +19,8 @@ use crate::run::block::{BlockShape, MeasuredRound, launch_serving, measure_close
 use crate::run::core_use::CoreUse;
 
 /// The commands per client, and the minimum total, of the round that estimates a combination's speed.
-const PROBE_PER_CLIENT: u64 = 10;
-const PROBE_AT_LEAST: u64 = 500;
+const PROBE_COMMANDS_PER_CLIENT: u64 = 10;
+const MIN_PROBE_COMMANDS: u64 = 500;
 
 /// The number of passes through all combinations over which a combination's rounds are spread, if clusters start
 /// quickly. This is done because a shared machine's speed changes within seconds.
@@ -80,6 +80,6 @@ pub(crate) fn run(
 
 /// Returns the shape of a round that takes about the sweep's round time.
 fn shape_of_round(closed: &ClosedStage, clients: usize, sweep: &Sweep) -> Result<BlockShape, RunError> {
-    let probe = (clients as u64 * PROBE_PER_CLIENT).max(PROBE_AT_LEAST);
+    let probe = (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS);
     BlockShape::round(clients, probe).sized_to(closed, Duration::from_secs_f64(sweep.round_s), 2)
 }

@@ -7,38 +7,38 @@ use std::time::Duration;
 use protocol_core::{Fault, Observation, ReplicaId, Time};
 
 use super::super::RunError;
-use super::exact::ClosedRun;
+use super::exact::VirtualClosedLoop;
 use crate::measure::Churn;
 
 /// The interval at which suspicions are sampled and updates are sent, and so the precision of the times.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// The minimum time that replicas are down, and the time limit for every wait.
-const DOWN_FOR: Duration = Duration::from_secs(5);
-const LIMIT: Duration = Duration::from_secs(300);
+const MIN_DOWNTIME: Duration = Duration::from_secs(5);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(300);
 
-impl ClosedRun {
+impl VirtualClosedLoop {
     /// Crashes the fifth of the replicas with the highest ids, and at least one. Restarts them once all others have
     /// detected the crash, or the limit has passed.
     pub(crate) fn churn(&mut self, replicas: usize) -> Result<Churn, RunError> {
         let all: Vec<ReplicaId> = ReplicaId::all(replicas).collect();
         let victims = &all[replicas - (replicas / 5).max(1)..];
-        let mut looks = Looks::default();
-        looks.look(&self.clients.simulation.observe());
+        let mut suspicions = SuspicionTracker::default();
+        suspicions.update(&self.clients.simulation.observe());
         let crashed = self.clients.now();
         for &victim in victims {
             self.clients.simulation.inject(Fault::Crash(victim))?;
         }
         let mut detected = None;
-        while self.clients.now() < crashed + LIMIT {
-            self.clients.simulation.run_until(self.clients.now() + LOOK_EVERY);
+        while self.clients.now() < crashed + WAIT_TIMEOUT {
+            self.clients.simulation.run_until(self.clients.now() + POLL_INTERVAL);
             let observation = self.clients.simulation.observe();
-            looks.look(&observation);
+            suspicions.update(&observation);
             detected = detected
                 .or_else(|| all_suspect(&observation, victims).then(|| self.clients.now().0 - crashed.0));
-            let has_a_detector = !looks.seen.is_empty();
+            let has_a_detector = !suspicions.seen.is_empty();
             let is_noticed = detected.is_some() || !has_a_detector;
             // A protocol that suspects no replica within half of the limit has no failure detector.
-            let waited = if has_a_detector { DOWN_FOR } else { LIMIT / 2 };
+            let waited = if has_a_detector { MIN_DOWNTIME } else { WAIT_TIMEOUT / 2 };
             if is_noticed && self.clients.now() >= crashed + waited {
                 break;
             }
@@ -47,21 +47,21 @@ impl ClosedRun {
         for &victim in victims {
             self.clients.simulation.inject(Fault::Restart(victim))?;
         }
-        let convergence_ns = self.converge(restarted, &mut looks);
+        let convergence_ns = self.converge(restarted, &mut suspicions);
         self.clients.drain()?;
         Ok(Churn {
             detection_ns: detected,
-            false_suspicions: (!looks.seen.is_empty()).then_some(looks.wrong),
+            false_suspicions: (!suspicions.seen.is_empty()).then_some(suspicions.wrong),
             convergence_ns,
         })
     }
 
     /// Sends an update at every step until one has reached all replicas, and returns the time since the restart.
-    fn converge(&mut self, restarted: Time, looks: &mut Looks) -> Option<u64> {
-        while self.clients.now() < restarted + LIMIT {
+    fn converge(&mut self, restarted: Time, suspicions: &mut SuspicionTracker) -> Option<u64> {
+        while self.clients.now() < restarted + WAIT_TIMEOUT {
             self.send(self.clients.now());
-            self.clients.simulation.run_until(self.clients.now() + LOOK_EVERY);
-            looks.look(&self.clients.simulation.observe());
+            self.clients.simulation.run_until(self.clients.now() + POLL_INTERVAL);
+            suspicions.update(&self.clients.simulation.observe());
             let answers = self.clients.take_answers();
             if let Some(first) = answers.iter().find(|answered| answered.outcome.is_ok()) {
                 return Some(first.answered.0 - restarted.0);
@@ -79,7 +79,7 @@ fn all_suspect(observation: &Observation, victims: &[ReplicaId]) -> bool {
 
 /// A tracker of the replicas' suspicions over time.
 #[derive(Default)]
-struct Looks {
+struct SuspicionTracker {
     /// The current suspicions, as pairs of observer and suspect.
     now: BTreeSet<(usize, ReplicaId)>,
     /// All replicas that were ever suspected.
@@ -88,8 +88,8 @@ struct Looks {
     wrong: u64,
 }
 
-impl Looks {
-    fn look(&mut self, observation: &Observation) {
+impl SuspicionTracker {
+    fn update(&mut self, observation: &Observation) {
         let replicas = observation.replicas.iter().enumerate();
         let pairs = replicas.flat_map(|(id, replica)| replica.suspects.iter().map(move |&peer| (id, peer)));
         let found: BTreeSet<_> = pairs.collect();
@@ -127,13 +127,13 @@ mod tests {
 
     #[test]
     fn suspicion_of_a_live_replica_counts_once_as_wrong() {
-        let mut looks = Looks::default();
-        looks.look(&seen([&[2], &[], &[]], [true, true, false]));
-        looks.look(&seen([&[2], &[0], &[]], [true, true, false]));
-        looks.look(&seen([&[2], &[0], &[]], [true, true, true]));
-        assert_eq!((looks.wrong, looks.seen.len()), (1, 2));
-        looks.look(&seen([&[], &[], &[]], [true, true, true]));
-        looks.look(&seen([&[2], &[], &[]], [true, true, true]));
-        assert_eq!(looks.wrong, 2);
+        let mut suspicions = SuspicionTracker::default();
+        suspicions.update(&seen([&[2], &[], &[]], [true, true, false]));
+        suspicions.update(&seen([&[2], &[0], &[]], [true, true, false]));
+        suspicions.update(&seen([&[2], &[0], &[]], [true, true, true]));
+        assert_eq!((suspicions.wrong, suspicions.seen.len()), (1, 2));
+        suspicions.update(&seen([&[], &[], &[]], [true, true, true]));
+        suspicions.update(&seen([&[2], &[], &[]], [true, true, true]));
+        assert_eq!(suspicions.wrong, 2);
     }
 }

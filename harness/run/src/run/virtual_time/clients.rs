@@ -11,13 +11,13 @@ use super::super::RunError;
 use super::simulated::SECOND_NS;
 use super::stoppable::simulate;
 use crate::resources::ThreadHeapCounts;
-use crate::safety::{Claims, Registers, check_unless_behind, other_payload, progress, settled};
+use crate::safety::{Claims, Registers, check_unless_behind, describe_wrong_payload, progress, is_settled};
 
 /// The virtual time without an answer after which the cluster counts as stalled.
-const STALLED_AFTER_S: u64 = 600;
+const STALL_TIMEOUT_S: u64 = 600;
 
 /// The virtual time after the last request within which lagging replicas must make progress.
-const SETTLING_NS: u64 = 10 * SECOND_NS;
+const SETTLE_TIMEOUT_NS: u64 = 10 * SECOND_NS;
 
 /// All clients of one simulation.
 pub(crate) struct VirtualClients {
@@ -38,16 +38,16 @@ pub(crate) struct VirtualClients {
 
 impl VirtualClients {
     /// Starts a simulation and creates its clients.
-    pub(crate) fn of(
+    pub(crate) fn start(
         protocol: &dyn Protocol,
         spec: &SimulationSpec,
         payload_bytes: usize,
     ) -> Result<Self, LaunchError> {
-        Ok(Self::on(simulate(protocol, spec)?, protocol, spec, payload_bytes))
+        Ok(Self::from_simulation(simulate(protocol, spec)?, protocol, spec, payload_bytes))
     }
 
     /// Creates clients for an existing simulation.
-    pub(super) fn on(
+    pub(super) fn from_simulation(
         simulation: Box<dyn Simulation>,
         protocol: &dyn Protocol,
         spec: &SimulationSpec,
@@ -111,7 +111,7 @@ impl VirtualClients {
         }
         self.submitted += 1;
         self.open += 1;
-        self.inside(|simulation| simulation.submit(at, command, deadline));
+        self.count_allocations(|simulation| simulation.submit(at, command, deadline));
     }
 
     /// Sends the next read, skipping the writes before it.
@@ -124,14 +124,14 @@ impl VirtualClients {
 
     /// Runs until a request is answered or `limit` is reached, and returns whether there was an answer.
     pub(crate) fn run_until_answer(&mut self, limit: Time) -> bool {
-        self.inside(|simulation| simulation.run_until_answer(limit))
+        self.count_allocations(|simulation| simulation.run_until_answer(limit))
     }
 
     /// Waits for the next answers, and fails if the cluster stalls.
     pub(crate) fn wait(&mut self) -> Result<Vec<Answered>, RunError> {
-        let limit = Time(self.now().0 + STALLED_AFTER_S * SECOND_NS);
+        let limit = Time(self.now().0 + STALL_TIMEOUT_S * SECOND_NS);
         if !self.run_until_answer(limit) {
-            return Err(RunError::Stalled(STALLED_AFTER_S));
+            return Err(RunError::Stalled(STALL_TIMEOUT_S));
         }
         Ok(self.take_answers())
     }
@@ -170,20 +170,20 @@ impl VirtualClients {
     /// Lets replicas catch up for as long as they make progress, and then checks their logs and the clients' reads.
     /// This must be the last call.
     pub(crate) fn check(&mut self) -> Result<Safety, RunError> {
-        let (mut before, mut wait_ns, mut stands_ns) = (None, SETTLING_NS, 0);
+        let (mut before, mut wait_ns, mut stands_ns) = (None, SETTLE_TIMEOUT_NS, 0);
         // On a network card, the data that a replica lacks may queue for a long time behind copies of data that it has.
         let patience_ns =
-            if self.simulation.card_bytes().is_empty() { 0 } else { STALLED_AFTER_S * SECOND_NS };
+            if self.simulation.card_bytes().is_empty() { 0 } else { STALL_TIMEOUT_S * SECOND_NS };
         loop {
             self.simulation.run_until(Time(self.now().0.saturating_add(wait_ns)));
             // A replica shows no progress while it applies a batch, which may hold all commands.
-            wait_ns = SETTLING_NS.saturating_add((self.submitted as f64 * self.delivery_ns) as u64);
+            wait_ns = SETTLE_TIMEOUT_NS.saturating_add((self.submitted as f64 * self.delivery_ns) as u64);
             self.take_answers();
             let now = self.simulation.observe();
             let progress = progress(&now, self.submitted);
             let stands = before.replace(progress) >= Some(progress);
             stands_ns = if stands { wait_ns.saturating_add(stands_ns) } else { 0 };
-            if !self.is_ordered || settled(&now, 0) || stands_ns > patience_ns {
+            if !self.is_ordered || is_settled(&now, 0) || stands_ns > patience_ns {
                 break;
             }
         }
@@ -197,7 +197,7 @@ impl VirtualClients {
             return Err(RunError::Failed(format!("replica {id} stopped: {why}")));
         }
         let mut safety = check_unless_behind(&logs, &observation, &claims).map_err(RunError::Failed)?;
-        safety.violations.extend(other_payload(&logs, &self.workload));
+        safety.violations.extend(describe_wrong_payload(&logs, &self.workload));
         if let Some(registers) = self.registers.take() {
             registers.judge(&mut safety);
         }
@@ -206,7 +206,7 @@ impl VirtualClients {
 
     /// Calls the simulation and counts its allocations. The surrounding loop also allocates, but that is not part of a
     /// commit's cost.
-    fn inside<T>(&mut self, call: impl FnOnce(&mut dyn Simulation) -> T) -> T {
+    fn count_allocations<T>(&mut self, call: impl FnOnce(&mut dyn Simulation) -> T) -> T {
         let before = ThreadHeapCounts::now();
         let returned = call(&mut *self.simulation);
         if let (Some(spent), Some(before), Some(after)) = (&mut self.heap, before, ThreadHeapCounts::now()) {

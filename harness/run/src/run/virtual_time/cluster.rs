@@ -18,7 +18,7 @@ use super::simulated::NEVER;
 use crate::measure::{Latencies, Looks};
 
 /// The number of observations of the cluster during an open loop.
-const LOOKS: u64 = 32;
+const OBSERVATIONS: u64 = 32;
 
 /// An open loop in virtual time.
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +73,7 @@ impl VirtualCluster {
         spec: &SimulationSpec,
         payload_bytes: usize,
     ) -> Result<VirtualCluster, RunError> {
-        let clients = VirtualClients::of(protocol, spec, payload_bytes)?;
+        let clients = VirtualClients::start(protocol, spec, payload_bytes)?;
         let mut cluster = VirtualCluster { clients, due: Vec::new() };
         cluster.closed(1, 1)?;
         Ok(cluster)
@@ -129,7 +129,7 @@ impl VirtualCluster {
         self.schedule(load, started);
         let mut record = VirtualRecord { seconds: load.duration_s, ..VirtualRecord::default() };
         let sent = self.due.len() as u64 - first;
-        let look_every = (sent / LOOKS).max(1);
+        let look_every = (sent / OBSERVATIONS).max(1);
         let mut next_look = look_every;
         while self.clients.open() > 0 && self.clients.run_until_answer(Time(ends + timeout)) {
             if record.response_ns.len() as u64 >= next_look {

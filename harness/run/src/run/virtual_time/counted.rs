@@ -15,12 +15,12 @@ use crate::resources::ThreadHeapCounts;
 const REPLICAS: usize = 3;
 const CLIENTS: u64 = 64;
 const PAYLOAD_BYTES: usize = 128;
-const ONE_WAY: Duration = Duration::from_micros(250);
+const ONE_WAY_DELAY: Duration = Duration::from_micros(250);
 const SEED: u64 = 1;
 /// The clients' timeout. Gossip may miss a replica, and then no answer would ever come.
-const PATIENCE_NS: u64 = 10 * SECOND_NS;
+const CLIENT_TIMEOUT_NS: u64 = 10 * SECOND_NS;
 /// The virtual time without an answer after which the cluster counts as stalled.
-const STALLED_AFTER_S: u64 = 600;
+const STALL_TIMEOUT_S: u64 = 600;
 
 /// The name of the only function in which the cluster works while commits are counted, for tools that need it.
 pub const COUNTED_FUNCTION: &str = "until_the_next_counted_answer";
@@ -63,19 +63,19 @@ fn count_on_this_thread(
     let descriptor = protocol.descriptor();
     let spec = SimulationSpec {
         settings: settings.clone(),
-        ..SimulationSpec::uniform(descriptor.size_for(REPLICAS), ONE_WAY, SEED)
+        ..SimulationSpec::uniform(descriptor.size_for(REPLICAS), ONE_WAY_DELAY, SEED)
     };
     // A stoppable simulation is not used, because it reads the clock and so its instruction count varies.
-    let mut clients = VirtualClients::on(protocol.simulate(&spec)?, protocol, &spec, PAYLOAD_BYTES);
-    let send = |clients: &mut VirtualClients, at: Time| clients.send(at, Time(at.0 + PATIENCE_NS));
+    let mut clients = VirtualClients::from_simulation(protocol.simulate(&spec)?, protocol, &spec, PAYLOAD_BYTES);
+    let send = |clients: &mut VirtualClients, at: Time| clients.send(at, Time(at.0 + CLIENT_TIMEOUT_NS));
     (0..CLIENTS).for_each(|_| send(&mut clients, Time(0)));
     let mut commit = |wanted: u64, wait: fn(&mut dyn Simulation, Time) -> bool| {
         let (mut done, mut heap) = (0, ThreadHeapCounts::now().map(|_| ThreadHeapCounts::default()));
         while done < wanted {
-            let limit = Time(clients.now().0 + STALLED_AFTER_S * SECOND_NS);
+            let limit = Time(clients.now().0 + STALL_TIMEOUT_S * SECOND_NS);
             let before = ThreadHeapCounts::now();
             if !wait(&mut *clients.simulation, limit) {
-                return Err(RunError::Stalled(STALLED_AFTER_S));
+                return Err(RunError::Stalled(STALL_TIMEOUT_S));
             }
             if let (Some(heap), Some(before), Some(after)) = (&mut heap, before, ThreadHeapCounts::now()) {
                 *heap += after - before;

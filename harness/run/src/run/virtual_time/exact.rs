@@ -17,25 +17,25 @@ use super::super::{Pair, RunError};
 use super::clients::VirtualClients;
 use super::exact_open;
 use super::flushes::flushes_in_sequence;
-use super::reads::costs_of_reads;
+use super::reads::measure_read_costs;
 use super::simulated::{NEVER, spec, uniform_delay};
 use crate::costs::CostModel;
 use crate::measure::{
     Dissemination, ExactRecord, Latencies, LinkTimes, Looks, closed_loop_metrics, conduct,
-    dissemination_metrics, exact_metrics, growth_fits, growth_metrics, shares_of_variants, without_floors,
+    dissemination_metrics, exact_metrics, growth_fits, growth_metrics, message_variant_metrics, remove_floor_ratios,
 };
 use crate::reading::reads_bypass_log;
 use crate::resources::ThreadHeapCounts;
-use crate::safety::settled;
+use crate::safety::is_settled;
 
 /// The number of observations of the cluster while commands are counted.
-const LOOKS: u64 = 32;
+const OBSERVATIONS: u64 = 32;
 /// An update that has not reached every replica within this time is incomplete. It is longer than any repair on any of
 /// the topologies, and independent of the scenario's timeout, which is for real time.
-const SPREAD_WITHIN: Duration = Duration::from_secs(10);
+const SPREAD_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for lagging replicas to catch up after the last answer, and the polling interval.
-const CATCH_UP_WITHIN: Duration = Duration::from_secs(60);
-const CATCH_UP_LOOK: Duration = Duration::from_millis(1);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(60);
+const CATCH_UP_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Measures every combination of the plan.
 pub(crate) fn run(
@@ -66,7 +66,7 @@ pub(crate) fn run(
         |topology: &str, replicas| Combination { pair, plan, model, topology, replicas, clients: 0 }.spec();
     exact_open::run(pair, plan, progress, spec, (&mut found, result))?;
     if plan.costs.is_calibrated() {
-        exact_open::of_the_clock(&mut found.cells);
+        exact_open::mark_as_wall_clock(&mut found.cells);
     }
     if result.safety.violations.is_empty() {
         found.growth = growth_fits(&found.cells, pair.protocol.descriptor().floors);
@@ -129,20 +129,20 @@ impl Combination<'_> {
         let spreads = descriptor.order == Order::Set;
         // A protocol that tolerates no crash cannot recover.
         let recovers = self.plan.recovery && (descriptor.tolerates)(self.replicas, &spec.settings) > 0;
-        let mut run = ClosedRun {
-            clients: VirtualClients::of(&*self.pair.protocol, &spec, self.pair.scenario.payload_bytes)?,
-            patience: spreads.then_some(SPREAD_WITHIN),
+        let mut run = VirtualClosedLoop {
+            clients: VirtualClients::start(&*self.pair.protocol, &spec, self.pair.scenario.payload_bytes)?,
+            timeout: spreads.then_some(SPREAD_TIMEOUT),
             spreading: Dissemination::default(),
             looks: None,
         };
         run.commit(self.clients, self.plan.warm_up_commits.max(1))?;
-        let (before, started, heap_before) = run.look();
+        let (before, started, heap_before) = run.snapshot();
         let (sent_before, cards_before) =
             (run.clients.simulation.sent(), run.clients.simulation.card_bytes());
         run.spreading = Dissemination::default();
         run.looks = Some(Looks::default());
         let latencies = run.commit(self.clients, self.plan.commits)?;
-        let (after, ended, heap_after) = run.look();
+        let (after, ended, heap_after) = run.snapshot();
         let variants = run.clients.simulation.sent().since(&sent_before);
         let of_cards = busiest_cards(&cards_before, &run.clients.simulation.card_bytes(), latencies.count());
         let looks = run.looks.take().unwrap_or_default();
@@ -172,7 +172,7 @@ impl Combination<'_> {
             // Reads that bypass the log are never proposed, but still share the costs.
             false if reads_bypass_log(&descriptor, &spec.settings) => {
                 let mut metrics = exact_metrics(&record);
-                without_floors(&mut metrics);
+                remove_floor_ratios(&mut metrics);
                 metrics
             }
             false => closed_loop_metrics(&record),
@@ -182,11 +182,11 @@ impl Combination<'_> {
         let mut safety = run.clients.check()?;
         let is_smallest = self.plan.replicas.iter().all(|&size| size >= self.replicas);
         if is_smallest {
-            metrics.extend(shares_of_variants(&variants, &record, &metrics));
+            metrics.extend(message_variant_metrics(&variants, &record, &metrics));
         }
         if let Some(one_way_ns) = uniform_delay(&spec).filter(|_| self.clients == 1 && is_smallest) {
             metrics.push(idle_messages(self.pair, &spec)?);
-            metrics.extend(costs_of_reads(self.pair, &spec, one_way_ns, &mut safety)?);
+            metrics.extend(measure_read_costs(self.pair, &spec, one_way_ns, &mut safety)?);
             // On slower links, message delays would hide the flushes.
             if self.topology == "lan" {
                 metrics.extend(flushes_in_sequence(self.pair, &spec, &mut safety)?);
@@ -206,19 +206,19 @@ impl Combination<'_> {
 }
 
 /// A closed loop on one simulation.
-pub(crate) struct ClosedRun {
+pub(crate) struct VirtualClosedLoop {
     pub(crate) clients: VirtualClients,
     /// The clients' timeout, or `None` to wait indefinitely.
-    patience: Option<Duration>,
+    timeout: Option<Duration>,
     /// The spread of commands that must reach every replica.
     spreading: Dissemination,
     /// The observations of the cluster while commands are counted, and `None` before and after.
     looks: Option<Looks>,
 }
 
-impl ClosedRun {
+impl VirtualClosedLoop {
     pub(crate) fn send(&mut self, at: Time) {
-        self.clients.send(at, self.patience.map_or(NEVER, |patience| at + patience));
+        self.clients.send(at, self.timeout.map_or(NEVER, |timeout| at + timeout));
     }
 
     /// Commits `commits` commands with `clients` in flight. The last commands stay in flight.
@@ -228,7 +228,7 @@ impl ClosedRun {
         }
         let mut latencies = Latencies::default();
         let before = self.spreading.late();
-        let look_every = (commits / LOOKS).max(1);
+        let look_every = (commits / OBSERVATIONS).max(1);
         let mut next_look = look_every;
         while latencies.count() + self.spreading.late() - before < commits {
             if latencies.count() >= next_look {
@@ -250,19 +250,19 @@ impl ClosedRun {
         Ok(latencies)
     }
 
-    fn look(&self) -> (Observation, Time, Option<ThreadHeapCounts>) {
+    fn snapshot(&self) -> (Observation, Time, Option<ThreadHeapCounts>) {
         (self.clients.simulation.observe(), self.clients.now(), self.clients.heap())
     }
 
     /// Returns the time until all replicas have caught up with each other, or `None` if one does not.
     fn catch_up(&mut self) -> Option<u64> {
         let began = self.clients.now();
-        while !settled(&self.clients.simulation.observe(), 0) {
+        while !is_settled(&self.clients.simulation.observe(), 0) {
             let now = self.clients.now();
-            if now >= began + CATCH_UP_WITHIN {
+            if now >= began + CATCH_UP_TIMEOUT {
                 return None;
             }
-            self.clients.simulation.run_until(now + CATCH_UP_LOOK);
+            self.clients.simulation.run_until(now + CATCH_UP_POLL_INTERVAL);
         }
         Some(self.clients.now().0 - began.0)
     }
@@ -271,7 +271,7 @@ impl ClosedRun {
     /// command sent at that moment is committed.
     fn recover(&mut self) -> Result<u64, RunError> {
         // Look up the leader now, not at the end of the counting, because leadership may rotate.
-        let (now, crashed, _) = self.look();
+        let (now, crashed, _) = self.snapshot();
         let turn = ClientRule::home(CommandId(self.clients.submitted()), now.replicas.len());
         let leader = now.leader.or(self.clients.has_registers().then_some(turn));
         let Some(leader) = leader else { return Err(RunError::NoLeader(Default::default())) };

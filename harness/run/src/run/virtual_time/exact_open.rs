@@ -9,7 +9,7 @@ use protocol_core::{Order, SimulationSpec};
 
 use super::super::{Pair, RunError};
 use super::cluster::{VirtualCluster, VirtualOpenLoop};
-use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics, without_floors};
+use crate::measure::{ExactRecord, LinkTimes, conduct, exact_metrics, remove_floor_ratios};
 use crate::reading::reads_bypass_log;
 
 /// Adds a cell for each topology, size and rate to the results of the closed loops. `spec` returns the cluster for a
@@ -59,7 +59,7 @@ pub(crate) fn run(
                     one_way_ns: None,
                 });
                 if reads_bypass_log(&pair.protocol.descriptor(), &spec.settings) {
-                    without_floors(&mut metrics);
+                    remove_floor_ratios(&mut metrics);
                 }
                 // Count only commands acknowledged before the load's end, whereas a closed loop counts all its commits.
                 if let Some(rate) = metrics.iter_mut().find(|metric| metric.name == "throughput_per_s") {
@@ -83,6 +83,6 @@ pub(crate) fn run(
 }
 
 /// Marks all metrics as wall-clock numbers, because they derive from costs that were measured on a machine's clock.
-pub(crate) fn of_the_clock(cells: &mut [ExactCell]) {
+pub(crate) fn mark_as_wall_clock(cells: &mut [ExactCell]) {
     cells.iter_mut().flat_map(|cell| &mut cell.metrics).for_each(|metric| metric.class = Class::Wall);
 }

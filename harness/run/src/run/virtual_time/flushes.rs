@@ -17,8 +17,8 @@ use crate::run::block::require_safe;
 const FLUSH_MS: [u64; 2] = [2, 3];
 const COMMANDS: usize = 40;
 /// The time between two writes, in which the first write's remaining flushes end.
-const IDLE: Duration = Duration::from_millis(37);
-const PATIENCE: Duration = Duration::from_secs(10);
+const WRITE_INTERVAL: Duration = Duration::from_millis(37);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Returns the number of sequential flushes in the pair's cluster on a local network, and checks its safety.
 pub fn count_flushes(pair: &Pair) -> Result<Option<f64>, RunError> {
@@ -38,7 +38,7 @@ pub(super) fn flushes_in_sequence(
     for flush_ms in FLUSH_MS {
         let costs = Costs { fsync_ns: flush_ms as f64 * 1e6, ..Costs::default() };
         let spec = SimulationSpec { durable: true, costs, cores: None, ..spec.clone() };
-        let mut clients = match VirtualClients::of(&*pair.protocol, &spec, pair.scenario.payload_bytes) {
+        let mut clients = match VirtualClients::start(&*pair.protocol, &spec, pair.scenario.payload_bytes) {
             Err(LaunchError::NotSimulated { .. }) => return Ok(None),
             clients => clients?,
         };
@@ -53,8 +53,8 @@ pub(super) fn flushes_in_sequence(
 fn median_write_ns(clients: &mut VirtualClients) -> Result<Option<u64>, RunError> {
     let mut times = Vec::new();
     for _ in 0..COMMANDS {
-        let (sent, is_write) = (clients.now() + IDLE, !clients.next_is_read());
-        clients.send(sent, sent + PATIENCE);
+        let (sent, is_write) = (clients.now() + WRITE_INTERVAL, !clients.next_is_read());
+        clients.send(sent, sent + CLIENT_TIMEOUT);
         let committed = clients.wait()?.into_iter().filter(|answer| is_write && answer.outcome.is_ok());
         times.extend(committed.map(|answer| answer.answered.0 - sent.0));
     }

@@ -13,16 +13,16 @@ use crate::measure::Latencies;
 use crate::reading::{Reading, ways_of_reading};
 
 /// The number of warm-up requests, and the number of measured reads.
-const WARM_UP: u64 = 100;
+const WARM_UP_REQUESTS: u64 = 100;
 const READS: u64 = 200;
 /// The percentage of reads. The other commands write, so that there is something to read.
-const MIXED: f64 = 50.0;
+const READ_PERCENT: f64 = 50.0;
 /// The interval and the maximum number of requests during a leadership transfer.
-const EVERY: Duration = Duration::from_millis(5);
-const MOST_REQUESTS: usize = 2_000;
+const REQUEST_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_REQUESTS: usize = 2_000;
 
 /// Measures the messages, delays and allocations of sequential reads, and checks their results.
-pub(super) fn costs_of_reads(
+pub(super) fn measure_read_costs(
     pair: &Pair,
     spec: &SimulationSpec,
     one_way_ns: u64,
@@ -30,7 +30,7 @@ pub(super) fn costs_of_reads(
 ) -> Result<Vec<Metric>, RunError> {
     let mut metrics = Vec::new();
     for way in ways_of_reading(&pair.protocol.descriptor()) {
-        let counted = count(pair, spec, &way)?;
+        let counted = measure_reads(pair, spec, &way)?;
         let rounds = counted.latency_ns / one_way_ns as f64;
         let costs = [("messages_per_read", counted.messages), ("rounds_per_read", rounds)];
         let allocations = counted.allocations.map(|allocations| ("allocations_per_read", allocations));
@@ -48,7 +48,7 @@ pub(super) fn costs_of_reads(
     if let Some(way) = ways_of_reading(&descriptor).first().filter(|_| can_hand_over) {
         let mut clients = warm_clients(pair, spec, way)?;
         metrics.extend(
-            failed_hand_over(&mut clients)?.map(|ns| Metric::exact("failed_hand_over_ns", ns as f64)),
+            measure_failed_hand_over(&mut clients)?.map(|ns| Metric::exact("failed_hand_over_ns", ns as f64)),
         );
         safety.include(clients.check()?);
     }
@@ -57,7 +57,7 @@ pub(super) fn costs_of_reads(
 
 /// Measures how long writes wait when the leader transfers leadership to a replica that is cut off, while reads
 /// continue. Reads can sustain a leader that no longer accepts writes.
-fn failed_hand_over(clients: &mut VirtualClients) -> Result<Option<u64>, RunError> {
+fn measure_failed_hand_over(clients: &mut VirtualClients) -> Result<Option<u64>, RunError> {
     let now = clients.simulation.observe();
     let (Some(leader), all) = (now.leader, || ReplicaId::all(now.replicas.len())) else { return Ok(None) };
     let Some(successor) = all().find(|&id| id != leader) else { return Ok(None) };
@@ -66,8 +66,8 @@ fn failed_hand_over(clients: &mut VirtualClients) -> Result<Option<u64>, RunErro
     }
     clients.simulation.change(leader, Change::Leader(successor)).ok();
     let (began, mut writes) = (clients.now(), Vec::new());
-    for _ in 0..MOST_REQUESTS {
-        clients.simulation.run_until(clients.now() + EVERY);
+    for _ in 0..MAX_REQUESTS {
+        clients.simulation.run_until(clients.now() + REQUEST_INTERVAL);
         if clients.take_answers().iter().any(|answer| answer.outcome.is_ok() && writes.contains(&answer.id.0))
         {
             break;
@@ -80,7 +80,7 @@ fn failed_hand_over(clients: &mut VirtualClients) -> Result<Option<u64>, RunErro
     Ok(Some(waited_ns))
 }
 
-struct Counted {
+struct ReadCosts {
     messages: f64,
     /// The latency at the replica that received the read.
     latency_ns: f64,
@@ -92,18 +92,18 @@ struct Counted {
 /// Starts and warms up a cluster in this read mode.
 fn warm_clients(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<VirtualClients, RunError> {
     let mut values = spec.settings.values().clone();
-    values.extend(way.with_reads(MIXED));
+    values.extend(way.with_reads(READ_PERCENT));
     let settings = Settings::checked(values, &pair.protocol.descriptor())?;
     let spec = SimulationSpec { settings, ..spec.clone() };
-    let mut clients = VirtualClients::of(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
-    for _ in 0..WARM_UP {
+    let mut clients = VirtualClients::start(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
+    for _ in 0..WARM_UP_REQUESTS {
         clients.send(clients.now(), NEVER);
         clients.wait()?;
     }
     Ok(clients)
 }
 
-fn count(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<Counted, RunError> {
+fn measure_reads(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<ReadCosts, RunError> {
     let mut clients = warm_clients(pair, spec, way)?;
     let sent = |clients: &VirtualClients| {
         let total = clients.simulation.observe().total();
@@ -120,7 +120,7 @@ fn count(pair: &Pair, spec: &SimulationSpec, way: &Reading) -> Result<Counted, R
     // Subtract the heartbeats of an equally long idle period.
     clients.simulation.run_until(Time(2 * ended.0 - started.0));
     let idle = sent(&clients) - after;
-    Ok(Counted {
+    Ok(ReadCosts {
         messages: (after - before).saturating_sub(idle) as f64 / READS as f64,
         latency_ns: latencies.at_leader(0.5),
         allocations: heap.map(|heap| heap.allocations as f64 / READS as f64),

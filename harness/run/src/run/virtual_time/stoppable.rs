@@ -19,9 +19,9 @@ use protocol_core::{
 use crate::place::is_program;
 
 /// The approximate real time between two checks of whether to stop.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// The number of events before the first check. It is small because one event may verify a thousand signatures.
-const FIRST_EVENTS: u64 = 16;
+const INITIAL_EVENT_BUDGET: u64 = 16;
 
 /// A replica is stuck if twice this many events at one instant deliver nothing. The limit grows with the cluster and
 /// the load.
@@ -32,11 +32,11 @@ const EVENTS_PER_COMMAND: u64 = 4;
 const STANDSTILL_WAKE_UPS: u64 = 200;
 /// The check for stuck replicas runs at multiples of this many events, so that a run ends at the same event on every
 /// machine.
-const CHECK_EVERY: u64 = 5_000;
+const STANDSTILL_CHECK_EVENTS: u64 = 5_000;
 
 thread_local! {
     /// The deadline for this thread's simulations.
-    static LIMIT: Cell<Option<Instant>> = const { Cell::new(None) };
+    static DEADLINE: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
 /// The reason why a simulation was stopped.
@@ -58,16 +58,16 @@ impl Stopped {
 /// Runs `work`, stopping its simulations at `limit`, at the limit of an enclosing call, or on an interrupt. Threads
 /// that `work` starts must call this function again.
 pub fn stoppable<T>(limit: Option<Instant>, work: impl FnOnce() -> T) -> Result<T, Stopped> {
-    let before = LIMIT.get();
-    LIMIT.set(before.into_iter().chain(limit).min());
+    let before = DEADLINE.get();
+    DEADLINE.set(before.into_iter().chain(limit).min());
     let done = catch_unwind(AssertUnwindSafe(work));
-    LIMIT.set(before);
+    DEADLINE.set(before);
     done.map_err(|panic| Stopped::of(&*panic).unwrap_or_else(|| resume_unwind(panic)))
 }
 
 /// Returns the deadline of this thread's simulations, for passing on to threads that share its work.
 pub fn time_limit() -> Option<Instant> {
-    LIMIT.get()
+    DEADLINE.get()
 }
 
 /// Runs `work` on [a fresh thread](on_fresh_thread) with this thread's time limit, so that its simulations do not
@@ -77,9 +77,9 @@ pub fn isolated<T: Send>(protocol: &dyn Protocol, work: impl FnOnce() -> T + Sen
     if is_program(protocol) {
         return work();
     }
-    let limit = LIMIT.get();
+    let limit = DEADLINE.get();
     let done = on_fresh_thread(|| {
-        LIMIT.set(limit);
+        DEADLINE.set(limit);
         let done = catch_unwind(AssertUnwindSafe(work));
         give_lane_back();
         done
@@ -95,24 +95,24 @@ pub(crate) fn try_launch(protocol: &dyn Protocol, spec: &SimulationSpec) -> Resu
 /// Starts a stoppable simulation of a protocol's cluster.
 pub fn simulate(protocol: &dyn Protocol, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
     let simulation = protocol.simulate(spec)?;
-    let standstill = Standstill {
+    let standstill = StandstillDetector {
         allowed: STANDSTILL_EVENTS + 10 * (spec.replicas as u64).pow(2),
-        ..Standstill::default()
+        ..StandstillDetector::default()
     };
-    Ok(Box::new(Stoppable { simulation, most_events: u64::MAX, events: FIRST_EVENTS, standstill }))
+    Ok(Box::new(StoppableSimulation { simulation, max_events: u64::MAX, events: INITIAL_EVENT_BUDGET, standstill }))
 }
 
-struct Stoppable {
+struct StoppableSimulation {
     simulation: Box<dyn Simulation>,
-    most_events: u64,
+    max_events: u64,
     /// The number of events between two checks.
     events: u64,
-    standstill: Standstill,
+    standstill: StandstillDetector,
 }
 
 /// A detector for virtual time that does not advance, as happens while a timer is always due.
 #[derive(Default)]
-struct Standstill {
+struct StandstillDetector {
     /// The number of events at one instant after which the cluster is inspected.
     allowed: u64,
     at: Time,
@@ -120,7 +120,7 @@ struct Standstill {
     seen: Option<Observation>,
 }
 
-impl Standstill {
+impl StandstillDetector {
     /// Returns an error that names the replica, once the cluster is stuck.
     fn check(&mut self, simulation: &dyn Simulation) -> Result<(), String> {
         let (now, events) = (simulation.now(), simulation.events());
@@ -147,44 +147,44 @@ impl Standstill {
     }
 }
 
-impl Stoppable {
+impl StoppableSimulation {
     /// Calls `run` with limited budgets of events until it is done, checking in between whether to stop.
-    fn in_pieces(&mut self, run: impl Fn(&mut dyn Simulation) -> bool) -> bool {
+    fn run_in_chunks(&mut self, run: impl Fn(&mut dyn Simulation) -> bool) -> bool {
         loop {
             if interrupt::requested() {
                 resume_unwind(Box::new(Stopped::Interrupted));
             }
             let started = Instant::now();
-            if LIMIT.get().is_some_and(|limit| started >= limit) {
+            if DEADLINE.get().is_some_and(|limit| started >= limit) {
                 resume_unwind(Box::new(Stopped::OutOfTime));
             }
-            let piece = self.events.min(CHECK_EVERY - self.simulation.events() % CHECK_EVERY);
-            let until = self.simulation.events().saturating_add(piece).min(self.most_events);
+            let piece = self.events.min(STANDSTILL_CHECK_EVENTS - self.simulation.events() % STANDSTILL_CHECK_EVENTS);
+            let until = self.simulation.events().saturating_add(piece).min(self.max_events);
             self.simulation.limit_events(until);
             let done = run(&mut *self.simulation);
             if done {
                 // If links have no delay, answers are the only sign of progress.
                 self.standstill.at = Time(u64::MAX);
             }
-            if done || until == self.most_events || self.simulation.events() < until {
+            if done || until == self.max_events || self.simulation.events() < until {
                 return done;
             }
-            if until.is_multiple_of(CHECK_EVERY)
+            if until.is_multiple_of(STANDSTILL_CHECK_EVENTS)
                 && let Err(stuck) = self.standstill.check(&*self.simulation)
             {
                 resume_unwind(Box::new(LaunchError::Library(stuck)));
             }
             let took = started.elapsed();
-            if took < LOOK_EVERY / 2 {
+            if took < STOP_CHECK_INTERVAL / 2 {
                 self.events = self.events.max(2 * piece);
-            } else if took > LOOK_EVERY * 2 {
+            } else if took > STOP_CHECK_INTERVAL * 2 {
                 self.events = (piece / 2).max(1);
             }
         }
     }
 }
 
-impl Simulation for Stoppable {
+impl Simulation for StoppableSimulation {
     fn now(&self) -> Time {
         self.simulation.now()
     }
@@ -244,18 +244,18 @@ impl Simulation for Stoppable {
     }
 
     fn run_until(&mut self, until: Time) {
-        self.in_pieces(|simulation| {
+        self.run_in_chunks(|simulation| {
             simulation.run_until(until);
             false
         });
     }
 
     fn run_until_answer(&mut self, until: Time) -> bool {
-        self.in_pieces(|simulation| simulation.run_until_answer(until))
+        self.run_in_chunks(|simulation| simulation.run_until_answer(until))
     }
 
     fn limit_events(&mut self, most: u64) {
-        self.most_events = most;
+        self.max_events = most;
     }
 
     fn take_answers(&mut self) -> Vec<Answered> {

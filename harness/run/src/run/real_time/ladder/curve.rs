@@ -6,9 +6,9 @@ use consensus_bench_data::summary::{FIXED_COMPUTATION, HIGHEST_RATE, SATURATED_C
 use consensus_bench_load::quantity;
 
 use super::super::rung::{BUSY_CORES, Probe, Rung};
-use super::{Ladder, OTHER_SPEED};
+use super::{Ladder, SPEED_CHANGE_FACTOR};
 use crate::measure::derived_metrics;
-use crate::run::core_use::most_waited;
+use crate::run::core_use::max_wait_share;
 
 impl Ladder {
     /// Adds the ladder's metrics to the result of the scenario's phases.
@@ -22,14 +22,14 @@ impl Ladder {
             |rung: &Rung| Some(cpu_of_rung(rung.rate_per_s, rung.cpu_ns_per_commit()?, rung.probes.len()));
         result.metrics.extend(self.rungs.iter().filter_map(cpu));
         result.metrics.extend(self.fixed_computation());
-        result.disturbed.extend(self.disturbance(most_waited(scenario)));
+        result.disturbed.extend(self.disturbance(max_wait_share(scenario)));
     }
 
     /// Returns the capacity in the machine's slowest period, if it was clearly below the highest rate. A slow period
     /// lasts for seconds, so a rate above this capacity cannot be sustained for long.
     pub(in super::super) fn slow_capacity_per_s(&self) -> Option<f64> {
         let highest_per_s = self.rungs[self.confirmed()?].rate_per_s;
-        Some(self.lowest_capacity_per_s).filter(|lowest| OTHER_SPEED * lowest < highest_per_s)
+        Some(self.lowest_capacity_per_s).filter(|lowest| SPEED_CHANGE_FACTOR * lowest < highest_per_s)
     }
 
     fn fixed_computation(&self) -> Option<Metric> {
@@ -47,18 +47,18 @@ impl Ladder {
     }
 
     pub(super) fn knee(&self) -> Knee {
-        let (judge, held) = (self.judge(), self.confirmed());
+        let (criteria, held) = (self.criteria(), self.confirmed());
         let failed = Vec::from_iter(
             (held.map_or(0, |index| index + 1)..self.rungs.len())
                 .filter(|&index| !self.holds(index) && self.steps.is_empty())
                 .map(|index| &self.rungs[index]),
         );
         // Noise largely decides the rung just above the knee, so a saturated rung is used to identify the bottleneck.
-        let saturated = failed.iter().find(|rung| rung.mostly(|probe| judge.is_saturated(probe)));
+        let saturated = failed.iter().find(|rung| rung.mostly(|probe| criteria.is_saturated(probe)));
         let misses_target =
-            failed.first().is_some_and(|rung| !rung.mostly(|probe| judge.meets_target(probe)));
+            failed.first().is_some_and(|rung| !rung.mostly(|probe| criteria.meets_target(probe)));
         let limit = match saturated {
-            Some(rung) if !misses_target && rung.mostly(|probe| judge.blames_generator(probe)) => {
+            Some(rung) if !misses_target && rung.mostly(|probe| criteria.is_generator_bound(probe)) => {
                 KneeLimit::Generator
             }
             _ if held.is_some() && failed.is_empty() => KneeLimit::HighestRate,
@@ -75,15 +75,15 @@ impl Ladder {
 
     /// Returns a point for each rung, from the medians of its probes.
     pub(super) fn curve(&self) -> Vec<CurvePoint> {
-        let judge = self.judge();
+        let criteria = self.criteria();
         let point = |(index, rung): (usize, &Rung)| CurvePoint {
             offered_per_s: rung.rate_per_s,
-            achieved_per_s: rung.median(|probe| judge.achieved_per_s(probe)),
+            achieved_per_s: rung.median(|probe| criteria.achieved_per_s(probe)),
             success: rung.median(|probe| probe.success),
             p50_ns: rung.median(|probe| probe.p50_ns) as u64,
             p99_ns: rung.median(|probe| probe.p99_ns) as u64,
             held: self.holds(index),
-            generator_kept_up: !rung.mostly(|probe| judge.blames_generator(probe)),
+            generator_kept_up: !rung.mostly(|probe| criteria.is_generator_bound(probe)),
             confirming: rung.confirming,
         };
         self.rungs.iter().enumerate().filter(|(_, rung)| !rung.probes.is_empty()).map(point).collect()
@@ -92,10 +92,10 @@ impl Ladder {
     /// Sets the bounds of the highest rate. They cover the capacities that single probes measured, or else reach up to
     /// the rate that missed the latency target.
     fn set_range(&self, highest_rate: &mut Metric) {
-        let (Some(index), judge) = (self.confirmed(), self.judge()) else { return };
+        let (Some(index), criteria) = (self.confirmed(), self.criteria()) else { return };
         let probes = self.rungs[index..].iter().flat_map(|rung| &rung.probes);
-        let capacities = probes.filter(|probe| judge.is_saturated(probe) && judge.meets_target(probe));
-        let capacities = Vec::from_iter(capacities.map(|probe| judge.achieved_per_s(probe)));
+        let capacities = probes.filter(|probe| criteria.is_saturated(probe) && criteria.meets_target(probe));
+        let capacities = Vec::from_iter(capacities.map(|probe| criteria.achieved_per_s(probe)));
         let (held, broke) = (highest_rate.value, self.knee().broke_at_per_s);
         highest_rate.lower = Some(capacities.iter().copied().fold(held, f64::min));
         let highest = capacities.iter().copied().reduce(f64::max).filter(|&highest| highest > held);
@@ -105,10 +105,10 @@ impl Ladder {
 
     /// Returns the rung with the most commits per second among those that kept the replicas busy.
     fn busiest(&self) -> Option<&Rung> {
-        let judge = self.judge();
-        let achieved = |rung: &Rung| rung.median(|probe| judge.achieved_per_s(probe));
+        let criteria = self.criteria();
+        let achieved = |rung: &Rung| rung.median(|probe| criteria.achieved_per_s(probe));
         let is_busy = |rung: &&Rung| {
-            rung.mostly(|probe| judge.is_saturated(probe) && !judge.blames_generator(probe))
+            rung.mostly(|probe| criteria.is_saturated(probe) && !criteria.is_generator_bound(probe))
                 || rung.cpu_ns_per_commit().is_some_and(|cpu_ns| cpu_ns * achieved(rung) >= BUSY_CORES * 1e9)
         };
         self.rungs.iter().filter(is_busy).max_by(|a, b| achieved(a).total_cmp(&achieved(b)))
@@ -121,17 +121,17 @@ impl Ladder {
         Some(Metric::measured(SATURATED_CPU, rung.cpu_ns_per_commit()?, range, all().count() as u64))
     }
 
-    pub(super) fn disturbance(&self, most_waited: f64) -> Option<String> {
+    pub(super) fn disturbance(&self, max_wait_share: f64) -> Option<String> {
         let deciding = self.rungs[self.confirmed().unwrap_or(0)..].iter();
         let waited = deciding.map(|rung| rung.median(|probe: &Probe| probe.waited_share)).fold(0.0, f64::max);
-        let shared = (waited > most_waited).then(|| {
+        let shared = (waited > max_wait_share).then(|| {
             format!(
                 "near the highest rate, other programs had the cluster's core for {} of the time",
                 quantity::share(waited)
             )
         });
         shared.or_else(|| {
-            let [slow, fast] = self.slowed()?.1.map(|per_s| quantity::in_unit(per_s, "1/s"));
+            let [slow, fast] = self.find_slowed_rung()?.1.map(|per_s| quantity::in_unit(per_s, "1/s"));
             Some(format!(
                 "its capacity varied from {slow} to {fast}, as it does when the machine's speed changes"
             ))

@@ -20,11 +20,11 @@ struct Queue {
 }
 
 impl Queue {
-    fn of(capacity_per_s: f64) -> Queue {
+    fn with_capacity(capacity_per_s: f64) -> Queue {
         Queue { work_s: 1.0 / capacity_per_s, delay_s: 0.0, sending_s: 0.0 }
     }
 
-    fn probe(self, step: Step, seed: u64) -> Probe {
+    fn probe(self, step: PlannedProbe, seed: u64) -> Probe {
         let seed = super::super::probes::seed_with_exact_count(Arrivals::Poisson, step, seed << 32);
         let due = Schedule::new(Arrivals::Poisson, step.rate_per_s, step.duration_s, seed);
         let mut sent_s = 0.0_f64;
@@ -57,16 +57,16 @@ impl Queue {
     }
 }
 
-fn climb(limits: KneeSearch, target: Target, seed: u64, mut probe: impl FnMut(Step, u64) -> Probe) -> Ladder {
+fn climb(limits: KneeSearch, target: Target, seed: u64, mut probe: impl FnMut(PlannedProbe, u64) -> Probe) -> Ladder {
     let mut ladder = Ladder::new(limits, target, seed);
     while let Some(step) = ladder.next() {
         assert!(step.rate_per_s <= limits.highest_per_s && ladder.probes_so_far() < 150, "{step:?}");
-        ladder.note(probe(step, 1_000 * seed + ladder.probes_so_far()));
+        ladder.record(probe(step, 1_000 * seed + ladder.probes_so_far()));
     }
     ladder
 }
 
-fn of_queue(limits: KneeSearch, queue: Queue, seed: u64) -> Ladder {
+fn climb_with_queue(limits: KneeSearch, queue: Queue, seed: u64) -> Ladder {
     climb(limits, Target::default(), seed, |step, seed| queue.probe(step, seed))
 }
 
@@ -81,7 +81,7 @@ fn highest_rate_is_just_below_capacity_for_any_probe_length() {
     {
         for seed in 0..3 {
             let limits = KneeSearch { probe_s, confirm_s: 2.0 * probe_s, ..QUICK };
-            let ladder = of_queue(limits, Queue::of(capacity), seed);
+            let ladder = climb_with_queue(limits, Queue::with_capacity(capacity), seed);
             let ratio = highest(&ladder) / capacity;
             assert!((0.95..=1.0).contains(&ratio), "{capacity}/s, {probe_s} s, seed {seed}: {ratio}");
             assert!(ladder.curve().iter().all(|point| !point.held || point.offered_per_s <= capacity));
@@ -93,8 +93,8 @@ fn highest_rate_is_just_below_capacity_for_any_probe_length() {
 
 #[test]
 fn the_curve_has_one_point_for_each_rate_and_rises() {
-    let curve = of_queue(QUICK, Queue::of(10_000.0), 1).curve();
-    assert!(curve.len() > SHARES.len(), "{curve:?}");
+    let curve = climb_with_queue(QUICK, Queue::with_capacity(10_000.0), 1).curve();
+    assert!(curve.len() > RUNG_SHARES.len(), "{curve:?}");
     assert!(
         curve.is_sorted_by(|a, b| a.offered_per_s < b.offered_per_s && a.p99_ns <= b.p99_ns),
         "{curve:?}"
@@ -103,13 +103,13 @@ fn the_curve_has_one_point_for_each_rate_and_rises() {
 
 #[test]
 fn network_delay_is_not_mistaken_for_a_backlog() {
-    let far = Queue { delay_s: 0.05, ..Queue::of(10_000.0) };
-    assert!((9_500.0..=10_000.0).contains(&highest(&of_queue(QUICK, far, 1))));
+    let far = Queue { delay_s: 0.05, ..Queue::with_capacity(10_000.0) };
+    assert!((9_500.0..=10_000.0).contains(&highest(&climb_with_queue(QUICK, far, 1))));
 }
 
 #[test]
 fn a_tight_target_ends_the_ladder_below_the_capacity() {
-    let (queue, target) = (Queue::of(10_000.0), Target { response_p99_ms: 1.0, ..Target::default() });
+    let (queue, target) = (Queue::with_capacity(10_000.0), Target { response_p99_ms: 1.0, ..Target::default() });
     let ladder = climb(QUICK, target, 1, |step, seed| queue.probe(step, seed));
     let (held, broke) = (highest(&ladder), ladder.knee().broke_at_per_s.unwrap());
     assert!((4_000.0..8_000.0).contains(&held) && broke <= 1.03 * held, "{held} to {broke}");
@@ -117,7 +117,7 @@ fn a_tight_target_ends_the_ladder_below_the_capacity() {
 
 #[test]
 fn single_stalls_change_nothing() {
-    let queue = Queue::of(10_000.0);
+    let queue = Queue::with_capacity(10_000.0);
     let ladder = climb(QUICK, Target::default(), 1, |step, number| match number % 7 {
         0 => Probe { draining_s: 0.2, p99_ns: 2e8, ..queue.probe(step, number) },
         _ => queue.probe(step, number),
@@ -129,7 +129,7 @@ fn single_stalls_change_nothing() {
 fn only_a_slightly_lower_capacity_overrules_a_passed_rate() {
     let rung = |rate_per_s, capacity| {
         let probe =
-            Queue::of(capacity).probe(Step { rate_per_s, duration_s: QUICK.probe_s, begins_round: false }, 1);
+            Queue::with_capacity(capacity).probe(PlannedProbe { rate_per_s, duration_s: QUICK.probe_s, begins_round: false }, 1);
         Rung { rate_per_s, confirming: false, probes: vec![probe] }
     };
     for (overloaded, holds) in [(9_850.0, false), (9_200.0, true)] {
@@ -149,7 +149,7 @@ fn slow_machine_causes_a_retry_or_a_disturbed_result() {
         climb(QUICK, Target::default(), 1, |step, seed| {
             let confirms = step.duration_s == QUICK.confirm_s;
             confirming += usize::from(confirms && step.begins_round);
-            Queue::of(if confirms && confirming <= rungs { 8_300.0 } else { 10_000.0 }).probe(step, seed)
+            Queue::with_capacity(if confirms && confirming <= rungs { 8_300.0 } else { 10_000.0 }).probe(step, seed)
         })
     };
     let (passing, lasting) = (slow_for(1), slow_for(usize::MAX));
@@ -164,43 +164,43 @@ fn slow_machine_causes_a_retry_or_a_disturbed_result() {
 #[test]
 fn slow_capacity_comes_from_slow_periods_not_single_stalls() {
     // The disturbance affects the ladder's third round.
-    let disturbed = |disturb: fn(Step, u64) -> Probe| {
+    let disturbed = |disturb: fn(PlannedProbe, u64) -> Probe| {
         let mut rounds = 0;
         climb(QUICK, Target::default(), 1, |step, seed| {
             rounds += usize::from(step.begins_round);
-            if rounds == 3 { disturb(step, seed) } else { Queue::of(10_000.0).probe(step, seed) }
+            if rounds == 3 { disturb(step, seed) } else { Queue::with_capacity(10_000.0).probe(step, seed) }
         })
     };
-    let slow = disturbed(|step, seed| Queue::of(6_000.0).probe(step, seed)).slow_capacity_per_s();
+    let slow = disturbed(|step, seed| Queue::with_capacity(6_000.0).probe(step, seed)).slow_capacity_per_s();
     assert!(slow.is_some_and(|slow| (5_800.0..=6_000.0).contains(&slow)), "{slow:?}");
     let stalled = disturbed(|step, seed| {
-        let probe = Queue::of(10_000.0).probe(step, seed);
+        let probe = Queue::with_capacity(10_000.0).probe(step, seed);
         Probe { draining_s: probe.draining_s + 0.1, ..probe }
     });
     assert_eq!(stalled.slow_capacity_per_s(), None);
-    assert_eq!(of_queue(QUICK, Queue::of(10_000.0), 1).slow_capacity_per_s(), None);
+    assert_eq!(climb_with_queue(QUICK, Queue::with_capacity(10_000.0), 1).slow_capacity_per_s(), None);
 }
 
 #[test]
 fn external_limit_is_named_and_gives_no_saturated_cpu_time() {
-    let slow_generator = of_queue(QUICK, Queue { sending_s: 1e-4, ..Queue::of(1e6) }, 1);
+    let slow_generator = climb_with_queue(QUICK, Queue { sending_s: 1e-4, ..Queue::with_capacity(1e6) }, 1);
     assert_eq!((slow_generator.knee().limit, slow_generator.saturated_cpu()), (KneeLimit::Generator, None));
     assert!((9_500.0..=10_000.0).contains(&highest(&slow_generator)));
-    let capped = of_queue(KneeSearch { highest_per_s: 12_345.6, ..QUICK }, Queue::of(1e6), 1);
+    let capped = climb_with_queue(KneeSearch { highest_per_s: 12_345.6, ..QUICK }, Queue::with_capacity(1e6), 1);
     assert_eq!((capped.knee().limit, capped.saturated_cpu()), (KneeLimit::HighestRate, None));
     assert_eq!(highest(&capped), 12_345.6);
 }
 
 #[test]
 fn a_cluster_that_never_meets_the_target_has_no_highest_rate() {
-    let ladder = of_queue(QUICK, Queue { delay_s: 0.2, ..Queue::of(1e6) }, 1);
+    let ladder = climb_with_queue(QUICK, Queue { delay_s: 0.2, ..Queue::with_capacity(1e6) }, 1);
     assert_eq!((ladder.knee().sustainable_per_s, ladder.knee().broke_at_per_s), (None, Some(1.0)));
 }
 
 #[test]
 fn a_core_that_other_programs_share_is_a_disturbance() {
-    let queue = Queue::of(10_000.0);
-    assert_eq!(of_queue(QUICK, queue, 1).disturbance(0.02), None);
+    let queue = Queue::with_capacity(10_000.0);
+    assert_eq!(climb_with_queue(QUICK, queue, 1).disturbance(0.02), None);
     let shared = climb(QUICK, Target::default(), 1, |step, seed| Probe {
         waited_share: 0.3,
         ..queue.probe(step, seed)
@@ -210,9 +210,9 @@ fn a_core_that_other_programs_share_is_a_disturbance() {
 
 #[test]
 fn stopped_ladder_reports_no_rate() {
-    let (queue, mut ladder) = (Queue::of(10_000.0), Ladder::new(QUICK, Target::default(), 1));
+    let (queue, mut ladder) = (Queue::with_capacity(10_000.0), Ladder::new(QUICK, Target::default(), 1));
     for number in 0..20 {
-        ladder.note(queue.probe(ladder.next().unwrap(), number));
+        ladder.record(queue.probe(ladder.next().unwrap(), number));
     }
     assert_eq!((ladder.knee().sustainable_per_s, ladder.knee().broke_at_per_s), (None, None));
     assert_eq!(ladder.saturated_cpu(), None);
@@ -223,10 +223,10 @@ fn rates_stay_below_the_clusters_rate_limit() {
     let text = "[[scenario]]\nname = 'a'\nphase = [{ kind = 'steady', duration_s = 1, rate_per_s = 1000 }]";
     let usual = || (QUICK, parse("test", text).unwrap().remove(0).phases);
     let (mut search, mut phases) = usual();
-    keep_below(&mut search, &mut phases, 550.0);
+    apply_rate_limit(&mut search, &mut phases, 550.0);
     assert_eq!(phases[0].rate_per_s.round(), 500.0);
-    assert_eq!(highest(&of_queue(search, Queue::of(1e6), 1)).round(), 500.0);
+    assert_eq!(highest(&climb_with_queue(search, Queue::with_capacity(1e6), 1)).round(), 500.0);
     let (mut search, mut phases) = usual();
-    keep_below(&mut search, &mut phases, 1e9);
+    apply_rate_limit(&mut search, &mut phases, 1e9);
     assert_eq!((search, phases), usual());
 }
