@@ -13,18 +13,18 @@ use consensus_bench_run::run::{Limits, RunError};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use thiserror::Error;
 
-use crate::gate::explore_part;
+use crate::gate::run_schedules;
 use crate::gate::instructions::count_work;
-use crate::life::live_here;
+use crate::life::run_life_here;
 use crate::pair::{measure_row_block, sample_block};
 use crate::part::Part;
-use crate::turns::take_part;
+use crate::turns::run_as_child;
 
 /// The reason why a child process could not answer.
 #[derive(Debug, Error)]
-enum NoAnswer {
+enum AnswerError {
     #[error("the request: {0}")]
-    Question(#[from] serde_json::Error),
+    Request(#[from] serde_json::Error),
     #[error("the request: {0}")]
     Input(#[from] std::io::Error),
     #[error(transparent)]
@@ -37,12 +37,12 @@ enum NoAnswer {
     Replica(String),
 }
 
-impl NoAnswer {
+impl AnswerError {
     fn exit_code(&self) -> u8 {
         match self {
-            NoAnswer::Question(_) | NoAnswer::Suite(_) | NoAnswer::Run(RunError::Settings(_)) => EXIT_USAGE,
-            NoAnswer::Run(RunError::Unsafe(_)) => EXIT_UNSAFE,
-            NoAnswer::Input(_) | NoAnswer::Run(_) | NoAnswer::Explore(_) | NoAnswer::Replica(_) => EXIT_TOOL,
+            AnswerError::Request(_) | AnswerError::Suite(_) | AnswerError::Run(RunError::Settings(_)) => EXIT_USAGE,
+            AnswerError::Run(RunError::Unsafe(_)) => EXIT_UNSAFE,
+            AnswerError::Input(_) | AnswerError::Run(_) | AnswerError::Explore(_) | AnswerError::Replica(_) => EXIT_TOOL,
         }
     }
 }
@@ -51,7 +51,7 @@ impl NoAnswer {
 /// child. Every entry point calls this with all its protocols before it parses its arguments.
 pub fn take_over(suite: &Suite) -> Option<ExitCode> {
     std::env::var_os(VARIABLE)?;
-    Some(match answer(suite) {
+    Some(match handle_request(suite) {
         Ok(answer) => {
             say!("{answer}");
             ExitCode::from(EXIT_OK)
@@ -63,7 +63,7 @@ pub fn take_over(suite: &Suite) -> Option<ExitCode> {
     })
 }
 
-fn answer(suite: &Suite) -> Result<String, NoAnswer> {
+fn handle_request(suite: &Suite) -> Result<String, AnswerError> {
     let mut question = String::new();
     // Read only one line, because a child that takes turns reads further input later.
     std::io::stdin().read_line(&mut question)?;
@@ -74,7 +74,7 @@ fn answer(suite: &Suite) -> Result<String, NoAnswer> {
         }
         Part::Block(block) => serde_json::to_string(&measure_row_block(suite, &block)?)?,
         Part::Profile { block, seconds } => serde_json::to_string(&sample_block(suite, &block, seconds)?)?,
-        Part::Life(asked) => serde_json::to_string(&live_here(suite.get(&asked.protocol)?, &asked)?)?,
+        Part::Life(asked) => serde_json::to_string(&run_life_here(suite.get(&asked.protocol)?, &asked)?)?,
         Part::Flushes { protocol } => {
             let pair = suite.get(&protocol)?.pair(&Scenario::named("flushes"), Limits::default());
             serde_json::to_string(&consensus_bench_run::run::isolated(&*pair.protocol, || {
@@ -83,21 +83,21 @@ fn answer(suite: &Suite) -> Result<String, NoAnswer> {
         }
         Part::Count(asked) => serde_json::to_string(&count_work(suite, &asked)?)?,
         Part::Schedules(asked) => {
-            serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, Series::Plain)?)?
+            serde_json::to_string(&run_schedules(suite.get(&asked.protocol)?, &asked, Series::Plain)?)?
         }
         Part::VariedSchedules(asked) => {
-            serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, Series::Varied(None))?)?
+            serde_json::to_string(&run_schedules(suite.get(&asked.protocol)?, &asked, Series::Varied(None))?)?
         }
         Part::WideSchedules(asked) => {
-            serde_json::to_string(&explore_part(suite.get(&asked.protocol)?, &asked, Series::Wide(None))?)?
+            serde_json::to_string(&run_schedules(suite.get(&asked.protocol)?, &asked, Series::Wide(None))?)?
         }
         Part::Trace(asked) => {
             let known = suite.get(&asked.protocol)?;
             serde_json::to_string(&asked.answer(known)?)?
         }
-        Part::Turns(asked) => serde_json::to_string(&take_part(suite, *asked)?)?,
-        Part::Host(asked) => serde_json::to_string(&asked.serve(suite).map_err(NoAnswer::Replica)?)?,
-        Part::Generator(asked) => serde_json::to_string(&asked.serve(suite).map_err(NoAnswer::Replica)?)?,
-        Part::Replica(asked) => serde_json::to_string(&asked.serve(suite).map_err(NoAnswer::Replica)?)?,
+        Part::Turns(asked) => serde_json::to_string(&run_as_child(suite, *asked)?)?,
+        Part::Host(asked) => serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?,
+        Part::Generator(asked) => serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?,
+        Part::Replica(asked) => serde_json::to_string(&asked.serve(suite).map_err(AnswerError::Replica)?)?,
     })
 }

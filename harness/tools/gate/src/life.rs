@@ -15,15 +15,16 @@ use consensus_bench_run::run::{Limits, RunError, isolated};
 use consensus_bench_run::suite::Registration;
 use serde::{Deserialize, Serialize};
 
-use crate::part::{AskedLife, Part};
+use crate::part::{LifeRequest, Part};
 
-/// A life times out after this multiple of its own limit plus `BESIDES`. It may share its core with many other lives.
-const TIMES_THE_LIMIT: f64 = 20.0;
-const BESIDES: Duration = Duration::from_secs(120);
+/// A life times out after this multiple of its own limit plus `TIMEOUT_MARGIN`. It may share its core with many other
+/// lives.
+const TIMEOUT_FACTOR: f64 = 20.0;
+const TIMEOUT_MARGIN: Duration = Duration::from_secs(120);
 
 /// The answer of a process that has run a life.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Lived {
+pub(crate) struct LifeResponse {
     pub(crate) life: Life,
     /// The number of samples in the profiled slices.
     pub(crate) samples: u64,
@@ -37,24 +38,24 @@ pub fn run_with_fresh_lives(job: &Job, folder: &Path, progress: &Progress) -> Ro
         let (protocol, settings, cluster) =
             (job.pair.name.clone(), job.pair.settings.clone(), job.pair.scenario.clone());
         let asked =
-            AskedLife { protocol, settings, cluster, span, profiled: slice.map(|slice| slice..slice + 1) };
+            LifeRequest { protocol, settings, cluster, span, profiled: slice.map(|slice| slice..slice + 1) };
         let program = std::env::current_exe().map_err(|error| RunError::Failed(error.to_string()))?;
-        Ok(ask_life(&program, asked).map_err(|error| RunError::Failed(error.reason()))?.life)
+        Ok(request_life(&program, asked).map_err(|error| RunError::Failed(error.reason()))?.life)
     })
 }
 
 /// Asks a program to run a life.
-pub(crate) fn ask_life(program: &Path, asked: AskedLife) -> Result<Lived, PartError> {
-    let limit = BESIDES + Duration::from_secs_f64(TIMES_THE_LIMIT * asked.span.limit_s);
+pub(crate) fn request_life(program: &Path, asked: LifeRequest) -> Result<LifeResponse, PartError> {
+    let limit = TIMEOUT_MARGIN + Duration::from_secs_f64(TIMEOUT_FACTOR * asked.span.limit_s);
     ask(program, &Part::Life(Box::new(asked)), limit)
 }
 
 /// Runs the life in this process.
-pub(crate) fn live_here(known: &Registration, asked: &AskedLife) -> Result<Lived, RunError> {
-    isolated(&*known.protocol, || live_on_this_thread(known, asked))
+pub(crate) fn run_life_here(known: &Registration, asked: &LifeRequest) -> Result<LifeResponse, RunError> {
+    isolated(&*known.protocol, || run_on_this_thread(known, asked))
 }
 
-fn live_on_this_thread(known: &Registration, asked: &AskedLife) -> Result<Lived, RunError> {
+fn run_on_this_thread(known: &Registration, asked: &LifeRequest) -> Result<LifeResponse, RunError> {
     let registration = Registration { settings: asked.settings.clone(), ..known.clone() };
     let (mut sampling, mut stacks) = (None, Vec::new());
     // Ignore profiling errors, because a life without a profile still has its numbers.
@@ -68,7 +69,7 @@ fn live_on_this_thread(known: &Registration, asked: &AskedLife) -> Result<Lived,
     let mut life =
         simulated_life(&registration.pair(&asked.cluster, Limits::default()), asked.span, &mut before_slice)?;
     life.profiled_function = culprit(&stacks);
-    Ok(Lived {
+    Ok(LifeResponse {
         life,
         samples: stacks.iter().map(|stack| stack.samples).sum(),
         within: samples_within(&stacks),

@@ -23,13 +23,14 @@ pub(crate) enum Part {
     Block(Box<RowBlock>),
     /// Profiles the CPU time of a block by function. Earlier versions refuse this.
     Profile { block: Box<RowBlock>, seconds: f64 },
-    /// Runs one long life in virtual time, and returns [`Lived`](crate::life::Lived). Earlier versions refuse this.
-    Life(Box<AskedLife>),
+    /// Runs one long life in virtual time, and returns [`LifeResponse`](crate::life::LifeResponse). Earlier versions
+    /// refuse this.
+    Life(Box<LifeRequest>),
     /// Counts a protocol's sequential flushes, and returns an optional number. Earlier versions refuse this.
     Flushes { protocol: String },
     /// Runs commits in virtual time under a counting tool, and returns
     /// [`CountedCommits`](consensus_bench_run::run::CountedCommits).
-    Count(CountedWork),
+    Count(CountRequest),
     /// Runs plain fault schedules, and returns their findings.
     Schedules(Schedules),
     /// Runs varied schedules. Earlier versions refuse this.
@@ -38,8 +39,8 @@ pub(crate) enum Part {
     WideSchedules(Schedules),
     /// Runs one schedule, and writes its trace to a file. A program sends this only to itself.
     Trace(TraceRequest),
-    /// Performs a whole run in interleaved blocks, and returns [`Ended`](crate::turns::Ended).
-    Turns(Box<InTurns>),
+    /// Performs a whole run in interleaved blocks, and returns [`TurnsResponse`](crate::turns::TurnsResponse).
+    Turns(Box<TurnsRequest>),
     /// Serves one replica until the parent exits.
     Replica(Box<ReplicaPart>),
     /// Serves the replicas of one host until the parent exits.
@@ -85,7 +86,7 @@ pub(crate) enum BlockLoad {
 
 impl BlockLoad {
     /// Creates a closed loop that ends after `commits`, or an open loop that ends after `seconds`.
-    pub(crate) fn of(load: LoadKind, commits: u64, seconds: f64) -> BlockLoad {
+    pub(crate) fn new(load: LoadKind, commits: u64, seconds: f64) -> BlockLoad {
         match load {
             LoadKind::Closed { clients } => BlockLoad::Closed { clients, commits },
             LoadKind::Open { rate_per_s } => BlockLoad::Open { rate_per_s, seconds },
@@ -95,7 +96,7 @@ impl BlockLoad {
 
 /// A request to run a long life.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct AskedLife {
+pub(crate) struct LifeRequest {
     /// The protocol, by its name in the suite.
     pub(crate) protocol: String,
     pub(crate) settings: BTreeMap<String, f64>,
@@ -108,7 +109,7 @@ pub(crate) struct AskedLife {
 
 /// A request to run commits under a counting tool.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct CountedWork {
+pub(crate) struct CountRequest {
     /// The protocol, by its name in the suite.
     pub(crate) protocol: String,
     pub(crate) commits: u64,
@@ -129,7 +130,7 @@ pub(crate) struct Schedules {
 
 /// A request to run a scenario in interleaved blocks.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct InTurns {
+pub(crate) struct TurnsRequest {
     pub(crate) protocol: String,
     pub(crate) settings: BTreeMap<String, f64>,
     pub(crate) scenario: Scenario,
@@ -141,17 +142,17 @@ fn without_defaults<S: Serializer>(scenario: &Scenario, serializer: S) -> Result
     let to_value = |scenario: &Scenario| serde_json::to_value(scenario).map_err(serde::ser::Error::custom);
     let usual = Scenario::named(&scenario.name);
     let mut value = to_value(scenario)?;
-    drop_equal(&mut value, &to_value(&usual)?);
+    remove_equal_entries(&mut value, &to_value(&usual)?);
     value["name"] = scenario.name.clone().into();
     value.serialize(serializer)
 }
 
 /// Removes the entries of `value` that equal those of `usual`, recursively.
-fn drop_equal(value: &mut Value, usual: &Value) {
+fn remove_equal_entries(value: &mut Value, usual: &Value) {
     if let (Value::Object(value), Value::Object(usual)) = (value, usual) {
         value.retain(|key, value| usual.get(key) != Some(value));
         for (key, value) in value {
-            drop_equal(value, usual.get(key).unwrap_or(&Value::Null));
+            remove_equal_entries(value, usual.get(key).unwrap_or(&Value::Null));
         }
     }
 }

@@ -282,14 +282,14 @@ impl Policy {
         };
         let policy = read(whole)?;
         let own_rules = policy.rules != read(shipped)?.rules && policy.rules != read(in_force)?.rules;
-        let policy = Policy { own_rules, scenarios: policy.scenarios.clone().beside(path), ..policy };
+        let policy = Policy { own_rules, scenarios: policy.scenarios.clone().relative_to(path), ..policy };
         policy.check(path)?;
         Ok(policy)
     }
 
     /// Returns the policy for a proof with `schedules` schedules. It builds and counts the same as this policy, with no
     /// tolerance for counts or CPU time, and no time limit.
-    pub(crate) fn to_prove(&self, schedules: u64) -> Result<Policy, PolicyError> {
+    pub(crate) fn for_proof(&self, schedules: u64) -> Result<Policy, PolicyError> {
         let shipped = Policy::shipped()?;
         let any_cpu_time = Rule {
             tier: Some(Tier::Paired),
@@ -349,7 +349,7 @@ impl Policy {
             Tier::Paired => self.paired.tolerance,
         };
         let mut ruling = Ruling { effect: self.section_effect(tier), tolerance, ..Ruling::default() };
-        for rule in self.rules.iter().filter(|rule| rule.fits(tier, row, metric)) {
+        for rule in self.rules.iter().filter(|rule| rule.matches(tier, row, metric)) {
             ruling.effect = rule.effect.unwrap_or(ruling.effect);
             ruling.tolerance = rule.tolerance.unwrap_or(ruling.tolerance);
             ruling.at_most = rule.at_most.or(ruling.at_most);
@@ -367,8 +367,8 @@ impl Policy {
         tier: Tier,
         known: impl Iterator<Item = (&'a str, &'a str)> + Clone,
     ) -> Result<(), PolicyError> {
-        for (number, rule) in self.numbered().filter(|(_, rule)| rule.tier == Some(tier)) {
-            if known.clone().any(|(row, metric)| rule.fits(tier, row, metric)) {
+        for (number, rule) in self.numbered_own_rules().filter(|(_, rule)| rule.tier == Some(tier)) {
+            if known.clone().any(|(row, metric)| rule.matches(tier, row, metric)) {
                 continue;
             }
             let Rule { scenario, protocol, metric, .. } = rule;
@@ -380,8 +380,8 @@ impl Policy {
 
     /// Refuses rules for unknown protocols.
     pub fn check_protocols(&self, path: &Path, names: &[&str]) -> Result<(), PolicyError> {
-        for (number, rule) in self.numbered() {
-            if !names.iter().any(|name| is_like(&rule.protocol, name)) {
+        for (number, rule) in self.numbered_own_rules() {
+            if !names.iter().any(|name| matches_pattern(&rule.protocol, name)) {
                 let reason =
                     format!("no protocol is called `{}`; available: {}", rule.protocol, names.join(", "));
                 return Err(PolicyError::Rule { path: path.into(), number, reason });
@@ -392,20 +392,20 @@ impl Policy {
 
     /// Returns the numbers of the rules without a tier that match nothing in `known`.
     pub fn rules_without_effect(&self, known: &[(Tier, &str, &str)]) -> Vec<usize> {
-        let fits = |rule: &Rule| known.iter().any(|(tier, row, metric)| rule.fits(*tier, row, metric));
-        let without = self.numbered().filter(|(_, rule)| rule.tier.is_none() && !fits(rule));
+        let fits = |rule: &Rule| known.iter().any(|(tier, row, metric)| rule.matches(*tier, row, metric));
+        let without = self.numbered_own_rules().filter(|(_, rule)| rule.tier.is_none() && !fits(rule));
         without.map(|(number, _)| number).collect()
     }
 
     /// Returns the file's own rules, numbered from 1.
-    fn numbered(&self) -> impl Iterator<Item = (usize, &Rule)> {
+    fn numbered_own_rules(&self) -> impl Iterator<Item = (usize, &Rule)> {
         self.rules.iter().enumerate().filter(|_| self.own_rules).map(|(index, rule)| (index + 1, rule))
     }
 
     /// Returns whether a rule sets a threshold for some metric of a row.
     pub(crate) fn has_target(&self, row: &str) -> bool {
         let is_target = |rule: &&Rule| rule.at_most.is_some() || rule.at_least.is_some();
-        self.rules.iter().filter(is_target).any(|rule| rule.fits_row(row))
+        self.rules.iter().filter(is_target).any(|rule| rule.matches_row(row))
     }
 
     /// Returns whether any metric of a row can block a change.
@@ -453,7 +453,7 @@ impl Rule {
         if [self.at_most, self.at_least].into_iter().flatten().any(|target| !target.is_finite()) {
             return Err("`at_most` and `at_least` must be finite numbers".into());
         }
-        let matched = Quantity::all().filter(|quantity| is_like(&self.metric, quantity.name));
+        let matched = Quantity::all().filter(|quantity| matches_pattern(&self.metric, quantity.name));
         let forms = Vec::from_iter(matched.map(|quantity| quantity.form));
         let is_share = Key::of(&self.metric).quantity.form == Form::Share
             || (!forms.is_empty() && forms.iter().all(|form| *form == Form::Share));
@@ -477,21 +477,21 @@ impl Rule {
         Ok(())
     }
 
-    fn fits(&self, tier: Tier, row: &str, metric: &str) -> bool {
-        self.tier.is_none_or(|own| own == tier) && self.fits_row(row) && is_like(&self.metric, metric)
+    fn matches(&self, tier: Tier, row: &str, metric: &str) -> bool {
+        self.tier.is_none_or(|own| own == tier) && self.matches_row(row) && matches_pattern(&self.metric, metric)
     }
 
     /// Returns whether the rule matches a row. Rows are named `scenario/protocol`, with a further part if there are
     /// several seeds.
-    fn fits_row(&self, row: &str) -> bool {
+    fn matches_row(&self, row: &str) -> bool {
         let mut parts = row.split('/');
         let (scenario, protocol) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
-        is_like(&self.scenario, scenario) && is_like(&self.protocol, protocol)
+        matches_pattern(&self.scenario, scenario) && matches_pattern(&self.protocol, protocol)
     }
 }
 
 /// Returns whether a name matches a pattern, in which `*` matches anything.
-fn is_like(pattern: &str, name: &str) -> bool {
+fn matches_pattern(pattern: &str, name: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else { return pattern == name };
     let Some(mut left) = name.strip_prefix(first) else { return false };
     let Some((between, last)) = rest.rsplit_once('*') else { return left.ends_with(rest) };

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 pub const GATE_SCHEMA_VERSION: u32 = 1;
 
 /// The marker in a finding's reason after which the steps that led to the finding are listed.
-pub(crate) const STORY: &str = "\n\nWhat happened:\n";
+pub(crate) const STORY_MARKER: &str = "\n\nWhat happened:\n";
 
 /// The gate's report on a change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]

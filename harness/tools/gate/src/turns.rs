@@ -28,13 +28,13 @@ use consensus_bench_stats::order;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::part::{InTurns, Part};
+use crate::part::{TurnsRequest, Part};
 
 /// The line that a child prints when it waits for its turn, and the parent's reply.
-const WAITS: &str = "waits for its turn";
-const GO: &str = "go";
+const WAITING_LINE: &str = "waits for its turn";
+const CONTINUE_LINE: &str = "go";
 /// The interval at which a wait checks for an interrupt.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns whether these pairs of one scenario can be interleaved, which needs several protocols and a load that may
 /// pause. An overload and the phases after it may not pause. A ladder of rates pauses between its probes.
@@ -53,53 +53,53 @@ pub fn can_take_turns(pairs: &[(String, Job)]) -> bool {
 /// Runs the pairs of one scenario interleaved, and returns each row with the index of its pair. A child's failure is
 /// recorded in its row.
 pub fn run_in_turns(pairs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
-    let mut parties: Vec<Party<'_>> = pairs.iter().map(|(_, job)| Party::start(job, folder)).collect();
+    let mut participants: Vec<Participant<'_>> = pairs.iter().map(|(_, job)| Participant::start(job, folder)).collect();
     progress.step("all clusters start");
-    parties.iter_mut().for_each(Party::hear);
-    let seed = parties.first().map_or(0, |party| party.job.pair.scenario.seed);
+    participants.iter_mut().for_each(Participant::wait_for_child);
+    let seed = participants.first().map_or(0, |participant| participant.job.pair.scenario.seed);
     for round in 0.. {
-        if parties.iter().all(|party| party.result.is_some()) {
+        if participants.iter().all(|participant| participant.result.is_some()) {
             break;
         }
-        for index in order(parties.len(), round, seed) {
-            let party = &mut parties[index];
-            if party.result.is_none() {
-                progress.step(&format!("{}, round {}", party.job.pair.name, round + 1));
-                party.go();
+        for index in order(participants.len(), round, seed) {
+            let participant = &mut participants[index];
+            if participant.result.is_none() {
+                progress.step(&format!("{}, round {}", participant.job.pair.name, round + 1));
+                participant.start_turn();
                 // The child also computes its result before the next child's turn.
-                party.hear();
+                participant.wait_for_child();
             }
         }
     }
-    parties.into_iter().enumerate().filter_map(|(place, party)| Some((place, party.result?))).collect()
+    participants.into_iter().enumerate().filter_map(|(place, participant)| Some((place, participant.result?))).collect()
 }
 
 /// The parent's handle for a child.
-struct Party<'a> {
+struct Participant<'a> {
     job: &'a Job,
     progress: Progress,
     _listed: Listed,
-    running: Option<Running>,
+    process: Option<ChildProcess>,
     result: Option<Row>,
 }
 
-struct Running {
+struct ChildProcess {
     child: Child,
     /// The child's standard input. Closing it asks the child to end.
-    orders: Option<ChildStdin>,
+    stdin: Option<ChildStdin>,
     lines: Receiver<String>,
 }
 
-impl<'a> Party<'a> {
+impl<'a> Participant<'a> {
     fn start(job: &'a Job, folder: &Path) -> Self {
         let progress = Progress::default();
         let _listed = progress.listed_as(&job.pair.id());
-        let mut party = Party { job, progress, _listed, running: None, result: None };
-        match Running::start(job, folder) {
-            Ok(running) => party.running = Some(running),
-            Err(reason) => party.fail(format!("its process: {reason}")),
+        let mut participant = Participant { job, progress, _listed, process: None, result: None };
+        match ChildProcess::start(job, folder) {
+            Ok(process) => participant.process = Some(process),
+            Err(reason) => participant.fail(format!("its process: {reason}")),
         }
-        party
+        participant
     }
 
     fn fail(&mut self, reason: String) {
@@ -107,61 +107,61 @@ impl<'a> Party<'a> {
             Some(self.job.row(ScenarioResult { outcome: Outcome::Failed { reason }, ..self.job.blank() }));
     }
 
-    fn go(&mut self) {
-        let orders = self.running.as_mut().and_then(|running| running.orders.as_mut());
-        // Ignore write errors: `hear` notices a child that has exited.
-        orders.map(|orders| writeln!(orders, "{GO}").and_then(|()| orders.flush()).ok());
+    fn start_turn(&mut self) {
+        let stdin = self.process.as_mut().and_then(|process| process.stdin.as_mut());
+        // Ignore write errors: `wait_for_child` notices a child that has exited.
+        stdin.map(|stdin| writeln!(stdin, "{CONTINUE_LINE}").and_then(|()| stdin.flush()).ok());
     }
 
     /// Waits until the child waits for its turn again, or has its result.
-    fn hear(&mut self) {
-        let Some(running) = &mut self.running else { return };
+    fn wait_for_child(&mut self) {
+        let Some(process) = &mut self.process else { return };
         // A child has its own timeouts, with specific messages. This one is for a process that hangs.
         let limit = 3 * self.job.pair.longest();
         let mut deadline = Instant::now() + limit;
         loop {
-            if interrupt::requested() && running.orders.take().is_some() {
+            if interrupt::requested() && process.stdin.take().is_some() {
                 // The child finishes with its results so far, which takes no longer than a turn.
                 deadline = Instant::now() + limit;
             }
-            match running.lines.recv_timeout(LOOK_EVERY) {
-                Ok(line) if line == WAITS && running.orders.is_some() => return,
+            match process.lines.recv_timeout(POLL_INTERVAL) {
+                Ok(line) if line == WAITING_LINE && process.stdin.is_some() => return,
                 Ok(line) => {
                     if let Ok(seen) = serde_json::from_str(&line) {
                         self.progress.take_over(seen);
-                    } else if let Ok(Ended { result, served_nothing }) = serde_json::from_str(&line) {
+                    } else if let Ok(TurnsResponse { result, served_nothing }) = serde_json::from_str(&line) {
                         self.result = Some(Row { served_nothing, ..self.job.row(result) });
                         // The child removes its logs and exits.
-                        running.child.wait().ok();
-                        return self.running = None;
+                        process.child.wait().ok();
+                        return self.process = None;
                     }
                 }
                 Err(RecvTimeoutError::Timeout) if Instant::now() < deadline => {}
                 Err(RecvTimeoutError::Timeout) => {
                     self.fail(format!("no answer within {} s", limit.as_secs()));
-                    return self.running = None;
+                    return self.process = None;
                 }
                 Err(RecvTimeoutError::Disconnected) => {
                     self.fail("its process ended without a result; its output is on standard error".into());
-                    return self.running = None;
+                    return self.process = None;
                 }
             }
         }
     }
 }
 
-impl Drop for Running {
+impl Drop for ChildProcess {
     fn drop(&mut self) {
-        drop(self.orders.take());
+        drop(self.stdin.take());
         self.child.kill().ok();
         self.child.wait().ok();
     }
 }
 
-impl Running {
-    fn start(Job { pair, placement, may_spin, .. }: &Job, folder: &Path) -> Result<Running, String> {
+impl ChildProcess {
+    fn start(Job { pair, placement, may_spin, .. }: &Job, folder: &Path) -> Result<ChildProcess, String> {
         let program = std::env::current_exe().map_err(|error| error.to_string())?;
-        let part = Part::Turns(Box::new(InTurns {
+        let part = Part::Turns(Box::new(TurnsRequest {
             protocol: pair.name.clone(),
             settings: pair.settings.clone(),
             scenario: pair.scenario.clone(),
@@ -176,10 +176,10 @@ impl Running {
             .stdout(Stdio::piped())
             .spawn()
             .map_err(|error| error.to_string())?;
-        let mut orders = child.stdin.take();
-        if let Some(orders) = &mut orders {
+        let mut stdin = child.stdin.take();
+        if let Some(stdin) = &mut stdin {
             // Ignore write errors: a child that does not read the request exits, which is noticed later.
-            writeln!(orders, "{question}").ok();
+            writeln!(stdin, "{question}").ok();
         }
         let (sender, lines) = channel();
         if let Some(output) = child.stdout.take() {
@@ -191,21 +191,21 @@ impl Running {
                     .ok()
             });
         }
-        Ok(Running { child, orders, lines })
+        Ok(ChildProcess { child, stdin, lines })
     }
 }
 
 /// A child's final answer: the parts of a row that its job does not determine.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Ended {
+pub(crate) struct TurnsResponse {
     result: ScenarioResult,
     served_nothing: bool,
 }
 
 /// Runs the pair in the child, waiting for its turn before each block.
-pub(crate) fn take_part(suite: &Suite, asked: InTurns) -> Result<Ended, SuiteError> {
+pub(crate) fn run_as_child(suite: &Suite, asked: TurnsRequest) -> Result<TurnsResponse, SuiteError> {
     interrupt::listen_silently().ok();
-    let InTurns { protocol, settings, scenario, folder } = asked;
+    let TurnsRequest { protocol, settings, scenario, folder } = asked;
     let known = suite.get(&protocol)?;
     let pair = Pair {
         name: known.name.clone(),
@@ -215,17 +215,17 @@ pub(crate) fn take_part(suite: &Suite, asked: InTurns) -> Result<Ended, SuiteErr
         limits: Limits::default().for_start_of(known.protocol.slowest_start()),
     };
     let progress = Progress::default();
-    let row = Job::from(pair).run_in_turns(&folder, Box::new(Told(progress.clone())), &progress);
-    Ok(Ended { result: row.result, served_nothing: row.served_nothing })
+    let row = Job::from(pair).run_in_turns(&folder, Box::new(ChildTurns(progress.clone())), &progress);
+    Ok(TurnsResponse { result: row.result, served_nothing: row.served_nothing })
 }
 
 /// The child's side of taking turns. It waits for the parent, and reports the load's progress to it.
-struct Told(Progress);
+struct ChildTurns(Progress);
 
-impl Turns for Told {
+impl Turns for ChildTurns {
     fn wait(&mut self) {
         say!("{}", json!(self.0.seen()));
-        say!("{WAITS}");
+        say!("{WAITING_LINE}");
         let mut line = String::new();
         // Stop if the parent has exited or closed the pipe.
         let reported = std::io::stdin().lock().read_line(&mut line).is_ok_and(|read| read > 0);

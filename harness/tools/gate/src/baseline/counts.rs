@@ -8,30 +8,30 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::FLUSHES;
 
 use super::questions::OUTAGE_COLUMN;
-use crate::gate::output::cause_of_counts;
+use crate::gate::output::describe_count_changes;
 use crate::report::{Effect, Finding, FindingVerdict};
 
 /// The rows in virtual time that belong to one line of the grid.
-pub(super) type Counted<'a> = [(&'a Row, &'a ComparedRow)];
+pub(super) type VirtualRows<'a> = [(&'a Row, &'a ComparedRow)];
 
 /// Returns the cell that says whether any count has changed, and names the most basic one that has. Returns `None`
 /// without counts.
-pub(super) fn counts(line: &str, rows: &Counted) -> Option<Cell> {
+pub(super) fn counts_cell(line: &str, rows: &VirtualRows) -> Option<Cell> {
     let all =
-        Vec::from_iter(rows.iter().flat_map(|&(row, compared)| exact(compared).map(move |one| (row, one))));
+        Vec::from_iter(rows.iter().flat_map(|&(row, compared)| exact_metrics(compared).map(move |one| (row, one))));
     let verdicts = [Verdict::Worse, Verdict::Better, Verdict::Differs, Verdict::Same];
     let verdict =
         verdicts.into_iter().find(|&verdict| all.iter().any(|(_, metric)| metric.verdict == verdict))?;
-    let findings = Vec::from_iter(all.iter().filter_map(|(row, metric)| finding(row, metric)));
-    let cause = cause_of_counts(&rows[0].0.protocol, &findings);
+    let findings = Vec::from_iter(all.iter().filter_map(|(row, metric)| count_finding(row, metric)));
+    let cause = describe_count_changes(&rows[0].0.protocol, &findings);
     Some(Cell::new(line, "counts", verdict, Basis::Counts { cause }))
 }
 
 /// Returns the cells for the outage after a leader crash and for the sequential flushes, each from the first cluster
 /// that has the metric.
-pub(super) fn simulated(line: &str, rows: &Counted) -> Vec<Cell> {
+pub(super) fn simulated_cells(line: &str, rows: &VirtualRows) -> Vec<Cell> {
     let cell = |(column, name, unit)| {
-        let mut metrics = rows.iter().flat_map(|(_, compared)| exact(compared));
+        let mut metrics = rows.iter().flat_map(|(_, compared)| exact_metrics(compared));
         let metric = metrics.find(|metric| Key::of(&metric.name).is(name))?;
         Some(Cell::new(
             line,
@@ -43,12 +43,12 @@ pub(super) fn simulated(line: &str, rows: &Counted) -> Vec<Cell> {
     [(OUTAGE_COLUMN, "recovery_ns", "ns"), ("flushes", FLUSHES, "1")].into_iter().filter_map(cell).collect()
 }
 
-fn exact(row: &ComparedRow) -> impl Iterator<Item = &ComparedMetric> {
+fn exact_metrics(row: &ComparedRow) -> impl Iterator<Item = &ComparedMetric> {
     row.metrics.iter().filter(|metric| metric.class == Class::Exact)
 }
 
 /// Returns the finding that the gate would report for a changed count.
-fn finding(row: &Row, metric: &ComparedMetric) -> Option<Finding> {
+fn count_finding(row: &Row, metric: &ComparedMetric) -> Option<Finding> {
     let verdict = match metric.verdict {
         Verdict::Worse => FindingVerdict::Regressed,
         Verdict::Better => FindingVerdict::Improved,

@@ -92,11 +92,11 @@ pub fn answer(
     progress: impl Fn(&str),
 ) -> Result<Answer, PolicyError> {
     let (mut comparison, is_overview) = (compare_rows(a.recorded, b.recorded), !deferred.is_empty());
-    let (counts, outages) = of_virtual_time(a.recorded, &comparison, is_overview);
+    let (counts, outages) = virtual_time_cells(a.recorded, &comparison, is_overview);
     let is_simulated = |protocol: &str| {
         outages.iter().any(|cell| cell.line == protocol && cell.column == questions::OUTAGE_COLUMN)
     };
-    let (mut subjects, mut lacking) = subjects::deferred(a, deferred, how.store, is_simulated);
+    let (mut subjects, mut lacking) = subjects::from_deferred(a, deferred, how.store, is_simulated);
     let of_both = rows_of_both(a.recorded, b.recorded);
     let gutted = of_both.iter().filter(|(_, old, new)| has_lost_counts(old.row, new.row));
     lacking.extend(gutted.map(|(name, ..)| format!("the counts of {name}")));
@@ -104,7 +104,7 @@ pub fn answer(
         say(&format!("baseline `{}` lacks {}: save it again", a.recorded.name, lacking.join(", ")));
     }
     if !how.budget.is_zero() {
-        subjects.extend(subjects::measured([a, b], &comparison, how));
+        subjects.extend(subjects::from_measured([a, b], &comparison, how));
     }
     comparison.only_in_a.retain(|name| subjects.iter().all(|subject| subject.name != *name));
     // Two stored runs may come from different machines. But a baseline that cannot judge the current run must not let
@@ -123,7 +123,7 @@ pub fn answer(
     for subject in subjects {
         rerun.add(subject).unwrap_or_else(|not_run| answer.judged.enter(not_run));
     }
-    rerun.play(&mut answer, is_overview, say, progress);
+    rerun.run(&mut answer, is_overview, say, progress);
     // Insert the simulated outages after the real-time outages, or else after the memory column.
     let is_before =
         |cell: &Cell| [questions::MEMORY_COLUMN, questions::OUTAGE_COLUMN].contains(&cell.column.as_str());
@@ -145,7 +145,7 @@ fn has_lost_counts(old: &Row, new: &Row) -> bool {
 }
 
 /// Returns the cells for the counts and, in the overview, the cells for the outage and the flushes.
-fn of_virtual_time(a: &RecordedRows, comparison: &Comparison, is_overview: bool) -> (Vec<Cell>, Vec<Cell>) {
+fn virtual_time_cells(a: &RecordedRows, comparison: &Comparison, is_overview: bool) -> (Vec<Cell>, Vec<Cell>) {
     let compared = BTreeMap::from_iter(comparison.rows.iter().map(|row| (row.name.as_str(), row)));
     let mut lines: Vec<(String, Vec<(&Row, &ComparedRow)>)> = Vec::new();
     for RowOfRun { row, .. } in a.rows().filter(|one| one.row.work.is_virtual()) {
@@ -155,8 +155,8 @@ fn of_virtual_time(a: &RecordedRows, comparison: &Comparison, is_overview: bool)
             None => lines.push((row.protocol.clone(), vec![(row, found)])),
         }
     }
-    let counts = lines.iter().filter_map(|(line, rows)| counts::counts(line, rows)).collect();
-    let outages = lines.iter().filter(|_| is_overview).flat_map(|(line, rows)| counts::simulated(line, rows));
+    let counts = lines.iter().filter_map(|(line, rows)| counts::counts_cell(line, rows)).collect();
+    let outages = lines.iter().filter(|_| is_overview).flat_map(|(line, rows)| counts::simulated_cells(line, rows));
     (counts, outages.collect())
 }
 

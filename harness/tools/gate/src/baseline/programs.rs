@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use consensus_bench_data::store::{ProgramError, Store, write_with_symbols};
 use tempfile::TempDir;
 
-use crate::gate::are_stripped_alike;
+use crate::gate::are_stripped_identical;
 
 /// The prepared programs. Their folder is removed on drop.
-pub(super) struct Programs<'a> {
+pub(super) struct PreparedPrograms<'a> {
     store: &'a Store,
     folder: Option<TempDir>,
     ready: BTreeMap<PathBuf, PathBuf>,
@@ -18,10 +18,10 @@ pub(super) struct Programs<'a> {
     same: BTreeMap<[PathBuf; 2], bool>,
 }
 
-impl<'a> Programs<'a> {
+impl<'a> PreparedPrograms<'a> {
     /// Creates an empty set. Copies go into the store's home, where they can share disk blocks with their originals.
     pub(super) fn new(store: &'a Store) -> Self {
-        Programs {
+        PreparedPrograms {
             store,
             folder: None,
             ready: BTreeMap::new(),
@@ -42,8 +42,8 @@ impl<'a> Programs<'a> {
     }
 
     /// Returns whether two prepared programs are identical in everything that runs.
-    pub(super) fn are_the_same(&mut self, one: &Path, other: &Path) -> bool {
-        *self.same.entry([one.into(), other.into()]).or_insert_with(|| are_stripped_alike(one, other))
+    pub(super) fn are_identical(&mut self, one: &Path, other: &Path) -> bool {
+        *self.same.entry([one.into(), other.into()]).or_insert_with(|| are_stripped_identical(one, other))
     }
 
     /// Returns a byte-identical copy of a prepared program, which is used to measure noise.

@@ -12,22 +12,22 @@ use consensus_bench_data::summary::{
 use consensus_bench_load::load_kind::LoadKind;
 use protocol_core::{Family, Order};
 
-use crate::pair::{GOSSIP_TIMING, MatchLoad, Quantity, SATURATING_CLIENTS, sockets_and_log};
+use crate::pair::{GOSSIP_TIMING, MatchLoad, Quantity, SATURATING_CLIENTS, tcp_and_log_variants};
 use crate::part::BlockLoad;
 
 /// The range of rates at which both sides keep up with any protocol, and a short block has enough commits.
-const RATES_PER_S: (f64, f64) = (1_000.0, 10_000.0);
+const RATE_RANGE_PER_S: (f64, f64) = (1_000.0, 10_000.0);
 /// The lowest rate that is judged. Below it, a block with enough requests takes seconds.
-const LOWEST_OWN_PER_S: f64 = 10.0;
+const MIN_JUDGED_RATE_PER_S: f64 = 10.0;
 /// The success ratio from which a row counts as having kept up with its rate.
-const KEPT_UP: f64 = 0.99;
+const MIN_SUCCESS_RATIO: f64 = 0.99;
 /// The duration of a block's fault as a multiple of the stored outage, so that a longer outage is visible.
-const TIMES_THE_OUTAGE: f64 = 3.0;
+const FAULT_TO_OUTAGE_RATIO: f64 = 3.0;
 /// The duration of the load before and after the fault, in seconds.
-const AROUND_FAULT_S: (f64, f64) = (0.15, 0.05);
+const FAULT_MARGINS_S: (f64, f64) = (0.15, 0.05);
 /// The approximate duration of a block that measures the heap, in seconds.
-const HEAP_S: f64 = 0.05;
-const CLUSTER: &str = "side-by-side";
+const HEAP_BLOCK_S: f64 = 0.05;
+const CLUSTER_NAME: &str = "side-by-side";
 
 /// The headings of the grid's columns for the heap and for the time without commits.
 pub(super) const MEMORY_COLUMN: &str = "memory";
@@ -37,11 +37,11 @@ pub(super) const OUTAGE_COLUMN: &str = "outage";
 pub(super) struct Question {
     pub(super) cluster: Scenario,
     pub(super) load: MatchLoad,
-    pub(super) asked: Vec<Asked>,
+    pub(super) asked: Vec<QuantityColumn>,
 }
 
 /// A quantity that blocks measure, and the row's metric that it represents.
-pub(super) struct Asked {
+pub(super) struct QuantityColumn {
     pub(super) quantity: Quantity,
     /// The heading of the quantity's column in the grid.
     pub(super) column: String,
@@ -60,7 +60,7 @@ pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
 pub fn why_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'static str> {
     Some(match work {
         Work::Load | Work::Latency | Work::Resources => {
-            constant_rate(scenario).filter(|&rate| rate < LOWEST_OWN_PER_S)?;
+            constant_rate(scenario).filter(|&rate| rate < MIN_JUDGED_RATE_PER_S)?;
             "a load below 10 requests/s is too sparse for short blocks; compare a higher rate"
         }
         Work::Exact(_) | Work::Throughput(_) | Work::Scalability(_) => return None,
@@ -84,7 +84,7 @@ pub fn why_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'stat
 }
 
 /// Returns the measurements that represent a real-time row, or the reason why there are none.
-pub(super) fn of_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, &'static str> {
+pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, &'static str> {
     if row.metric(THROUGH_PIPE).is_some() {
         // Both sides would run the current build of the replica program.
         return Err(
@@ -93,46 +93,46 @@ pub(super) fn of_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, &
     }
     why_work_is_not_judged(&row.scenario, &row.work).map_or(Ok(()), Err)?;
     Ok(match &row.work {
-        Work::Throughput(_) => [saturated(row)].into_iter().chain(costs_of_durability(row)).collect(),
-        Work::LongLife(span) => vec![life(row, *span)],
-        Work::Scalability(_) => sizes(row),
+        Work::Throughput(_) => [highest_rate_question(row)].into_iter().chain(durability_questions(row)).collect(),
+        Work::LongLife(span) => vec![life_question(row, *span)],
+        Work::Scalability(_) => size_questions(row),
         _ => {
-            let kept_up = row.metric("success_ratio").is_some_and(|success| success.value >= KEPT_UP);
-            let load = load_of(&row.scenario, order, kept_up);
+            let kept_up = row.metric("success_ratio").is_some_and(|success| success.value >= MIN_SUCCESS_RATIO);
+            let load = block_load(&row.scenario, order, kept_up);
             let usual =
                 [(Quantity::CPU, "CPU/commit"), (Quantity::THROUGHPUT, "throughput"), (Quantity::P50, "p50")];
-            let has_tail = matches!(load, LoadKind::Open { rate_per_s } if rate_per_s >= RATES_PER_S.0);
+            let has_tail = matches!(load, LoadKind::Open { rate_per_s } if rate_per_s >= RATE_RANGE_PER_S.0);
             let asked = usual.into_iter().chain(has_tail.then_some((Quantity::P99, "p99")));
-            [under(&row.scenario, load, asked)].into_iter().chain(memory(row)).collect()
+            [load_question(&row.scenario, load, asked)].into_iter().chain(memory_question(row)).collect()
         }
     })
 }
 
 /// Returns the measurements that an overview row contributes to the summary's columns. The outage comes from virtual
 /// time where possible.
-pub(super) fn of_overview(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
-    let mut questions = of_columns(row, has_simulated_outage);
+pub(super) fn for_overview(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
+    let mut questions = for_summary_columns(row, has_simulated_outage);
     if row.family == Family::Gossip.name() && matches!(row.work, Work::Throughput(_) | Work::Scalability(_)) {
         questions.iter_mut().for_each(|one| one.cluster.timing = Some(GOSSIP_TIMING));
     }
     questions
 }
 
-fn of_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
+fn for_summary_columns(row: &Row, has_simulated_outage: bool) -> Vec<Question> {
     match &row.work {
-        Work::Throughput(_) if is_durable(row) && is_in_one_process(row) => costs_of_durability(row),
+        Work::Throughput(_) if is_durable(row) && is_in_one_process(row) => durability_questions(row),
         Work::Throughput(_) if is_durable(row) => Vec::new(),
-        Work::Throughput(_) => vec![saturated(row)],
-        Work::LongLife(span) if is_in_one_process(row) => vec![life(row, *span)],
-        Work::Events { .. } if !has_simulated_outage => Vec::from_iter(outage(row)),
+        Work::Throughput(_) => vec![highest_rate_question(row)],
+        Work::LongLife(span) if is_in_one_process(row) => vec![life_question(row, *span)],
+        Work::Events { .. } if !has_simulated_outage => Vec::from_iter(outage_question(row)),
         // The highest rate already represents the smallest size.
-        Work::Scalability(_) => sizes(row).into_iter().skip(1).collect(),
+        Work::Scalability(_) => size_questions(row).into_iter().skip(1).collect(),
         _ => Vec::new(),
     }
 }
 
 /// Returns the position of a row's columns in the grid.
-pub(super) fn place_in_grid(row: &Row) -> usize {
+pub(super) fn grid_position(row: &Row) -> usize {
     match row.work {
         Work::Throughput(_) => is_durable(row).into(),
         Work::Events { .. } | Work::Exact(_) => 3,
@@ -147,7 +147,7 @@ fn is_in_one_process(row: &Row) -> bool {
 
 /// Returns the load that saturates a row's cluster. The sides can share a core only if the cluster waits for neither a
 /// disk nor a slow link.
-fn saturating(row: &Row, clients: usize) -> MatchLoad {
+fn saturating_load(row: &Row, clients: usize) -> MatchLoad {
     let Scenario { network, storage, .. } = &row.scenario;
     let only_computes = network.delay_ms == 0.0
         && network.bandwidth_bytes_per_s.is_none()
@@ -160,93 +160,93 @@ fn saturating(row: &Row, clients: usize) -> MatchLoad {
 
 /// Returns the CPU measurements of a durable cluster. Waiting for a disk is too noisy to judge, but the CPU time of
 /// encoding, decoding and writing the log is not.
-fn costs_of_durability(row: &Row) -> Vec<Question> {
+fn durability_questions(row: &Row) -> Vec<Question> {
     let columns = [("over TCP", "cpu_ns_per_commit_over_tcp"), ("with log", "cpu_ns_per_commit_with_log")];
     let question = |(cluster, (column, metric))| Question {
         cluster,
         load: MatchLoad::Saturated(SATURATING_CLIENTS),
-        asked: vec![standing_for(Quantity::CPU, column, metric)],
+        asked: vec![quantity_column(Quantity::CPU, column, metric)],
     };
-    let mut cluster = row.scenario.cluster(CLUSTER);
+    let mut cluster = row.scenario.cluster(CLUSTER_NAME);
     cluster.network = Default::default();
     let clusters =
-        sockets_and_log(&cluster).into_iter().filter(|_| is_durable(row) && is_in_one_process(row));
+        tcp_and_log_variants(&cluster).into_iter().filter(|_| is_durable(row) && is_in_one_process(row));
     clusters.zip(columns).map(question).collect()
 }
 
-fn life(row: &Row, span: Lifespan) -> Question {
-    let columns = Quantity::OF_LIVES.into_iter().zip(["pause", "aged CPU", MEMORY_COLUMN]);
-    let asked = columns.map(|(quantity, column)| standing_for(quantity, column, quantity.metric)).collect();
-    Question { cluster: row.scenario.cluster(CLUSTER), load: MatchLoad::Life(span), asked }
+fn life_question(row: &Row, span: Lifespan) -> Question {
+    let columns = Quantity::LIFE_QUANTITIES.into_iter().zip(["pause", "aged CPU", MEMORY_COLUMN]);
+    let asked = columns.map(|(quantity, column)| quantity_column(quantity, column, quantity.metric)).collect();
+    Question { cluster: row.scenario.cluster(CLUSTER_NAME), load: MatchLoad::Life(span), asked }
 }
 
-fn under<'a>(
+fn load_question<'a>(
     scenario: &Scenario,
     load: LoadKind,
     asked: impl IntoIterator<Item = (Quantity, &'a str)>,
 ) -> Question {
-    let mut cluster = scenario.cluster(CLUSTER);
+    let mut cluster = scenario.cluster(CLUSTER_NAME);
     if matches!(load, LoadKind::Open { .. }) {
         let &Scenario { arrivals, timeout_ms, max_in_flight, .. } = scenario;
         cluster = Scenario { arrivals, timeout_ms, max_in_flight, ..cluster };
     }
-    let asked = asked.into_iter().map(|(quantity, column)| standing_for(quantity, column, quantity.metric));
+    let asked = asked.into_iter().map(|(quantity, column)| quantity_column(quantity, column, quantity.metric));
     Question { cluster, load: MatchLoad::Timed(load), asked: asked.collect() }
 }
 
-fn standing_for(quantity: Quantity, column: &str, metric: &str) -> Asked {
-    Asked { quantity, column: column.into(), metric: metric.into() }
+fn quantity_column(quantity: Quantity, column: &str, metric: &str) -> QuantityColumn {
+    QuantityColumn { quantity, column: column.into(), metric: metric.into() }
 }
 
 /// Returns the closed loop that replaces the search for the highest rate. A search takes half a minute, and its result
 /// is bounded by the capacity, which a closed loop measures directly.
-fn saturated(row: &Row) -> Question {
+fn highest_rate_question(row: &Row) -> Question {
     let asked = vec![
-        standing_for(Quantity::THROUGHPUT, "highest rate", HIGHEST_RATE),
-        standing_for(Quantity::CPU, "CPU/commit", SATURATED_CPU),
+        quantity_column(Quantity::THROUGHPUT, "highest rate", HIGHEST_RATE),
+        quantity_column(Quantity::CPU, "CPU/commit", SATURATED_CPU),
     ];
-    Question { asked, cluster: row.scenario.cluster(CLUSTER), load: saturating(row, SATURATING_CLIENTS) }
+    Question { asked, cluster: row.scenario.cluster(CLUSTER_NAME), load: saturating_load(row, SATURATING_CLIENTS) }
 }
 
-fn sizes(row: &Row) -> Vec<Question> {
+fn size_questions(row: &Row) -> Vec<Question> {
     let Work::Scalability(sweep) = &row.work else { return Vec::new() };
-    let load = saturating(row, sweep.clients.iter().copied().max().unwrap_or(1));
+    let load = saturating_load(row, sweep.clients.iter().copied().max().unwrap_or(1));
     let of_size = |&replicas: &usize| {
         let metric = Part::Size(replicas).name_of("best_per_s");
-        let asked = vec![standing_for(Quantity::THROUGHPUT, &format!("{replicas} replicas"), &metric)];
-        Question { asked, cluster: Scenario { replicas, ..row.scenario.cluster(CLUSTER) }, load }
+        let asked = vec![quantity_column(Quantity::THROUGHPUT, &format!("{replicas} replicas"), &metric)];
+        Question { asked, cluster: Scenario { replicas, ..row.scenario.cluster(CLUSTER_NAME) }, load }
     };
     sweep.replicas.iter().map(of_size).collect()
 }
 
-fn memory(row: &Row) -> Option<Question> {
-    row.metric(OWN_MEMORY).map(|_| heap(&row.scenario))
+fn memory_question(row: &Row) -> Option<Question> {
+    row.metric(OWN_MEMORY).map(|_| heap_question(&row.scenario))
 }
 
-fn heap(scenario: &Scenario) -> Question {
+fn heap_question(scenario: &Scenario) -> Question {
     Question {
-        cluster: scenario.cluster(CLUSTER),
-        load: MatchLoad::Fixed(BlockLoad::Heap { commits: MEMORY_COMMANDS }, HEAP_S),
-        asked: vec![standing_for(Quantity::MEMORY, MEMORY_COLUMN, OWN_MEMORY)],
+        cluster: scenario.cluster(CLUSTER_NAME),
+        load: MatchLoad::Fixed(BlockLoad::Heap { commits: MEMORY_COMMANDS }, HEAP_BLOCK_S),
+        asked: vec![quantity_column(Quantity::MEMORY, MEMORY_COLUMN, OWN_MEMORY)],
     }
 }
 
 /// Returns a measurement of one short cycle with a leader crash.
-fn outage(row: &Row) -> Option<Question> {
+fn outage_question(row: &Row) -> Option<Question> {
     let Work::Events { load, faults, .. } = &row.work else { return None };
     let is_crash =
         |kind, target| kind == EventKind::Fault(FaultKind::Crash) && target == Some(FaultTarget::Leader);
     let (mut load, mut crash) = (load.clone(), *faults.iter().find(|one| is_crash(one.kind, one.target))?);
-    let for_s = crash.for_s.unwrap_or(load.for_s).min(TIMES_THE_OUTAGE * row.metric(OUTAGE)?.value / 1e9);
-    (crash.for_s, crash.cycles) = (Some(for_s.max(AROUND_FAULT_S.0)), None);
-    ((load.before_s, load.after_s), load.repeats) = (AROUND_FAULT_S, 1);
+    let for_s = crash.for_s.unwrap_or(load.for_s).min(FAULT_TO_OUTAGE_RATIO * row.metric(OUTAGE)?.value / 1e9);
+    (crash.for_s, crash.cycles) = (Some(for_s.max(FAULT_MARGINS_S.0)), None);
+    ((load.before_s, load.after_s), load.repeats) = (FAULT_MARGINS_S, 1);
     let &Scenario { arrivals, timeout_ms, .. } = &row.scenario;
-    let mut cluster = Scenario { arrivals, timeout_ms, ..row.scenario.cluster(CLUSTER) };
+    let mut cluster = Scenario { arrivals, timeout_ms, ..row.scenario.cluster(CLUSTER_NAME) };
     Work::apart(load, [crash]).write_into(&mut cluster);
     Some(Question {
         cluster,
-        load: MatchLoad::Fixed(BlockLoad::Fault, for_s + AROUND_FAULT_S.0 + AROUND_FAULT_S.1),
-        asked: vec![standing_for(Quantity::OUTAGE, OUTAGE_COLUMN, OUTAGE)],
+        load: MatchLoad::Fixed(BlockLoad::Fault, for_s + FAULT_MARGINS_S.0 + FAULT_MARGINS_S.1),
+        asked: vec![quantity_column(Quantity::OUTAGE, OUTAGE_COLUMN, OUTAGE)],
     })
 }
 
@@ -259,8 +259,8 @@ fn constant_rate(scenario: &Scenario) -> Option<f64> {
 /// Returns the load of a row's blocks, which is normally the row's own rate. If that rate ramps up or overloaded the
 /// cluster, the row describes a saturated cluster, and a closed loop with its clients does the same work. Earlier
 /// programs have no closed loop for gossip.
-fn load_of(scenario: &Scenario, order: Option<Order>, kept_up: bool) -> LoadKind {
-    let (lowest, highest) = RATES_PER_S;
+fn block_load(scenario: &Scenario, order: Option<Order>, kept_up: bool) -> LoadKind {
+    let (lowest, highest) = RATE_RANGE_PER_S;
     match constant_rate(scenario).filter(|&rate| kept_up || rate <= highest) {
         Some(rate_per_s) => LoadKind::Open { rate_per_s },
         None if order == Some(Order::Set) => {
@@ -280,14 +280,14 @@ mod tests {
     #[test]
     fn constant_rates_are_kept_and_ramps_become_closed_loops() {
         let scenarios = profile("quick").unwrap();
-        let load = |name: &str, order| load_of(find(&scenarios, name).unwrap(), Some(order), true);
+        let load = |name: &str, order| block_load(find(&scenarios, name).unwrap(), Some(order), true);
         assert_eq!(load("low_load", Order::Total), LoadKind::Open { rate_per_s: 1_000.0 });
         // This scenario's rate rises until requests fail.
         assert_eq!(load("high_load", Order::Total), LoadKind::Closed { clients: 64 });
         assert_eq!(load("high_load", Order::Set), LoadKind::Open { rate_per_s: 10_000.0 });
         assert_eq!(load("latency", Order::Total), LoadKind::Open { rate_per_s: 5_000.0 });
         assert_eq!(load("resources", Order::Total), LoadKind::Open { rate_per_s: 20_000.0 });
-        let overloaded = load_of(find(&scenarios, "stress").unwrap(), None, false);
+        let overloaded = block_load(find(&scenarios, "stress").unwrap(), None, false);
         assert_eq!(overloaded, LoadKind::Closed { clients: 256 });
     }
 

@@ -12,41 +12,41 @@ use consensus_bench_data::summary::young_rate;
 use consensus_bench_load::load_kind::{self, LoadKind};
 use consensus_bench_run::place::are_servers;
 
-use super::programs::Programs;
+use super::programs::PreparedPrograms;
 use super::questions::Question;
-use super::subjects::Subject;
+use super::subjects::RerunRow;
 use super::{Rematch, curves, verdicts};
-use crate::pair::{Match, MatchLoad, MatchPlan, Played, Player, Quantity, causes_of, play};
+use crate::pair::{Match, MatchLoad, MatchPlan, MatchResult, MatchSide, Quantity, find_causes, run_matches};
 use crate::policy::Policy;
 
 /// The most cells whose causes are profiled.
-const MOST_PROFILED: usize = 6;
-const NOT_REPORTED: &str =
+const MAX_PROFILED: usize = 6;
+const UNREPORTED_NOTE: &str =
     "A program does not report some quantities. If it is of an earlier version, save the baseline again.";
 
 /// All matches of a comparison.
 pub(super) struct Rerun<'a> {
-    how: &'a Rematch<'a>,
+    options: &'a Rematch<'a>,
     policy: &'a Policy,
-    programs: Programs<'a>,
+    programs: PreparedPrograms<'a>,
     matches: Vec<Match>,
     /// The index of each match, by its debug text. Rows that differ only in aspects that blocks omit share one match.
-    known: BTreeMap<String, usize>,
+    match_indices: BTreeMap<String, usize>,
     has_servers: bool,
-    asked: Vec<(Subject<'a>, Vec<Matched>)>,
+    asked: Vec<(RerunRow<'a>, Vec<MatchedQuestion>)>,
 }
 
 /// A question with the index of its match, or `None` if both sides are the same program.
-type Matched = (Question, Option<usize>);
+type MatchedQuestion = (Question, Option<usize>);
 
 impl<'a> Rerun<'a> {
-    pub(super) fn new(how: &'a Rematch<'a>, policy: &'a Policy) -> Self {
-        let (programs, known) = (Programs::new(how.store), BTreeMap::new());
-        Rerun { how, policy, programs, matches: Vec::new(), known, has_servers: false, asked: Vec::new() }
+    pub(super) fn new(options: &'a Rematch<'a>, policy: &'a Policy) -> Self {
+        let (programs, match_indices) = (PreparedPrograms::new(options.store), BTreeMap::new());
+        Rerun { options, policy, programs, matches: Vec::new(), match_indices, has_servers: false, asked: Vec::new() }
     }
 
     /// Adds a row, or returns the reason why it can't be run.
-    pub(super) fn add(&mut self, mut subject: Subject<'a>) -> Result<(), RanRow> {
+    pub(super) fn add(&mut self, mut subject: RerunRow<'a>) -> Result<(), RanRow> {
         let not_run = |why: String, lost_program| RanRow {
             name: subject.name.clone(),
             metrics: Vec::new(),
@@ -61,56 +61,56 @@ impl<'a> Rerun<'a> {
         if questions.is_empty() {
             return Ok(());
         }
-        let players = subject.players.as_ref().map_err(|(side, error)| lost(side, error))?;
+        let sides = subject.sides.as_ref().map_err(|(side, error)| lost(side, error))?;
         let mut asked = Vec::new();
         for mut question in questions {
-            let index = self.match_of(&mut question, players).map_err(|error| lost("both", &error))?;
+            let index = self.add_match(&mut question, sides).map_err(|error| lost("both", &error))?;
             asked.push((question, index));
         }
         self.asked.push((subject, asked));
         Ok(())
     }
 
-    fn match_of(
+    fn add_match(
         &mut self,
         question: &mut Question,
-        [old, new]: &[Player; 2],
+        [base, head]: &[MatchSide; 2],
     ) -> Result<Option<usize>, ProgramError> {
-        let are_servers = (self.how.known)(&old.protocol).is_some_and(|known| are_servers(&known));
-        let mut ready = |one: &Player| {
-            Ok::<_, ProgramError>(Player { program: self.programs.prepare(&one.program)?, ..one.clone() })
+        let are_servers = (self.options.known)(&base.protocol).is_some_and(|known| are_servers(&known));
+        let mut ready = |one: &MatchSide| {
+            Ok::<_, ProgramError>(MatchSide { program: self.programs.prepare(&one.program)?, ..one.clone() })
         };
-        let (old, new) = (ready(old)?, ready(new)?);
-        let is_same = old.settings == new.settings && self.programs.are_the_same(&old.program, &new.program);
+        let (base, head) = (ready(base)?, ready(head)?);
+        let is_same = base.settings == head.settings && self.programs.are_identical(&base.program, &head.program);
         // A server is not part of the program, so it may differ even if the programs are the same.
-        if is_same && !are_servers && self.how.planted.is_none() {
+        if is_same && !are_servers && self.options.planted.is_none() {
             return Ok(None);
         }
         if let (MatchLoad::Saturated(clients), true) = (question.load, are_servers) {
             question.load = MatchLoad::Timed(LoadKind::Closed { clients });
         }
         for asked in &mut question.asked {
-            let quantity = asked.quantity.under(self.policy, &old.protocol);
-            asked.quantity = if are_servers { quantity.of_servers() } else { quantity };
+            let quantity = asked.quantity.with_policy_tolerance(self.policy, &base.protocol);
+            asked.quantity = if are_servers { quantity.for_servers() } else { quantity };
         }
         self.has_servers |= are_servers;
         let found = Match {
-            name: old.protocol.clone(),
+            name: base.protocol.clone(),
             cluster: question.cluster.clone(),
             load: question.load,
             quantities: question.asked.iter().map(|asked| asked.quantity).collect(),
-            copy: self.programs.copy_of(&old.program)?,
-            old,
-            new,
+            copy: self.programs.copy_of(&base.program)?,
+            base,
+            head,
         };
-        Ok(Some(*self.known.entry(format!("{found:?}")).or_insert_with(|| {
+        Ok(Some(*self.match_indices.entry(format!("{found:?}")).or_insert_with(|| {
             self.matches.push(found);
             self.matches.len() - 1
         })))
     }
 
     /// Runs all matches, and profiles the causes of regressions.
-    pub(super) fn play(
+    pub(super) fn run(
         self,
         answer: &mut Answer,
         with_curves: bool,
@@ -118,16 +118,16 @@ impl<'a> Rerun<'a> {
         progress: impl Fn(&str),
     ) {
         let mut plan =
-            MatchPlan::new(self.policy.paired.clone(), USUAL_SEED).within(self.how.budget, &self.matches);
-        plan.planted = self.how.planted.unwrap_or_default();
-        let plan = if self.has_servers { plan.of_servers() } else { plan };
+            MatchPlan::new(self.policy.paired.clone(), USUAL_SEED).fit_to_budget(self.options.budget, &self.matches);
+        plan.injected_slowdown = self.options.planted.unwrap_or_default();
+        let plan = if self.has_servers { plan.for_servers() } else { plan };
         if !self.matches.is_empty() {
-            let (count, time) = (counted(self.matches.len(), "cluster"), about(plan.takes(&self.matches)));
+            let (count, time) = (counted(self.matches.len(), "cluster"), format_estimate(plan.estimated_duration(&self.matches)));
             say(&format!(
                 "running both programs in turn on {count}: {time}, and longer if some look different"
             ));
         }
-        let played = play(&self.matches, &plan, &progress);
+        let played = run_matches(&self.matches, &plan, &progress);
         let mut profiled = Vec::new();
         for (subject, questions) in &self.asked {
             let mut ran = RanRow {
@@ -138,29 +138,29 @@ impl<'a> Rerun<'a> {
             };
             for (question, index) in questions {
                 let first = answer.cells.len();
-                enter(answer, &mut ran, &subject.line, question, index.map(|index| &played[index]));
-                let Some((of, played)) = index.map(|index| (&self.matches[index], &played[index])) else {
+                add_cells(answer, &mut ran, &subject.line, question, index.map(|index| &played[index]));
+                let Some((spec, played)) = index.map(|index| (&self.matches[index], &played[index])) else {
                     continue;
                 };
                 for (cell, asked) in answer.cells[first..].iter_mut().zip(&question.asked) {
                     // One CPU profile per protocol is enough.
-                    let cause = (&of.name, asked.quantity.metric);
-                    let is_profiled = Quantity::OF_LIVES.contains(&asked.quantity)
+                    let cause = (&spec.name, asked.quantity.metric);
+                    let is_profiled = Quantity::LIFE_QUANTITIES.contains(&asked.quantity)
                         || asked.quantity.metric == Quantity::CPU.metric;
                     if cell.verdict == Verdict::Worse
                         && is_profiled
                         && !profiled.contains(&cause)
-                        && profiled.len() < MOST_PROFILED
+                        && profiled.len() < MAX_PROFILED
                     {
-                        progress(&format!("profiles of {}", of.name));
-                        let named = subject.players.as_ref().map_or(&of.new.program, |[_, new]| &new.program);
-                        cell.causes = causes_of(of, &asked.quantity, played, named);
+                        progress(&format!("profiles of {}", spec.name));
+                        let named = subject.sides.as_ref().map_or(&spec.head.program, |[_, head]| &head.program);
+                        cell.causes = find_causes(spec, &asked.quantity, played, named);
                         profiled.push(cause);
                     }
                 }
                 if let Some(highest) = young_rate(subject.row).filter(|_| with_curves && subject.has_curve())
                 {
-                    answer.curves.push(curves::curve(of, highest.metric.value, &plan, &progress));
+                    answer.curves.push(curves::measure_curve(spec, highest.metric.value, &plan, &progress));
                 }
             }
             answer.judged.enter(ran);
@@ -169,7 +169,7 @@ impl<'a> Rerun<'a> {
 }
 
 /// Adds a cell for each quantity of a question, and adds its verdicts to the row.
-fn enter(answer: &mut Answer, ran: &mut RanRow, line: &str, question: &Question, played: Option<&Played>) {
+fn add_cells(answer: &mut Answer, ran: &mut RanRow, line: &str, question: &Question, played: Option<&MatchResult>) {
     let row = answer.judged.comparison.rows.iter_mut().find(|row| row.name == ran.name);
     let load = match question.load {
         MatchLoad::Timed(load) => Some(load),
@@ -177,25 +177,25 @@ fn enter(answer: &mut Answer, ran: &mut RanRow, line: &str, question: &Question,
         MatchLoad::Life(_) | MatchLoad::Fixed(..) => None,
     };
     if let Some((row, load)) = row.zip(load) {
-        row.notes.push(format!("judged: {}", in_words(load)));
+        row.notes.push(format!("judged: {}", describe_load(load)));
         row.notes.dedup();
     }
     for asked in &question.asked {
-        let (cell, metric) = verdicts::of(line, asked, played);
-        let is_unreported = metric.is_none() && played.is_some_and(|played| played.why_not.is_none());
-        if is_unreported && !answer.notes.iter().any(|note| note == NOT_REPORTED) {
-            answer.notes.push(NOT_REPORTED.into());
+        let (cell, metric) = verdicts::cell_and_metric(line, asked, played);
+        let is_unreported = metric.is_none() && played.is_some_and(|played| played.failure.is_none());
+        if is_unreported && !answer.notes.iter().any(|note| note == UNREPORTED_NOTE) {
+            answer.notes.push(UNREPORTED_NOTE.into());
         }
         answer.cells.push(cell);
         ran.metrics.extend(metric);
     }
     answer.notes.extend(played.and_then(|played| Some(format!("{line}: {}.", played.caveat.as_ref()?))));
     answer.least_exit_code = answer.least_exit_code.max(played.map_or(0, |played| played.exit_code));
-    ran.why_not = ran.why_not.take().or_else(|| played?.why_not.clone());
+    ran.why_not = ran.why_not.take().or_else(|| played?.failure.clone());
 }
 
 /// Describes the load that a match judges.
-fn in_words(load: LoadKind) -> String {
+fn describe_load(load: LoadKind) -> String {
     let words = load_kind::in_words(load);
     match load {
         LoadKind::Open { .. } => words,
@@ -203,7 +203,7 @@ fn in_words(load: LoadKind) -> String {
     }
 }
 
-fn about(time: Duration) -> String {
+fn format_estimate(time: Duration) -> String {
     match time.as_secs_f64() {
         seconds if seconds < 90.0 => format!("about {:.0} s", seconds.max(1.0)),
         seconds => format!("about {:.0} min", seconds / 60.0),

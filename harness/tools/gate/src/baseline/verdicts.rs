@@ -3,16 +3,16 @@
 use consensus_bench_compare::answer::{Basis, Cell};
 use consensus_bench_compare::{Change, RanMetric, Verdict};
 
-use super::questions::Asked;
-use crate::pair::Played;
+use super::questions::QuantityColumn;
+use crate::pair::MatchResult;
 use crate::report::FindingVerdict;
 
 /// Returns a quantity's cell, and its verdict for the row if it has one. `played` is `None` if both sides are the same
 /// program.
-pub(super) fn of(line: &str, asked: &Asked, played: Option<&Played>) -> (Cell, Option<RanMetric>) {
+pub(super) fn cell_and_metric(line: &str, asked: &QuantityColumn, played: Option<&MatchResult>) -> (Cell, Option<RanMetric>) {
     let (verdict, basis, pairs) = match played {
         None => (Verdict::Same, Basis::SameProgram, 0),
-        Some(played) => found(asked, played),
+        Some(played) => verdict_and_basis(asked, played),
     };
     let (change, interval) = match basis {
         Basis::Blocks { change, interval, .. } => (change, interval),
@@ -29,11 +29,11 @@ pub(super) fn of(line: &str, asked: &Asked, played: Option<&Played>) -> (Cell, O
     (Cell::new(line, &asked.column, verdict, basis), metric)
 }
 
-fn found(Asked { quantity, .. }: &Asked, played: &Played) -> (Verdict, Basis, usize) {
+fn verdict_and_basis(QuantityColumn { quantity, .. }: &QuantityColumn, played: &MatchResult) -> (Verdict, Basis, usize) {
     let (Some(judged), Some(&(before, _))) =
         (played.metrics.get(quantity.metric), played.medians.get(quantity.metric))
     else {
-        let was_busy = played.was_busy && quantity.needs_quiet && played.why_not.is_none();
+        let was_busy = played.was_busy && quantity.needs_quiet && played.failure.is_none();
         return (Verdict::Unknown, if was_busy { Basis::Busy } else { Basis::LeftOut }, 0);
     };
     let verdict = match judged.verdict {

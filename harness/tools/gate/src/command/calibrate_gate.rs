@@ -74,13 +74,13 @@ impl CalibrateGate {
         }
         let (servers, protocols): (Vec<&Registration>, Vec<&Registration>) =
             self.protocols(suite)?.into_iter().partition(|one| is_server(&*one.protocol));
-        servers.into_iter().try_for_each(|server| self.judge_itself(server, &policy))?;
+        servers.into_iter().try_for_each(|server| self.print_server_false_alarms(server, &policy))?;
         if protocols.is_empty() {
             return Ok(EXIT_OK);
         }
         let protocols: Vec<String> = protocols.into_iter().map(|one| one.name.clone()).collect();
         let path = store.machine_file(NOISE_FILE);
-        let known = noise_before(&path, &machine.fingerprint, &policy.paired)?;
+        let known = read_reusable_noise(&path, &machine.fingerprint, &policy.paired)?;
         let mut noise = Noise {
             schema_version: NOISE_SCHEMA_VERSION,
             fingerprint: machine.fingerprint,
@@ -100,7 +100,7 @@ impl CalibrateGate {
         let mut recorded: BTreeMap<String, Vec<Round>> = BTreeMap::new();
         for protocol in &protocols {
             let (arms, spec) = self.arms(suite.get(protocol)?, &policy)?;
-            let rounds = self.record((&arms, &spec), |what| line.set_message(what))?;
+            let rounds = self.record_rounds((&arms, &spec), |what| line.set_message(what))?;
             noise.benches.insert(row(protocol), self.study(protocol, &rounds, &policy));
             // Save after each protocol, so that a later failure does not lose minutes of measuring.
             noise.write(&path)?;
@@ -112,9 +112,9 @@ impl CalibrateGate {
         }
         match self.format {
             Format::Text => {
-                say!("{}", table(&noise, &protocols));
+                say!("{}", render_table(&noise, &protocols));
                 for protocol in &protocols {
-                    say!("{}", self.on_other_machines(protocol, &recorded[&row(protocol)], &policy));
+                    say!("{}", self.describe_uncalibrated_gate(protocol, &recorded[&row(protocol)], &policy));
                 }
                 say!("written: {}", path.display());
             }
@@ -124,10 +124,10 @@ impl CalibrateGate {
     }
 
     /// Describes how often a gate would have blocked without the noise file, as on a CI service's machine.
-    fn on_other_machines(&self, protocol: &str, rounds: &[Round], policy: &Policy) -> String {
+    fn describe_uncalibrated_gate(&self, protocol: &str, rounds: &[Round], policy: &Policy) -> String {
         let windows = self.windows as usize;
         let blocked = |&effect: &f64| {
-            let arm = slower(effect);
+            let arm = slower_arm_name(effect);
             let blocked =
                 blocked_unmeasured(protocol, rounds, [BASE, COPY, &arm], policy, (windows, USUAL_SEED))?;
             // Show the measured slowdown too: threads that never sleep do the extra work in time that they would have
@@ -159,11 +159,11 @@ impl CalibrateGate {
 
     /// Prints how often `compare` would find a difference between a server and itself. Nothing is stored, because
     /// servers never block.
-    fn judge_itself(&self, server: &Registration, policy: &Policy) -> Result<(), Failure> {
+    fn print_server_false_alarms(&self, server: &Registration, policy: &Policy) -> Result<(), Failure> {
         let line = step_line();
         let (rounds, matches) = (self.rounds as usize, self.windows as usize);
         let progress = |what: &str| line.set_message(what.to_string());
-        let scenario = super::gate::cluster()?;
+        let scenario = super::gate::comparison_scenario()?;
         let found = false_verdicts(server, &scenario, &policy.paired, (rounds, matches), progress);
         line.finish_and_clear();
         let name = &server.name;
@@ -177,8 +177,8 @@ impl CalibrateGate {
 
     /// Returns the arms and the block that they all run. Each arm is this program: the base, its copy, and one slowed
     /// version per effect.
-    fn arms(&self, of: &Registration, policy: &Policy) -> Result<(Arms, BlockSpec), Failure> {
-        let (protocol, is_apart) = (of.name.as_str(), is_program(&*of.protocol));
+    fn arms(&self, registration: &Registration, policy: &Policy) -> Result<(Arms, BlockSpec), Failure> {
+        let (protocol, is_apart) = (registration.name.as_str(), is_program(&*registration.protocol));
         if is_apart && self.effects.iter().any(|&effect| effect > 0.0) {
             eprintln!(
                 "{protocol}: only false alarms are counted, because a replica program can't be slowed down from outside"
@@ -193,13 +193,13 @@ impl CalibrateGate {
         let (cost, per_iteration) = (cpu_per_commit_ns(&base, &spec)?, burn_ns());
         let slower = self.effects.iter().filter(|&&effect| effect == 0.0 || !is_apart).map(|&effect| {
             let iterations = (cost * effect / per_iteration).round() as u64;
-            arm(slower(effect), iterations)
+            arm(slower_arm_name(effect), iterations)
         });
         let arms = [base.clone(), arm(COPY.into(), 0)].into_iter().chain(slower).collect();
         Ok((Arms { arms, seed: USUAL_SEED }, spec))
     }
 
-    fn record(
+    fn record_rounds(
         &self,
         (arms, spec): (&Arms, &BlockSpec),
         progress: impl Fn(String),
@@ -220,7 +220,7 @@ impl CalibrateGate {
     }
 
     fn study(&self, protocol: &str, rounds: &[Round], policy: &Policy) -> BTreeMap<String, BenchNoise> {
-        let slower: Vec<(String, f64)> = self.effects.iter().map(|&by| (slower(by), by)).collect();
+        let slower: Vec<(String, f64)> = self.effects.iter().map(|&by| (slower_arm_name(by), by)).collect();
         let of_metric = |(metric, _, better): (&str, &str, _)| {
             let tolerance = policy.ruling(Tier::Paired, &row(protocol), metric).tolerance;
             let plan = StudyPlan {
@@ -239,7 +239,7 @@ impl CalibrateGate {
 
 /// Returns the earlier measurements, if the gate still judges by the same rules. An outdated or damaged file is
 /// replaced with a message, because its content can be measured again. A file from a later version is refused.
-fn noise_before(path: &Path, here: &str, policy: &PairedPolicy) -> Result<Option<Noise>, NoiseError> {
+fn read_reusable_noise(path: &Path, here: &str, policy: &PairedPolicy) -> Result<Option<Noise>, NoiseError> {
     let reason = match Noise::read(path, here) {
         Ok(Some(noise)) if !noise.is_of(policy) => {
             "it was measured with other blocks, pairs or significance".to_string()
@@ -263,11 +263,11 @@ fn noise_before(path: &Path, here: &str, policy: &PairedPolicy) -> Result<Option
 const BASE: &str = "base";
 const COPY: &str = "copy";
 
-fn slower(by: f64) -> String {
+fn slower_arm_name(by: f64) -> String {
     format!("slower by {by}")
 }
 
-fn table(noise: &Noise, protocols: &[String]) -> String {
+fn render_table(noise: &Noise, protocols: &[String]) -> String {
     let mut table = Table::new(&[
         "benchmark",
         "metric",

@@ -11,7 +11,7 @@ use consensus_bench_data::output::say;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 
-use crate::gate::cover;
+use crate::gate::measure_coverage;
 use crate::policy::workspace_policy;
 
 /// The arguments of `coverage`.
@@ -40,7 +40,7 @@ impl Coverage {
         }
         let line = logged_step_line();
         let report =
-            cover(registration, &self.library, (&store, &policy), |what| line.set_message(what.to_string()));
+            measure_coverage(registration, &self.library, (&store, &policy), |what| line.set_message(what.to_string()));
         line.finish_and_clear();
         say!("{}", report?);
         Ok(EXIT_OK)

@@ -17,7 +17,7 @@ use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::{Registration, Suite};
 
-use crate::gate::{report_of_hang, run_programs_on};
+use crate::gate::{hang_report, compare_programs_on};
 use crate::policy::{Shard, workspace_policy};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
@@ -29,7 +29,7 @@ use consensus_bench_profile::stack_of_thread;
 use consensus_bench_run::place::{is_program, typed_arguments};
 
 /// The scenario whose cluster and clients are used to compare two protocols.
-const CLUSTER: &str = "high_load";
+const COMPARISON_SCENARIO: &str = "high_load";
 
 /// The arguments of `gate`.
 #[derive(Args)]
@@ -47,14 +47,14 @@ pub struct Gate {
     #[arg(long, requires = "base", help_heading = help::BASE)]
     counts_of_base: bool,
     /// Runs only this part of the seeds of `safety`, as in 2/4, so that the jobs of a CI matrix can share them
-    #[arg(long, value_name = "K/N", value_parser = shard, conflicts_with = "head", help_heading = help::SELECTION)]
+    #[arg(long, value_name = "K/N", value_parser = parse_shard, conflicts_with = "head", help_heading = help::SELECTION)]
     shard: Option<Shard>,
     /// How the sides are judged.
     #[command(flatten)]
     pub judging: Judging,
 }
 
-fn shard(text: &str) -> Result<Shard, String> {
+fn parse_shard(text: &str) -> Result<Shard, String> {
     let numbers =
         text.split_once('/').and_then(|(number, of)| Some((number.parse().ok()?, of.parse().ok()?)));
     let shard =
@@ -96,7 +96,7 @@ pub struct Judging {
     pub format: OutputFormat,
     /// Additional report files, as FORMAT=PATH; may be repeated
     #[arg(long, value_name = "FORMAT=PATH", help_heading = help::OUTPUT)]
-    write: Vec<Output>,
+    write: Vec<OutputFile>,
 }
 
 /// The flags that choose the cluster on which two protocols or programs are compared.
@@ -111,7 +111,7 @@ pub struct ChosenCluster {
 }
 
 impl ChosenCluster {
-    fn of(self, mut scenario: Scenario) -> Scenario {
+    fn apply_to(self, mut scenario: Scenario) -> Scenario {
         scenario.network.kind = self.network.unwrap_or(scenario.network.kind);
         Scenario { storage: self.storage.unwrap_or(scenario.storage), ..scenario }
     }
@@ -119,16 +119,16 @@ impl ChosenCluster {
 
 /// A file to write.
 #[derive(Clone)]
-pub(super) struct Output<F = OutputFormat> {
+pub(super) struct OutputFile<F = OutputFormat> {
     pub(super) format: F,
     pub(super) path: PathBuf,
 }
 
 /// Creates the folders of the output files and removes earlier reports. A bad path is thus found before minutes of
 /// judging, and a failure leaves no outdated verdict behind.
-pub(super) fn make_room<F>(outputs: &[Output<F>]) -> Result<(), Failure> {
+pub(super) fn prepare_outputs<F>(outputs: &[OutputFile<F>]) -> Result<(), Failure> {
     let refused = |path: &Path, error| Failure::usage(format!("--write: {}: {error}", path.display()));
-    for Output { path, .. } in outputs {
+    for OutputFile { path, .. } in outputs {
         if let Some(folder) = path.parent() {
             std::fs::create_dir_all(folder).map_err(|error| refused(folder, error))?;
         }
@@ -139,13 +139,13 @@ pub(super) fn make_room<F>(outputs: &[Output<F>]) -> Result<(), Failure> {
     Ok(())
 }
 
-impl<F: ValueEnum> FromStr for Output<F> {
+impl<F: ValueEnum> FromStr for OutputFile<F> {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
         let (format, path) = text.split_once('=').ok_or("give it as FORMAT=PATH: markdown=comment.md")?;
         let format = F::from_str(format, false)?;
-        Ok(Output { format, path: path.into() })
+        Ok(OutputFile { format, path: path.into() })
     }
 }
 
@@ -153,7 +153,7 @@ impl Gate {
     /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         // Do this before reading the policy, which can fail too.
-        make_room(&self.judging.write)?;
+        prepare_outputs(&self.judging.write)?;
         if let (Some(base), Some(head)) = (&self.base, &self.head) {
             return self.judging.of_named([suite.get(base)?, suite.get(head)?], ChosenCluster::default());
         }
@@ -169,15 +169,15 @@ impl Gate {
             counts_of_base: self.counts_of_base,
             policy,
             policy_path,
-            reproduce: command(),
+            reproduce: reproduce_command(),
         };
         let report_hang = |hang| {
-            let shown = self.judging.show(&report_of_hang(&hang, &store, &options));
+            let shown = self.judging.show(&hang_report(&hang, &store, &options));
             shown
                 .inspect_err(|_| eprintln!("the report was not written; {}", hang.violation))
                 .unwrap_or(EXIT_UNSAFE)
         };
-        self.judging.report(|progress| {
+        self.judging.judge_and_show(|progress| {
             let report =
                 with_watchdog(stack_of_thread, report_hang, || run_gate(suite, &store, &options, progress))?;
             let relies_on_all = self.judging.strict && options.tiers_named;
@@ -188,7 +188,7 @@ impl Gate {
 
 impl PairPrograms {
     /// Returns both sides if they name protocols of this suite rather than files.
-    fn named<'a>(&self, suite: &'a Suite) -> Option<[&'a Registration; 2]> {
+    fn named_protocols<'a>(&self, suite: &'a Suite) -> Option<[&'a Registration; 2]> {
         let named = |side: &Path| suite.get(side.to_str().filter(|_| !side.exists())?).ok();
         Some([named(&self.base)?, named(&self.head)?])
     }
@@ -196,7 +196,7 @@ impl PairPrograms {
     /// Runs the command and returns its exit code.
     pub fn run(&self, all: &Suite) -> Result<u8, Failure> {
         let suite = all.select(&self.judging.protocol)?;
-        match self.named(all) {
+        match self.named_protocols(all) {
             Some(named) => self.judging.of_named(named, ChosenCluster::default()),
             None => self.judging.of_programs(
                 &suite,
@@ -208,14 +208,14 @@ impl PairPrograms {
 }
 
 /// Returns the scenario on whose cluster two protocols are compared.
-pub(super) fn cluster() -> Result<Scenario, ScenarioError> {
+pub(super) fn comparison_scenario() -> Result<Scenario, ScenarioError> {
     let mut plans = Plans::of_profile(scenario::usual_profile())?.all;
-    let place = plans.iter().position(|plan| plan.scenario.name == CLUSTER).unwrap_or(0);
+    let place = plans.iter().position(|plan| plan.scenario.name == COMPARISON_SCENARIO).unwrap_or(0);
     Ok(plans.swap_remove(place).scenario)
 }
 
 impl Judging {
-    fn paired(&self, store: &Store) -> Result<GateOptions, PolicyError> {
+    fn paired_options(&self, store: &Store) -> Result<GateOptions, PolicyError> {
         let (policy, policy_path) = workspace_policy(store, self.policy.as_deref())?;
         Ok(GateOptions {
             tiers: vec![Tier::Paired],
@@ -225,7 +225,7 @@ impl Judging {
             counts_of_base: false,
             policy,
             policy_path,
-            reproduce: command(),
+            reproduce: reproduce_command(),
         })
     }
 
@@ -248,12 +248,12 @@ impl Judging {
         chosen: ChosenCluster,
     ) -> Result<u8, Failure> {
         let store = Store::from_environment(&machine::describe().fingerprint);
-        let options = self.paired(&store)?;
+        let options = self.paired_options(&store)?;
         if chosen != ChosenCluster::default() {
-            let scenario = chosen.of(cluster()?);
-            return self.report(|progress| run_programs_on(suite, programs, &scenario, &options, progress));
+            let scenario = chosen.apply_to(comparison_scenario()?);
+            return self.judge_and_show(|progress| compare_programs_on(suite, programs, &scenario, &options, progress));
         }
-        self.report(|progress| run_pair(suite, &store, &options, programs, progress))
+        self.judge_and_show(|progress| run_pair(suite, &store, &options, programs, progress))
     }
 
     /// Judges the second of two protocols against the first.
@@ -264,16 +264,16 @@ impl Judging {
                  cost` compares their counts",
             ));
         }
-        let options = self.paired(&Store::from_environment(&machine::describe().fingerprint))?;
-        let scenario = chosen.of(cluster()?);
-        self.report(|progress| run_named_pair(base, head, &scenario, &options, progress))
+        let options = self.paired_options(&Store::from_environment(&machine::describe().fingerprint))?;
+        let scenario = chosen.apply_to(comparison_scenario()?);
+        self.judge_and_show(|progress| run_named_pair(base, head, &scenario, &options, progress))
     }
 
-    fn report(
+    fn judge_and_show(
         &self,
         judge: impl FnOnce(&(dyn Fn(&str) + Sync)) -> Result<GateReport, GateError>,
     ) -> Result<u8, Failure> {
-        make_room(&self.write)?;
+        prepare_outputs(&self.write)?;
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will leave worktrees behind: {error}");
         }
@@ -300,7 +300,7 @@ impl Judging {
 }
 
 /// Returns the command that reproduces this run. It omits `--write`, whose paths are specific to this machine.
-fn command() -> String {
+fn reproduce_command() -> String {
     let mut is_path = false;
     let is_kept = |argument: &&String| {
         let is_dropped = std::mem::replace(&mut is_path, *argument == "--write");

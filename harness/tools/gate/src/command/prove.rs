@@ -11,7 +11,7 @@ use consensus_bench_data::output::say;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 
-use super::gate::{Output, make_room};
+use super::gate::{OutputFile, prepare_outputs};
 use crate::policy::workspace_policy;
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
@@ -40,7 +40,7 @@ pub struct Prove {
     format: ProofFormat,
     /// Additional files, as FORMAT=PATH; may be repeated
     #[arg(long, value_name = "FORMAT=PATH")]
-    write: Vec<Output<ProofFormat>>,
+    write: Vec<OutputFile<ProofFormat>>,
 }
 
 impl Prove {
@@ -51,7 +51,7 @@ impl Prove {
                 "`prove` needs a Rust adapter with its tests; for a manifest use `conformance`, `explore` and `gate --base`",
             ));
         }
-        make_room(&self.write)?;
+        prepare_outputs(&self.write)?;
         let store = store();
         let (policy, policy_path) = workspace_policy(&store, self.policy.as_deref())?;
         let options = ProveOptions {

@@ -10,12 +10,12 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use crate::policy::PolicyError;
-use crate::report::{Effect, Finding, FindingVerdict, STORY, Tier, TierReport, TierStatus};
+use crate::report::{Effect, Finding, FindingVerdict, STORY_MARKER, Tier, TierReport, TierStatus};
 
 /// The path of the file within a workspace.
 pub(super) const FILE: &str = "ci/accepted.toml";
 /// The metrics that can be accepted, with their tiers. A changed count is accepted by committing it.
-const METRICS: [(&str, Tier); 9] = [
+const ACCEPTABLE_METRICS: [(&str, Tier); 9] = [
     ("instructions_per_commit", Tier::Instructions),
     ("allocations_per_commit", Tier::Instructions),
     ("allocated_bytes_per_commit", Tier::Instructions),
@@ -60,24 +60,24 @@ struct KnownFinding {
 
 /// The acceptances that are in force, each with its line number.
 #[derive(Default)]
-pub(super) struct Accepted {
+pub(super) struct Acceptances {
     slowdowns: Vec<(usize, Slowdown)>,
     findings: Vec<(usize, KnownFinding)>,
     /// Notes on the entries that are no longer in force.
     pub(super) notes: Vec<String>,
 }
 
-impl Accepted {
+impl Acceptances {
     /// Reads a project's file. `of_base` is the base's version of the file, and `protocols` are all protocols of the
     /// suite.
     pub(super) fn read(
         project: &Path,
         of_base: Option<&[u8]>,
         protocols: &[&str],
-    ) -> Result<Accepted, PolicyError> {
+    ) -> Result<Acceptances, PolicyError> {
         let path = PathBuf::from(FILE);
         let text = match text::read(&project.join(FILE)) {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Accepted::default()),
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Acceptances::default()),
             text => text.map_err(|source| PolicyError::Unreadable { path: path.clone(), source })?,
         };
         // Git returns the raw bytes, and only `text::read` handles every encoding, so use a temporary file.
@@ -85,11 +85,11 @@ impl Accepted {
             let copy = tempfile::NamedTempFile::new().ok()?;
             std::fs::write(&copy, bytes).and_then(|()| text::read(copy.path())).ok()
         });
-        Accepted::parse(&text, &of_base.unwrap_or_default(), protocols)
+        Acceptances::parse(&text, &of_base.unwrap_or_default(), protocols)
             .map_err(|reason| PolicyError::NotUnderstood { path, reason })
     }
 
-    fn parse(text: &str, of_base: &str, protocols: &[&str]) -> Result<Accepted, String> {
+    fn parse(text: &str, of_base: &str, protocols: &[&str]) -> Result<Acceptances, String> {
         let tables: Tables = toml::from_str(text).map_err(|error| text::one_line(&error, text))?;
         let spent = toml::from_str::<Tables>(of_base).unwrap_or_default().slowdown;
         let line_of = |offset: usize| 1 + text[..offset].matches('\n').count();
@@ -106,7 +106,7 @@ impl Accepted {
             }
             _ => Ok(()),
         };
-        let mut accepted = Accepted::default();
+        let mut accepted = Acceptances::default();
         for table in tables.slowdown {
             let (line, one) = (line_of(table.span().start), table.into_inner());
             if spent.iter().any(|earlier| *earlier.get_ref() == one) {
@@ -114,7 +114,7 @@ impl Accepted {
                 continue;
             }
             check(line, &one.protocol, &one.reason)?;
-            let names = METRICS.map(|(name, _)| name);
+            let names = ACCEPTABLE_METRICS.map(|(name, _)| name);
             if one.metrics.is_empty() || one.metrics.iter().any(|metric| !names.contains(&metric.as_str())) {
                 return Err(format!("line {line}: `metrics` must list some of {}", names.join(", ")));
             }
@@ -138,7 +138,7 @@ impl Accepted {
     pub(super) fn excuse_for(&self, tier: Tier, finding: &Finding) -> Option<(usize, &str)> {
         match (tier, finding.verdict) {
             (Tier::Safety, FindingVerdict::Unsafe) => {
-                let known = self.findings.iter().find(|(_, known)| known.is(finding));
+                let known = self.findings.iter().find(|(_, known)| known.matches(finding));
                 known.map(|(line, known)| (*line, known.reason.as_str()))
             }
             (Tier::Instructions | Tier::Paired, FindingVerdict::Regressed) => {
@@ -154,10 +154,10 @@ impl Accepted {
     /// Marks the excused findings of a tier as declared, for the reviewer to decide. The tier fails if an acceptance
     /// matches nothing although its protocol was judged in full, according to `is_judged`.
     pub(super) fn apply(&self, report: &mut TierReport, is_judged: impl Fn(&str) -> bool) {
-        let unmatched = self.unmatched(report, is_judged).filter(|_| report.status == TierStatus::Ran);
+        let unmatched = self.first_unmatched_line(report, is_judged).filter(|_| report.status == TierStatus::Ran);
         for finding in &mut report.findings {
             let Some((line, reason)) = self.excuse_for(report.tier, finding) else { continue };
-            let found = finding.reason.as_deref().and_then(|said| said.split(STORY).next());
+            let found = finding.reason.as_deref().and_then(|said| said.split(STORY_MARKER).next());
             let found = found.map(|found| format!("; {found}")).unwrap_or_default();
             finding.reason = Some(format!("accepted in {FILE}, line {line}: {reason}{found}"));
             (finding.verdict, finding.effect) = (FindingVerdict::Declared, Effect::Warn);
@@ -169,7 +169,7 @@ impl Accepted {
         }
     }
 
-    fn unmatched(&self, report: &TierReport, is_judged: impl Fn(&str) -> bool) -> Option<usize> {
+    fn first_unmatched_line(&self, report: &TierReport, is_judged: impl Fn(&str) -> bool) -> Option<usize> {
         let findings = || report.findings.iter();
         if report.tier == Tier::Safety {
             // A protocol's seeds stop at its first violation that is not accepted.
@@ -177,7 +177,7 @@ impl Accepted {
             let has_ended =
                 |protocol: &str| findings().filter(is_new).any(|found| protocol_of(found) == protocol);
             let is_missed = |known: &KnownFinding| {
-                !findings().any(|found| known.is(found)) && !has_ended(&known.protocol)
+                !findings().any(|found| known.matches(found)) && !has_ended(&known.protocol)
             };
             let missed =
                 self.findings.iter().find(|(_, known)| is_judged(&known.protocol) && is_missed(known));
@@ -185,7 +185,7 @@ impl Accepted {
         }
         // Counts are reproducible, so their tier checks an entry that names both counts and timings.
         let is_of_tier = |one: &Slowdown| {
-            let named = METRICS.iter().find(|(name, _)| one.metrics.iter().any(|metric| metric == name));
+            let named = ACCEPTABLE_METRICS.iter().find(|(name, _)| one.metrics.iter().any(|metric| metric == name));
             named.is_some_and(|(_, tier)| *tier == report.tier)
         };
         // A timing near its tolerance regresses in one run and passes in the next, so any worsening is a match.
@@ -210,7 +210,7 @@ impl Slowdown {
 }
 
 impl KnownFinding {
-    fn is(&self, finding: &Finding) -> bool {
+    fn matches(&self, finding: &Finding) -> bool {
         let violation = finding.reason.as_deref().and_then(|reason| reason.split("; ").next());
         finding.row == format!("safety/{}/{}", self.protocol, self.schedule)
             && violation == Some(&self.violation)
@@ -223,7 +223,7 @@ fn protocol_of(finding: &Finding) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tiers::ran;
+    use super::super::tiers::empty_report;
     use super::*;
     use crate::report::GateVerdict;
 
@@ -239,8 +239,8 @@ mod tests {
             ..Finding::about(&format!("instructions/{protocol}"), Effect::Block)
         };
         let mut report =
-            TierReport { findings: changes.iter().map(finding).collect(), ..ran(Tier::Instructions) };
-        Accepted::parse(text, of_base, &["a", "b"]).unwrap().apply(&mut report, |_| true);
+            TierReport { findings: changes.iter().map(finding).collect(), ..empty_report(Tier::Instructions) };
+        Acceptances::parse(text, of_base, &["a", "b"]).unwrap().apply(&mut report, |_| true);
         GateVerdict::of(&[report])
     }
 
@@ -266,7 +266,7 @@ mod tests {
             ("instructions_per", "messages_per", "`metrics` must list some of"),
             ("10", "inf", "expected a number above 0"),
         ] {
-            let error = Accepted::parse(&SLOWER.replace(right, wrong), "", &["a"]).err().unwrap();
+            let error = Acceptances::parse(&SLOWER.replace(right, wrong), "", &["a"]).err().unwrap();
             assert!(error.starts_with("line 2") && error.contains(words), "{error}");
         }
     }

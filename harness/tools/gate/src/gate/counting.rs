@@ -26,7 +26,7 @@ use super::error::GateError;
 use crate::policy::{ExactPolicy, Policy};
 
 /// The reason given for a row that was not counted because the caller's time limit had passed.
-const NO_TIME: &str = "the time budget ran out before it was counted (`minutes` in [budget] of the policy)";
+const OUT_OF_TIME_REASON: &str = "the time budget ran out before it was counted (`minutes` in [budget] of the policy)";
 
 /// The results of counting.
 #[derive(Clone, Debug, Default)]
@@ -47,11 +47,11 @@ pub struct Counts {
 impl Counts {
     /// Counts every row of the suite under a policy, as stored in `baselines/exact.json`.
     pub fn all(suite: &Suite, policy: &Policy, progress: impl Fn(&str) + Sync) -> Result<Counts, GateError> {
-        let (plans, _) = that_can_run(suite, counted_plans(policy)?);
-        Counts::of(suite, &plans, policy, progress)
+        let (plans, _) = runnable_plans(suite, counted_plans(policy)?);
+        Counts::count_plans(suite, &plans, policy, progress)
     }
 
-    pub(super) fn of(
+    pub(super) fn count_plans(
         suite: &Suite,
         plans: &[Plan],
         policy: &Policy,
@@ -65,7 +65,7 @@ impl Counts {
                 tasks.extend(of_scenario.iter().map(task));
             }
         }
-        Ok(Counts { counted: Counted::of(rows), tasks })
+        Ok(Counts { counted: Counted::from_rows(rows), tasks })
     }
 
     /// Returns the values of [`Counted::values`], with their tasks.
@@ -80,7 +80,7 @@ impl Counted {
         Ok(Counts::all(suite, policy, progress)?.counted)
     }
 
-    fn of(rows: Vec<Row>) -> Counted {
+    fn from_rows(rows: Vec<Row>) -> Counted {
         Counted { results: rows.into_iter().map(|row| row.result).collect() }
     }
 
@@ -101,7 +101,7 @@ impl Counted {
     /// Returns whether a row has no counts because time ran out.
     pub fn had_no_time_for(&self, row: &str) -> bool {
         let why = |result: &ScenarioResult| result.exact.as_ref()?.not_simulated.clone();
-        self.results.iter().any(|result| row_of(result) == row && why(result).as_deref() == Some(NO_TIME))
+        self.results.iter().any(|result| row_of(result) == row && why(result).as_deref() == Some(OUT_OF_TIME_REASON))
     }
 }
 
@@ -116,7 +116,7 @@ pub fn scenarios_of(policy: &ExactPolicy) -> Result<Vec<Scenario>, ScenarioError
 
 /// Returns the plans that the policy counts, from its own files and the built-in scenarios.
 pub fn counted_plans(policy: &Policy) -> Result<Vec<Plan>, ScenarioError> {
-    with_seeds(&policy.exact, |names| policy.plans_called(names))
+    with_seeds(&policy.exact, |names| policy.plans_named(names))
 }
 
 fn with_seeds(
@@ -133,7 +133,7 @@ fn with_seeds(
 
 /// Returns the plans that a suite can run, and a note for each other plan. For example, a gate may judge a single
 /// protocol without reads under a policy that has read scenarios for other protocols.
-pub(super) fn that_can_run(suite: &Suite, plans: Vec<Plan>) -> (Vec<Plan>, Vec<String>) {
+pub(super) fn runnable_plans(suite: &Suite, plans: Vec<Plan>) -> (Vec<Plan>, Vec<String>) {
     let has_reads = suite.all().iter().any(|one| !ways_of_reading(&one.protocol.descriptor()).is_empty());
     let (run, left_out): (Vec<Plan>, Vec<Plan>) =
         plans.into_iter().partition(|plan| has_reads || plan.read_percent.is_none());
@@ -152,14 +152,14 @@ pub fn count(
     progress: impl Fn(&str) + Sync,
 ) -> Result<Counted, SuiteError> {
     let plans: Vec<Plan> = scenarios.iter().cloned().map(Plan::from).collect();
-    Ok(Counted::of(count_rows(suite, &plans, progress)?))
+    Ok(Counted::from_rows(count_rows(suite, &plans, progress)?))
 }
 
 fn count_rows(suite: &Suite, plans: &[Plan], progress: impl Fn(&str) + Sync) -> Result<Vec<Row>, SuiteError> {
     let mut jobs = jobs_of(suite, plans, Limits::default())?;
     // Drop the jobs that a protocol refuses. Keep those of a protocol that can't be simulated at all, so that the
     // report says so.
-    let simulates = |job: &Job| suite.get(&job.pair.name).is_ok_and(|one| why_not_simulated(one).is_none());
+    let simulates = |job: &Job| suite.get(&job.pair.name).is_ok_and(|one| reason_not_simulated(one).is_none());
     jobs.retain(|job| !simulates(job) || job.refusal().is_none());
     let (next, done) = (AtomicUsize::new(0), Mutex::new(Vec::with_capacity(jobs.len())));
     let limit = time_limit();
@@ -170,7 +170,7 @@ fn count_rows(suite: &Suite, plans: &[Plan], progress: impl Fn(&str) + Sync) -> 
     let work = || {
         while let Some((index, job)) = take() {
             let run = || job.run(Path::new("."), &Progress::default());
-            let row = stoppable(limit, run).unwrap_or_else(|_| without_time(job));
+            let row = stoppable(limit, run).unwrap_or_else(|_| out_of_time_row(job));
             progress(&job.pair.id());
             locked(&done).push((index, row));
         }
@@ -186,13 +186,13 @@ fn count_rows(suite: &Suite, plans: &[Plan], progress: impl Fn(&str) + Sync) -> 
 }
 
 /// Returns a row without counts, which says that time ran out.
-fn without_time(job: &Job) -> Row {
+fn out_of_time_row(job: &Job) -> Row {
     let mut row = job.row(job.blank());
-    row.exact = Some(ExactResult { not_simulated: Some(NO_TIME.into()), ..ExactResult::default() });
+    row.exact = Some(ExactResult { not_simulated: Some(OUT_OF_TIME_REASON.into()), ..ExactResult::default() });
     row
 }
 
-pub(super) fn why_not_simulated(registration: &Registration) -> Option<String> {
+pub(super) fn reason_not_simulated(registration: &Registration) -> Option<String> {
     match registration.simulates() {
         Err(error @ LaunchError::NotSimulated { .. }) => Some(Failure::of(&registration.name, error).message),
         _ => None,

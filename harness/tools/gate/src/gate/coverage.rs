@@ -14,9 +14,9 @@ use consensus_bench_run::suite::Registration;
 use protocol_core::LaunchError;
 use thiserror::Error;
 
-use self::instrumented::{Instrumented, Tools};
-use self::lines::Lines;
-use super::options::{FOLDER, target_of};
+use self::instrumented::{Instrumented, LlvmTools};
+use self::lines::LineCoverage;
+use super::options::{FOLDER, target_dir};
 use super::safety::Batch;
 use super::source::metadata::{Metadata, Package};
 use super::source::{self, SourceError};
@@ -62,7 +62,7 @@ impl CoverageError {
 
 /// Runs the gate's seeds for a protocol, and returns the coverage report for the crates in `libraries`. The default is
 /// the first crate that the protocol's descriptor names.
-pub(crate) fn cover(
+pub(crate) fn measure_coverage(
     registration: &Registration,
     libraries: &[String],
     (store, policy): (&Store, &Policy),
@@ -73,21 +73,21 @@ pub(crate) fn cover(
     if policy.safety.schedules == 0 {
         return Err(CoverageError::NoSchedules);
     }
-    let batches = Batch::of_policy(registration, &policy.safety)?;
+    let batches = Batch::for_policy(registration, &policy.safety)?;
     let workspace = source::workspace(store);
-    let metadata = Metadata::of_host(&workspace).map_err(CoverageError::Tool)?;
+    let metadata = Metadata::read_for_host(&workspace).map_err(CoverageError::Tool)?;
     let described =
         registration.protocol.descriptor().implementation.split([' ', ',']).next().map(String::from);
     let names = if libraries.is_empty() { Vec::from_iter(described) } else { libraries.to_vec() };
     let packages = packages_named(&metadata, &names)?;
-    let tools = Tools::of(&workspace).ok_or(CoverageError::NoTools)?;
+    let tools = LlvmTools::find(&workspace).ok_or(CoverageError::NoTools)?;
 
     let built = |package: &str| progress(&format!("building with counters: {package}"));
-    let program = Instrumented::build(&workspace, &policy.build, &target_of(store, "coverage"), &built)
+    let program = Instrumented::build(&workspace, &policy.build, &target_dir(store, "coverage"), &built)
         .map_err(|error| if interrupt::requested() { CoverageError::Interrupted } else { error })?;
     let mut schedules = 0;
     for batch in batches {
-        let explored = batch.run_within(|| program.command(), name, &progress)?;
+        let explored = batch.run_with_command(|| program.command(), name, &progress)?;
         if let Some(found) = batch.findings(name, &explored, policy.safety.effect).into_iter().next() {
             let reason = found.reason.unwrap_or_default();
             return Err(CoverageError::Stopped(format!("a schedule did not pass: {reason}")));
@@ -97,7 +97,7 @@ pub(crate) fn cover(
 
     progress("reading the counters");
     let lcov = program.lcov(&tools, packages.iter().map(|package| package.folder()))?;
-    let lines = Lines::of_lcov(&lcov);
+    let lines = LineCoverage::from_lcov(&lcov);
     let mut report = String::new();
     for package in packages {
         let own = lines.within(package.folder());

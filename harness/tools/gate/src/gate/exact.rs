@@ -9,15 +9,15 @@ use consensus_bench_data::results::{Metric, Outcome, ScenarioResult};
 use consensus_bench_data::store::StoreError;
 use consensus_bench_run::suite::Suite;
 
-use super::counting::{Counted, Counts, counted_plans, that_can_run, why_not_countable, why_not_simulated};
+use super::counting::{Counted, Counts, counted_plans, runnable_plans, why_not_countable, reason_not_simulated};
 use super::error::GateError;
-use super::tiers::{Gate, not_run, ran};
-use super::values::{Known, Reference, has_other_task, judge_values};
+use super::tiers::{Gate, not_run, empty_report};
+use super::values::{Known, Reference, has_task_changed, judge_values};
 use crate::policy::Policy;
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
 
 /// The command that writes the committed counts.
-const COMMIT_THEM: &str = "cargo consensus-bench baseline exact";
+const BASELINE_COMMAND: &str = "cargo consensus-bench baseline exact";
 /// The path of the committed counts within a repository.
 const EXACT_PATH: &str = "baselines/exact.json";
 
@@ -29,7 +29,7 @@ impl Gate<'_> {
             let reason = "the policy names no scenario: `[exact]` has an empty `scenarios`";
             return Ok(not_run(Tier::Exact, reason.into(), false));
         }
-        let reasons: Vec<String> = self.suite.all().iter().filter_map(why_not_simulated).collect();
+        let reasons: Vec<String> = self.suite.all().iter().filter_map(reason_not_simulated).collect();
         let none_committed = || {
             let missing = self.store.exact_baseline();
             matches!(missing, Err(StoreError::NoExactBaseline | StoreError::File(FileError::Missing { .. })))
@@ -38,16 +38,16 @@ impl Gate<'_> {
         if reasons.len() == self.suite.all().len() && none_committed() {
             return Ok(not_run(Tier::Exact, reasons.join("; "), false));
         }
-        let (plans, mut notes) = that_can_run(self.suite, plans);
+        let (plans, mut notes) = runnable_plans(self.suite, plans);
         let reference = match self.options.counts_of_base {
             true => self.counts_of_base(&plans, progress)?,
             false => match self.store.exact_baseline() {
-                Err(StoreError::File(FileError::Missing { .. })) if self.sides.is_first => {
-                    let reason = format!("no counts are committed yet: `{COMMIT_THEM}` writes them");
+                Err(StoreError::File(FileError::Missing { .. })) if self.sides.is_first_commit => {
+                    let reason = format!("no counts are committed yet: `{BASELINE_COMMAND}` writes them");
                     return Ok(not_run(Tier::Exact, reason, false));
                 }
                 Err(missing @ StoreError::File(FileError::Missing { .. })) => {
-                    return Err(GateError::NothingToCompare(format!("{missing}: `{COMMIT_THEM}` writes it")));
+                    return Err(GateError::NothingToCompare(format!("{missing}: `{BASELINE_COMMAND}` writes it")));
                 }
                 reference => reference?,
             },
@@ -57,24 +57,24 @@ impl Gate<'_> {
         let left_out = self.unreached_with_same_counts(&reference, base_committed.as_ref());
         let names = self.suite.all().iter().map(|one| one.name.clone());
         let suite = self.suite.select(&Vec::from_iter(names.filter(|name| !left_out.contains(name))))?;
-        let (plans, without_reads) = that_can_run(&suite, plans);
+        let (plans, without_reads) = runnable_plans(&suite, plans);
         notes.extend(without_reads);
         notes.extend(
             (!left_out.is_empty()).then(|| {
                 format!("not counted, because the change cannot reach them: {}", left_out.join(", "))
             }),
         );
-        let counts = Counts::of(&suite, &plans, policy, progress)?;
+        let counts = Counts::count_plans(&suite, &plans, policy, progress)?;
         let counted = &counts.counted;
         // A rule may name a metric that this change adds.
         self.check_names(Tier::Exact, reference.metrics().chain(counted.values().metrics()))?;
         let was_counted = |row: &str| !left_out.iter().any(|name| is_row_of(row, name));
-        let compared = |values| self.of_what_was_asked_for(values, counted).only(was_counted);
+        let compared = |values| self.only_requested(values, counted).only(was_counted);
         let (reference, base_committed) = (compared(reference), base_committed.map(compared));
         let (judged, findings) =
             judge(counted, counts.values(), &reference, committed, base_committed.as_ref(), policy);
         notes.extend(counted.not_simulated());
-        Ok(without_uncountable(TierReport { judged, findings, notes, ..ran(Tier::Exact) }, &suite))
+        Ok(fail_if_uncountable(TierReport { judged, findings, notes, ..empty_report(Tier::Exact) }, &suite))
     }
 
     /// Returns the protocols that need not be counted, because the change reaches only others and does not edit their
@@ -95,9 +95,9 @@ impl Gate<'_> {
 
     /// Returns the values without the rows of unselected protocols. In a scenario with reads, a protocol runs under one
     /// name per read mode.
-    fn of_what_was_asked_for(&self, values: ExactValues, counted: &Counted) -> ExactValues {
+    fn only_requested(&self, values: ExactValues, counted: &Counted) -> ExactValues {
         let ran = values.clone().only(|row| counted.results.iter().any(|result| row_of(result) == row));
-        self.of_this_suite(values).with(ran)
+        self.only_selected(values).with(ran)
     }
 
     /// Returns the base's committed counts, or `None` if there is no base or it has no counts.
@@ -110,7 +110,7 @@ impl Gate<'_> {
 
 /// Fails the tier if a protocol's counts differ and are meaningless, and drops these differences. Counts that equal the
 /// reference need no such check.
-fn without_uncountable(mut report: TierReport, suite: &Suite) -> TierReport {
+fn fail_if_uncountable(mut report: TierReport, suite: &Suite) -> TierReport {
     let mut reasons = Vec::new();
     for one in suite.all() {
         let differs =
@@ -136,7 +136,7 @@ fn is_row_of(row: &str, protocol: &str) -> bool {
 
 /// Returns the findings for rows that violated a guarantee or did not complete. Runs in virtual time do not fail by
 /// chance.
-fn broken(counted: &Counted, policy: &Policy) -> Vec<Finding> {
+fn failure_findings(counted: &Counted, policy: &Policy) -> Vec<Finding> {
     let finding = |result: &ScenarioResult, verdict, reason: String| {
         let ruling = policy.ruling(Tier::Exact, &row_of(result), "");
         Finding { verdict, reason: Some(reason), ..Finding::about(&row_of(result), ruling.effect) }
@@ -157,7 +157,7 @@ fn broken(counted: &Counted, policy: &Policy) -> Vec<Finding> {
     counted.results.iter().filter(ran).filter_map(of).collect()
 }
 
-fn known(counted: &Counted, row: &str, metric: &str) -> Option<Known> {
+fn unit_and_direction(counted: &Counted, row: &str, metric: &str) -> Option<Known> {
     let result = counted.results.iter().find(|result| row_of(result) == row)?;
     let Metric { unit, better, .. } = result.metric(metric)?;
     Some(Known { unit: unit.clone(), better: *better })
@@ -184,9 +184,9 @@ fn judge(
     base_committed: Option<&ExactValues>,
     policy: &Policy,
 ) -> (usize, Vec<Finding>) {
-    let source = if committed { Reference::Committed(COMMIT_THEM) } else { Reference::Base };
-    let known = |row: &str, metric: &str| known(counted, row, metric);
-    let mut findings = broken(counted, policy);
+    let source = if committed { Reference::Committed(BASELINE_COMMAND) } else { Reference::Base };
+    let known = |row: &str, metric: &str| unit_and_direction(counted, row, metric);
+    let mut findings = failure_findings(counted, policy);
     for finding in &mut findings {
         let is_failure = finding.verdict == FindingVerdict::Missing;
         if is_failure && was_never_counted(&finding.row, reference) {
@@ -201,7 +201,7 @@ fn judge(
     if let Some(before) = base_committed {
         let (_, declared) = judge_values(Tier::Exact, before, reference, Reference::Base, known, policy);
         findings.extend(declared.into_iter().map(|finding| {
-            let what = match has_other_task(before, reference, &finding.row) {
+            let what = match has_task_changed(before, reference, &finding.row) {
                 true => "its scenario changes, and the committed counts with it",
                 false => "the committed count changes too",
             };

@@ -51,12 +51,12 @@ pub enum InstructionsError {
 
 impl InstructionsError {
     /// Returns the error for a protocol that is not deterministic.
-    pub(super) fn of_protocol(protocol: &str, reason: String) -> InstructionsError {
+    pub(super) fn not_counted(protocol: &str, reason: String) -> InstructionsError {
         InstructionsError::NotUnderstood { what: format!("{protocol}{NOT_COUNTED}"), reason }
     }
 
     /// Converts the error of a program that was asked to run commits.
-    pub(super) fn of_program(error: PartError) -> InstructionsError {
+    pub(super) fn from_part_error(error: PartError) -> InstructionsError {
         match error {
             PartError::Unsafe { reason } => InstructionsError::Unsafe { reason },
             PartError::NotStarted { program, source } => {

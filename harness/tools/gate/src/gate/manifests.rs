@@ -9,7 +9,7 @@ use consensus_bench_run::manifests::read;
 use super::source::{Repository, SourceError};
 
 /// Returns whether only manifests are judged, so that cargo has nothing to build.
-pub(super) fn are_all(protocols: &[String]) -> bool {
+pub(super) fn cover_all(protocols: &[String]) -> bool {
     let named = named_manifests::all();
     let is_named =
         |name: &String| named.iter().any(|one| name.split([':', '+', '@']).next() == Some(&one.name));
@@ -42,7 +42,7 @@ pub(super) fn build(
 }
 
 /// Makes a copy of this program use these manifests instead of the named ones.
-pub(super) fn put_beside(program: &Path, manifests: &[NamedManifest]) -> Result<(), SourceError> {
+pub(super) fn write_beside(program: &Path, manifests: &[NamedManifest]) -> Result<(), SourceError> {
     let path = named_manifests::file_beside(program);
     let written = serde_json::to_vec(manifests)
         .map_err(std::io::Error::other)

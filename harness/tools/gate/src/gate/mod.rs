@@ -42,21 +42,21 @@ pub use crate::pair::PAIRED_METRICS;
 pub use crate::{policy, report};
 pub use consensus_bench_data::output::as_typed;
 pub use counting::{Counted, Counts, count, counted_plans, scenarios_of, why_not_countable};
-pub(crate) use coverage::{CoverageError, cover};
+pub(crate) use coverage::{CoverageError, measure_coverage};
 pub use error::GateError;
 pub use exact::judge_counts;
-pub(crate) use named::run_programs_on;
+pub(crate) use named::compare_programs_on;
 pub use named::{false_verdicts, run_named_pair};
 pub use options::{GateOptions, head_target};
-pub(crate) use paired::are_stripped_alike;
+pub(crate) use paired::are_stripped_identical;
 pub use paired::{CLIENTS, Contest, blocked_unmeasured, judge_contest, row};
 pub use prove::{
     Conformance, FailedTest, Library, PROOF_SCHEMA_VERSION, Patch, PatchError, Proof, ProofVerdict,
     ProveError, ProveOptions, SCHEDULES, prove,
 };
-pub(crate) use run::report_of_hang;
+pub(crate) use run::hang_report;
 pub use run::{Programs, run_gate, run_pair};
-pub(crate) use safety::explore_part;
+pub(crate) use safety::run_schedules;
 pub use safety::judge_safety;
 pub use targets::judge_targets;
 pub use values::{Known, Reference, judge_values};

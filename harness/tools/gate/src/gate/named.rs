@@ -12,15 +12,15 @@ use consensus_bench_run::suite::{Registration, Suite};
 
 use super::error::GateError;
 use super::options::{BASE, GateOptions, HEAD};
-use super::paired::{finding_of, listed_by};
-use super::run::{Programs, report_of};
-use super::sides::io;
-use super::tiers::{broken_promise, or_not_run, ran};
-use crate::pair::{Match, MatchLoad, MatchPlan, PairError, Player, Quantity, play, play_itself, row};
+use super::paired::{paired_finding, list_protocols};
+use super::run::{Programs, gate_report};
+use super::sides::io_error;
+use super::tiers::{violation_report, mark_not_run_if_empty, empty_report};
+use crate::pair::{Match, MatchLoad, MatchPlan, PairError, MatchSide, Quantity, run_matches, count_false_alarms, row};
 use crate::policy::PairedPolicy;
 use crate::report::{GateReport, Side, Tier, TierReport};
 
-const BUSY: &str = "the machine was too busy for anything but CPU time";
+const BUSY_NOTE: &str = "the machine was too busy for anything but CPU time";
 
 /// Runs both protocols interleaved on the scenario's cluster, with a second run of the base as the control, and judges
 /// the difference.
@@ -31,17 +31,17 @@ pub fn run_named_pair(
     options: &GateOptions,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let ruled = |quantity: Quantity| quantity.under(&options.policy, &head.name);
-    let (one, plan) = match_of([base, head], scenario, &options.policy.paired, ruled)?;
+    let ruled = |quantity: Quantity| quantity.with_policy_tolerance(&options.policy, &head.name);
+    let (one, plan) = match_and_plan([base, head], scenario, &options.policy.paired, ruled)?;
     let side = |one: &Registration| Side {
         name: format!("{} ({})", one.name, one.protocol.descriptor().implementation),
         commit: None,
     };
-    report_on(&[one], &plan, options, [base, head].map(side), progress)
+    run_and_report(&[one], &plan, options, [base, head].map(side), progress)
 }
 
 /// Judges one program against another, with each protocol of the suite on the scenario's cluster.
-pub(crate) fn run_programs_on(
+pub(crate) fn compare_programs_on(
     suite: &Suite,
     programs: &Programs,
     scenario: &Scenario,
@@ -49,55 +49,55 @@ pub(crate) fn run_programs_on(
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
     let (mut matches, mut plan) = (Vec::new(), MatchPlan::new(options.policy.paired.clone(), USUAL_SEED));
-    let whole = |path: &Path| path.canonicalize().map_err(|source| io(path, source));
+    let whole = |path: &Path| path.canonicalize().map_err(|source| io_error(path, source));
     let (base, head) = (whole(&programs.base)?, whole(&programs.head)?);
-    let known = [listed_by(&base, BASE)?, listed_by(&head, HEAD)?];
+    let known = [list_protocols(&base, BASE)?, list_protocols(&head, HEAD)?];
     for one in
         suite.all().iter().filter(|one| known.iter().all(|side| side.contains(&(one.name.clone(), true))))
     {
-        let ruled = |quantity: Quantity| quantity.under(&options.policy, &one.name);
-        let (mut found, own_plan) = match_of([one, one], scenario, &options.policy.paired, ruled)?;
-        (found.old.program, found.copy, found.new.program) = (base.clone(), base.clone(), head.clone());
+        let ruled = |quantity: Quantity| quantity.with_policy_tolerance(&options.policy, &one.name);
+        let (mut found, own_plan) = match_and_plan([one, one], scenario, &options.policy.paired, ruled)?;
+        (found.base.program, found.copy, found.head.program) = (base.clone(), base.clone(), head.clone());
         found.name.clone_from(&one.name);
         matches.push(found);
         plan = if is_server(&*one.protocol) { own_plan } else { plan };
     }
     let side = |path: &PathBuf| Side { name: path.display().to_string(), commit: None };
-    report_on(&matches, &plan, options, [&programs.base, &programs.head].map(side), progress)
+    run_and_report(&matches, &plan, options, [&programs.base, &programs.head].map(side), progress)
 }
 
-fn report_on(
+fn run_and_report(
     matches: &[Match],
     plan: &MatchPlan,
     options: &GateOptions,
     [base, head]: [Side; 2],
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let (started, mut tier) = (Instant::now(), ran(Tier::Paired));
-    for (one, played) in matches.iter().zip(play(matches, plan, progress)) {
-        let protocol = &one.new.protocol;
+    let (started, mut tier) = (Instant::now(), empty_report(Tier::Paired));
+    for (one, played) in matches.iter().zip(run_matches(matches, plan, progress)) {
+        let protocol = &one.head.protocol;
         let finding = |quantity: &Quantity| {
             let (judged, medians) =
                 (*played.metrics.get(quantity.metric)?, played.medians.get(quantity.metric));
-            Some(finding_of(&options.policy, &row(protocol), quantity, Some(judged), medians.copied()))
+            Some(paired_finding(&options.policy, &row(protocol), quantity, Some(judged), medians.copied()))
         };
-        match played.why_not.clone() {
+        match played.failure.clone() {
             Some(reason) if played.exit_code == EXIT_UNSAFE => {
                 tier.findings
-                    .extend(broken_promise(Tier::Paired, &row(protocol), reason, &options.policy).findings);
+                    .extend(violation_report(Tier::Paired, &row(protocol), reason, &options.policy).findings);
             }
             Some(reason) if played.exit_code == EXIT_TOOL => {
                 return Err(PairError::Failed { arm: HEAD.into(), protocol: protocol.clone(), reason }.into());
             }
             why_not => {
                 tier.findings.extend(one.quantities.iter().filter_map(finding));
-                tier.notes.extend(why_not.into_iter().chain(played.was_busy.then(|| BUSY.into())));
+                tier.notes.extend(why_not.into_iter().chain(played.was_busy.then(|| BUSY_NOTE.into())));
             }
         }
     }
     tier.notes.dedup();
     let tier = TierReport { judged: tier.findings.len(), seconds: started.elapsed().as_secs_f64(), ..tier };
-    Ok(report_of(options, vec![or_not_run(tier)], Some(base), head, Vec::new()))
+    Ok(gate_report(options, vec![mark_not_run_if_empty(tier)], Some(base), head, Vec::new()))
 }
 
 /// Compares a server with itself, in `matches` comparisons resampled from `rounds` rounds on this machine. Returns the
@@ -109,35 +109,35 @@ pub fn false_verdicts(
     (rounds, matches): (usize, usize),
     progress: impl Fn(&str),
 ) -> Result<usize, String> {
-    let ruled = |quantity: Quantity| quantity.tolerating(policy.tolerance);
+    let ruled = |quantity: Quantity| quantity.with_min_tolerance(policy.tolerance);
     let (one, plan) =
-        match_of([server, server], scenario, policy, ruled).map_err(|error| error.to_string())?;
-    play_itself(&one, &plan, (rounds, matches), progress)
+        match_and_plan([server, server], scenario, policy, ruled).map_err(|error| error.to_string())?;
+    count_false_alarms(&one, &plan, (rounds, matches), progress)
 }
 
-fn match_of(
+fn match_and_plan(
     [base, head]: [&Registration; 2],
     scenario: &Scenario,
     policy: &PairedPolicy,
     ruled: impl Fn(Quantity) -> Quantity,
 ) -> Result<(Match, MatchPlan), GateError> {
-    let itself = std::env::current_exe().map_err(|source| io("this program", source))?;
-    let player = |one: &Registration| Player {
+    let itself = std::env::current_exe().map_err(|source| io_error("this program", source))?;
+    let player = |one: &Registration| MatchSide {
         program: itself.clone(),
         protocol: one.name.clone(),
         settings: one.settings.clone(),
     };
     let are_servers = is_server(&*base.protocol);
-    let ruled = |quantity: Quantity| ruled(if are_servers { quantity.of_servers() } else { quantity });
+    let ruled = |quantity: Quantity| ruled(if are_servers { quantity.for_servers() } else { quantity });
     let one = Match {
         name: format!("{} and {}", base.name, head.name),
         cluster: scenario.cluster("pair"),
         load: MatchLoad::Timed(LoadKind::Closed { clients: scenario.clients.max(1) }),
-        quantities: Quantity::OF_LOADS.map(ruled).into(),
-        old: player(base),
+        quantities: Quantity::LOAD_QUANTITIES.map(ruled).into(),
+        base: player(base),
         copy: itself.clone(),
-        new: player(head),
+        head: player(head),
     };
     let plan = MatchPlan::new(policy.clone(), USUAL_SEED);
-    Ok((one, if are_servers { plan.of_servers() } else { plan }))
+    Ok((one, if are_servers { plan.for_servers() } else { plan }))
 }

@@ -35,10 +35,10 @@ pub struct GateOptions {
 
 /// Returns the head's target directory, which is kept to speed up the next build.
 pub fn head_target(store: &Store) -> PathBuf {
-    target_of(store, HEAD)
+    target_dir(store, HEAD)
 }
 
 /// Returns a side's target directory.
-pub(super) fn target_of(store: &Store, side: &str) -> PathBuf {
+pub(super) fn target_dir(store: &Store, side: &str) -> PathBuf {
     store.home.join(FOLDER).join(format!("{side}-target"))
 }

@@ -15,12 +15,12 @@ use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::write_stripped;
 use consensus_bench_run::run::{stoppable, time_limit};
 
-use self::judging::Benches;
-pub(super) use self::judging::finding_of;
+use self::judging::ContestRounds;
+pub(super) use self::judging::paired_finding;
 pub use self::unmeasured::blocked_unmeasured;
 use super::error::GateError;
-use super::sides::Built;
-use super::tiers::{Gate, broken_promise, ran, status_without};
+use super::sides::BuiltPrograms;
+use super::tiers::{Gate, violation_report, empty_report, status_after_skipping};
 pub use crate::pair::row;
 use crate::pair::{
     Arm, Arms, Block, BlockSpec, NOISE_FILE, Noise, PAIRED_METRICS, PairError, calibrate_commits,
@@ -32,12 +32,12 @@ const BASE: &str = "base";
 const HEAD: &str = "head";
 const COPY: &str = "copy";
 /// The bytes that precede the linker's build id, and the length of that id.
-const BUILD_ID: &[u8] = b"\x03\0\0\0GNU\0";
+const BUILD_ID_PREFIX: &[u8] = b"\x03\0\0\0GNU\0";
 const BUILD_ID_BYTES: usize = 20;
 /// The build folders of the two sides, as they appear in the programs.
-const FOLDERS: [&[u8]; 2] = [b"/gate/base/", b"/gate/head/"];
+const BUILD_FOLDERS: [&[u8]; 2] = [b"/gate/base/", b"/gate/head/"];
 /// The reason given when there are fewer rounds than the policy requires.
-const NO_TIME: &str = "the time budget ran out (`minutes` in [budget] of the policy)";
+const OUT_OF_TIME_REASON: &str = "the time budget ran out (`minutes` in [budget] of the policy)";
 /// Clients of the closed loop.
 pub const CLIENTS: usize = 64;
 
@@ -62,7 +62,7 @@ pub struct Contest<'a> {
 
 impl<'a> Contest<'a> {
     /// Creates a contest for recorded rounds, without programs or noise data.
-    fn of_records(protocols: &'a [String], policy: &'a Policy, seed: u64) -> Self {
+    fn for_recorded_rounds(protocols: &'a [String], policy: &'a Policy, seed: u64) -> Self {
         let none = Path::new("");
         Contest { base: none, copy: none, head: none, protocols, noise: None, policy, seed }
     }
@@ -85,17 +85,17 @@ pub struct Outcome {
 
 impl Gate<'_> {
     pub(super) fn paired(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
-        match self.built(progress)? {
+        match self.build_programs(progress)? {
             // With manifests, identical copies of this program may start different replica programs.
             Some(built) if named_manifests::all().is_empty() && is_same_program(&built.base, &built.head) => {
-                let protocols = protocols_of(&built.head, HEAD)?;
+                let protocols = closed_loop_protocols(&built.head, HEAD)?;
                 let judged =
                     protocols.iter().filter(|name| self.is_reached(name)).count() * PAIRED_METRICS.len();
                 let notes =
                     vec!["base and head are the same program, byte for byte: nothing was measured".into()];
-                Ok(TierReport { judged, notes, ..ran(Tier::Paired) })
+                Ok(TierReport { judged, notes, ..empty_report(Tier::Paired) })
             }
-            Some(built) => self.contest(&built, progress),
+            Some(built) => self.run_contest(&built, progress),
             None => {
                 let reason = "there is no base: give one with `--base`".into();
                 self.nothing_to_compare(Tier::Paired, reason, false)
@@ -103,21 +103,21 @@ impl Gate<'_> {
         }
     }
 
-    pub(super) fn contest(
+    pub(super) fn run_contest(
         &mut self,
-        built: &Built,
+        built: &BuiltPrograms,
         progress: &impl Fn(&str),
     ) -> Result<TierReport, GateError> {
-        let (policy, until) = (&self.options.policy, self.time.end_of(Tier::Paired));
-        let of_base = listed_by(&built.base, BASE)?;
+        let (policy, until) = (&self.options.policy, self.time.deadline_for(Tier::Paired));
+        let of_base = list_protocols(&built.base, BASE)?;
         let mut protocols = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
-        let of_head = listed_by(&built.head, HEAD)?;
+        let of_head = list_protocols(&built.head, HEAD)?;
         protocols.retain(|one| {
             [&of_base, &of_head].iter().all(|side| side.iter().any(|(name, _)| *name == one.name))
         });
-        let names = Vec::from_iter(protocols.iter().flat_map(|one| aged_and_durable::names_of(&one.name)));
-        self.remember(Tier::Paired, names.iter().map(|(row, metric)| (row.as_str(), *metric)));
-        let mut report = self.contest_with_noise(built, progress)?.0;
+        let names = Vec::from_iter(protocols.iter().flat_map(|one| aged_and_durable::metric_names(&one.name)));
+        self.record_names(Tier::Paired, names.iter().map(|(row, metric)| (row.as_str(), *metric)));
+        let mut report = self.run_closed_loops(built, progress)?.0;
         if report.findings.iter().all(|finding| finding.verdict != FindingVerdict::Unsafe) {
             let (findings, notes) = aged_and_durable::judge(&protocols, built, policy, until, progress);
             report.judged += findings.iter().filter(|finding| finding.shift.is_some()).count();
@@ -129,17 +129,17 @@ impl Gate<'_> {
 
     /// Runs the closed-loop comparisons. Returns the report, and the largest shift of CPU time between the base and its
     /// copy.
-    pub(super) fn contest_with_noise(
+    pub(super) fn run_closed_loops(
         &mut self,
-        built: &Built,
+        built: &BuiltPrograms,
         progress: &impl Fn(&str),
     ) -> Result<(TierReport, f64), GateError> {
         let policy = &self.options.policy;
         let noise = Noise::read(&self.store.machine_file(NOISE_FILE), &self.store.fingerprint)?;
-        let (of_base, of_head) = (protocols_of(&built.base, BASE)?, protocols_of(&built.head, HEAD)?);
+        let (of_base, of_head) = (closed_loop_protocols(&built.base, BASE)?, closed_loop_protocols(&built.head, HEAD)?);
         let rows: Vec<String> = of_base.iter().chain(&of_head).map(|name| row(name)).collect();
         let names = rows.iter().flat_map(|row| PAIRED_METRICS.map(|(metric, ..)| (row.as_str(), metric)));
-        self.remember(Tier::Paired, names);
+        self.record_names(Tier::Paired, names);
         let measured = |name: &&String| self.is_reached(name);
         let both: Vec<String> =
             of_head.iter().filter(|name| of_base.contains(name)).filter(measured).cloned().collect();
@@ -153,11 +153,11 @@ impl Gate<'_> {
             seed: USUAL_SEED,
         };
         // The limit does not cut the contest off. The contest only uses it to plan its rounds.
-        let limit = self.time.end_of(Tier::Paired);
+        let limit = self.time.deadline_for(Tier::Paired);
         let found = stoppable(Some(limit), || judge_contest(&contest, progress));
         let found = match found.unwrap_or(Err(PairError::Interrupted)) {
             Err(PairError::Unsafe { arm, protocol, reason }) if arm == HEAD => {
-                return Ok((broken_promise(Tier::Paired, &row(&protocol), reason, policy), 0.0));
+                return Ok((violation_report(Tier::Paired, &row(&protocol), reason, policy), 0.0));
             }
             found => found?,
         };
@@ -177,9 +177,9 @@ impl Gate<'_> {
         // A protocol that the base lacks was not compared with anything.
         let judged = findings.iter().filter(|finding| finding.verdict != FindingVerdict::New).count();
         let (control, notes) = (Some(found.control), found.notes);
-        let status = status_without(Tier::Paired, &found.left_out, policy);
+        let status = status_after_skipping(Tier::Paired, &found.left_out, policy);
         Ok((
-            TierReport { status, judged, findings, control, notes, ..ran(Tier::Paired) },
+            TierReport { status, judged, findings, control, notes, ..empty_report(Tier::Paired) },
             found.noise_of_cpu_time,
         ))
     }
@@ -194,41 +194,41 @@ pub(super) fn is_same_program(one: &Path, other: &Path) -> bool {
     };
     stripped(one, BASE)
         .zip(stripped(other, HEAD))
-        .is_some_and(|(one, other)| are_stripped_alike(&one, &other))
+        .is_some_and(|(one, other)| are_stripped_identical(&one, &other))
 }
 
 /// Returns whether two programs without debug sections are identical in everything that runs.
-pub(crate) fn are_stripped_alike(one: &Path, other: &Path) -> bool {
+pub(crate) fn are_stripped_identical(one: &Path, other: &Path) -> bool {
     let contents = std::fs::read(one).ok().zip(std::fs::read(other).ok());
-    contents.is_some_and(|(one, other)| one == other || differ_in_names_alone(&one, &other))
+    contents.is_some_and(|(one, other)| one == other || differ_only_in_build_ids(&one, &other))
 }
 
 /// Returns whether two programs differ only in the linker's build id and the build folder, whose path is equally long
 /// on both sides.
-fn differ_in_names_alone(one: &[u8], other: &[u8]) -> bool {
+fn differ_only_in_build_ids(one: &[u8], other: &[u8]) -> bool {
     let around = |bytes: &[u8], index: usize, before: usize, after: usize, wanted: &[u8]| {
         let part = &bytes[index.saturating_sub(before)..(index + after).min(bytes.len())];
         part.windows(wanted.len()).any(|window| window == wanted)
     };
     let is_name = |index: usize| {
-        around(one, index, BUILD_ID.len() + BUILD_ID_BYTES - 1, 0, BUILD_ID)
-            || (around(one, index, FOLDERS[0].len(), FOLDERS[0].len(), FOLDERS[0])
-                && around(other, index, FOLDERS[1].len(), FOLDERS[1].len(), FOLDERS[1]))
+        around(one, index, BUILD_ID_PREFIX.len() + BUILD_ID_BYTES - 1, 0, BUILD_ID_PREFIX)
+            || (around(one, index, BUILD_FOLDERS[0].len(), BUILD_FOLDERS[0].len(), BUILD_FOLDERS[0])
+                && around(other, index, BUILD_FOLDERS[1].len(), BUILD_FOLDERS[1].len(), BUILD_FOLDERS[1]))
     };
     let differs = |(index, (one, other)): (usize, (&u8, &u8))| (one != other).then_some(index);
     one.len() == other.len() && one.iter().zip(other).enumerate().filter_map(differs).all(is_name)
 }
 
 /// Returns the protocols that a program knows and that can be measured in a closed loop.
-fn protocols_of(program: &Path, side: &str) -> Result<Vec<String>, GateError> {
-    Ok(listed_by(program, side)?
+fn closed_loop_protocols(program: &Path, side: &str) -> Result<Vec<String>, GateError> {
+    Ok(list_protocols(program, side)?
         .into_iter()
         .filter_map(|(name, has_closed_loop)| has_closed_loop.then_some(name))
         .collect())
 }
 
 /// Returns all protocols that a program knows, each with whether it can be measured in a long closed loop.
-pub(super) fn listed_by(program: &Path, side: &str) -> Result<Vec<(String, bool)>, GateError> {
+pub(super) fn list_protocols(program: &Path, side: &str) -> Result<Vec<(String, bool)>, GateError> {
     let no_list = |reason: String| PairError::NoBlock { arm: side.into(), reason };
     let output = Command::new(program)
         .args(["list", "--format", "json"])
@@ -256,7 +256,7 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
     let base = arm(BASE, contest.base);
     let arms = vec![base.clone(), arm(HEAD, contest.head), arm(COPY, contest.copy)];
     let arms = Arms { arms, seed: contest.seed };
-    let benches = Benches::new(contest);
+    let benches = ContestRounds::new(contest);
     let mut specs = Vec::new();
     for &protocol in &benches.protocols {
         progress(&format!("paired/{protocol}: measuring the time per commit"));
@@ -272,7 +272,7 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
         warms_up: true,
         until: time_limit(),
     };
-    let mut builds = Builds { benches, arms, specs, progress: &progress };
+    let mut builds = ContestRunner { benches, arms, specs, progress: &progress };
     let course = screen_and_confirm(&mut builds, &design)?;
     if !course.interrupted.is_empty() {
         return Err(PairError::Interrupted);
@@ -281,24 +281,24 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
     outcome.left_out = course.left_out.iter().map(|(index, _)| row(&builds.specs[*index].protocol)).collect();
     outcome.notes.extend(course.left_out.iter().map(|(index, took)| {
         let (row, seconds) = (row(&builds.specs[*index].protocol), took.as_secs_f64());
-        format!("{row}: not measured: a round takes {seconds:.0} s: {NO_TIME}")
+        format!("{row}: not measured: a round takes {seconds:.0} s: {OUT_OF_TIME_REASON}")
     }));
     let usual = policy.confirm_pairs;
     outcome
         .notes
-        .extend(course.shortened_to.map(|fewest| format!("{fewest} pairs instead of {usual}: {NO_TIME}")));
+        .extend(course.shortened_to.map(|fewest| format!("{fewest} pairs instead of {usual}: {OUT_OF_TIME_REASON}")));
     Ok(outcome)
 }
 
 /// Base, head and copy as the sides of one comparison for each protocol.
-struct Builds<'a> {
-    benches: Benches<'a>,
+struct ContestRunner<'a> {
+    benches: ContestRounds<'a>,
     arms: Arms,
     specs: Vec<BlockSpec>,
     progress: &'a dyn Fn(&str),
 }
 
-impl Sides for Builds<'_> {
+impl Sides for ContestRunner<'_> {
     type Block = Block;
     type Error = PairError;
 
@@ -325,13 +325,13 @@ impl Sides for Builds<'_> {
     }
 }
 
-impl Screening for Builds<'_> {
+impl Screening for ContestRunner<'_> {
     fn look(&self, comparisons: &[usize]) -> Vec<Look> {
         comparisons.iter().map(|&index| self.benches.look(index)).collect()
     }
 
     fn rounds_to_confirm(&self, comparison: usize, _: usize) -> usize {
-        self.benches.to_confirm(comparison)
+        self.benches.confirm_rounds_needed(comparison)
     }
 }
 
@@ -343,11 +343,11 @@ mod tests {
     fn only_build_id_and_folder_may_differ() {
         let program = |folder: &str, id: u8, code: u8| {
             let text = format!("/x/gate/{folder}/harness");
-            [b"elf", BUILD_ID, &[id; BUILD_ID_BYTES], &[code], b"0123456789abcdef", text.as_bytes()].concat()
+            [b"elf", BUILD_ID_PREFIX, &[id; BUILD_ID_BYTES], &[code], b"0123456789abcdef", text.as_bytes()].concat()
         };
         let base = program("base", 1, 7);
-        assert!(differ_in_names_alone(&base, &program("head", 2, 7)));
-        assert!(!differ_in_names_alone(&base, &program("head", 2, 8)));
-        assert!(!differ_in_names_alone(&base, &base[1..]));
+        assert!(differ_only_in_build_ids(&base, &program("head", 2, 7)));
+        assert!(!differ_only_in_build_ids(&base, &program("head", 2, 8)));
+        assert!(!differ_only_in_build_ids(&base, &base[1..]));
     }
 }

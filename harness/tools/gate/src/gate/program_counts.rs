@@ -11,7 +11,7 @@ use consensus_bench_data::results::{Outcome, ScenarioResult};
 
 use super::error::GateError;
 use super::options::BASE;
-use super::sides::io;
+use super::sides::io_error;
 use super::tiers::Gate;
 
 impl Gate<'_> {
@@ -21,10 +21,10 @@ impl Gate<'_> {
         plans: &[Plan],
         progress: &impl Fn(&str),
     ) -> Result<ExactValues, GateError> {
-        let Some(built) = self.built(progress)? else {
+        let Some(built) = self.build_programs(progress)? else {
             return Err(GateError::BaseCounts("there is no base: give one with `--base`".into()));
         };
-        let results = self.results_of(&built.base, BASE, plans, progress)?;
+        let results = self.run_plans(&built.base, BASE, plans, progress)?;
         if let Some(broken) = results.iter().find(|result| result.outcome == Outcome::Unsafe) {
             return Err(GateError::BaseCounts(format!("it violated safety in {}", row_of(broken))));
         }
@@ -33,7 +33,7 @@ impl Gate<'_> {
 
     /// Returns the results of one side's program. Scenarios that it lacks, such as one that the change adds, are left
     /// out.
-    pub(super) fn results_of(
+    pub(super) fn run_plans(
         &mut self,
         program: &Path,
         side: &str,
@@ -47,12 +47,12 @@ impl Gate<'_> {
         }
         let mut results: Vec<ScenarioResult> = Vec::new();
         // A program that lacks a selected protocol would run nothing, so it runs all its protocols instead.
-        let only = match program_knows(program, &self.options.protocols)? {
+        let only = match has_protocols(program, &self.options.protocols)? {
             true => self.options.protocols.as_slice(),
             false => &[],
         };
         for ((file, seed), mut names) in runs {
-            let known = scenarios_known_to(program, file.as_deref())?;
+            let known = list_scenarios(program, file.as_deref())?;
             names.retain(|name| {
                 let is_known = known.iter().any(|known| known == name);
                 let note = format!(
@@ -65,7 +65,7 @@ impl Gate<'_> {
             });
             if !names.is_empty() {
                 progress(&format!("counts of the {side}, seed {seed}"));
-                results.extend(run_of(program, file.as_deref(), &names, seed, only)?);
+                results.extend(run_scenarios(program, file.as_deref(), &names, seed, only)?);
             }
         }
         Ok(results)
@@ -73,39 +73,39 @@ impl Gate<'_> {
 }
 
 /// Returns whether a program has all of these protocols.
-fn program_knows(program: &Path, protocols: &[String]) -> Result<bool, GateError> {
-    let known = listed_by(program, None, "protocols")?;
+fn has_protocols(program: &Path, protocols: &[String]) -> Result<bool, GateError> {
+    let known = list_names(program, None, "protocols")?;
     Ok(protocols.iter().all(|protocol| known.contains(protocol)))
 }
 
 /// Returns the scenarios that another commit's program can run, from `file` or built in. The list is empty if the
 /// program can't read the file, for example because of newer keys.
-fn scenarios_known_to(program: &Path, file: Option<&Path>) -> Result<Vec<String>, GateError> {
-    listed_by(program, file, "scenarios")
+fn list_scenarios(program: &Path, file: Option<&Path>) -> Result<Vec<String>, GateError> {
+    list_names(program, file, "scenarios")
 }
 
 /// Returns the names under the key `what` in the output of a program's `list` command.
-fn listed_by(program: &Path, file: Option<&Path>, what: &str) -> Result<Vec<String>, GateError> {
+fn list_names(program: &Path, file: Option<&Path>, what: &str) -> Result<Vec<String>, GateError> {
     let mut command = Command::new(program);
     command.args(["list", "--format", "json"]);
     if let Some(file) = file {
         command.arg("--file").arg(file);
     }
-    let output = command.output().map_err(|source| io(program, source))?;
+    let output = command.output().map_err(|source| io_error(program, source))?;
     let listed: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let all = listed[what].as_array().into_iter().flatten();
     Ok(all.filter_map(|one| Some(one["name"].as_str()?.to_string())).collect())
 }
 
 /// Runs scenarios in virtual time with another commit's program.
-fn run_of(
+fn run_scenarios(
     program: &Path,
     file: Option<&Path>,
     names: &[&str],
     seed: u64,
     protocols: &[String],
 ) -> Result<Vec<ScenarioResult>, GateError> {
-    let home = tempfile::tempdir().map_err(|source| io("folder for runs", source))?;
+    let home = tempfile::tempdir().map_err(|source| io_error("folder for runs", source))?;
     let mut command = Command::new(program);
     command
         .args(["run", "--quiet", "--no-history", "--format", "json"])
@@ -117,7 +117,7 @@ fn run_of(
     if !protocols.is_empty() {
         command.args(["--protocol", &protocols.join(",")]);
     }
-    let output = command.output().map_err(|source| io(program, source))?;
+    let output = command.output().map_err(|source| io_error(program, source))?;
     // The results record which rows failed or were unsafe, so the exit code matters only if there are none.
     match files::parse_results(Path::new("the base's counts"), &output.stdout) {
         Ok(run) => Ok(run.results),
@@ -143,7 +143,7 @@ mod tests {
         // inherit the handle and prevent the script from starting.
         let script = r#"printf '#!/bin/sh\ncat "$0.json"\necho FAILED >&2\nexit 1\n' >"$0" && chmod +x "$0""#;
         assert!(Command::new("sh").args(["-c", script]).arg(&program).status().unwrap().success());
-        let counted = || run_of(&program, None, &["cost"], 1, &[]);
+        let counted = || run_scenarios(&program, None, &["cost"], 1, &[]);
         assert!(matches!(counted(), Err(GateError::BaseCounts(why)) if why == "FAILED"));
         std::fs::write(results, SAMPLE).unwrap();
         assert!(!counted().unwrap().is_empty());

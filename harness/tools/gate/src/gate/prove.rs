@@ -42,7 +42,7 @@ pub use verdict::{PROOF_SCHEMA_VERSION, Proof, ProofVerdict};
 /// that.
 pub const SCHEDULES: u64 = 10_000;
 /// The length of a commit hash in commands.
-const SHORT_COMMIT: usize = 12;
+const SHORT_HASH_LEN: usize = 12;
 
 /// The options of a proof.
 #[derive(Clone, Debug)]
@@ -128,17 +128,17 @@ pub fn prove(
         tiers: vec![Tier::Exact, Tier::Safety, Tier::Paired],
         tiers_named: true,
         protocols: vec![options.protocol.clone()],
-        base: Some(base_of(store, options)?),
+        base: Some(resolve_base(store, options)?),
         counts_of_base: true,
-        policy: options.policy.to_prove(options.schedules).map_err(GateError::from)?,
+        policy: options.policy.for_proof(options.schedules).map_err(GateError::from)?,
         policy_path: options.policy_path.clone(),
         reproduce: String::new(),
     };
     check_policy(suite, store, &gate_options)?;
     let suite = &suite.select(&gate_options.protocols)?;
     let mut gate = Gate::new(suite, store, &gate_options)?;
-    let mut proof = begin(registration, &gate, options)?;
-    let ended = fill(&mut proof, &mut gate, registration, &options.patches, &progress);
+    let mut proof = empty_proof(registration, &gate, options)?;
+    let ended = run_checks(&mut proof, &mut gate, registration, &options.patches, &progress);
     // A step that Ctrl-C interrupted must not count as a failure.
     if interrupt::requested() {
         return Err(GateError::Interrupted.into());
@@ -159,7 +159,7 @@ fn check_protocol(registration: &Registration) -> Result<(), ProveError> {
     }
 }
 
-fn base_of(store: &Store, options: &ProveOptions) -> Result<String, ProveError> {
+fn resolve_base(store: &Store, options: &ProveOptions) -> Result<String, ProveError> {
     match &options.base {
         _ if !options.patches.is_empty() => Ok("HEAD".into()),
         Some(base) => Ok(base.clone()),
@@ -171,7 +171,7 @@ fn base_of(store: &Store, options: &ProveOptions) -> Result<String, ProveError> 
 }
 
 /// Returns a proof that names the two sides and has no results yet.
-fn begin(registration: &Registration, gate: &Gate<'_>, options: &ProveOptions) -> Result<Proof, ProveError> {
+fn empty_proof(registration: &Registration, gate: &Gate<'_>, options: &ProveOptions) -> Result<Proof, ProveError> {
     // The sides are missing only if the base is the all-zero commit.
     let (Some(base), Some(head)) = (gate.sides.base(), gate.sides.head()) else {
         return Err(ProveError::NoBaseBranch);
@@ -194,14 +194,14 @@ fn begin(registration: &Registration, gate: &Gate<'_>, options: &ProveOptions) -
         byzantine_schedules: 0,
         speed: None,
         notes: Vec::new(),
-        reproduce: commands(options, &base, &head),
+        reproduce: reproduce_commands(options, &base, &head),
         base,
         head,
     })
 }
 
 /// Builds both sides, and runs the checks in order until one finds a violation.
-fn fill(
+fn run_checks(
     proof: &mut Proof,
     gate: &mut Gate<'_>,
     registration: &Registration,
@@ -217,34 +217,34 @@ fn fill(
         patches => Touched::Packages(patches.iter().map(|patch| patch.package.clone()).collect()),
     };
     let tests = conformance::find(&trees[1], &touched)?;
-    let Some(built) = gate.built(progress).map_err(not_built)? else { return Ok(()) };
+    let Some(built) = gate.build_programs(progress).map_err(shorten_build_error)? else { return Ok(()) };
     proof.same_program = is_same_program(&built.base, &built.head);
     if proof.same_program {
         return Ok(());
     }
-    let counts = gate.counts_of_both(progress)?;
+    let counts = gate.compare_counts(progress)?;
     if counts.judged == 0 {
         return Err(ProveError::NothingCounted);
     }
     proof.counts = Some(counts);
-    if proof.breaks_a_promise() {
+    if proof.has_violation() {
         return Ok(());
     }
     let tests = conformance::run(tests, &trees[1], &gate.sides.target(HEAD), progress)?;
-    if let Some(failed) = conformance::fails_too(&tests, &trees[0], &gate.sides.target(BASE), progress) {
-        return Err(unsafe_base(&format!("its test `{}` fails: {}", failed.name, failed.reason)));
+    if let Some(failed) = conformance::first_shared_failure(&tests, &trees[0], &gate.sides.target(BASE), progress) {
+        return Err(unsafe_base_error(&format!("its test `{}` fails: {}", failed.name, failed.reason)));
     }
     proof.conformance = Some(tests);
-    if proof.breaks_a_promise() {
+    if proof.has_violation() {
         return Ok(());
     }
     let count = gate.options.policy.safety.schedules;
     schedules::run(proof, &built, registration, count, progress)?;
-    if !proof.breaks_a_promise() {
+    if !proof.has_violation() {
         assertions::run(proof, &gate.sides, registration, count, progress)?;
     }
-    if !proof.breaks_a_promise() {
-        let (mut speed, noise_of_cpu_time) = gate.contest_with_noise(&built, progress)?;
+    if !proof.has_violation() {
+        let (mut speed, noise_of_cpu_time) = gate.run_closed_loops(&built, progress)?;
         // Report only the noise of CPU time, which alone decides. Latency varies more.
         speed.control.iter_mut().for_each(|control| control.largest_shift = noise_of_cpu_time);
         proof.speed = Some(speed);
@@ -253,7 +253,7 @@ fn fill(
 }
 
 /// Returns the error for a base that violates a guarantee, and so cannot serve as a reference.
-fn unsafe_base(how: &str) -> ProveError {
+fn unsafe_base_error(how: &str) -> ProveError {
     let reason = format!(
         "the base violates a guarantee too, so fix that first: {}",
         with_own_command(how.to_string())
@@ -262,10 +262,10 @@ fn unsafe_base(how: &str) -> ProveError {
 }
 
 /// Returns the commands that reproduce the proof, in order.
-fn commands(options: &ProveOptions, base: &Side, head: &Side) -> Vec<String> {
+fn reproduce_commands(options: &ProveOptions, base: &Side, head: &Side) -> Vec<String> {
     let short = |side: &Side| {
         let commit = side.commit.as_deref().unwrap_or(&side.name);
-        commit[..SHORT_COMMIT.min(commit.len())].to_string()
+        commit[..SHORT_HASH_LEN.min(commit.len())].to_string()
     };
     let mut words = vec!["--protocol".to_string(), as_typed(&options.protocol)];
     if options.patches.is_empty() {
@@ -282,7 +282,7 @@ fn commands(options: &ProveOptions, base: &Side, head: &Side) -> Vec<String> {
 }
 
 /// Shortens a build failure to one line.
-fn not_built(error: GateError) -> ProveError {
+fn shorten_build_error(error: GateError) -> ProveError {
     match error {
         GateError::Source(SourceError::Build { name, output }) => {
             ProveError::NotBuilt { side: name, reason: first_error(&output) }

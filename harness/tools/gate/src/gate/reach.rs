@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_run::suite::Suite;
 
-use super::source::metadata::{Graph, Unit};
+use super::source::metadata::{Graph, BuildUnit};
 
 /// The library that every suite runs on.
-const HARNESS: &str = "consensus_bench";
+const HARNESS_LIBRARY: &str = "consensus_bench";
 /// The files and folders of a workspace that are only reference data for the gate.
 const NOT_BUILT: [&str; 2] = ["baselines", super::accepted::FILE];
 
@@ -18,7 +18,7 @@ pub(super) struct Change {
     /// The files that differ in more than comments. All paths start at the top of the repository.
     pub(super) files: Vec<PathBuf>,
     /// The workspace's folder.
-    pub(super) place: PathBuf,
+    pub(super) workspace_path: PathBuf,
     /// The workspace's `Cargo.toml` in the base and in the head.
     pub(super) manifests: [Option<Vec<u8>>; 2],
     /// The graphs of the base and the head, if cargo has both.
@@ -64,7 +64,7 @@ impl Change {
     /// protocols.
     fn reached_among<'a>(&self, adapters: &[Adapter<'a>], program: &str) -> Result<Vec<&'a str>, String> {
         let is_built =
-            |file: &&PathBuf| !NOT_BUILT.iter().any(|name| file.starts_with(self.place.join(name)));
+            |file: &&PathBuf| !NOT_BUILT.iter().any(|name| file.starts_with(self.workspace_path.join(name)));
         let files = Vec::from_iter(self.files.iter().filter(is_built));
         let Some(first) = files.first() else { return Ok(Vec::new()) };
         let (base, head) = self.graphs.as_ref().ok_or_else(|| first.display().to_string())?;
@@ -82,12 +82,12 @@ impl Change {
         for file in files {
             changed.extend(self.package_of(file, head).map_err(|()| file.display().to_string())?);
         }
-        let harness = built_from(head, |unit| unit.library.as_deref() == Some(HARNESS));
-        let code_of = |adapter: &Adapter<'_>| code_of(head, adapter.path);
+        let harness = dependency_closure(head, |unit| unit.library.as_deref() == Some(HARNESS_LIBRARY));
+        let code_of = |adapter: &Adapter<'_>| packages_of_type(head, adapter.path);
         // The package of an adapter that uses the harness may also list the other protocols.
         let is_apart = |code: &BTreeSet<&str>| harness.is_empty() || !code.is_superset(&harness);
         let of_adapters = BTreeSet::from_iter(adapters.iter().map(code_of).filter(is_apart).flatten());
-        let of_program = built_from(head, |unit| unit.programs.iter().any(|name| name == program));
+        let of_program = dependency_closure(head, |unit| unit.programs.iter().any(|name| name == program));
         // A package of the program that belongs to no adapter lists or configures the protocols.
         let joins_them =
             |key: &str| !of_adapters.contains(key) && (of_program.is_empty() || of_program.contains(key));
@@ -106,10 +106,10 @@ impl Change {
 
     /// Returns the package that holds a file, or `None` for a file whose effect the graphs show.
     fn package_of<'a>(&self, file: &Path, graph: &'a Graph) -> Result<Option<&'a str>, ()> {
-        if file == self.place.join("Cargo.lock") {
+        if file == self.workspace_path.join("Cargo.lock") {
             return Ok(None);
         }
-        if file == self.place.join("Cargo.toml") {
+        if file == self.workspace_path.join("Cargo.toml") {
             let [before, now] =
                 self.manifests.each_ref().map(|text| Some(split_manifest(text.as_deref()?)?.0));
             return if before.is_some() && before == now { Ok(None) } else { Err(()) };
@@ -123,7 +123,7 @@ impl Change {
         let holders = holders.filter(|(_, folder)| file.starts_with(folder));
         match holders.max_by_key(|(_, folder)| folder.components().count()) {
             // A package at the top also holds the policy and cargo's configuration.
-            Some((key, folder)) if !self.place.starts_with(folder) => Ok(Some(key)),
+            Some((key, folder)) if !self.workspace_path.starts_with(folder) => Ok(Some(key)),
             _ => Err(()),
         }
     }
@@ -135,13 +135,13 @@ pub(super) fn own_packages(graph: &Graph, adapter_type: &str) -> BTreeSet<String
     let names = |keys: BTreeSet<&str>| {
         BTreeSet::from_iter(keys.iter().flat_map(|key| key.split(' ').take(1)).map(String::from))
     };
-    let harness = built_from(graph, |unit| unit.library.as_deref() == Some(HARNESS));
-    &names(code_of(graph, adapter_type)) - &names(harness)
+    let harness = dependency_closure(graph, |unit| unit.library.as_deref() == Some(HARNESS_LIBRARY));
+    &names(packages_of_type(graph, adapter_type)) - &names(harness)
 }
 
 /// Returns the packages that a type is built from.
-fn code_of<'a>(graph: &'a Graph, path: &str) -> BTreeSet<&'a str> {
-    built_from(graph, |unit| crates_in(path).any(|name| unit.library.as_deref() == Some(name)))
+fn packages_of_type<'a>(graph: &'a Graph, path: &str) -> BTreeSet<&'a str> {
+    dependency_closure(graph, |unit| crates_in(path).any(|name| unit.library.as_deref() == Some(name)))
 }
 
 /// Splits a workspace's manifest into the part without `[patch]` and `[workspace.dependencies]`, and the entries of
@@ -166,7 +166,7 @@ fn crates_in(path: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Returns the chosen packages and all their dependencies.
-fn built_from(graph: &Graph, is_chosen: impl Fn(&Unit) -> bool) -> BTreeSet<&str> {
+fn dependency_closure(graph: &Graph, is_chosen: impl Fn(&BuildUnit) -> bool) -> BTreeSet<&str> {
     let own = graph.iter().filter(|(_, unit)| is_chosen(unit));
     let (mut found, mut next) = (BTreeSet::new(), Vec::from_iter(own.map(|(key, _)| key.as_str())));
     while let Some(key) = next.pop() {
@@ -194,12 +194,12 @@ mod tests {
         ];
         let unit = |(name, folder, dependencies): (&str, Option<&str>, &[&str])| {
             let dependencies = dependencies.iter().map(|name| name.to_string()).collect();
-            let unit = Unit {
+            let unit = BuildUnit {
                 library: Some(name.into()),
                 programs: Vec::from_iter((name == "suite").then(|| "consensus-bench".into())),
                 folder: folder.map(PathBuf::from),
                 dependencies,
-                ..Unit::default()
+                ..BuildUnit::default()
             };
             (name.to_string(), unit)
         };
@@ -216,7 +216,7 @@ mod tests {
         .map(|(name, path, implementation)| Adapter { name, path, implementation });
         let change = Change {
             files: files.iter().map(PathBuf::from).collect(),
-            place: "w".into(),
+            workspace_path: "w".into(),
             manifests: ["[workspace.dependencies]\nlib = '1'", manifest].map(|text| Some(text.into())),
             graphs: Some((graph("lib 1"), graph(library))),
         };

@@ -14,14 +14,14 @@ use consensus_bench_run::job::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 
-use super::accepted::{self, Accepted};
+use super::accepted::{self, Acceptances};
 use super::counting::counted_plans;
 use super::error::GateError;
 use super::options::{BASE, GateOptions, HEAD};
 use super::paired::{aged_and_durable, row};
-use super::schedule_files::finding_of_hang;
-use super::sides::{Built, io};
-use super::tiers::{Gate, not_run, or_not_run, ran};
+use super::schedule_files::hang_finding;
+use super::sides::{BuiltPrograms, io_error};
+use super::tiers::{Gate, not_run, mark_not_run_if_empty, empty_report};
 use crate::pair::PAIRED_METRICS;
 use crate::policy::{PolicyError, project_folder};
 use crate::report::{
@@ -40,27 +40,27 @@ pub fn run_gate(
     let names = Vec::from_iter(suite.all().iter().map(|registration| registration.name.as_str()));
     let suite = &suite.select(&options.protocols)?;
     let mut gate = Gate::new(suite, store, options)?;
-    let of_base = gate.sides.file_before(accepted::FILE);
-    gate.accepted = Accepted::read(&project_folder(store), of_base.as_deref(), &names)?;
+    let of_base = gate.sides.file_before_change(accepted::FILE);
+    gate.accepted = Acceptances::read(&project_folder(store), of_base.as_deref(), &names)?;
     gate.sides.notes.append(&mut gate.accepted.notes);
-    gate.aim_at_change();
-    gate.sides.notes.extend(options.policy.placements_left_out());
+    gate.restrict_to_reached();
+    gate.sides.notes.extend(options.policy.ignored_placement_notes());
     let mut tiers = Vec::new();
-    let is_same_code = !options.tiers_named && gate.sides.differ_in_comments_alone();
+    let is_same_code = !options.tiers_named && gate.sides.differ_only_in_comments();
     for &tier in &options.tiers {
-        if let Some(reason) = why_needless(tier, &tiers, is_same_code).filter(|_| !options.tiers_named) {
+        if let Some(reason) = reason_to_skip(tier, &tiers, is_same_code).filter(|_| !options.tiers_named) {
             tiers.push(not_run(tier, reason, false));
             continue;
         }
         progress(tier.name());
         let started = Instant::now();
-        let ended = gate.tier(tier, &progress);
+        let ended = gate.run_tier(tier, &progress);
         // A step that Ctrl-C interrupted must not be reported as a missing row or a failed build.
         if interrupt::requested() {
             return Err(GateError::Interrupted);
         }
         let report = match ended {
-            Err(error) if options.tiers.len() > 1 => failed(tier, &error),
+            Err(error) if options.tiers.len() > 1 => failure_report(tier, &error),
             ended => ended?,
         };
         tiers.push(TierReport { seconds: started.elapsed().as_secs_f64(), ..report });
@@ -73,7 +73,7 @@ pub fn run_gate(
     gate.note_rules_without_effect(&tiers);
     gate.sides.note_folder();
     let base = gate.sides.base();
-    Ok(report_of(
+    Ok(gate_report(
         options,
         tiers,
         base,
@@ -84,17 +84,17 @@ pub fn run_gate(
 
 /// Returns the report of a gate that ends because a replica hangs. It blocks regardless of the policy, because nothing
 /// else is judged.
-pub(crate) fn report_of_hang(hang: &Hang, store: &Store, options: &GateOptions) -> GateReport {
-    let findings = Vec::from_iter(finding_of_hang(hang, &store.home.join(FINDINGS), Effect::Block));
+pub(crate) fn hang_report(hang: &Hang, store: &Store, options: &GateOptions) -> GateReport {
+    let findings = Vec::from_iter(hang_finding(hang, &store.home.join(FINDINGS), Effect::Block));
     let base = options.base.clone().map(|name| Side { name, commit: None });
     let head = Side { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() };
     let notes =
         vec!["a hanging replica cannot be stopped, so the gate exited and has no other results".into()];
-    report_of(options, vec![TierReport { judged: 1, findings, ..ran(Tier::Safety) }], base, head, notes)
+    gate_report(options, vec![TierReport { judged: 1, findings, ..empty_report(Tier::Safety) }], base, head, notes)
 }
 
 /// Returns the reason why a tier can no longer change the verdict, or `None` if it can.
-fn why_needless(tier: Tier, earlier: &[TierReport], is_same_code: bool) -> Option<String> {
+fn reason_to_skip(tier: Tier, earlier: &[TierReport], is_same_code: bool) -> Option<String> {
     if matches!(GateVerdict::of(earlier), GateVerdict::Unsafe | GateVerdict::Regression) {
         return Some("an earlier tier blocks the change; `--tier` runs the named tiers in any case".into());
     }
@@ -119,30 +119,30 @@ pub fn run_pair(
     programs: &Programs,
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
-    let folder = tempfile::tempdir().map_err(|source| io("folder for programs", source))?;
+    let folder = tempfile::tempdir().map_err(|source| io_error("folder for programs", source))?;
     let copy = |from: &Path, name: &str| {
         let to = folder.path().join(name);
-        std::fs::copy(from, &to).map(|_| to).map_err(|source| io(from, source))
+        std::fs::copy(from, &to).map(|_| to).map_err(|source| io_error(from, source))
     };
-    let built = Built {
+    let built = BuiltPrograms {
         base: copy(&programs.base, BASE)?,
         copy: copy(&programs.base, "copy")?,
         head: copy(&programs.head, HEAD)?,
     };
     let side = |path: &Path| Side { name: path.display().to_string(), commit: None };
-    let mut gate = Gate::of_programs(suite, store, options, built.clone());
+    let mut gate = Gate::from_programs(suite, store, options, built.clone());
     let started = Instant::now();
-    let mut paired = or_not_run(gate.contest(&built, &progress)?);
+    let mut paired = mark_not_run_if_empty(gate.run_contest(&built, &progress)?);
     let flushes = Vec::from_iter(
-        suite.all().iter().filter_map(|one| aged_and_durable::flushes(&one.name, &built, &options.policy)),
+        suite.all().iter().filter_map(|one| aged_and_durable::judge_flushes(&one.name, &built, &options.policy)),
     );
     paired.judged += flushes.len();
     paired.findings.extend(flushes);
     let tiers = vec![TierReport { seconds: started.elapsed().as_secs_f64(), ..paired }];
-    Ok(report_of(options, tiers, Some(side(&programs.base)), side(&programs.head), gate.sides.notes))
+    Ok(gate_report(options, tiers, Some(side(&programs.base)), side(&programs.head), gate.sides.notes))
 }
 
-pub(super) fn report_of(
+pub(super) fn gate_report(
     options: &GateOptions,
     tiers: Vec<TierReport>,
     base: Option<Side>,
@@ -184,18 +184,18 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
     policy.check_protocols(path, &names)?;
     let runs = |tier: Tier| options.tiers.contains(&tier) && policy.runs(tier);
     if runs(Tier::Targets) {
-        let plans = policy.plans_called(&policy.targets.scenarios)?;
+        let plans = policy.plans_named(&policy.targets.scenarios)?;
         let suite = suite
             .select(&policy.targets.protocols)
             .map_err(|source| GateError::PolicyProtocol { path: path.clone(), source })?;
         // The tier itself reports jobs that can't run.
         if let Ok(jobs) = jobs_of(&suite, &plans, Limits::default()) {
-            policy.check_targets_of(path, &jobs)?;
+            policy.check_job_targets(path, &jobs)?;
         }
     }
     if runs(Tier::Exact) {
         let plans = counted_plans(policy)?;
-        if let Some(Plan { scenario, .. }) = plans.iter().find(|plan| !is_counted(&plan.work)) {
+        if let Some(Plan { scenario, .. }) = plans.iter().find(|plan| !has_reproducible_counts(&plan.work)) {
             let reason = format!(
                 "[exact]: `{}` runs in real time or with measured costs, so its counts are not reproducible: name it \
                  in [targets]",
@@ -218,7 +218,7 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
     if runs(Tier::Paired) {
         let rows: Vec<String> = names.iter().map(|name| row(name)).collect();
         let known = rows.iter().flat_map(|row| PAIRED_METRICS.map(|(metric, ..)| (row.as_str(), metric)));
-        let others = Vec::from_iter(names.iter().flat_map(|name| aged_and_durable::names_of(name)));
+        let others = Vec::from_iter(names.iter().flat_map(|name| aged_and_durable::metric_names(name)));
         let known = known.chain(others.iter().map(|(row, metric)| (row.as_str(), *metric)));
         policy.check_names(path, Tier::Paired, known)?;
     }
@@ -226,14 +226,14 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
 }
 
 /// Returns whether the work has the same counts in every run.
-fn is_counted(work: &Work) -> bool {
+fn has_reproducible_counts(work: &Work) -> bool {
     match work {
         Work::Exact(plan) => !plan.costs.is_calibrated(),
         work => work.is_virtual(),
     }
 }
 
-fn failed(tier: Tier, error: &GateError) -> TierReport {
+fn failure_report(tier: Tier, error: &GateError) -> TierReport {
     let of_baseline = error.exit_code() == EXIT_BASELINE;
-    TierReport { status: TierStatus::Failed { reason: error.to_string(), of_baseline }, ..ran(tier) }
+    TierReport { status: TierStatus::Failed { reason: error.to_string(), of_baseline }, ..empty_report(tier) }
 }

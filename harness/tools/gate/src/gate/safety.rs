@@ -16,10 +16,10 @@ use consensus_bench_run::suite::{Registration, Suite};
 use protocol_core::{LaunchError, Settings};
 use serde::{Deserialize, Serialize};
 
-use super::accepted::Accepted;
+use super::accepted::Acceptances;
 use super::error::GateError;
-use super::schedule_files::{explained, finding_of, replay_committed};
-use super::tiers::{Gate, UNREACHED, not_run, ran};
+use super::schedule_files::{explain_finding, violation_finding, replay_committed};
+use super::tiers::{Gate, UNREACHED_REASON, not_run, empty_report};
 use crate::part::{Part, Schedules};
 use crate::policy::{SafetyPolicy, Shard};
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
@@ -28,19 +28,19 @@ use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatu
 const SHRINK_BUDGET: usize = 0;
 /// The number of schedules that are run at once: enough to keep all cores busy, and few enough to stop soon after a
 /// violation.
-const AT_ONCE: u64 = 100;
+const SCHEDULES_PER_GROUP: u64 = 100;
 /// The number of varied schedules per plain one. More are needed because each tries only one size and one set of
 /// settings.
 const VARIED_PER_PLAIN: u64 = 10;
 /// Drawn settings sometimes overload a healthy protocol. One in this many varied schedules may therefore be cut off,
 /// and is replaced by the next seed.
-const ONE_CUT_OFF_IN: u64 = 20;
+const SCHEDULES_PER_CUT_OFF: u64 = 20;
 /// The timeout for one group of schedules, which normally takes seconds.
-const HANGS: Duration = Duration::from_secs(3_600);
+const GROUP_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 /// The results of the schedules of one plan.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Explored {
+pub(crate) struct BatchResult {
     /// The number of schedules that reached a verdict.
     pub(super) schedules: u64,
     pub(super) findings: Vec<explore::Finding>,
@@ -58,42 +58,42 @@ impl Gate<'_> {
         }
         let folder = self.store.home.join(FINDINGS);
         let judge = || {
-            let is_asked_for = |name: &str| self.asks_for(name);
+            let is_asked_for = |name: &str| self.is_selected(name);
             let replayed = match replay_committed(self.suite, self.store, is_asked_for, policy.effect) {
                 Ok(replayed) => replayed,
                 Err(reason) => {
                     let status = TierStatus::Failed { reason, of_baseline: false };
-                    return Ok(TierReport { status, ..ran(Tier::Safety) });
+                    return Ok(TierReport { status, ..empty_report(Tier::Safety) });
                 }
             };
             let reached = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
             if reached.is_empty() && replayed.judged == 0 {
                 return Ok(TierReport {
                     notes: replayed.notes,
-                    ..not_run(Tier::Safety, UNREACHED.into(), false)
+                    ..not_run(Tier::Safety, UNREACHED_REASON.into(), false)
                 });
             }
             let shard = self.options.policy.shard;
-            let seeds = Seeds { policy, shard, accepted: &self.accepted, folder: Some(&folder) };
+            let seeds = SeedRunner { policy, shard, accepted: &self.accepted, folder: Some(&folder) };
             let (judged, findings, mut notes) = seeds.judge(&reached, progress)?;
             notes.extend(shard.map(|Shard { number, of }| {
                 format!("this is shard {number} of {of}, and covers only its part of the seeds")
             }));
             let findings = [replayed.findings, findings].concat();
-            let gaps = findings.is_empty().then(|| not_covered(&reached)).flatten();
-            Ok(report_of(
+            let gaps = findings.is_empty().then(|| describe_coverage_gaps(&reached)).flatten();
+            Ok(safety_report(
                 replayed.judged + judged,
                 findings,
                 [replayed.notes, notes, Vec::from_iter(gaps)].concat(),
             ))
         };
         // The loop over the tiers reports Ctrl-C.
-        stoppable(None, judge).unwrap_or_else(|_| Ok(ran(Tier::Safety)))
+        stoppable(None, judge).unwrap_or_else(|_| Ok(empty_report(Tier::Safety)))
     }
 }
 
 /// Returns one line with the features that no schedule can test with these adapters.
-fn not_covered(protocols: &[&Registration]) -> Option<String> {
+fn describe_coverage_gaps(protocols: &[&Registration]) -> Option<String> {
     let mut gaps = BTreeMap::<String, Vec<&str>>::new();
     for registration in protocols.iter().filter(|one| one.simulates().is_ok()) {
         for gap in out_of_reach(&*registration.protocol) {
@@ -106,7 +106,7 @@ fn not_covered(protocols: &[&Registration]) -> Option<String> {
 
 /// Builds the tier's report. A cut-off schedule is no violation, but fails the tier, so that a change that causes a
 /// message storm does not pass.
-fn report_of(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierReport {
+fn safety_report(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierReport {
     let is_open =
         |found: &&Finding| found.verdict == FindingVerdict::Inconclusive && found.effect == Effect::Block;
     let status = match findings.iter().find(is_open) {
@@ -115,7 +115,7 @@ fn report_of(judged: usize, findings: Vec<Finding>, notes: Vec<String>) -> TierR
         }
         None => TierStatus::Ran,
     };
-    TierReport { status, judged, findings, notes, ..ran(Tier::Safety) }
+    TierReport { status, judged, findings, notes, ..empty_report(Tier::Safety) }
 }
 
 /// A number of schedules of one kind.
@@ -140,7 +140,7 @@ impl Batch {
         let protocol = registration.protocol.descriptor();
         let settings = Settings::checked(registration.settings.clone(), &protocol)?;
         let tolerates_one = !protocol.particulars.behaviours.is_empty()
-            && (protocol.tolerates)(plan_of(registration).replicas, &settings) > 0;
+            && (protocol.tolerates)(default_plan(registration).replicas, &settings) > 0;
         let wide = if registration.protocol.rare_settings().is_empty() { plain } else { varied };
         let plain = (0..=usize::from(tolerates_one)).map(|byzantine| Batch {
             series: Series::Plain,
@@ -155,7 +155,7 @@ impl Batch {
     }
 
     /// Returns the batches of the safety tier.
-    pub(super) fn of_policy(
+    pub(super) fn for_policy(
         registration: &Registration,
         policy: &SafetyPolicy,
     ) -> Result<Vec<Batch>, LaunchError> {
@@ -163,7 +163,7 @@ impl Batch {
     }
 
     /// Returns a shard's part of the seeds.
-    fn part(self, Shard { number, of }: Shard) -> Batch {
+    fn for_shard(self, Shard { number, of }: Shard) -> Batch {
         let [first, end] = [number - 1, number]
             .map(|shards| (u128::from(self.count) * u128::from(shards) / u128::from(of)) as u64);
         Batch { first_seed: self.first_seed + first, count: end - first, ..self }
@@ -183,13 +183,13 @@ impl Batch {
         self,
         protocol: &str,
         progress: impl Fn(&str),
-        mut explore: impl FnMut(Schedules) -> Result<Explored, E>,
-    ) -> Result<Explored, E> {
-        let (mut all, mut tried) = (Explored::default(), 0);
+        mut explore: impl FnMut(Schedules) -> Result<BatchResult, E>,
+    ) -> Result<BatchResult, E> {
+        let (mut all, mut tried) = (BatchResult::default(), 0);
         while all.schedules < self.count && all.findings.is_empty() {
             progress(&format!("safety/{protocol}: {} of {} {}", all.schedules, self.count, self.name()));
-            let count = AT_ONCE.min(self.count - all.schedules);
-            let Explored { schedules, findings, undecided } = explore(Schedules {
+            let count = SCHEDULES_PER_GROUP.min(self.count - all.schedules);
+            let BatchResult { schedules, findings, undecided } = explore(Schedules {
                 protocol: protocol.into(),
                 byzantine: self.byzantine,
                 first_seed: self.first_seed + tried,
@@ -197,7 +197,7 @@ impl Batch {
             })?;
             (tried, all.schedules, all.findings) = (tried + count, all.schedules + schedules, findings);
             let is_rare =
-                self.series != Series::Plain && tried - all.schedules <= tried.div_ceil(ONE_CUT_OFF_IN);
+                self.series != Series::Plain && tried - all.schedules <= tried.div_ceil(SCHEDULES_PER_CUT_OFF);
             let was_stopped = schedules + (undecided.len() as u64) < count;
             if was_stopped || !(undecided.is_empty() || is_rare) {
                 all.undecided = if is_rare { Vec::new() } else { undecided };
@@ -213,8 +213,8 @@ impl Batch {
         program: &Path,
         protocol: &str,
         progress: impl Fn(&str),
-    ) -> Result<Explored, PartError> {
-        self.run_within(|| Command::new(program), protocol, progress)
+    ) -> Result<BatchResult, PartError> {
+        self.run_with_command(|| Command::new(program), protocol, progress)
     }
 
     /// Runs the batch in another program. Only the first finding for which `counts` returns true is kept, and it ends
@@ -225,9 +225,9 @@ impl Batch {
         protocol: &str,
         progress: impl Fn(&str),
         mut counts: impl FnMut(&explore::Finding) -> Result<bool, E>,
-    ) -> Result<Explored, E> {
+    ) -> Result<BatchResult, E> {
         self.run(protocol, progress, |asked| {
-            let mut explored = self.ask(Command::new(program), asked)?;
+            let mut explored = self.request(Command::new(program), asked)?;
             for found in std::mem::take(&mut explored.findings) {
                 if explored.findings.is_empty() && counts(&found)? {
                     explored.findings.push(found);
@@ -238,23 +238,23 @@ impl Batch {
     }
 
     /// Runs the batch in the program that `command` starts.
-    pub(super) fn run_within(
+    pub(super) fn run_with_command(
         self,
         command: impl Fn() -> Command,
         protocol: &str,
         progress: impl Fn(&str),
-    ) -> Result<Explored, PartError> {
-        self.run(protocol, progress, |asked| self.ask(command(), asked))
+    ) -> Result<BatchResult, PartError> {
+        self.run(protocol, progress, |asked| self.request(command(), asked))
     }
 
-    fn ask(self, command: Command, asked: Schedules) -> Result<Explored, PartError> {
+    fn request(self, command: Command, asked: Schedules) -> Result<BatchResult, PartError> {
         let program = PathBuf::from(command.get_program());
         let part = match self.series {
             Series::Plain => Part::Schedules,
             Series::Varied(_) => Part::VariedSchedules,
             Series::Wide(_) => Part::WideSchedules,
         };
-        ask_within(command, &program, &part(asked), HANGS)
+        ask_within(command, &program, &part(asked), GROUP_TIMEOUT)
     }
 
     /// Returns the row of a seed, and the command that repeats it.
@@ -273,11 +273,11 @@ impl Batch {
 
     fn finding(self, protocol: &str, found: &explore::Finding, effect: Effect) -> Option<Finding> {
         let (row, command) = self.row_and_command(protocol, found.seed);
-        finding_of(&row, &found.violations, &command, effect)
+        violation_finding(&row, &found.violations, &command, effect)
     }
 
     /// Returns a finding for each seed that violated a guarantee or was cut off, with the command that repeats it.
-    pub(super) fn findings(self, protocol: &str, explored: &Explored, effect: Effect) -> Vec<Finding> {
+    pub(super) fn findings(self, protocol: &str, explored: &BatchResult, effect: Effect) -> Vec<Finding> {
         let broken = explored.findings.iter().filter_map(|found| self.finding(protocol, found, effect));
         let open = |&seed: &u64| {
             let (row, command) = self.row_and_command(protocol, seed);
@@ -289,13 +289,13 @@ impl Batch {
     }
 
     /// Adds the story to a seed's finding, and writes its files to `folder`.
-    fn explained(self, finding: Finding, registration: &Registration, seed: u64, folder: &Path) -> Finding {
+    fn explain(self, finding: Finding, registration: &Registration, seed: u64, folder: &Path) -> Finding {
         let (name, protocol) = (&registration.name, &*registration.protocol);
         let Ok(settings) = Settings::checked(registration.settings.clone(), &protocol.descriptor()) else {
             return finding;
         };
-        let plan = Plan { seed, liars: self.byzantine, ..plan_of(registration) };
-        explained(
+        let plan = Plan { seed, liars: self.byzantine, ..default_plan(registration) };
+        explain_finding(
             finding,
             &Search { name, protocol, settings: &settings, plan, series: self.series },
             registration,
@@ -310,21 +310,21 @@ pub fn judge_safety(
     policy: &SafetyPolicy,
     progress: impl Fn(&str),
 ) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
-    let seeds = Seeds { policy, shard: None, accepted: &Accepted::default(), folder: None };
+    let seeds = SeedRunner { policy, shard: None, accepted: &Acceptances::default(), folder: None };
     seeds.judge(&Vec::from_iter(suite.all()), &progress)
 }
 
 /// The seeds of one run of the tier.
-struct Seeds<'a> {
+struct SeedRunner<'a> {
     policy: &'a SafetyPolicy,
     shard: Option<Shard>,
     /// The accepted findings, which do not stop a protocol's seeds.
-    accepted: &'a Accepted,
+    accepted: &'a Acceptances,
     /// The folder for the files of findings. If it is given, each protocol's first new finding is explained.
     folder: Option<&'a Path>,
 }
 
-impl Seeds<'_> {
+impl SeedRunner<'_> {
     fn judge(
         &self,
         protocols: &[&Registration],
@@ -359,8 +359,8 @@ impl Seeds<'_> {
             return Ok(0);
         }
         let mut schedules = 0;
-        for batch in Batch::of_policy(registration, self.policy)? {
-            let batch = self.shard.map_or(batch, |shard| batch.part(shard));
+        for batch in Batch::for_policy(registration, self.policy)? {
+            let batch = self.shard.map_or(batch, |shard| batch.for_shard(shard));
             let explored = self.run(batch, registration, findings, progress)?;
             schedules += explored.schedules;
             if !explored.findings.is_empty() {
@@ -377,10 +377,10 @@ impl Seeds<'_> {
         registration: &Registration,
         findings: &mut Vec<Finding>,
         progress: &impl Fn(&str),
-    ) -> Result<Explored, ExploreError> {
+    ) -> Result<BatchResult, ExploreError> {
         let (name, effect) = (&registration.name, self.policy.effect);
         let explore = |asked| {
-            let mut explored = explore_part(registration, &asked, batch.series)?;
+            let mut explored = run_schedules(registration, &asked, batch.series)?;
             explored.findings.retain(|found| {
                 let finding = batch.finding(name, found, effect);
                 let known = finding.filter(|one| self.accepted.excuse_for(Tier::Safety, one).is_some());
@@ -392,7 +392,7 @@ impl Seeds<'_> {
         let mut found = batch.findings(name, &explored, effect).into_iter();
         if let Some((first, folder)) = explored.findings.first().zip(self.folder) {
             progress(&format!("safety/{name}: shrinking seed {}", first.seed));
-            findings.extend(found.next().map(|one| batch.explained(one, registration, first.seed, folder)));
+            findings.extend(found.next().map(|one| batch.explain(one, registration, first.seed, folder)));
         }
         findings.extend(found);
         if explored.findings.is_empty() && explored.undecided.is_empty() && explored.schedules < batch.count {
@@ -405,25 +405,25 @@ impl Seeds<'_> {
     }
 }
 
-fn plan_of(registration: &Registration) -> Plan {
+fn default_plan(registration: &Registration) -> Plan {
     let protocol = registration.protocol.descriptor();
     let replicas = Plan::default().replicas.max(protocol.cluster_sizes.0);
     Plan { replicas, behaviours: protocol.particulars.behaviours, ..Plan::default() }
 }
 
 /// Runs schedules in this program.
-pub(crate) fn explore_part(
+pub(crate) fn run_schedules(
     registration: &Registration,
     asked: &Schedules,
     series: Series,
-) -> Result<Explored, ExploreError> {
+) -> Result<BatchResult, ExploreError> {
     let protocol = &*registration.protocol;
     let settings = Settings::checked(registration.settings.clone(), &protocol.descriptor())?;
-    let plan = Plan { seed: asked.first_seed, liars: asked.byzantine, ..plan_of(registration) };
+    let plan = Plan { seed: asked.first_seed, liars: asked.byzantine, ..default_plan(registration) };
     let sweep = Sweep { plan, seeds: asked.count, shrink_budget: SHRINK_BUDGET };
     let search = Search { name: &registration.name, protocol, settings: &settings, plan, series };
     let Survey { report, undecided, .. } = search.survey(&sweep, &|| ())?;
-    Ok(Explored { schedules: report.seeds - undecided.len() as u64, findings: report.findings, undecided })
+    Ok(BatchResult { schedules: report.seeds - undecided.len() as u64, findings: report.findings, undecided })
 }
 
 #[cfg(test)]
@@ -437,7 +437,7 @@ mod tests {
             let explore = |Schedules { first_seed, count, .. }| {
                 let undecided =
                     Vec::from_iter((first_seed..first_seed + count).filter(|seed| seed % one_in == 1));
-                Ok::<_, ()>(Explored {
+                Ok::<_, ()>(BatchResult {
                     schedules: count - undecided.len() as u64,
                     findings: Vec::new(),
                     undecided,
@@ -459,9 +459,9 @@ mod tests {
         for number in 1..=3 {
             let explore = |Schedules { first_seed, count, .. }| {
                 seeds.extend(first_seed..first_seed + count);
-                Ok::<_, ()>(Explored { schedules: count, ..Explored::default() })
+                Ok::<_, ()>(BatchResult { schedules: count, ..BatchResult::default() })
             };
-            all.part(Shard { number, of: 3 }).run("a", |_| {}, explore).unwrap();
+            all.for_shard(Shard { number, of: 3 }).run("a", |_| {}, explore).unwrap();
         }
         assert_eq!(seeds, Vec::from_iter(0..250));
     }
@@ -473,7 +473,7 @@ mod tests {
                 verdict: FindingVerdict::Inconclusive,
                 ..Finding::about("safety/a/seed=1", effect)
             };
-            GateVerdict::of(&[report_of(99, vec![open], Vec::new())])
+            GateVerdict::of(&[safety_report(99, vec![open], Vec::new())])
         };
         assert_eq!(verdict(Effect::Block), GateVerdict::ToolFailure);
         assert_eq!(verdict(Effect::Warn), GateVerdict::Pass);

@@ -12,16 +12,16 @@ use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 
 use crate::policy::project_folder;
-use crate::report::{Effect, Finding, FindingVerdict, STORY};
+use crate::report::{Effect, Finding, FindingVerdict, STORY_MARKER};
 
 /// The folder of a project's committed schedules.
 const FOLDER: &str = "ci/schedules";
 /// The limits for shrinking in the gate. The command that reruns a finding shrinks it further.
-const EFFORT: Effort = Effort { runs: 600, events: 10_000_000 };
+const SHRINK_EFFORT: Effort = Effort { runs: 600, events: 10_000_000 };
 
 /// The results of the committed schedules.
 #[derive(Default)]
-pub(super) struct Replayed {
+pub(super) struct ReplayResults {
     pub(super) judged: usize,
     pub(super) findings: Vec<Finding>,
     pub(super) notes: Vec<String>,
@@ -33,12 +33,12 @@ pub(super) fn replay_committed(
     store: &Store,
     is_asked_for: impl Fn(&str) -> bool,
     effect: Effect,
-) -> Result<Replayed, String> {
+) -> Result<ReplayResults, String> {
     let here = folder_of_caller();
     let folder = project_folder(store).join(FOLDER);
     let mut paths = schedules_in(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
     paths.sort();
-    let (mut replayed, mut others) = (Replayed::default(), BTreeSet::new());
+    let (mut replayed, mut others) = (ReplayResults::default(), BTreeSet::new());
     for path in &paths {
         let (case, shown) = (Case::read(path)?, path.strip_prefix(&here).unwrap_or(path).to_string_lossy());
         let name = &case.protocol;
@@ -61,8 +61,8 @@ pub(super) fn replay_committed(
                 "{shown} passes, but no longer reaches its situation: {difference}; `cargo consensus-bench {command}` says what to do"
             ))
         }));
-        let found = finding_of(&row, &explained.violations, &command, effect);
-        replayed.findings.extend(found.map(|found| with_lines(found, story_of(&explained))));
+        let found = violation_finding(&row, &explained.violations, &command, effect);
+        replayed.findings.extend(found.map(|found| with_story(found, story_lines(&explained))));
     }
     if !others.is_empty() {
         let others = Vec::from_iter(others).join(", ");
@@ -91,7 +91,7 @@ fn schedules_in(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
 
 /// Returns the finding for a schedule's violations, with the command that repeats it, or `None` without violations. If
 /// the first violation is not about safety, the name of its guarantee is the finding's metric.
-pub(super) fn finding_of(
+pub(super) fn violation_finding(
     row: &str,
     violations: &[Violation],
     command: &str,
@@ -114,10 +114,10 @@ pub(super) fn finding_of(
 
 /// Shrinks the schedule of the search's first seed, writes its files into a folder, and adds its story to the finding.
 /// A finding that can't be explained stays as it is.
-pub(super) fn explained(finding: Finding, search: &Search<'_>, on: &Registration, folder: &Path) -> Finding {
+pub(super) fn explain_finding(finding: Finding, search: &Search<'_>, on: &Registration, folder: &Path) -> Finding {
     let explain = || {
         let mut survey = search.run(1, &|| ()).ok().filter(|survey| !survey.report.findings.is_empty())?;
-        let case = search.shrink((&mut survey, 0), EFFORT, |_| ()).ok()??;
+        let case = search.shrink((&mut survey, 0), SHRINK_EFFORT, |_| ()).ok()??;
         let (explained, path) =
             (case.run(on).ok().filter(|ran| !ran.violations.is_empty())?, case.path_in(folder));
         let case = case.with_situations_of(&explained);
@@ -125,53 +125,53 @@ pub(super) fn explained(finding: Finding, search: &Search<'_>, on: &Registration
             .write(&path, &explained.violations)
             .and_then(|()| explained.write(&case, &path))
         {
-            Ok(written) => files_in_words(&path, written.as_ref().map(|written| written.diagram.as_path())),
+            Ok(written) => describe_files(&path, written.as_ref().map(|written| written.diagram.as_path())),
             Err(error) => vec![format!("its files were not written: {error}")],
         };
         Some((explained, files))
     };
     match stoppable(None, explain) {
-        Ok(Some((explained, files))) => with_lines(finding, [story_of(&explained), files].concat()),
+        Ok(Some((explained, files))) => with_story(finding, [story_lines(&explained), files].concat()),
         _ => finding,
     }
 }
 
 /// Returns the finding of a replica that hangs, and writes its schedule into a folder.
-pub(super) fn finding_of_hang(hang: &Hang, folder: &Path, effect: Effect) -> Option<Finding> {
+pub(super) fn hang_finding(hang: &Hang, folder: &Path, effect: Effect) -> Option<Finding> {
     let name = &hang.case.protocol;
-    let command = format!("explore --protocol {name} --replay {}", from_here(&hang.case.path_in(folder)));
+    let command = format!("explore --protocol {name} --replay {}", format_relative_path(&hang.case.path_in(folder)));
     let files = match hang.write(folder) {
-        Ok(path) => files_in_words(&path, None),
+        Ok(path) => describe_files(&path, None),
         Err(error) => vec![format!("its schedule was not written: {error}")],
     };
-    let finding = finding_of(
+    let finding = violation_finding(
         &format!("safety/{name}/{}", hang.case.seed_in_words()),
         std::slice::from_ref(&hang.violation),
         &command,
         effect,
     )?;
-    Some(with_lines(finding, [vec![hang.violation.to_string()], files].concat()))
+    Some(with_story(finding, [vec![hang.violation.to_string()], files].concat()))
 }
 
 /// Returns the lines that name the files of a finding, and the command that keeps it.
-fn files_in_words(schedule: &Path, diagram: Option<&Path>) -> Vec<String> {
+fn describe_files(schedule: &Path, diagram: Option<&Path>) -> Vec<String> {
     let (kept, schedule) =
-        (from_here(&project_folder(&consensus_bench_command::store()).join(FOLDER)), from_here(schedule));
-    let diagram = diagram.map(|diagram| format!("diagram: {}", from_here(diagram)));
+        (format_relative_path(&project_folder(&consensus_bench_command::store()).join(FOLDER)), format_relative_path(schedule));
+    let diagram = diagram.map(|diagram| format!("diagram: {}", format_relative_path(diagram)));
     let keep = format!("to keep it as a regression test: mkdir -p {kept} && cp {schedule} {kept}");
     [String::new(), format!("schedule: {schedule}")].into_iter().chain(diagram).chain([keep]).collect()
 }
 
 /// Returns a path as it is typed in the caller's folder.
-fn from_here(path: &Path) -> String {
+fn format_relative_path(path: &Path) -> String {
     as_typed(&path.strip_prefix(folder_of_caller()).unwrap_or(path).to_string_lossy())
 }
 
-fn story_of(explained: &Explained) -> Vec<String> {
+fn story_lines(explained: &Explained) -> Vec<String> {
     explained.violations.iter().take(1).map(Violation::to_string).chain(explained.story()).collect()
 }
 
-fn with_lines(mut finding: Finding, lines: Vec<String>) -> Finding {
-    finding.reason.get_or_insert_default().extend([STORY, &lines.join("\n")]);
+fn with_story(mut finding: Finding, lines: Vec<String>) -> Finding {
+    finding.reason.get_or_insert_default().extend([STORY_MARKER, &lines.join("\n")]);
     finding
 }

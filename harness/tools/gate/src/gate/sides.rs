@@ -12,20 +12,20 @@ use consensus_bench_data::store::Store;
 
 use super::error::GateError;
 use super::manifests;
-use super::options::{BASE, FOLDER, GateOptions, HEAD, target_of};
+use super::options::{BASE, FOLDER, GateOptions, HEAD, target_dir};
 use super::reach::{self, Change};
 use super::source::metadata::Metadata;
 use super::source::{self, Repository, Worktree, comments, dependencies};
 use crate::report::{Side, Tier};
 
 /// The length of a commit hash in messages.
-const SHORT_COMMIT: usize = 10;
+const SHORT_HASH_LEN: usize = 10;
 
 /// The commit that the head is compared with.
-struct Base {
+struct BaseCommit {
     repository: Repository,
     /// The workspace's path within the repository.
-    place: PathBuf,
+    workspace_path: PathBuf,
     name: String,
     commit: String,
     head: String,
@@ -33,7 +33,7 @@ struct Base {
 
 /// Programs of both commits.
 #[derive(Clone, Debug)]
-pub(super) struct Built {
+pub(super) struct BuiltPrograms {
     pub(super) base: PathBuf,
     pub(super) copy: PathBuf,
     pub(super) head: PathBuf,
@@ -43,12 +43,12 @@ pub(super) struct Built {
 pub(super) struct Sides<'a> {
     store: &'a Store,
     options: &'a GateOptions,
-    base: Option<Base>,
+    base: Option<BaseCommit>,
     /// The worktrees of base and head, which are removed on drop.
     trees: Option<[Worktree; 2]>,
-    built: Option<Built>,
+    built: Option<BuiltPrograms>,
     /// Whether there is no earlier commit to compare with. If so, committed baselines are not required.
-    pub(super) is_first: bool,
+    pub(super) is_first_commit: bool,
     /// Notes for the report, one sentence each.
     pub(super) notes: Vec<String>,
 }
@@ -56,16 +56,16 @@ pub(super) struct Sides<'a> {
 impl<'a> Sides<'a> {
     /// Finds the base. It is the merge base, because later commits on the base branch are not part of the change.
     pub(super) fn find(store: &'a Store, options: &'a GateOptions) -> Result<Self, GateError> {
-        let mut sides = Self::none(store, options);
+        let mut sides = Self::empty(store, options);
         let Some(name) = &options.base else { return Ok(sides) };
-        if is_no_commit(name) {
-            sides.is_first = true;
+        if is_null_hash(name) {
+            sides.is_first_commit = true;
             sides.notes.push("there is no earlier commit to compare with".into());
             return Ok(sides);
         }
         let workspace = source::workspace(store);
         let repository = Repository::of(&workspace)?;
-        let place = repository.place_of(&workspace);
+        let workspace_path = repository.place_of(&workspace);
         let tip = repository.commit(name)?;
         let of_commits = [Tier::Instructions, Tier::Paired];
         let runs = |tier: &Tier| options.tiers.contains(tier) && options.policy.runs(*tier);
@@ -78,7 +78,7 @@ impl<'a> Sides<'a> {
             Some(commit) if *commit != tip => {
                 sides.notes.push(format!(
                     "`{name}` has new commits since this change branched off: compared with {}, where it branched off",
-                    short(commit)
+                    short_hash(commit)
                 ));
             }
             Some(_) => {}
@@ -93,10 +93,10 @@ impl<'a> Sides<'a> {
                 "HEAD is not the change itself but its merge into {}, so earlier commits on the base branch are judged \
                  as part of the change: check out the change (with `ref: ${{{{ github.event.pull_request.head.sha \
                  }}}}` in a workflow of GitHub), or compare with `--base HEAD^1`",
-                short(&into)
+                short_hash(&into)
             ));
         }
-        let manifest = place.join("Cargo.toml").display().to_string();
+        let manifest = workspace_path.join("Cargo.toml").display().to_string();
         let is_moved = || {
             let files = repository.changed_files(&commit, &head).unwrap_or_default();
             files.iter().any(|file| file.ends_with("Cargo.toml") && repository.file_at(&head, file).is_none())
@@ -105,23 +105,23 @@ impl<'a> Sides<'a> {
             && repository.file_at(&commit, &manifest).is_none()
             && !is_moved()
         {
-            sides.is_first = true;
+            sides.is_first_commit = true;
             sides
                 .notes
                 .push(format!("this change adds {manifest}, so `{name}` has no program to compare with"));
             return Ok(sides);
         }
-        sides.base = Some(Base { repository, place, name: name.clone(), commit, head });
+        sides.base = Some(BaseCommit { repository, workspace_path, name: name.clone(), commit, head });
         Ok(sides)
     }
 
     /// Creates the sides from programs that are already built.
-    pub(super) fn of_programs(store: &'a Store, options: &'a GateOptions, built: Built) -> Self {
-        Sides { built: Some(built), ..Self::none(store, options) }
+    pub(super) fn from_programs(store: &'a Store, options: &'a GateOptions, built: BuiltPrograms) -> Self {
+        Sides { built: Some(built), ..Self::empty(store, options) }
     }
 
-    fn none(store: &'a Store, options: &'a GateOptions) -> Self {
-        Sides { store, options, base: None, trees: None, built: None, is_first: false, notes: Vec::new() }
+    fn empty(store: &'a Store, options: &'a GateOptions) -> Self {
+        Sides { store, options, base: None, trees: None, built: None, is_first_commit: false, notes: Vec::new() }
     }
 
     /// Returns the base as reports name it.
@@ -138,7 +138,7 @@ impl<'a> Sides<'a> {
     pub(super) fn changed_files(&self) -> Result<(Vec<String>, PathBuf), GateError> {
         let top = self.store.home.join(FOLDER).join(HEAD);
         let Some(base) = &self.base else { return Ok((Vec::new(), top)) };
-        let top = top.canonicalize().map_err(|source| io(&top, source))?;
+        let top = top.canonicalize().map_err(|source| io_error(&top, source))?;
         Ok((base.repository.changed_files(&base.commit, &base.head)?, top))
     }
 
@@ -156,8 +156,8 @@ impl<'a> Sides<'a> {
     }
 
     /// Returns whether the change touches files, but only their comments or files that no program is built from.
-    pub(super) fn differ_in_comments_alone(&self) -> bool {
-        let Some(Base { repository, commit, head, .. }) = &self.base else { return false };
+    pub(super) fn differ_only_in_comments(&self) -> bool {
+        let Some(BaseCommit { repository, commit, head, .. }) = &self.base else { return false };
         let files = repository.changed_files(commit, head).unwrap_or_default();
         let is_same = |file: &String| {
             comments::is_same_code(file, || [commit, head].map(|side| repository.file_at(side, file)))
@@ -167,19 +167,19 @@ impl<'a> Sides<'a> {
 
     /// Returns the changes to the code, or `None` if there is no base or there are uncommitted changes.
     pub(super) fn change(&mut self) -> Option<Change> {
-        let Base { repository, commit, head, place, .. } = self.base.as_ref()?;
+        let BaseCommit { repository, commit, head, workspace_path, .. } = self.base.as_ref()?;
         repository.check_clean().ok()?;
         let versions = |file: &str| [commit, head].map(|side| repository.file_at(side, file));
         let all = repository.changed_files(commit, head).ok().filter(|files| !files.is_empty())?;
         let of_code = all.iter().filter(|file| !comments::is_same_code(file, || versions(file)));
         let files = Vec::from_iter(of_code.map(PathBuf::from));
-        let manifests = versions(&place.join("Cargo.toml").display().to_string());
-        let (place, has_code) = (place.clone(), !files.is_empty());
-        let mut change = Change { files, place, manifests, graphs: None };
+        let manifests = versions(&workspace_path.join("Cargo.toml").display().to_string());
+        let (workspace_path, has_code) = (workspace_path.clone(), !files.is_empty());
+        let mut change = Change { files, workspace_path, manifests, graphs: None };
         if has_code && let Ok(Some(folders)) = self.check_out() {
             let graph = |(folder, side): (&PathBuf, &str)| {
                 let top = self.store.home.join(FOLDER).join(side).canonicalize().ok()?;
-                let mut graph = Metadata::of_host(folder).ok()?.graph();
+                let mut graph = Metadata::read_for_host(folder).ok()?.graph();
                 for unit in graph.values_mut() {
                     let within =
                         |folder: PathBuf| Some(folder.canonicalize().ok()?.strip_prefix(&top).ok()?.into());
@@ -193,7 +193,7 @@ impl<'a> Sides<'a> {
     }
 
     /// Returns a workspace file as it was before the change: in the base or, without a base, in the latest commit.
-    pub(super) fn file_before(&self, path: &str) -> Option<Vec<u8>> {
+    pub(super) fn file_before_change(&self, path: &str) -> Option<Vec<u8>> {
         if self.base.is_some() {
             return self.file_of_base(path).map(|(_, text)| text);
         }
@@ -206,7 +206,7 @@ impl<'a> Sides<'a> {
     /// it lacks the file.
     pub(super) fn file_of_base(&self, path: &str) -> Option<(PathBuf, Vec<u8>)> {
         let base = self.base.as_ref()?;
-        let path = base.place.join(path).display().to_string();
+        let path = base.workspace_path.join(path).display().to_string();
         let text = base.repository.file_at(&base.commit, &path)?;
         Some((PathBuf::from(format!("{}:{path}", base.name)), text))
     }
@@ -217,9 +217,9 @@ impl<'a> Sides<'a> {
         let Some(base) = &self.base else { return Ok(None) };
         if self.trees.is_none() {
             let folder = self.store.home.join(FOLDER);
-            std::fs::create_dir_all(&folder).map_err(|source| io(&folder, source))?;
+            std::fs::create_dir_all(&folder).map_err(|source| io_error(&folder, source))?;
             let tree = |side: &str, commit: &str| {
-                base.repository.worktree_of(&base.place, commit, &folder.join(side))
+                base.repository.worktree_of(&base.workspace_path, commit, &folder.join(side))
             };
             let trees = [tree(BASE, &base.commit)?, tree(HEAD, &base.head)?];
             trees[0].lend_lock_file(&trees[1])?;
@@ -236,15 +236,15 @@ impl<'a> Sides<'a> {
     /// Returns a side's target directory, which is kept for the next run. A new one reuses the dependencies that the
     /// other side compiled, or those of a normal build with the same flags.
     pub(super) fn target(&self, side: &str) -> PathBuf {
-        let target = target_of(self.store, side);
+        let target = target_dir(self.store, side);
         if let Some([base, head]) = &self.trees {
             let (tree, other) = if side == BASE { (base, HEAD) } else { (head, BASE) };
-            dependencies::lend(&target_of(self.store, other), &target, &tree.folder);
+            dependencies::reuse(&target_dir(self.store, other), &target, &tree.folder);
             if !target.exists()
-                && source::cargo::builds_alike(&tree.folder)
-                && let Ok(usual) = Metadata::of(&source::workspace(self.store), &["--no-deps"])
+                && source::cargo::has_gate_flags(&tree.folder)
+                && let Ok(usual) = Metadata::read(&source::workspace(self.store), &["--no-deps"])
             {
-                dependencies::lend(usual.build_folder(), &target, &tree.folder);
+                dependencies::reuse(usual.build_folder(), &target, &tree.folder);
             }
         }
         target
@@ -260,7 +260,7 @@ impl<'a> Sides<'a> {
     ) -> Result<Option<PathBuf>, GateError> {
         let Some([base, head]) = &self.trees else { return Ok(None) };
         let (tree, name) = (if side == BASE { base } else { head }, format!("{side} with debug assertions"));
-        let metadata = Metadata::of_host(&tree.folder)
+        let metadata = Metadata::read_for_host(&tree.folder)
             .map_err(|output| source::SourceError::Build { name: name.clone(), output })?;
         let packages = reach::own_packages(&metadata.graph(), adapter_type);
         if packages.is_empty() {
@@ -282,14 +282,14 @@ impl<'a> Sides<'a> {
     }
 
     /// Builds the programs of both commits, each in its own target directory. Returns `None` without a base.
-    pub(super) fn build(&mut self, progress: &impl Fn(&str)) -> Result<Option<Built>, GateError> {
+    pub(super) fn build(&mut self, progress: &impl Fn(&str)) -> Result<Option<BuiltPrograms>, GateError> {
         if self.built.is_some() {
             return Ok(self.built.clone());
         }
         self.check_out()?;
         let (Some(base), Some(trees)) = (&self.base, &self.trees) else { return Ok(None) };
         let programs = self.store.home.join(FOLDER).join("programs");
-        std::fs::create_dir_all(&programs).map_err(|source| io(&programs, source))?;
+        std::fs::create_dir_all(&programs).map_err(|source| io_error(&programs, source))?;
         let names = [format!("{BASE} {}", base.name), HEAD.to_string()];
         let build = &self.options.policy.build;
         let (mut built, mut manifests, mut made) = (Vec::new(), Vec::new(), Vec::new());
@@ -298,8 +298,8 @@ impl<'a> Sides<'a> {
             let top = self.store.home.join(FOLDER).join(side);
             manifests.push(manifests::build(&base.repository, &top, name)?);
             let built_one = |package: &str| progress(&format!("building {name}: {package}"));
-            let program = match manifests::are_all(&self.options.protocols) {
-                true => std::env::current_exe().map_err(|source| io("this program", source))?,
+            let program = match manifests::cover_all(&self.options.protocols) {
+                true => std::env::current_exe().map_err(|source| io_error("this program", source))?,
                 false => tree.build_with_progress(
                     name,
                     &build.arguments,
@@ -310,10 +310,10 @@ impl<'a> Sides<'a> {
             };
             made.push(program.clone());
             let copy = programs.join(side);
-            std::fs::copy(&program, &copy).map_err(|source| io(&copy, source))?;
+            std::fs::copy(&program, &copy).map_err(|source| io_error(&copy, source))?;
             built.push(copy);
         }
-        if !manifests::are_all(&self.options.protocols) && is_one_file(&made[0], &made[1]) {
+        if !manifests::cover_all(&self.options.protocols) && is_same_file(&made[0], &made[1]) {
             let output = format!(
                 "its program is the same file as the base's, {}, so the two were built in a shared folder; remove the links \
                  to that folder from {}",
@@ -330,33 +330,33 @@ impl<'a> Sides<'a> {
             )
         }));
         let copy = programs.join("copy");
-        std::fs::copy(&built[0], &copy).map_err(|source| io(&copy, source))?;
+        std::fs::copy(&built[0], &copy).map_err(|source| io_error(&copy, source))?;
         let [base, head] = [built[0].clone(), built[1].clone()];
         for (program, side) in [(&base, 0), (&copy, 0), (&head, 1)] {
-            manifests::put_beside(program, &manifests[side])?;
+            manifests::write_beside(program, &manifests[side])?;
         }
-        self.built = Some(Built { base, copy, head });
+        self.built = Some(BuiltPrograms { base, copy, head });
         Ok(self.built.clone())
     }
 }
 
 /// Returns whether two paths lead to one file. Cargo links a program to its file in the build folder.
-fn is_one_file(one: &Path, other: &Path) -> bool {
+fn is_same_file(one: &Path, other: &Path) -> bool {
     use std::os::unix::fs::MetadataExt;
     let identity = |path: &Path| path.metadata().ok().map(|file| (file.dev(), file.ino()));
     identity(one).is_some() && identity(one) == identity(other)
 }
 
 /// Returns whether `name` is the all-zero hash, which git and GitHub use for the commit before the first.
-fn is_no_commit(name: &str) -> bool {
+fn is_null_hash(name: &str) -> bool {
     matches!(name.len(), 40 | 64) && name.bytes().all(|digit| digit == b'0')
 }
 
-fn short(commit: &str) -> &str {
-    &commit[..SHORT_COMMIT.min(commit.len())]
+fn short_hash(commit: &str) -> &str {
+    &commit[..SHORT_HASH_LEN.min(commit.len())]
 }
 
-pub(super) fn io(path: impl AsRef<Path>, source: std::io::Error) -> GateError {
+pub(super) fn io_error(path: impl AsRef<Path>, source: std::io::Error) -> GateError {
     GateError::Io { path: path.as_ref().into(), source }
 }
 
@@ -414,7 +414,7 @@ mod tests {
         let store = Store { home: folder.path().into(), committed: None, fingerprint: "x".into() };
         let options = options(&"0".repeat(40));
         let sides = Sides::find(&store, &options).unwrap();
-        assert!(sides.is_first && sides.base().is_none() && sides.notes.len() == 1, "{:?}", sides.notes);
-        assert!(!is_no_commit("0") && !is_no_commit(&"1".repeat(40)));
+        assert!(sides.is_first_commit && sides.base().is_none() && sides.notes.len() == 1, "{:?}", sides.notes);
+        assert!(!is_null_hash("0") && !is_null_hash(&"1".repeat(40)));
     }
 }

@@ -15,11 +15,11 @@ use thiserror::Error;
 
 /// The flag that aligns every function to 64 bytes. Without it, code that a change did not touch moves, and runs up to
 /// a quarter faster or slower. All builds of a side use it, so that they can share artifacts.
-pub(super) const SAME_LAYOUT: &str = "-C llvm-args=-align-all-functions=6";
+pub(super) const ALIGN_FUNCTIONS_FLAG: &str = "-C llvm-args=-align-all-functions=6";
 /// The usual names of base branches.
 const BASE_BRANCHES: [&str; 5] = ["origin/HEAD", "origin/main", "origin/master", "main", "master"];
 /// The number of lines shown from the output of a failed build.
-const SHOWN_LINES: usize = 12;
+const MAX_ERROR_LINES: usize = 12;
 
 /// The reason why a commit can't be checked out or built.
 #[derive(Debug, Error)]
@@ -56,7 +56,7 @@ pub enum SourceError {
 /// current folder.
 pub fn workspace(store: &Store) -> PathBuf {
     let keeps_baselines = store.committed.as_deref().and_then(Path::parent);
-    keeps_baselines.map(Path::to_path_buf).or_else(cargo::workspace_here).unwrap_or_else(|| ".".into())
+    keeps_baselines.map(Path::to_path_buf).or_else(cargo::current_workspace).unwrap_or_else(|| ".".into())
 }
 
 /// A git repository.
@@ -74,7 +74,7 @@ impl Repository {
 
     /// Returns the repository that a folder belongs to.
     pub fn of(folder: &Path) -> Result<Repository, SourceError> {
-        let root = text(&git(folder, &["rev-parse", "--show-toplevel"])?);
+        let root = stdout_text(&git(folder, &["rev-parse", "--show-toplevel"])?);
         Ok(Repository { root: root.into() })
     }
 
@@ -92,7 +92,7 @@ impl Repository {
         let commit = format!("{name}^{{commit}}");
         // `--end-of-options` keeps a name that begins with a dash from being read as a flag.
         let found = git(&self.root, &["rev-parse", "--verify", "--quiet", "--end-of-options", &commit]);
-        found.map(|output| text(&output)).map_err(|error| match error {
+        found.map(|output| stdout_text(&output)).map_err(|error| match error {
             SourceError::Git(_) => SourceError::NoCommit { name: name.into() },
             other => other,
         })
@@ -101,7 +101,7 @@ impl Repository {
     /// Returns the merge base of two commits, or `other` itself if `commit` is its ancestor. Returns `None` if they
     /// have no common ancestor here, as in a shallow clone.
     pub fn left_at(&self, other: &str, commit: &str) -> Option<String> {
-        let ancestor = text(&git(&self.root, &["merge-base", other, commit]).ok()?);
+        let ancestor = stdout_text(&git(&self.root, &["merge-base", other, commit]).ok()?);
         Some(if ancestor == commit { other.into() } else { ancestor })
     }
 
@@ -111,7 +111,7 @@ impl Repository {
         let head = self.commit("HEAD").ok()?;
         let is_left = |branch: &&str| {
             let ancestor = git(&self.root, &["merge-base", branch, "HEAD"]);
-            ancestor.is_ok_and(|ancestor| text(&ancestor) != head)
+            ancestor.is_ok_and(|ancestor| stdout_text(&ancestor) != head)
         };
         BASE_BRANCHES.iter().copied().find(is_left).map(str::to_string)
     }
@@ -121,13 +121,13 @@ impl Repository {
         let quote = ["-c", "core.quotePath=false"];
         let listed =
             git(&self.root, &[&quote[..], &["diff", "--name-only", "--no-renames", base, head]].concat())?;
-        Ok(text(&listed).lines().map(str::to_string).collect())
+        Ok(stdout_text(&listed).lines().map(str::to_string).collect())
     }
 
     /// Returns the first parent of `commit` if it is GitHub's merge of a pull request into its latest base, which
     /// GitHub checks out by default.
     pub fn merged_into(&self, commit: &str) -> Option<String> {
-        let shown = text(&git(&self.root, &["show", "--no-patch", "--format=%P%n%s", commit]).ok()?);
+        let shown = stdout_text(&git(&self.root, &["show", "--no-patch", "--format=%P%n%s", commit]).ok()?);
         let (parents, subject) = shown.split_once('\n')?;
         let (into, change) = parents.split_once(' ')?;
         (subject == format!("Merge {change} into {into}")).then(|| into.into())
@@ -135,7 +135,7 @@ impl Repository {
 
     /// Refuses a working tree with changes.
     pub fn check_clean(&self) -> Result<(), SourceError> {
-        let status = text(&git(&self.root, &["-c", "core.quotePath=false", "status", "--porcelain"])?);
+        let status = stdout_text(&git(&self.root, &["-c", "core.quotePath=false", "status", "--porcelain"])?);
         match status.lines().next() {
             None => Ok(()),
             Some(line) => Err(SourceError::Dirty {
@@ -168,7 +168,7 @@ impl Repository {
         let list = ["ls-files", "--stage", "-z", "--recurse-submodules"];
         // Before 2.36 git does not look into submodules here.
         let listed = git(folder, &list).or_else(|_| git(folder, &list[..3]))?;
-        times::keep(folder, &String::from_utf8_lossy(&listed.stdout));
+        times::restore(folder, &String::from_utf8_lossy(&listed.stdout));
         Ok(tree)
     }
 }
@@ -239,12 +239,12 @@ impl Worktree {
             let output = format!("this commit has no {}", place.display());
             return Err(SourceError::Build { name: name.into(), output });
         }
-        program_of(cargo::optimised("build", &self.folder, target), name, arguments, program, progress)
+        run_build(cargo::optimised_command("build", &self.folder, target), name, arguments, program, progress)
     }
 }
 
 /// Runs a build and returns the path of its program. `name` identifies the build in errors.
-pub(super) fn program_of(
+pub(super) fn run_build(
     mut build: Command,
     name: &str,
     arguments: &[String],
@@ -252,13 +252,13 @@ pub(super) fn program_of(
     progress: &dyn Fn(&str),
 ) -> Result<PathBuf, SourceError> {
     build.args(["--quiet", "--message-format=json-render-diagnostics"]).args(arguments);
-    let made = cargo::programs_of(build, progress)
+    let made = cargo::built_programs(build, progress)
         .map_err(|source| SourceError::Io { path: "cargo".into(), source })?;
     let programs = made.map_err(|printed| {
         let lines: Vec<&str> = printed.lines().collect();
         SourceError::Build {
             name: name.into(),
-            output: lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n"),
+            output: lines[lines.len().saturating_sub(MAX_ERROR_LINES)..].join("\n"),
         }
     })?;
     // Use the path that cargo reports, which depends on settings such as `build.target`.
@@ -284,11 +284,11 @@ fn git(folder: &Path, arguments: &[&str]) -> Result<Output, SourceError> {
     if output.status.success() {
         return Ok(output);
     }
-    Err(SourceError::Git(reason_in(&String::from_utf8_lossy(&output.stderr))))
+    Err(SourceError::Git(git_error_message(&String::from_utf8_lossy(&output.stderr))))
 }
 
 /// Returns git's error message and any remedy after it, without the progress output before it.
-fn reason_in(printed: &str) -> String {
+fn git_error_message(printed: &str) -> String {
     let lines: Vec<&str> = printed.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
     let is_error = |line: &&str| line.starts_with("fatal:") || line.starts_with("error:");
     let begin = lines.iter().position(is_error).unwrap_or(0);
@@ -298,7 +298,7 @@ fn reason_in(printed: &str) -> String {
     }
 }
 
-fn text(output: &Output) -> String {
+fn stdout_text(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).trim_end().to_string()
 }
 

@@ -16,16 +16,16 @@ impl Policy {
     /// Nothing is checked if a pair runs in virtual time, where metric names depend on the topologies.
     /// [`Policy::check_names`] does the full check once there are results.
     pub fn check_targets(&self, path: &Path, pairs: &[Pair]) -> Result<(), PolicyError> {
-        self.check_targets_of(path, &Vec::from_iter(pairs.iter().cloned().map(Job::from)))
+        self.check_job_targets(path, &Vec::from_iter(pairs.iter().cloned().map(Job::from)))
     }
 
-    pub(super) fn check_targets_of(&self, path: &Path, jobs: &[Job]) -> Result<(), PolicyError> {
+    pub(super) fn check_job_targets(&self, path: &Path, jobs: &[Job]) -> Result<(), PolicyError> {
         if jobs.iter().any(|job| job.work.is_virtual()) {
             return Ok(());
         }
         let of_job = |job: &Job| {
             let row = job.pair.id();
-            names_of(job).into_iter().map(move |name| (row.clone(), name))
+            possible_metrics(job).into_iter().map(move |name| (row.clone(), name))
         };
         let known: Vec<(String, String)> = jobs.iter().flat_map(of_job).collect();
         self.check_names(path, Tier::Targets, known.iter().map(|(row, name)| (row.as_str(), name.as_str())))
@@ -33,7 +33,7 @@ impl Policy {
 }
 
 /// Returns the metrics that a real run may have.
-fn names_of(job: &Job) -> Vec<String> {
+fn possible_metrics(job: &Job) -> Vec<String> {
     let after = |part: Part, metrics: &[KnownMetric]| {
         metrics.iter().map(|metric| Key::of(metric.name).at(part.clone()).name()).collect::<Vec<_>>()
     };

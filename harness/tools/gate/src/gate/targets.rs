@@ -13,10 +13,10 @@ use consensus_bench_run::job::jobs_of;
 use consensus_bench_run::run::Limits;
 use consensus_bench_table::quantity::of_metric;
 
-use super::counting::that_can_run;
+use super::counting::runnable_plans;
 use super::error::GateError;
-use super::sides::io;
-use super::tiers::{Gate, not_run, ran, status_without};
+use super::sides::io_error;
+use super::tiers::{Gate, not_run, empty_report, status_after_skipping};
 use crate::policy::Policy;
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
 
@@ -24,7 +24,7 @@ impl Gate<'_> {
     pub(super) fn targets(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
         let nothing = |reason: String| Ok(not_run(Tier::Targets, reason, false));
-        let plans = policy.plans_called(&policy.targets.scenarios)?;
+        let plans = policy.plans_named(&policy.targets.scenarios)?;
         if plans.is_empty() {
             return nothing("the policy names no scenario: `[targets]` has an empty `scenarios`".into());
         }
@@ -36,7 +36,7 @@ impl Gate<'_> {
         }
         let suite =
             self.suite.select(self.reached.as_ref().filter(|_| named.is_empty()).unwrap_or(&protocols))?;
-        let (plans, mut notes) = that_can_run(&suite, plans);
+        let (plans, mut notes) = runnable_plans(&suite, plans);
         let mut jobs = jobs_of(&suite, &plans, Limits::default())?;
         // As in `run`, a protocol that can't run a scenario has no row, unless the policy asks for it by name.
         jobs.retain(|job| {
@@ -50,9 +50,9 @@ impl Gate<'_> {
         if !jobs.iter().any(|job| policy.has_target(&job.pair.id())) {
             return nothing("no rule of the policy sets a target for the scenarios that run".into());
         }
-        let folder = tempfile::tempdir().map_err(|source| io("folder for logs", source))?;
+        let folder = tempfile::tempdir().map_err(|source| io_error("folder for logs", source))?;
         let (mut results, mut left_out) = (Vec::new(), Vec::new());
-        let limit = self.time.end_of(Tier::Targets);
+        let limit = self.time.deadline_for(Tier::Targets);
         for job in jobs {
             if Instant::now() > limit {
                 notes.push(format!(
@@ -79,11 +79,11 @@ impl Gate<'_> {
         }
         let (judged, findings) = judge_targets(&results, policy);
         Ok(TierReport {
-            status: status_without(Tier::Targets, &left_out, policy),
+            status: status_after_skipping(Tier::Targets, &left_out, policy),
             judged,
             findings,
             notes,
-            ..ran(Tier::Targets)
+            ..empty_report(Tier::Targets)
         })
     }
 }
@@ -97,18 +97,18 @@ pub fn judge_targets(results: &[ScenarioResult], policy: &Policy) -> (usize, Vec
     for result in results {
         let row = row_of(result);
         if let Some(reason) = reason_not_to_compare(result) {
-            findings.push(without_numbers(&row, result, reason, policy));
+            findings.push(unmeasured_row_finding(&row, result, reason, policy));
             continue;
         }
         findings.extend(names.iter().filter_map(|name| match result.metric(name) {
             Some(metric) => judge(&row, metric, result, policy),
-            None => absent(&row, name, policy),
+            None => missing_metric_finding(&row, name, policy),
         }));
     }
     (findings.len(), findings)
 }
 
-fn without_numbers(row: &str, result: &ScenarioResult, reason: String, policy: &Policy) -> Finding {
+fn unmeasured_row_finding(row: &str, result: &ScenarioResult, reason: String, policy: &Policy) -> Finding {
     let effect = policy.ruling(Tier::Targets, row, "").effect;
     let (verdict, effect) = match result.outcome {
         Outcome::Unsafe => (FindingVerdict::Unsafe, policy.safety.effect),
@@ -118,7 +118,7 @@ fn without_numbers(row: &str, result: &ScenarioResult, reason: String, policy: &
     Finding { verdict, reason: Some(reason), ..Finding::about(row, effect) }
 }
 
-fn absent(row: &str, metric: &str, policy: &Policy) -> Option<Finding> {
+fn missing_metric_finding(row: &str, metric: &str, policy: &Policy) -> Option<Finding> {
     let ruling = policy.ruling(Tier::Targets, row, metric);
     if ruling.effect == Effect::Ignore || !ruling.is_target() {
         return None;

@@ -8,16 +8,16 @@ use consensus_bench_compare::ExactValues;
 use consensus_bench_data::store::Store;
 use consensus_bench_run::suite::Suite;
 
-use super::accepted::Accepted;
+use super::accepted::Acceptances;
 use super::error::GateError;
 use super::options::GateOptions;
-use super::sides::{Built, Sides};
+use super::sides::{BuiltPrograms, Sides};
 use super::time::TimeBudget;
 use crate::policy::Policy;
 use crate::report::{Finding, FindingVerdict, Tier, TierReport, TierStatus};
 
 /// The reason why a tier has no protocol to judge.
-pub(super) const UNREACHED: &str = "the change reaches no protocol";
+pub(super) const UNREACHED_REASON: &str = "the change reaches no protocol";
 
 pub(super) struct Gate<'a> {
     pub(super) suite: &'a Suite,
@@ -27,7 +27,7 @@ pub(super) struct Gate<'a> {
     pub(super) time: TimeBudget,
     /// The protocols that the change can reach, or `None` for all.
     pub(super) reached: Option<Vec<String>>,
-    pub(super) accepted: Accepted,
+    pub(super) accepted: Acceptances,
     /// The rows and metrics that each tier has seen.
     known: BTreeMap<Tier, BTreeSet<(String, String)>>,
 }
@@ -38,21 +38,21 @@ impl<'a> Gate<'a> {
         store: &'a Store,
         options: &'a GateOptions,
     ) -> Result<Self, GateError> {
-        Ok(Gate::of_sides(suite, store, options, Sides::find(store, options)?))
+        Ok(Gate::with_sides(suite, store, options, Sides::find(store, options)?))
     }
 
     /// Creates a gate for programs that are already built.
-    pub(super) fn of_programs(
+    pub(super) fn from_programs(
         suite: &'a Suite,
         store: &'a Store,
         options: &'a GateOptions,
-        built: Built,
+        built: BuiltPrograms,
     ) -> Self {
-        Gate::of_sides(suite, store, options, Sides::of_programs(store, options, built))
+        Gate::with_sides(suite, store, options, Sides::from_programs(store, options, built))
     }
 
-    fn of_sides(suite: &'a Suite, store: &'a Store, options: &'a GateOptions, sides: Sides<'a>) -> Self {
-        let time = TimeBudget::of(options.policy.budget.minutes, &options.tiers);
+    fn with_sides(suite: &'a Suite, store: &'a Store, options: &'a GateOptions, sides: Sides<'a>) -> Self {
+        let time = TimeBudget::new(options.policy.budget.minutes, &options.tiers);
         Gate {
             suite,
             store,
@@ -60,14 +60,14 @@ impl<'a> Gate<'a> {
             sides,
             time,
             reached: None,
-            accepted: Accepted::default(),
+            accepted: Acceptances::default(),
             known: BTreeMap::new(),
         }
     }
 
     /// Leaves out the protocols that the change cannot reach, unless protocols were selected by name. Named tiers
     /// always keep some protocols to judge.
-    pub(super) fn aim_at_change(&mut self) {
+    pub(super) fn restrict_to_reached(&mut self) {
         let is_aimed = |tier: &Tier| matches!(tier, Tier::Safety | Tier::Paired | Tier::Targets);
         if !self.options.protocols.is_empty() || !self.options.tiers.iter().any(is_aimed) {
             return;
@@ -83,11 +83,11 @@ impl<'a> Gate<'a> {
 
     /// Returns whether a protocol gets seeds and timings.
     pub(super) fn is_reached(&self, protocol: &str) -> bool {
-        self.asks_for(protocol)
+        self.is_selected(protocol)
             && self.reached.as_ref().is_none_or(|reached| reached.iter().any(|name| name == protocol))
     }
 
-    pub(super) fn tier(
+    pub(super) fn run_tier(
         &mut self,
         tier: Tier,
         progress: &(impl Fn(&str) + Sync),
@@ -96,9 +96,9 @@ impl<'a> Gate<'a> {
             return Ok(not_run(tier, "the policy ignores all of it".into(), false));
         }
         if self.reached.as_ref().is_some_and(Vec::is_empty) && matches!(tier, Tier::Paired | Tier::Targets) {
-            return Ok(not_run(tier, UNREACHED.into(), false));
+            return Ok(not_run(tier, UNREACHED_REASON.into(), false));
         }
-        let (started, left_out) = (Instant::now(), self.time.left_out);
+        let (started, left_out) = (Instant::now(), self.time.excluded);
         let report = match tier {
             Tier::Safety => self.safety(progress),
             Tier::Exact => self.exact(progress),
@@ -107,9 +107,9 @@ impl<'a> Gate<'a> {
             Tier::Targets => self.targets(progress),
         };
         if matches!(tier, Tier::Safety | Tier::Exact) {
-            self.time.left_out = left_out + started.elapsed();
+            self.time.excluded = left_out + started.elapsed();
         }
-        let mut report = or_not_run(report?);
+        let mut report = mark_not_run_if_empty(report?);
         let is_whole = tier != Tier::Safety || self.options.policy.shard.is_none();
         self.accepted.apply(&mut report, |protocol| is_whole && self.is_reached(protocol));
         Ok(report)
@@ -117,10 +117,10 @@ impl<'a> Gate<'a> {
 
     /// Builds the programs of both commits, or returns `None` without a base. Builds do not count against the time
     /// budget.
-    pub(super) fn built(&mut self, progress: &impl Fn(&str)) -> Result<Option<Built>, GateError> {
+    pub(super) fn build_programs(&mut self, progress: &impl Fn(&str)) -> Result<Option<BuiltPrograms>, GateError> {
         let started = Instant::now();
         let built = self.sides.build(progress);
-        self.time.left_out += started.elapsed();
+        self.time.excluded += started.elapsed();
         built
     }
 
@@ -146,7 +146,7 @@ impl<'a> Gate<'a> {
     }
 
     /// Records the rows and metrics of a tier.
-    pub(super) fn remember<'n>(&mut self, tier: Tier, known: impl Iterator<Item = (&'n str, &'n str)>) {
+    pub(super) fn record_names<'n>(&mut self, tier: Tier, known: impl Iterator<Item = (&'n str, &'n str)>) {
         let names = known.map(|(row, metric)| (row.to_string(), metric.to_string()));
         self.known.entry(tier).or_default().extend(names);
     }
@@ -157,21 +157,21 @@ impl<'a> Gate<'a> {
         tier: Tier,
         known: impl Iterator<Item = (&'n str, &'n str)> + Clone,
     ) -> Result<(), GateError> {
-        self.remember(tier, known.clone());
+        self.record_names(tier, known.clone());
         Ok(self.options.policy.check_names(&self.options.policy_path, tier, known)?)
     }
 
     /// Returns whether a protocol is selected. This does not consult the suite, which lacks protocols that the change
     /// removes.
-    pub(super) fn asks_for(&self, protocol: &str) -> bool {
+    pub(super) fn is_selected(&self, protocol: &str) -> bool {
         let asked = &self.options.protocols;
         asked.is_empty() || asked.iter().any(|name| name == protocol)
     }
 
     /// Returns the values without the rows of unselected protocols.
-    pub(super) fn of_this_suite(&self, values: ExactValues) -> ExactValues {
+    pub(super) fn only_selected(&self, values: ExactValues) -> ExactValues {
         let protocol = |row: &str| row.split('/').nth(1).map(str::to_string);
-        values.only(|row| protocol(row).is_none_or(|name| self.asks_for(&name)))
+        values.only(|row| protocol(row).is_none_or(|name| self.is_selected(&name)))
     }
 
     /// Handles a tier that has nothing to compare with. That is an error if the tier was named, and otherwise the tier
@@ -190,16 +190,16 @@ impl<'a> Gate<'a> {
 }
 
 /// Marks a tier that finished without judging anything as not run, so that the report gives the reason.
-pub(super) fn or_not_run(report: TierReport) -> TierReport {
+pub(super) fn mark_not_run_if_empty(report: TierReport) -> TierReport {
     if report.status != TierStatus::Ran || report.judged > 0 || !report.findings.is_empty() {
         return report;
     }
-    let reason = nothing_to_judge(report.tier).to_string();
+    let reason = reason_nothing_judged(report.tier).to_string();
     TierReport { status: TierStatus::NotRun { reason, forbidden: false }, ..report }
 }
 
 /// Returns the reason why a finished tier has no finding and judged no metric.
-fn nothing_to_judge(tier: Tier) -> &'static str {
+fn reason_nothing_judged(tier: Tier) -> &'static str {
     match tier {
         Tier::Safety => "none of these protocols runs in virtual time, which fault schedules need",
         Tier::Exact => "these protocols have no virtual-time counts, or the policy ignores all of them",
@@ -211,7 +211,7 @@ fn nothing_to_judge(tier: Tier) -> &'static str {
     }
 }
 
-pub(super) fn ran(tier: Tier) -> TierReport {
+pub(super) fn empty_report(tier: Tier) -> TierReport {
     TierReport {
         tier,
         status: TierStatus::Ran,
@@ -224,7 +224,7 @@ pub(super) fn ran(tier: Tier) -> TierReport {
 }
 
 /// Returns the status of a tier that had no time for these rows. The tier fails if any of them could block.
-pub(super) fn status_without(tier: Tier, rows: &[String], policy: &Policy) -> TierStatus {
+pub(super) fn status_after_skipping(tier: Tier, rows: &[String], policy: &Policy) -> TierStatus {
     let rows = Vec::from_iter(rows.iter().filter(|row| policy.may_block(tier, row)).map(String::as_str));
     match rows.is_empty() {
         true => TierStatus::Ran,
@@ -239,18 +239,18 @@ pub(super) fn status_without(tier: Tier, rows: &[String], policy: &Policy) -> Ti
 }
 
 pub(super) fn not_run(tier: Tier, reason: String, forbidden: bool) -> TierReport {
-    TierReport { status: TierStatus::NotRun { reason, forbidden }, ..ran(tier) }
+    TierReport { status: TierStatus::NotRun { reason, forbidden }, ..empty_report(tier) }
 }
 
 /// Returns the report for a run that violated a guarantee. The run has no numbers, so the policy's rules on metrics
 /// cannot let it pass.
-pub(super) fn broken_promise(tier: Tier, row: &str, reason: String, policy: &Policy) -> TierReport {
+pub(super) fn violation_report(tier: Tier, row: &str, reason: String, policy: &Policy) -> TierReport {
     let finding = Finding {
         verdict: FindingVerdict::Unsafe,
         reason: Some(reason),
         ..Finding::about(row, policy.safety.effect)
     };
-    TierReport { judged: 1, findings: vec![finding], ..ran(tier) }
+    TierReport { judged: 1, findings: vec![finding], ..empty_report(tier) }
 }
 
 #[cfg(test)]
@@ -263,9 +263,9 @@ mod tests {
         let verdict = |policy: &str, rows: &[String]| {
             let policy = Policy::parse("p".as_ref(), policy).unwrap();
             GateVerdict::of(&[TierReport {
-                status: status_without(Tier::Paired, rows, &policy),
+                status: status_after_skipping(Tier::Paired, rows, &policy),
                 judged: 1,
-                ..ran(Tier::Paired)
+                ..empty_report(Tier::Paired)
             }])
         };
         let rows = ["commit/a".to_string()];

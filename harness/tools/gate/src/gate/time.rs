@@ -16,29 +16,29 @@ fn weight(tier: Tier) -> f64 {
 
 /// The time budget of one gate run.
 pub(super) struct TimeBudget {
-    whole: Duration,
+    total: Duration,
     started: Instant,
     /// The elapsed time that does not count against the budget.
-    pub(super) left_out: Duration,
+    pub(super) excluded: Duration,
     tiers: Vec<Tier>,
 }
 
 impl TimeBudget {
     /// Creates a budget that starts now.
-    pub(super) fn of(minutes: f64, tiers: &[Tier]) -> TimeBudget {
-        let whole = Duration::from_secs_f64(60.0 * minutes);
-        TimeBudget { whole, started: Instant::now(), left_out: Duration::ZERO, tiers: tiers.to_vec() }
+    pub(super) fn new(minutes: f64, tiers: &[Tier]) -> TimeBudget {
+        let total = Duration::from_secs_f64(60.0 * minutes);
+        TimeBudget { total, started: Instant::now(), excluded: Duration::ZERO, tiers: tiers.to_vec() }
     }
 
     /// Returns the deadline for a tier that begins now, which leaves the later tiers their shares. A tier keeps its own
     /// share even if an earlier tier took longer.
-    pub(super) fn end_of(&self, tier: Tier) -> Instant {
-        let spent = self.started.elapsed().saturating_sub(self.left_out);
+    pub(super) fn deadline_for(&self, tier: Tier) -> Instant {
+        let spent = self.started.elapsed().saturating_sub(self.excluded);
         let from_here = self.tiers.iter().skip_while(|&&other| other != tier);
         let all: f64 = from_here.map(|&tier| weight(tier)).sum();
         let share = if all > 0.0 { weight(tier) / all } else { 1.0 };
         let own = weight(tier) / self.tiers.iter().map(|&tier| weight(tier)).sum::<f64>().max(1.0);
-        Instant::now() + self.whole.saturating_sub(spent).mul_f64(share).max(self.whole.mul_f64(own.min(1.0)))
+        Instant::now() + self.total.saturating_sub(spent).mul_f64(share).max(self.total.mul_f64(own.min(1.0)))
     }
 }
 
@@ -48,13 +48,13 @@ mod tests {
 
     #[test]
     fn tier_gets_leftover_time_and_at_least_its_share() {
-        let mut budget = TimeBudget::of(10.0, &Tier::ALL);
+        let mut budget = TimeBudget::new(10.0, &Tier::ALL);
         budget.started = Instant::now().checked_sub(Duration::from_secs(300)).unwrap();
-        let minutes = |budget: &TimeBudget, tier| (budget.end_of(tier) - Instant::now()).as_secs_f64() / 60.0;
+        let minutes = |budget: &TimeBudget, tier| (budget.deadline_for(tier) - Instant::now()).as_secs_f64() / 60.0;
         // Five minutes are left, which is less than this tier's own share of the ten.
         assert!((minutes(&budget, Tier::Paired) - 6.0).abs() < 0.1);
         assert!((minutes(&budget, Tier::Targets) - 5.0).abs() < 0.1);
-        budget.left_out += Duration::from_secs(180);
+        budget.excluded += Duration::from_secs(180);
         assert!((minutes(&budget, Tier::Targets) - 8.0).abs() < 0.1);
     }
 }

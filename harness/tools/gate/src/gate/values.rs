@@ -7,7 +7,7 @@ use crate::policy::Policy;
 use crate::report::{Effect, Finding, FindingVerdict, Tier};
 
 /// The allowance for rounding errors in a relative change. It is far below a difference of one in any count.
-const ROUNDING: f64 = 1e-12;
+const ROUNDING_TOLERANCE: f64 = 1e-12;
 
 /// The unit and direction of a metric.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,11 +58,11 @@ pub fn judge_values(
     }
     for row in new.rows() {
         let Some(values) = old.row(row) else {
-            findings.push(unknown(blank(row, ""), "this row", reference));
+            findings.push(head_only_finding(blank(row, ""), "this row", reference));
             continue;
         };
-        if has_other_task(old, new, row) {
-            findings.push(of_other_task(blank(row, ""), reference));
+        if has_task_changed(old, new, row) {
+            findings.push(changed_task_finding(blank(row, ""), reference));
             continue;
         }
         for finding in values.keys().map(|metric| blank(row, metric)) {
@@ -70,20 +70,20 @@ pub fn judge_values(
             findings.extend(judge_value(finding, reference));
         }
         let others = new.row(row).into_iter().flatten().filter(|(metric, _)| !values.contains_key(*metric));
-        findings.extend(others.map(|(metric, _)| unknown(blank(row, metric), "this metric", reference)));
+        findings.extend(others.map(|(metric, _)| head_only_finding(blank(row, metric), "this metric", reference)));
     }
     findings.retain(|finding| finding.effect != Effect::Ignore);
     (judged, findings)
 }
 
 /// Returns whether both sides record a row's task, and the tasks differ.
-pub(super) fn has_other_task(old: &ExactValues, new: &ExactValues, row: &str) -> bool {
+pub(super) fn has_task_changed(old: &ExactValues, new: &ExactValues, row: &str) -> bool {
     old.task(row).zip(new.task(row)).is_some_and(|(old, new)| old != new)
 }
 
 /// Returns the finding for a row whose task has changed. Counts of different work are not comparable, so none is
 /// judged.
-fn of_other_task(finding: Finding, reference: Reference<'_>) -> Finding {
+fn changed_task_finding(finding: Finding, reference: Reference<'_>) -> Finding {
     match reference {
         Reference::Committed(command) => {
             let reason = format!(
@@ -96,7 +96,7 @@ fn of_other_task(finding: Finding, reference: Reference<'_>) -> Finding {
 }
 
 /// Returns the finding for a row or metric that only the head has.
-fn unknown(finding: Finding, what: &str, reference: Reference<'_>) -> Finding {
+fn head_only_finding(finding: Finding, what: &str, reference: Reference<'_>) -> Finding {
     match reference {
         Reference::Committed(command) => {
             let reason = Some(format!("{what} is not committed; `{command}` adds it"));
@@ -113,7 +113,7 @@ fn judge_value(finding: Finding, reference: Reference<'_>) -> Option<Finding> {
         return Some(Finding { verdict: FindingVerdict::Missing, reason, ..finding });
     };
     // If the old value is zero, any change exceeds the tolerance.
-    if new == old || (new - old).abs() <= old.abs() * (finding.tolerance + ROUNDING) {
+    if new == old || (new - old).abs() <= old.abs() * (finding.tolerance + ROUNDING_TOLERANCE) {
         return None;
     }
     let worse = match finding.better {

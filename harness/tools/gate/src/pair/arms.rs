@@ -15,11 +15,11 @@ use super::block::{BLOCK_VERSION, Block, BlockSpec};
 
 /// The commits of the pilot blocks that estimate the cost of a commit. The second is used if the first ends too soon.
 const PILOT_COMMITS: [u64; 2] = [200, 3_000];
-const SHORTEST_PILOT: Duration = Duration::from_millis(100);
+const MIN_PILOT_TIME: Duration = Duration::from_millis(100);
 /// The fewest commits in a block. With fewer, it would measure only launch and warm-up.
-const FEWEST_COMMITS: u64 = 200;
+const MIN_COMMITS: u64 = 200;
 /// The timeout of a block. A block takes a fraction of a second, or minutes if a commit takes 0.1 s.
-const LONGEST_BLOCK: Duration = Duration::from_secs(600);
+const BLOCK_TIMEOUT: Duration = Duration::from_secs(600);
 /// The number of blocks whose median estimates a cost. A single block would be too noisy.
 const COST_BLOCKS: usize = 9;
 
@@ -82,7 +82,7 @@ impl Arms {
     }
 
     /// Names the blocks of a round, which are in the order of the arms.
-    pub(crate) fn named(&self, blocks: Vec<Block>) -> Round {
+    pub(crate) fn name_blocks(&self, blocks: Vec<Block>) -> Round {
         self.arms.iter().map(|arm| arm.name.clone()).zip(blocks).collect()
     }
 }
@@ -113,7 +113,7 @@ impl Sides for OneRound<'_> {
     }
 
     fn record(&mut self, _: interleave::Round, blocks: Vec<Block>) {
-        self.measured = Some(self.arms.named(blocks));
+        self.measured = Some(self.arms.name_blocks(blocks));
     }
 }
 
@@ -135,7 +135,7 @@ pub fn cost_of(arm: &Arm, protocol: &str, clients: usize) -> Result<f64, PairErr
     for commits in PILOT_COMMITS {
         let pilot = BlockSpec { protocol: protocol.into(), clients, commits, burn: arm.burn };
         cost = 1e9 / run_block(arm, &pilot)?.throughput_per_s.max(f64::MIN_POSITIVE);
-        if cost * commits as f64 >= SHORTEST_PILOT.as_nanos() as f64 {
+        if cost * commits as f64 >= MIN_PILOT_TIME.as_nanos() as f64 {
             break;
         }
     }
@@ -146,12 +146,12 @@ pub fn cost_of(arm: &Arm, protocol: &str, clients: usize) -> Result<f64, PairErr
 /// same work.
 pub fn calibrate_commits(arm: &Arm, protocol: &str, clients: usize, block_ms: f64) -> Result<u64, PairError> {
     let commits = block_ms * 1e6 / cost_of(arm, protocol, clients)?;
-    Ok((commits as u64).max(FEWEST_COMMITS))
+    Ok((commits as u64).max(MIN_COMMITS))
 }
 
 fn run_block(arm: &Arm, spec: &BlockSpec) -> Result<Block, PairError> {
-    let command = command(&arm.program, &BlockSpec { burn: arm.burn, ..spec.clone() });
-    let output = run_to_end(command, &[], LONGEST_BLOCK, &arm.program).map_err(|error| match error {
+    let command = block_command(&arm.program, &BlockSpec { burn: arm.burn, ..spec.clone() });
+    let output = run_to_end(command, &[], BLOCK_TIMEOUT, &arm.program).map_err(|error| match error {
         PartError::Interrupted => PairError::Interrupted,
         PartError::NotStarted { program, source } => PairError::NotStarted { program, source },
         error => PairError::Failed {
@@ -190,7 +190,7 @@ fn run_block(arm: &Arm, spec: &BlockSpec) -> Result<Block, PairError> {
 
 /// Returns the command for a block. The environment has only the variables that programs need to start, because its
 /// size moves the stack and so changes the speed of unrelated code.
-fn command(program: &Path, spec: &BlockSpec) -> Command {
+fn block_command(program: &Path, spec: &BlockSpec) -> Command {
     let mut command = Command::new(program);
     command
         .env_clear()

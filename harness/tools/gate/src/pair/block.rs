@@ -23,8 +23,8 @@ pub const PAIRED_METRICS: [(&str, &str, Better); 3] = [
 /// The number of separately timed parts of a block. The block reports their median.
 const PARTS: usize = 5;
 /// The divisors of a block's commits that give the warm-up commits and the commits of the single client.
-const WARM_UP_SHARE: u64 = 5;
-const SINGLE_SHARE: u64 = 20;
+const WARM_UP_DIVISOR: u64 = 5;
+const SINGLE_CLIENT_DIVISOR: u64 = 20;
 /// The timeout of a command. In a closed loop, a command times out only if the cluster hangs.
 const TIMEOUT_MS: f64 = 10_000.0;
 
@@ -82,11 +82,11 @@ pub fn measure_block(
             "gossip does not guarantee delivery, so a closed loop might never finish".into(),
         ));
     }
-    closed_block(&pair, spec.clients, spec.commits, spec.burn, folder)
+    measure_closed_block(&pair, spec.clients, spec.commits, spec.burn, folder)
 }
 
 /// Launches the pair's cluster, and warms it up for a block of this many commits.
-fn warmed_up(
+fn launch_and_warm_up(
     pair: &Pair,
     clients: usize,
     commits: u64,
@@ -96,22 +96,22 @@ fn warmed_up(
     let scenario = Scenario { timeout_ms: TIMEOUT_MS, ..pair.scenario.clone() };
     let closed = launch_serving(pair, &scenario, folder)?;
     closed.burn(burn);
-    closed.round(clients, (commits / WARM_UP_SHARE).max(1), ROUND_LIMIT)?;
+    closed.round(clients, (commits / WARM_UP_DIVISOR).max(1), ROUND_LIMIT)?;
     Ok(closed)
 }
 
 /// Measures a block of this many commits on the pair's cluster, with logs in `folder`.
-pub(super) fn closed_block(
+pub(super) fn measure_closed_block(
     pair: &Pair,
     clients: usize,
     commits: u64,
     burn: u64,
     folder: &Path,
 ) -> Result<Block, RunError> {
-    let closed = warmed_up(pair, clients, commits, burn, folder)?;
+    let closed = launch_and_warm_up(pair, clients, commits, burn, folder)?;
     let part = BlockShape::round(clients, (commits / PARTS as u64).max(1));
     let mut parts = measure_closed(&closed, BlockShape { rounds: PARTS, ..part })?;
-    let alone = BlockShape::round(1, (commits / SINGLE_SHARE).max(1));
+    let alone = BlockShape::round(1, (commits / SINGLE_CLIENT_DIVISOR).max(1));
     let single = measure_closed(&closed, BlockShape { with_latencies: true, ..alone })?;
     require_safe(&closed.check()?)?;
     let throughput_per_s = parts.throughput_per_s();
@@ -131,14 +131,14 @@ pub(super) fn closed_block(
 }
 
 /// Measures a closed loop that shares its core with the other sides of its round. It has no response time.
-pub(super) fn saturated_block(
+pub(super) fn measure_saturated_block(
     pair: &Pair,
     clients: usize,
     commits: u64,
     burn: u64,
     folder: &Path,
 ) -> Result<Block, RunError> {
-    let closed = warmed_up(pair, clients, commits, burn, folder)?;
+    let closed = launch_and_warm_up(pair, clients, commits, burn, folder)?;
     let measured = measure_closed(&closed, BlockShape::round(clients, commits))?;
     require_safe(&closed.check()?)?;
     let (cpu_ns_per_commit, wall_ns) = (measured.cpu_ns_per_commit(), 1e9 / measured.throughput_per_s());

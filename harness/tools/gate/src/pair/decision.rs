@@ -9,27 +9,27 @@ use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_stats::median;
 
-use super::judge::{Judged, Stage, judge, pairs_to_show, shift_of, shows, suspicious};
-use super::match_plan::{COPY, MatchPlan, NEW, OLD};
+use super::judge::{Judged, Stage, judge, pairs_to_detect, shift_of, suggests_change, suspicious};
+use super::match_plan::{COPY, MatchPlan, HEAD, BASE};
 use super::quantity::Quantity;
 use super::row_block::Readings;
-use super::verdicts::{Evidence, have_their_cores, judge_all};
+use super::verdicts::{Evidence, has_low_run_delay, judge_all};
 use crate::report::{FindingVerdict, Shift};
 
 pub(super) const INTERRUPTED: &str = "interrupted";
 /// The fraction of a suspect's change that fresh rounds must be able to detect. Chance may have inflated the first
 /// estimate.
-const TO_SHOW: f64 = 0.7;
+const DETECTABLE_FRACTION: f64 = 0.7;
 /// The signed-rank test gives no interval for fewer pairs.
-const FEWEST_TO_SCREEN: usize = 6;
+const MIN_SCREEN_PAIRS: usize = 6;
 /// With fewer fresh pairs, the confidence interval is too imprecise to clear a suspect.
-const FEWEST_TO_CLEAR: usize = 8;
+const MIN_PAIRS_TO_CLEAR: usize = 8;
 /// The smallest change to detect when the tolerance is zero. A smaller one would take hours on most machines.
-const SMALLEST_CHANGE: f64 = 0.01;
+const MIN_DETECTED_CHANGE: f64 = 0.01;
 
 /// Extra rounds stop once a change would be significant among this many quantities. With so strict a bound, testing
 /// after every round adds little to the chance of a false alarm (Haybittle and Peto).
-const AMONG: f64 = 50.0;
+const EARLY_STOP_FACTOR: f64 = 50.0;
 
 /// The blocks of one round, by side.
 pub(crate) type Round = Vec<Readings>;
@@ -48,7 +48,7 @@ pub(crate) struct Rounds {
 
 /// The result of a match.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Played {
+pub(crate) struct MatchResult {
     /// The verdicts, by the metrics of their quantities.
     pub(crate) metrics: BTreeMap<&'static str, Judged>,
     /// The medians of both sides, for every metric that their blocks report.
@@ -56,41 +56,41 @@ pub(crate) struct Played {
     /// Whether the machine was too busy for some of its quantities.
     pub(crate) was_busy: bool,
     /// Any other reason why some or all verdicts are missing.
-    pub(crate) why_not: Option<String>,
+    pub(crate) failure: Option<String>,
     /// The exit code for the head's failure or violation, or 0 without one.
     pub(crate) exit_code: u8,
     /// The part of the work that its verdicts do not cover.
     pub(crate) caveat: Option<String>,
     /// The head's long life, with the pause that has grown most.
-    pub(super) lived: Option<(Life, Option<Pause>)>,
+    pub(super) head_life: Option<(Life, Option<Pause>)>,
 }
 
-impl Played {
+impl MatchResult {
     /// Returns the outcome of a match in which a side could not be run.
-    pub(super) fn failed(side: usize, error: &PartError) -> Played {
+    pub(super) fn failed(side: usize, error: &PartError) -> MatchResult {
         let why = match error {
             PartError::Interrupted => INTERRUPTED.into(),
-            error => format!("{} can't be run: {}", if side == NEW { "B" } else { "A" }, error.reason()),
+            error => format!("{} can't be run: {}", if side == HEAD { "B" } else { "A" }, error.reason()),
         };
         let exit_code = match error {
-            PartError::Unsafe { .. } if side == NEW => EXIT_UNSAFE,
-            PartError::Failed { .. } | PartError::NotStarted { .. } if side == NEW => EXIT_TOOL,
+            PartError::Unsafe { .. } if side == HEAD => EXIT_UNSAFE,
+            PartError::Failed { .. } | PartError::NotStarted { .. } if side == HEAD => EXIT_TOOL,
             _ => EXIT_OK,
         };
-        Played { why_not: Some(why), exit_code, ..Played::default() }
+        MatchResult { failure: Some(why), exit_code, ..MatchResult::default() }
     }
 }
 
 /// The verdict on one quantity for one side of a match. `judged` is `None` without enough pairs.
-pub(crate) struct Decided<'a> {
+pub(crate) struct QuantityVerdict<'a> {
     /// The index of the match.
-    pub(crate) of: usize,
+    pub(crate) match_index: usize,
     pub(crate) quantity: &'a Quantity,
     pub(crate) judged: Option<Judged>,
 }
 
 impl Rounds {
-    pub(crate) fn of(quantities: Vec<Quantity>) -> Rounds {
+    pub(crate) fn new(quantities: Vec<Quantity>) -> Rounds {
         Rounds { quantities, ..Rounds::default() }
     }
 
@@ -102,7 +102,7 @@ impl Rounds {
     }
 
     /// Marks the match as a suspect, so that only fresh rounds decide, even if none was completed.
-    pub(super) fn suspect(&mut self) {
+    pub(super) fn mark_suspect(&mut self) {
         self.confirmed.get_or_insert_default();
     }
 
@@ -114,7 +114,7 @@ impl Rounds {
             if self.is_suspect(plan, quantity, &shift) {
                 return Look::Suspect;
             }
-            let may_go_on = has_time && self.screened.len() < plan.most_screen_pairs(false);
+            let may_go_on = has_time && self.screened.len() < plan.max_screen_pairs(false);
             if suspicious(&shift, &plan.rules(quantity)) && (may_go_on || is_cpu(quantity)) {
                 look = Look::Open;
             }
@@ -123,12 +123,12 @@ impl Rounds {
     }
 
     /// Returns the number of fresh rounds needed, given the spread of the screening rounds.
-    pub(crate) fn to_confirm(&self, plan: &MatchPlan) -> usize {
+    pub(crate) fn confirm_rounds_needed(&self, plan: &MatchPlan) -> usize {
         let suspects = self.screened_shifts(plan).filter(|(one, shift)| self.is_suspect(plan, one, shift));
         let needed = suspects.map(|(quantity, shift)| {
-            let to_show = (TO_SHOW * shift.relative.abs()).max(quantity.tolerance).max(SMALLEST_CHANGE);
-            let (fewest, most) = plan.fresh_pairs(is_cpu(quantity));
-            (pairs_to_show(&shift, to_show).ceil() as usize).clamp(fewest, most)
+            let to_show = (DETECTABLE_FRACTION * shift.relative.abs()).max(quantity.tolerance).max(MIN_DETECTED_CHANGE);
+            let (fewest, most) = plan.fresh_pair_limits(is_cpu(quantity));
+            (pairs_to_detect(&shift, to_show).ceil() as usize).clamp(fewest, most)
         });
         needed.max().unwrap_or(plan.policy.confirm_pairs)
     }
@@ -137,28 +137,28 @@ impl Rounds {
     /// so it gets fresh ones for as long as it is uncertain.
     pub(super) fn is_decided(&self, plan: &MatchPlan) -> bool {
         let is_unsure = |quantity: &Quantity| {
-            let shift = shift_of(&self.evidence(plan, quantity, [OLD, NEW]).pairs, plan.seed);
+            let shift = shift_of(&self.evidence(plan, quantity, [BASE, HEAD]).pairs, plan.seed);
             shift.is_some_and(|shift| is_unsure(&shift, quantity.tolerance, plan.policy.significance))
         };
-        let planned = || self.to_confirm(plan).min(plan.policy.confirm_pairs);
+        let planned = || self.confirm_rounds_needed(plan).min(plan.policy.confirm_pairs);
         let has_planned = self.confirmed.as_ref().is_some_and(|fresh| fresh.len() >= planned());
-        self.is_cleared(plan) || has_planned && !self.holding(plan).filter(|one| is_cpu(one)).any(is_unsure)
+        self.is_cleared(plan) || has_planned && !self.judgeable_quantities(plan).filter(|one| is_cpu(one)).any(is_unsure)
     }
 
     /// Returns whether the deciding rounds so far exclude every relevant change. Stopping at that point can't cause a
     /// false alarm.
     fn is_cleared(&self, plan: &MatchPlan) -> bool {
         let Some(fresh) = &self.confirmed else {
-            return self.screened.len() >= FEWEST_TO_SCREEN && self.look(plan, true) == Look::Clear;
+            return self.screened.len() >= MIN_SCREEN_PAIRS && self.look(plan, true) == Look::Clear;
         };
         let is_cleared = |quantity: &Quantity| {
-            let Evidence { pairs, rules, stage } = self.evidence(plan, quantity, [OLD, NEW]);
+            let Evidence { pairs, rules, stage } = self.evidence(plan, quantity, [BASE, HEAD]);
             shift_of(&pairs, plan.seed).is_some_and(|shift| {
                 judge(shift, &rules, stage).verdict == FindingVerdict::Passed
                     && shift.relative.abs() <= rules.tolerance
             })
         };
-        fresh.len() >= FEWEST_TO_CLEAR && self.holding(plan).all(is_cleared)
+        fresh.len() >= MIN_PAIRS_TO_CLEAR && self.judgeable_quantities(plan).all(is_cleared)
     }
 
     /// Returns whether a quantity needs fresh rounds. CPU time that stays beyond its tolerance after a second screening
@@ -167,89 +167,89 @@ impl Rounds {
         let rules = plan.rules(quantity);
         let stays_beyond =
             self.screened.len() > plan.policy.screen_pairs && shift.relative > quantity.tolerance;
-        shows(shift, &rules)
+        suggests_change(shift, &rules)
             || is_cpu(quantity) && stays_beyond
             || plan.is_thorough && suspicious(shift, &rules)
     }
 
     /// Returns the shifts of the head in the screening rounds, and those of the copy if it is screened too.
     fn screened_shifts(&self, plan: &MatchPlan) -> impl Iterator<Item = (&Quantity, Shift)> {
-        let shift = |(one, side)| Some((one, shift_of(&pairs(&self.screened, one, [OLD, side]), plan.seed)?));
-        self.holding(plan).flat_map(|one| [(one, NEW), (one, COPY)]).filter_map(shift)
+        let shift = |(one, side)| Some((one, shift_of(&pairs(&self.screened, one, [BASE, side]), plan.seed)?));
+        self.judgeable_quantities(plan).flat_map(|one| [(one, HEAD), (one, COPY)]).filter_map(shift)
     }
 
     /// Returns whether the machine was too busy for some of the quantities.
     pub(crate) fn was_busy(&self, plan: &MatchPlan) -> bool {
-        self.holding(plan).count() < self.quantities.len()
+        self.judgeable_quantities(plan).count() < self.quantities.len()
     }
 
     /// Returns the pairs of a quantity for two sides in the deciding rounds, with the rules for judging them.
     pub(crate) fn evidence(&self, plan: &MatchPlan, quantity: &Quantity, sides: [usize; 2]) -> Evidence {
-        let (rounds, stage) = self.deciding();
+        let (rounds, stage) = self.deciding_rounds();
         Evidence { pairs: pairs(rounds, quantity, sides), rules: plan.rules(quantity), stage }
     }
 
     /// Returns the medians of the base and another side in the deciding rounds.
     pub(crate) fn medians(&self, quantity: &Quantity, side: usize) -> Option<(f64, f64)> {
         let (mut old, mut other): (Vec<f64>, Vec<f64>) =
-            pairs(self.deciding().0, quantity, [OLD, side]).into_iter().unzip();
+            pairs(self.deciding_rounds().0, quantity, [BASE, side]).into_iter().unzip();
         median(&mut old).zip(median(&mut other))
     }
 
     /// Returns the quantities that can be judged. Those that need a quiet machine need it in both the screening and the
     /// deciding rounds.
-    fn holding(&self, plan: &MatchPlan) -> impl Iterator<Item = &Quantity> {
+    fn judgeable_quantities(&self, plan: &MatchPlan) -> impl Iterator<Item = &Quantity> {
         let is_quiet = |rounds: &[Round]| {
             let blocks = rounds.iter().flatten().map(|readings| &readings.block);
-            rounds.is_empty() || have_their_cores(blocks, plan.policy.run_delay)
+            rounds.is_empty() || has_low_run_delay(blocks, plan.policy.run_delay)
         };
-        let quiet = is_quiet(&self.screened) && is_quiet(self.deciding().0);
+        let quiet = is_quiet(&self.screened) && is_quiet(self.deciding_rounds().0);
         self.quantities.iter().filter(move |quantity| quiet || !quantity.needs_quiet)
     }
 
-    fn deciding(&self) -> (&[Round], Stage) {
+    fn deciding_rounds(&self) -> (&[Round], Stage) {
         match &self.confirmed {
             Some(confirmed) => (confirmed, Stage::Confirmed),
             None => (&self.screened, Stage::Screened),
         }
     }
 
-    fn without_verdicts(&self, plan: &MatchPlan) -> Played {
-        let medians = |quantity: Quantity| Some((quantity.metric, self.medians(&quantity, NEW)?));
-        Played {
+    fn without_verdicts(&self, plan: &MatchPlan) -> MatchResult {
+        let medians = |quantity: Quantity| Some((quantity.metric, self.medians(&quantity, HEAD)?));
+        MatchResult {
             metrics: BTreeMap::new(),
             medians: Quantity::ALL.into_iter().filter_map(medians).collect(),
             was_busy: self.was_busy(plan),
-            why_not: self.failed.clone(),
+            failure: self.failed.clone(),
             exit_code: self.exit_code,
             caveat: None,
-            lived: None,
+            head_life: None,
         }
     }
 }
 
 /// Returns the verdicts of one side against the base for all matches. The significance level applies to all suspects
 /// together.
-pub(crate) fn decide_all<'a>(all: &'a [Rounds], plan: &'a MatchPlan, side: usize) -> Vec<Decided<'a>> {
+pub(crate) fn decide_all<'a>(all: &'a [Rounds], plan: &'a MatchPlan, side: usize) -> Vec<QuantityVerdict<'a>> {
     let of_match = all.iter().enumerate();
-    let asked = Vec::from_iter(of_match.flat_map(|(of, one)| one.holding(plan).map(move |one| (of, one))));
-    let evidence = asked.iter().map(|&(of, quantity)| all[of].evidence(plan, quantity, [OLD, side]));
+    let asked = Vec::from_iter(of_match.flat_map(|(match_index, one)| one.judgeable_quantities(plan).map(move |one| (match_index, one))));
+    let evidence = asked.iter().map(|&(match_index, quantity)| all[match_index].evidence(plan, quantity, [BASE, side]));
     let judged = judge_all(&Vec::from_iter(evidence), plan.seed);
-    asked.into_iter().zip(judged).map(|((of, quantity), judged)| Decided { of, quantity, judged }).collect()
+    asked.into_iter().zip(judged).map(|((match_index, quantity), judged)| QuantityVerdict { match_index, quantity, judged }).collect()
 }
 
 /// Returns the results of all matches. A quantity in which the base differs from its copy is inconclusive.
-pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<Played> {
+pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<MatchResult> {
     let mut played = Vec::from_iter(all.iter().map(|rounds| rounds.without_verdicts(plan)));
     let controls = decide_all(all, plan, COPY).into_iter().map(|control| control.judged);
-    for (Decided { of: index, quantity, judged }, control) in
-        decide_all(all, plan, NEW).into_iter().zip(controls)
+    for (QuantityVerdict { match_index: index, quantity, judged }, control) in
+        decide_all(all, plan, HEAD).into_iter().zip(controls)
     {
         let broke_off = all[index].failed.as_ref().is_some_and(|why| why != INTERRUPTED);
         match judged {
             // A side that failed or violated safety must not pass on its earlier rounds.
             Some(judged) if broke_off && judged.verdict != FindingVerdict::Regressed => {}
-            Some(judged) if control.as_ref().is_some_and(says_changed) => {
+            Some(judged) if control.as_ref().is_some_and(is_change) => {
                 let judged = Judged { verdict: FindingVerdict::Inconclusive, ..judged };
                 played[index].metrics.insert(quantity.metric, judged);
             }
@@ -263,14 +263,14 @@ pub(super) fn judge_matches(all: &[Rounds], plan: &MatchPlan) -> Vec<Played> {
 /// to its interval's lower end, which is about one standard error. Otherwise a tolerated change would be sampled until
 /// its estimate exceeded the tolerance by chance.
 fn is_unsure(shift: &Shift, tolerance: f64, significance: f64) -> bool {
-    let is_significant = shift.p * AMONG <= significance;
+    let is_significant = shift.p * EARLY_STOP_FACTOR <= significance;
     if shift.upper <= tolerance {
         return shift.relative < -tolerance && !is_significant;
     }
     !(is_significant && shift.relative.midpoint(shift.lower) > tolerance)
 }
 
-pub(super) fn says_changed(judged: &Judged) -> bool {
+pub(super) fn is_change(judged: &Judged) -> bool {
     matches!(judged.verdict, FindingVerdict::Regressed | FindingVerdict::Improved)
 }
 
@@ -312,7 +312,7 @@ mod tests {
 
     fn screened(times: f64, run_delay: f64) -> Rounds {
         let policy = Policy::shipped().unwrap();
-        let quantities = Quantity::OF_LOADS.map(|one| one.under(&policy, "p")).into();
+        let quantities = Quantity::LOAD_QUANTITIES.map(|one| one.with_policy_tolerance(&policy, "p")).into();
         Rounds { quantities, screened: rounds(10, times, run_delay), ..Rounds::default() }
     }
 
@@ -322,7 +322,7 @@ mod tests {
 
     fn verdicts(all: &[Rounds]) -> [Option<FindingVerdict>; 3] {
         let played = judge_matches(all, &plan());
-        Quantity::OF_LOADS.map(|one| played[0].metrics.get(one.metric).map(|judged| judged.verdict))
+        Quantity::LOAD_QUANTITIES.map(|one| played[0].metrics.get(one.metric).map(|judged| judged.verdict))
     }
 
     #[test]
@@ -332,7 +332,7 @@ mod tests {
             [1.2, 1.0].map(|times| screened(times, 0.0).look(&plan(), true)),
             [Look::Suspect, Look::Clear]
         );
-        assert_eq!(screened(1.2, 0.0).to_confirm(&plan()), 14);
+        assert_eq!(screened(1.2, 0.0).confirm_rounds_needed(&plan()), 14);
         assert_eq!(verdicts(&[screened(1.2, 0.0)]), [Some(Inconclusive); 3]);
         assert_eq!(verdicts(&[confirmed(14, 1.2, 0.0)]), [Some(Regressed); 3]);
         assert_eq!(verdicts(&[screened(1.0, 0.0)]), [Some(Passed); 3]);
@@ -363,7 +363,7 @@ mod tests {
         let fresh = Rounds { confirmed: Some(varying(28)), ..screened(1.2, 0.0) };
         assert!(!fresh.is_decided(&plan()));
         let look = |quantity: Quantity, count| {
-            let quantities = vec![quantity.under(&Policy::shipped().unwrap(), "p")];
+            let quantities = vec![quantity.with_policy_tolerance(&Policy::shipped().unwrap(), "p")];
             Rounds { quantities, screened: varying(count), ..Rounds::default() }.look(&plan(), true)
         };
         assert_eq!([look(Quantity::P50, 21), look(Quantity::P50, 35)], [Look::Open, Look::Clear]);
@@ -389,9 +389,9 @@ mod tests {
     #[test]
     fn difference_between_copies_is_inconclusive_without_failing() {
         let mut rounds = confirmed(24, 1.2, 0.0);
-        rounds.confirmed.iter_mut().flatten().for_each(|round| round[COPY] = round[NEW].clone());
+        rounds.confirmed.iter_mut().flatten().for_each(|round| round[COPY] = round[HEAD].clone());
         assert_eq!(verdicts(std::slice::from_ref(&rounds)), [Some(FindingVerdict::Inconclusive); 3]);
-        assert_eq!(judge_matches(&[rounds], &plan())[0].why_not, None);
+        assert_eq!(judge_matches(&[rounds], &plan())[0].failure, None);
     }
 
     #[test]

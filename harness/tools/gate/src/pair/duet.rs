@@ -6,7 +6,7 @@ use consensus_bench_load::machine::keep_to_core;
 
 /// Calls `measure` for all sides concurrently, and returns the results in order. Any processes that it starts are
 /// pinned to `core`.
-pub(super) fn at_once<T: Send>(
+pub(super) fn run_concurrently<T: Send>(
     core: Option<usize>,
     sides: &[usize],
     measure: impl Fn(usize) -> T + Sync,

@@ -84,25 +84,25 @@ fn detectable(logs: &[f64]) -> f64 {
 }
 
 /// Returns the number of pairs needed to detect a relative change of this size, given the spread of `shift`.
-pub(super) fn pairs_to_show(shift: &Shift, change: f64) -> f64 {
+pub(super) fn pairs_to_detect(shift: &Shift, change: f64) -> f64 {
     shift.pairs as f64 * (shift.detectable / change).powi(2)
 }
 
 /// Returns whether the screening blocks call for fresh ones: they suggest a change, or can't exclude one beyond the
 /// tolerance.
 pub fn suspicious(shift: &Shift, rules: &Rules) -> bool {
-    shows(shift, rules) || worse(shift, rules.better).upper > rules.tolerance
+    suggests_change(shift, rules) || worsening(shift, rules.better).upper > rules.tolerance
 }
 
 /// Returns whether the screening blocks suggest a change. Only fresh blocks can tell whether it is due to chance.
-pub(super) fn shows(shift: &Shift, rules: &Rules) -> bool {
+pub(super) fn suggests_change(shift: &Shift, rules: &Rules) -> bool {
     shift.p <= SUSPICIOUS_P && shift.relative.abs() > rules.tolerance / 2.0
 }
 
 /// Returns the verdict on a shift. Only the confirmation stage can report a regression or an improvement, because
 /// suspects were selected by their screening blocks.
 pub fn judge(shift: Shift, rules: &Rules, stage: Stage) -> Judged {
-    let worse = worse(&shift, rules.better);
+    let worse = worsening(&shift, rules.better);
     let certain = stage == Stage::Confirmed && shift.p <= rules.significance;
     let verdict = if certain && worse.lower > 0.0 && worse.estimate > rules.tolerance {
         FindingVerdict::Regressed
@@ -117,7 +117,7 @@ pub fn judge(shift: Shift, rules: &Rules, stage: Stage) -> Judged {
 }
 
 /// A shift, oriented so that positive values are worse.
-struct Worse {
+struct Worsening {
     estimate: f64,
     lower: f64,
     upper: f64,
@@ -125,16 +125,16 @@ struct Worse {
 
 /// Orients a shift so that halving a throughput is as bad as doubling a time: a throughput of 1 / (1 + x) counts as
 /// worse by x.
-fn worse(shift: &Shift, better: Better) -> Worse {
+fn worsening(shift: &Shift, better: Better) -> Worsening {
     let inverse = |relative: f64| (1.0 + relative).recip() - 1.0;
     match better {
-        Better::Higher => Worse {
+        Better::Higher => Worsening {
             estimate: inverse(shift.relative),
             lower: inverse(shift.upper),
             upper: inverse(shift.lower),
         },
         Better::Lower | Better::Neither => {
-            Worse { estimate: shift.relative, lower: shift.lower, upper: shift.upper }
+            Worsening { estimate: shift.relative, lower: shift.lower, upper: shift.upper }
         }
     }
 }

@@ -12,31 +12,31 @@ use consensus_bench_load::quantity::count;
 use consensus_bench_run::life::Life;
 use protocol_core::locked;
 
-use super::decision::Played;
-use super::duet::at_once;
+use super::decision::MatchResult;
+use super::duet::run_concurrently;
 use super::judge::Judged;
-use super::match_plan::{Match, NEW, OLD};
+use super::match_plan::{Match, HEAD, BASE};
 use super::pauses::{self, Pauses};
 use super::quantity::Quantity;
-use crate::life::ask_life;
+use crate::life::request_life;
 use crate::report::{FindingVerdict, Shift};
 
 const ROUNDS: usize = 3;
 /// The number of bytes by which memory must grow in addition to its tolerance.
-const LEAST_BYTES: f64 = 16_384.0;
+const MIN_GROWTH_BYTES: f64 = 16_384.0;
 /// Lives may hold gigabytes, so at most this many matches run at once.
-const MOST_AT_ONCE: usize = 4;
+const MAX_CONCURRENT_MATCHES: usize = 4;
 
 /// Runs matches of long lives, each on its own core.
-pub(super) fn play_all(matches: &[(&Match, Lifespan)]) -> Vec<Played> {
-    let mut cores = Vec::from_iter(allowed_cores().into_iter().rev().take(MOST_AT_ONCE).map(Some));
+pub(super) fn run_all(matches: &[(&Match, Lifespan)]) -> Vec<MatchResult> {
+    let mut cores = Vec::from_iter(allowed_cores().into_iter().rev().take(MAX_CONCURRENT_MATCHES).map(Some));
     cores.resize(cores.len().max(1), None);
     let (waiting, played) =
-        (Mutex::new(matches.iter().enumerate()), Mutex::new(vec![Played::default(); matches.len()]));
+        (Mutex::new(matches.iter().enumerate()), Mutex::new(vec![MatchResult::default(); matches.len()]));
     let next = || locked(&waiting).next();
-    at_once(None, &Vec::from_iter(0..cores.len()), |worker| {
-        while let Some((index, &(of, span))) = next() {
-            let found = play(&of.quantities, || round(of, span, cores[worker]));
+    run_concurrently(None, &Vec::from_iter(0..cores.len()), |worker| {
+        while let Some((index, &(spec, span))) = next() {
+            let found = run_match(&spec.quantities, || run_both_lives(spec, span, cores[worker]));
             locked(&played)[index] = found;
         }
     });
@@ -44,11 +44,11 @@ pub(super) fn play_all(matches: &[(&Match, Lifespan)]) -> Vec<Played> {
 }
 
 /// Runs both lives, and returns them or the side that failed.
-fn round(of: &Match, span: Lifespan, core: Option<usize>) -> Result<[Life; 2], (usize, PartError)> {
+fn run_both_lives(spec: &Match, span: Lifespan, core: Option<usize>) -> Result<[Life; 2], (usize, PartError)> {
     let live = |side| {
-        let player = if side == NEW { &of.new } else { &of.old };
+        let player = if side == HEAD { &spec.head } else { &spec.base };
         let life =
-            ask_life(&player.program, of.life_of(player, span, None)).map_err(|error| (side, error))?.life;
+            request_life(&player.program, spec.life_request(player, span, None)).map_err(|error| (side, error))?.life;
         match life.safety.violations.first() {
             Some(reason) => Err((side, PartError::Unsafe { reason: reason.clone() })),
             None if life.was_overloaded => {
@@ -58,8 +58,8 @@ fn round(of: &Match, span: Lifespan, core: Option<usize>) -> Result<[Life; 2], (
             None => Ok(life),
         }
     };
-    let mut lives = at_once(core, &[OLD, NEW], live);
-    match (lives.remove(NEW), lives.remove(OLD)) {
+    let mut lives = run_concurrently(core, &[BASE, HEAD], live);
+    match (lives.remove(HEAD), lives.remove(BASE)) {
         (Ok(new), Ok(old)) => Ok([old, new]),
         // Any other failure counts against the head only if the base runs.
         (Err(failure @ (_, PartError::Unsafe { .. })), _) | (_, Err(failure)) | (Err(failure), _) => {
@@ -68,12 +68,12 @@ fn round(of: &Match, span: Lifespan, core: Option<usize>) -> Result<[Life; 2], (
     }
 }
 
-fn play(quantities: &[Quantity], mut round: impl FnMut() -> Result<[Life; 2], (usize, PartError)>) -> Played {
-    let (mut played, mut rounds) = (Played::default(), Vec::new());
-    while rounds.len() < ROUNDS && (rounds.is_empty() || quantities.iter().any(|one| is_open(one, &rounds))) {
+fn run_match(quantities: &[Quantity], mut round: impl FnMut() -> Result<[Life; 2], (usize, PartError)>) -> MatchResult {
+    let (mut played, mut rounds) = (MatchResult::default(), Vec::new());
+    while rounds.len() < ROUNDS && (rounds.is_empty() || quantities.iter().any(|one| needs_another_round(one, &rounds))) {
         match round() {
             Ok(lives) => rounds.push(lives),
-            Err((side, error)) => return Played::failed(side, &error),
+            Err((side, error)) => return MatchResult::failed(side, &error),
         }
         // A time limit may have ended one life earlier.
         let slices = rounds.iter().flatten().map(|life| life.slices_ns.len()).min().unwrap_or(0);
@@ -83,21 +83,21 @@ fn play(quantities: &[Quantity], mut round: impl FnMut() -> Result<[Life; 2], (u
     for quantity in quantities {
         let mut seen = Vec::from_iter(rounds.iter().filter_map(|lives| values(quantity, lives)));
         if is_pause(quantity) && !seen.is_empty() {
-            let [old, new] = pauses_of(&rounds);
-            added = new.added_to(&old, quantity.tolerance);
+            let [old, new] = recurring_pauses(&rounds);
+            added = new.longest_added(&old, quantity.tolerance);
             seen = vec![
                 added.map_or((old.longest_ns(), new.longest_ns()), |(pause, before)| (before, pause.ns)),
             ];
         }
         match seen.last() {
             Some(&last) => {
-                played.metrics.insert(quantity.metric, judged(quantity, &seen, rounds.len()));
+                played.metrics.insert(quantity.metric, judge_quantity(quantity, &seen, rounds.len()));
                 played.medians.insert(quantity.metric, (last.0.max(1.0), last.1));
             }
             // Without a counting allocator there is no memory to compare.
-            None if quantity.metric == Quantity::SETTLED.metric => {}
+            None if quantity.metric == Quantity::SETTLED_HEAP.metric => {}
             None => {
-                played.why_not = Some("it commits too slowly for a long life within the time limit".into())
+                played.failure = Some("it commits too slowly for a long life within the time limit".into())
             }
         }
     }
@@ -106,7 +106,7 @@ fn play(quantities: &[Quantity], mut round: impl FnMut() -> Result<[Life; 2], (u
             [life.commands(), life.planned_commands].map(|commands| count(commands as f64));
         format!("the time limit ended the long life, so only {lived} of its {planned} commands were compared")
     });
-    played.lived = rounds.pop().map(|[_, new]| (new, added.map(|(pause, _)| pause)));
+    played.head_life = rounds.pop().map(|[_, new]| (new, added.map(|(pause, _)| pause)));
     played
 }
 
@@ -115,20 +115,20 @@ fn is_pause(quantity: &Quantity) -> bool {
 }
 
 /// Returns the pauses that each side has had in all rounds, of which there is at least one.
-fn pauses_of(rounds: &[[Life; 2]]) -> [Pauses; 2] {
+fn recurring_pauses(rounds: &[[Life; 2]]) -> [Pauses; 2] {
     let of_all = |side: usize| {
-        rounds[1..].iter().fold(Pauses::of(&rounds[0][side]), |all, lives| all.and(&Pauses::of(&lives[side])))
+        rounds[1..].iter().fold(Pauses::from_life(&rounds[0][side]), |all, lives| all.intersect(&Pauses::from_life(&lives[side])))
     };
-    [OLD, NEW].map(of_all)
+    [BASE, HEAD].map(of_all)
 }
 
 /// Returns whether the rounds so far show a change, which another round has to confirm.
-fn is_open(quantity: &Quantity, rounds: &[[Life; 2]]) -> bool {
+fn needs_another_round(quantity: &Quantity, rounds: &[[Life; 2]]) -> bool {
     if is_pause(quantity) {
         // A stall of the base looks like a pause that has moved, so any pause that the base lacks calls for another
         // round.
-        let [old, new] = pauses_of(rounds);
-        return !new.beyond(&old, quantity.tolerance).is_empty()
+        let [old, new] = recurring_pauses(rounds);
+        return !new.missing_from(&old, quantity.tolerance).is_empty()
             || exceeds(quantity, old.longest_ns(), new.longest_ns());
     }
     verdict(quantity, &Vec::from_iter(rounds.iter().filter_map(|lives| values(quantity, lives))))
@@ -139,8 +139,8 @@ fn is_open(quantity: &Quantity, rounds: &[[Life; 2]]) -> bool {
 fn values(quantity: &Quantity, [old, new]: &[Life; 2]) -> Option<(f64, f64)> {
     let (aged, speed) = (old.old_age()?, old.computation_ns());
     match quantity.metric {
-        _ if is_pause(quantity) => Some((Pauses::of(old).longest_ns(), Pauses::of(new).longest_ns())),
-        metric if metric == Quantity::AGED.metric => {
+        _ if is_pause(quantity) => Some((Pauses::from_life(old).longest_ns(), Pauses::from_life(new).longest_ns())),
+        metric if metric == Quantity::AGED_CPU.metric => {
             Some((old.cost_ns(aged.clone(), speed), new.cost_ns(aged, speed)))
         }
         _ => old.peak_bytes(0).zip(new.peak_bytes(0)),
@@ -151,7 +151,7 @@ fn exceeds(quantity: &Quantity, value: f64, other: f64) -> bool {
     if is_pause(quantity) {
         return pauses::exceeds(value, other, quantity.tolerance);
     }
-    value > (1.0 + quantity.tolerance) * other + if quantity.unit == "bytes" { LEAST_BYTES } else { 0.0 }
+    value > (1.0 + quantity.tolerance) * other + if quantity.unit == "bytes" { MIN_GROWTH_BYTES } else { 0.0 }
 }
 
 fn verdict(quantity: &Quantity, seen: &[(f64, f64)]) -> FindingVerdict {
@@ -166,7 +166,7 @@ fn verdict(quantity: &Quantity, seen: &[(f64, f64)]) -> FindingVerdict {
 }
 
 /// Returns the verdict, with the last round's change and the range of all.
-fn judged(quantity: &Quantity, seen: &[(f64, f64)], rounds: usize) -> Judged {
+fn judge_quantity(quantity: &Quantity, seen: &[(f64, f64)], rounds: usize) -> Judged {
     let changes = Vec::from_iter(seen.iter().map(|(before, after)| after.max(1.0) / before.max(1.0) - 1.0));
     let [lower, upper] = [f64::min, f64::max].map(|pick| changes.iter().copied().reduce(pick).unwrap_or(0.0));
     // The probability that this many rounds agree in direction by chance.
@@ -188,11 +188,11 @@ mod tests {
         Life { slice_commands: 256, slices_ns, heap_bytes: vec![1e6; 1_000], ..Life::default() }
     }
 
-    fn verdicts(rounds: Vec<[Life; 2]>) -> ([FindingVerdict; 3], Played) {
+    fn verdicts(rounds: Vec<[Life; 2]>) -> ([FindingVerdict; 3], MatchResult) {
         let mut rounds = rounds.into_iter();
-        let played = play(&Quantity::OF_LIVES, || Ok(rounds.next().unwrap()));
+        let played = run_match(&Quantity::LIFE_QUANTITIES, || Ok(rounds.next().unwrap()));
         assert!(rounds.next().is_none(), "it needs every round");
-        (Quantity::OF_LIVES.map(|quantity| played.metrics[quantity.metric].verdict), played)
+        (Quantity::LIFE_QUANTITIES.map(|quantity| played.metrics[quantity.metric].verdict), played)
     }
 
     #[test]
@@ -201,7 +201,7 @@ mod tests {
         let pair = [life(&own, 1.0), life(&[&own[..], &[(390, 20.0)]].concat(), 1.0)];
         let (found, played) = verdicts(vec![pair; ROUNDS]);
         assert_eq!(found, [FindingVerdict::Regressed, FindingVerdict::Passed, FindingVerdict::Passed]);
-        assert_eq!(played.lived.unwrap().1.unwrap().slice, 390);
+        assert_eq!(played.head_life.unwrap().1.unwrap().slice, 390);
     }
 
     #[test]

@@ -12,42 +12,42 @@ use consensus_bench_load::load_kind::LoadKind;
 
 use super::judge::Rules;
 use super::quantity::Quantity;
-use crate::part::{AskedLife, BlockLoad, RowBlock};
+use crate::part::{LifeRequest, BlockLoad, RowBlock};
 use crate::policy::PairedPolicy;
 
-pub(crate) const OLD: usize = 0;
-pub(crate) const NEW: usize = 1;
+pub(crate) const BASE: usize = 0;
+pub(crate) const HEAD: usize = 1;
 pub(crate) const COPY: usize = 2;
 /// The number of sides in screening and in confirmation. Screening only selects suspects, so it needs no control.
-pub(super) const FIRST_LOOK: usize = 2;
-pub(super) const CLOSER_LOOK: usize = 3;
+pub(super) const SCREEN_SIDES: usize = 2;
+pub(super) const CONFIRM_SIDES: usize = 3;
 /// The overhead of a process: a fraction of its measured time, and a fixed time to start and exit.
-const BESIDE: f64 = 0.3;
-const START: Duration = Duration::from_millis(30);
+const OVERHEAD_FRACTION: f64 = 0.3;
+const START_TIME: Duration = Duration::from_millis(30);
 /// A server takes seconds to start, so it gets longer and fewer blocks, which can't detect small changes.
-const START_OF_SERVERS: Duration = Duration::from_secs(3);
-const BLOCK_OF_SERVERS_MS: f64 = 1_500.0;
-const CONFIRM_SERVERS: usize = 12;
-const TOLERANCE_OF_SERVERS: f64 = 0.1;
+const SERVER_START_TIME: Duration = Duration::from_secs(3);
+const SERVER_BLOCK_MS: f64 = 1_500.0;
+const SERVER_CONFIRM_PAIRS: usize = 12;
+const SERVER_TOLERANCE: f64 = 0.1;
 /// With fewer fresh pairs, even a change in every one of them is not significant after the correction.
-const FEWEST_TO_CONFIRM: usize = 14;
+const MIN_CONFIRM_PAIRS: usize = 14;
 /// CPU time gets up to this multiple of the usual fresh pairs. Its blocks are short, and more of them compensate for a
 /// busy machine.
-const MOST_TIMES_AS_MANY: usize = 10;
+const MAX_CPU_PAIRS_FACTOR: usize = 10;
 /// The most screenings of a match that is neither clear nor a suspect. The second limit applies if its CPU time is
 /// undecided.
-const MOST_SCREENINGS: usize = 3;
-const MOST_SCREENINGS_OF_CPU: usize = 7;
+const MAX_SCREENINGS: usize = 3;
+const MAX_CPU_SCREENINGS: usize = 7;
 /// The approximate duration of a life, in seconds.
 const LIFE_S: f64 = 3.0;
 /// A block of an open loop lasts for at least this many requests.
-const FEWEST_REQUESTS: f64 = 12.0;
+const MIN_REQUESTS: f64 = 12.0;
 /// The fewest requests for a p99. With fewer, the p99 of many blocks would miss a tail of 2 %.
-const FEWEST_FOR_P99: f64 = 300.0;
+const MIN_P99_REQUESTS: f64 = 300.0;
 
 /// One side of a match.
 #[derive(Clone, Debug, PartialEq)]
-pub(crate) struct Player {
+pub(crate) struct MatchSide {
     /// The program.
     pub(crate) program: PathBuf,
     /// The protocol, by the name that the program knows.
@@ -68,11 +68,11 @@ pub(crate) struct Match {
     /// The quantities to judge.
     pub(crate) quantities: Vec<Quantity>,
     /// The base.
-    pub(crate) old: Player,
+    pub(crate) base: MatchSide,
     /// A byte-identical copy of the base's program.
     pub(crate) copy: PathBuf,
     /// The head.
-    pub(crate) new: Player,
+    pub(crate) head: MatchSide,
 }
 
 /// The load of a match's blocks.
@@ -91,20 +91,20 @@ pub(crate) enum MatchLoad {
 
 impl Match {
     /// Returns the block request for one side.
-    pub(crate) fn block_of(&self, player: &Player, load: BlockLoad) -> RowBlock {
-        let Player { protocol, settings, .. } = player.clone();
+    pub(crate) fn block_request(&self, player: &MatchSide, load: BlockLoad) -> RowBlock {
+        let MatchSide { protocol, settings, .. } = player.clone();
         RowBlock { protocol, settings, cluster: self.cluster.clone(), load, burn: 0 }
     }
 
     /// Returns the life request for one side.
-    pub(crate) fn life_of(
+    pub(crate) fn life_request(
         &self,
-        player: &Player,
+        player: &MatchSide,
         span: Lifespan,
         profiled: Option<Range<usize>>,
-    ) -> AskedLife {
-        let Player { protocol, settings, .. } = player.clone();
-        AskedLife { protocol, settings, cluster: self.cluster.clone(), span, profiled }
+    ) -> LifeRequest {
+        let MatchSide { protocol, settings, .. } = player.clone();
+        LifeRequest { protocol, settings, cluster: self.cluster.clone(), span, profiled }
     }
 }
 
@@ -113,7 +113,7 @@ pub(crate) const SATURATING_CLIENTS: usize = 256;
 
 /// Returns two variants of a cluster, one with only sockets and one with only a log. Measured together, each cost would
 /// mask changes of the other.
-pub(crate) fn sockets_and_log(cluster: &Scenario) -> [Scenario; 2] {
+pub(crate) fn tcp_and_log_variants(cluster: &Scenario) -> [Scenario; 2] {
     let mut over_tcp = Scenario { storage: StorageConfig::Memory, ..cluster.clone() };
     over_tcp.network.kind = TransportKind::Tcp;
     [over_tcp, Scenario { storage: StorageConfig::Wal, network: Default::default(), ..cluster.clone() }]
@@ -126,8 +126,8 @@ pub(crate) const GOSSIP_TIMING: TimingConfig =
 
 impl Quantity {
     /// Returns the quantity with the wider tolerance for servers.
-    pub(crate) fn of_servers(self) -> Quantity {
-        self.tolerating(TOLERANCE_OF_SERVERS)
+    pub(crate) fn for_servers(self) -> Quantity {
+        self.with_min_tolerance(SERVER_TOLERANCE)
     }
 }
 
@@ -139,9 +139,9 @@ pub(crate) struct MatchPlan {
     /// Seed of the order.
     pub(crate) seed: u64,
     /// The extra CPU time per commit that is injected into the head, as a fraction.
-    pub(crate) planted: f64,
+    pub(crate) injected_slowdown: f64,
     /// After this time, only matches whose CPU time is undecided are screened again.
-    pub(super) screens_again_for: Duration,
+    pub(super) rescreen_budget: Duration,
     /// Whether any of the protocols is an external server.
     pub(super) has_servers: bool,
     /// Whether a match also gets fresh rounds when a change merely can't be excluded.
@@ -153,8 +153,8 @@ impl MatchPlan {
         MatchPlan {
             policy,
             seed,
-            planted: 0.0,
-            screens_again_for: Duration::MAX,
+            injected_slowdown: 0.0,
+            rescreen_budget: Duration::MAX,
             has_servers: false,
             is_thorough: false,
         }
@@ -174,24 +174,24 @@ impl MatchPlan {
     }
 
     /// Returns the fewest and the most fresh pairs for a suspect.
-    pub(super) fn fresh_pairs(&self, is_cpu: bool) -> (usize, usize) {
+    pub(super) fn fresh_pair_limits(&self, is_cpu: bool) -> (usize, usize) {
         let usual = self.policy.confirm_pairs;
-        let fewest = if self.is_thorough { usual } else { FEWEST_TO_CONFIRM.min(usual) };
-        (fewest, if is_cpu && !self.has_servers { MOST_TIMES_AS_MANY * usual } else { usual })
+        let fewest = if self.is_thorough { usual } else { MIN_CONFIRM_PAIRS.min(usual) };
+        (fewest, if is_cpu && !self.has_servers { MAX_CPU_PAIRS_FACTOR * usual } else { usual })
     }
 
     /// Returns the most pairs with which a match is screened.
-    pub(super) fn most_screen_pairs(&self, is_cpu: bool) -> usize {
-        let screenings = if is_cpu && !self.has_servers { MOST_SCREENINGS_OF_CPU } else { MOST_SCREENINGS };
+    pub(super) fn max_screen_pairs(&self, is_cpu: bool) -> usize {
+        let screenings = if is_cpu && !self.has_servers { MAX_CPU_SCREENINGS } else { MAX_SCREENINGS };
         screenings * self.policy.screen_pairs
     }
 
     /// Adapts the plan to servers.
-    pub(crate) fn of_servers(mut self) -> MatchPlan {
+    pub(crate) fn for_servers(mut self) -> MatchPlan {
         self.has_servers = true;
         let policy = &mut self.policy;
-        policy.block_ms = policy.block_ms.max(BLOCK_OF_SERVERS_MS);
-        policy.confirm_pairs = policy.confirm_pairs.min(CONFIRM_SERVERS);
+        policy.block_ms = policy.block_ms.max(SERVER_BLOCK_MS);
+        policy.confirm_pairs = policy.confirm_pairs.min(SERVER_CONFIRM_PAIRS);
         // Servers and their clients always compete for cores, so the run delay is ignored. The control reveals any
         // further noise.
         policy.run_delay = f64::INFINITY;
@@ -199,30 +199,30 @@ impl MatchPlan {
     }
 
     /// Shortens the blocks to fit the budget, down to a minimum below which they would be meaningless.
-    pub(crate) fn within(mut self, budget: Duration, matches: &[Match]) -> MatchPlan {
-        const SHORTEST_MS: f64 = 60.0;
-        let blocks = FIRST_LOOK * matches.len() * self.policy.screen_pairs;
-        let each = time_per_block(budget, blocks).saturating_sub(START).as_secs_f64() / (1.0 + BESIDE);
+    pub(crate) fn fit_to_budget(mut self, budget: Duration, matches: &[Match]) -> MatchPlan {
+        const MIN_BLOCK_MS: f64 = 60.0;
+        let blocks = SCREEN_SIDES * matches.len() * self.policy.screen_pairs;
+        let each = time_per_block(budget, blocks).saturating_sub(START_TIME).as_secs_f64() / (1.0 + OVERHEAD_FRACTION);
         self.policy.block_ms =
-            (each * 1e3).clamp(SHORTEST_MS.min(self.policy.block_ms), self.policy.block_ms);
-        self.screens_again_for = budget;
+            (each * 1e3).clamp(MIN_BLOCK_MS.min(self.policy.block_ms), self.policy.block_ms);
+        self.rescreen_budget = budget;
         self
     }
 
     /// Returns the estimated duration of the first screening of the matches.
-    pub(crate) fn takes(&self, matches: &[Match]) -> Duration {
-        let start = if self.has_servers { START_OF_SERVERS } else { START };
-        let block = |one: &Match| start + Duration::from_secs_f64(self.block_s(one) * (1.0 + BESIDE));
-        matches.iter().map(block).sum::<Duration>() * (FIRST_LOOK * self.policy.screen_pairs) as u32
+    pub(crate) fn estimated_duration(&self, matches: &[Match]) -> Duration {
+        let start = if self.has_servers { SERVER_START_TIME } else { START_TIME };
+        let block = |one: &Match| start + Duration::from_secs_f64(self.block_s(one) * (1.0 + OVERHEAD_FRACTION));
+        matches.iter().map(block).sum::<Duration>() * (SCREEN_SIDES * self.policy.screen_pairs) as u32
     }
 
     /// Returns the measured duration of a match's block, in seconds.
-    pub(super) fn block_s(&self, of: &Match) -> f64 {
+    pub(super) fn block_s(&self, spec: &Match) -> f64 {
         let usual = self.policy.block_ms / 1e3;
-        let has_p99 = of.quantities.iter().any(|quantity| quantity.metric == Quantity::P99.metric);
-        match of.load {
+        let has_p99 = spec.quantities.iter().any(|quantity| quantity.metric == Quantity::P99.metric);
+        match spec.load {
             MatchLoad::Timed(LoadKind::Open { rate_per_s }) => {
-                usual.max(if has_p99 { FEWEST_FOR_P99 } else { FEWEST_REQUESTS } / rate_per_s)
+                usual.max(if has_p99 { MIN_P99_REQUESTS } else { MIN_REQUESTS } / rate_per_s)
             }
             MatchLoad::Timed(LoadKind::Closed { .. }) | MatchLoad::Saturated(_) => usual,
             MatchLoad::Life(_) => LIFE_S / self.policy.screen_pairs as f64,

@@ -17,26 +17,26 @@ use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::decision::{INTERRUPTED, Played, Round, Rounds, judge_matches, says_changed};
-use super::duet::at_once;
-use super::match_plan::{CLOSER_LOOK, COPY, FIRST_LOOK, Match, MatchLoad, MatchPlan, NEW, OLD};
+use super::decision::{INTERRUPTED, MatchResult, Round, Rounds, judge_matches, is_change};
+use super::duet::run_concurrently;
+use super::match_plan::{CONFIRM_SIDES, COPY, SCREEN_SIDES, Match, MatchLoad, MatchPlan, HEAD, BASE};
 use super::row_block::Readings;
 use super::{burn_ns, lives};
 use crate::part::{BlockLoad, Part, RowBlock};
 
 /// The commits of the pilot blocks that estimate the time per commit. The first is enough on slow links or disks, and
 /// the others are used while a pilot is too short.
-const PILOTS: [u64; 3] = [20, 400, 4_000];
+const PILOT_COMMITS: [u64; 3] = [20, 400, 4_000];
 /// The number of blocks that estimate the cost of a commit before a slow-down is injected.
 const PILOT_BLOCKS: usize = 5;
-const LONG_ENOUGH: Duration = Duration::from_millis(20);
-const FEWEST_COMMITS: u64 = 20;
+const MIN_PILOT_TIME: Duration = Duration::from_millis(20);
+const MIN_COMMITS: u64 = 20;
 /// The timeout of a block, which normally takes a fraction of a second.
-pub(super) const LIMIT: Duration = Duration::from_secs(90);
+pub(super) const MATCH_BLOCK_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// A match in progress, with its calibrated load and its rounds so far.
-struct Playing<'a> {
-    of: &'a Match,
+struct RunningMatch<'a> {
+    spec: &'a Match,
     load: BlockLoad,
     burn: u64,
     /// Recorded rounds, which are replayed instead of measuring new ones.
@@ -50,32 +50,32 @@ struct Playing<'a> {
 
 /// Runs all matches, and calls `progress` with the current step. A failed match does not affect the others, and an
 /// interrupt keeps the results so far.
-pub(crate) fn play(matches: &[Match], plan: &MatchPlan, progress: impl Fn(&str)) -> Vec<Played> {
-    let span_of = |of: &Match| if let MatchLoad::Life(span) = of.load { Some(span) } else { None };
-    let lives = Vec::from_iter(matches.iter().filter_map(|of| Some((of, span_of(of)?))));
+pub(crate) fn run_matches(matches: &[Match], plan: &MatchPlan, progress: impl Fn(&str)) -> Vec<MatchResult> {
+    let span_of = |spec: &Match| if let MatchLoad::Life(span) = spec.load { Some(span) } else { None };
+    let lives = Vec::from_iter(matches.iter().filter_map(|spec| Some((spec, span_of(spec)?))));
     if !lives.is_empty() {
         progress("side by side: long lives");
     }
-    let mut of_lives = lives::play_all(&lives).into_iter();
-    let of_blocks = matches.iter().filter(|of| span_of(of).is_none()).map(|of| begin(of, plan, &progress));
-    let mut of_blocks = decide(of_blocks.collect(), plan, &progress).into_iter();
+    let mut of_lives = lives::run_all(&lives).into_iter();
+    let of_blocks = matches.iter().filter(|spec| span_of(spec).is_none()).map(|spec| calibrate(spec, plan, &progress));
+    let mut of_blocks = run_until_decided(of_blocks.collect(), plan, &progress).into_iter();
     matches
         .iter()
-        .filter_map(|of| if span_of(of).is_some() { of_lives.next() } else { of_blocks.next() })
+        .filter_map(|spec| if span_of(spec).is_some() { of_lives.next() } else { of_blocks.next() })
         .collect()
 }
 
 /// Records `rounds` rounds of a program against itself, and returns how many of `matches` resampled comparisons report
 /// a difference. The roles of the sides are shuffled in every round.
-pub(crate) fn play_itself(
-    of: &Match,
+pub(crate) fn count_false_alarms(
+    spec: &Match,
     plan: &MatchPlan,
     (rounds, matches): (usize, usize),
     progress: impl Fn(&str),
 ) -> Result<usize, String> {
-    let mut itself = Itself { playing: begin(of, plan, &progress), progress: &progress };
+    let mut itself = SelfComparison { running: calibrate(spec, plan, &progress), progress: &progress };
     let Ok(course) = interleave(&mut itself, plan.seed, 0..rounds as u64);
-    let Playing { load, rounds: Rounds { screened: recorded, failed, .. }, .. } = itself.playing;
+    let RunningMatch { load, rounds: Rounds { screened: recorded, failed, .. }, .. } = itself.running;
     if let Some(reason) = failed.or_else(|| course.interrupted.first().map(|_| INTERRUPTED.into())) {
         return Err(reason);
     }
@@ -85,52 +85,52 @@ pub(crate) fn play_itself(
         let mut drawn = recorded.clone();
         drawn.iter_mut().for_each(|round| round.shuffle(&mut random));
         drawn.shuffle(&mut random);
-        let playing = Playing { recorded: Some(drawn.into()), ..Playing::new(of, load) };
-        let played = decide(vec![playing], plan, |_| ());
+        let running = RunningMatch { recorded: Some(drawn.into()), ..RunningMatch::new(spec, load) };
+        let played = run_until_decided(vec![running], plan, |_| ());
         let mut verdicts = played.iter().flat_map(|one| one.metrics.values());
-        differs += usize::from(verdicts.any(says_changed));
+        differs += usize::from(verdicts.any(is_change));
     }
     Ok(differs)
 }
 
 /// Runs rounds until every match is decided.
-fn decide(mut playing: Vec<Playing<'_>>, plan: &MatchPlan, progress: impl Fn(&str)) -> Vec<Played> {
+fn run_until_decided(mut running: Vec<RunningMatch<'_>>, plan: &MatchPlan, progress: impl Fn(&str)) -> Vec<MatchResult> {
     let policy = &plan.policy;
     let design = Design {
-        comparisons: playing.len(),
+        comparisons: running.len(),
         seed: plan.seed,
         screen_rounds: policy.screen_pairs,
-        most_screen_rounds: plan.most_screen_pairs(true),
+        most_screen_rounds: plan.max_screen_pairs(true),
         confirm_rounds: policy.confirm_pairs,
         warms_up: false,
         until: None,
     };
-    let mut matches = Matches { playing: &mut playing, plan, started: Instant::now(), progress: &progress };
+    let mut matches = MatchRunner { running: &mut running, plan, started: Instant::now(), progress: &progress };
     let Ok(course) = screen_and_confirm(&mut matches, &design);
-    let mut all = Vec::from_iter(playing.into_iter().map(|one| one.rounds));
+    let mut all = Vec::from_iter(running.into_iter().map(|one| one.rounds));
     for &index in &course.interrupted {
         all[index].failed = Some(INTERRUPTED.into());
     }
     for &index in &course.suspects {
-        all[index].suspect();
+        all[index].mark_suspect();
     }
     judge_matches(&all, plan)
 }
 
 /// Base, head and copy as the sides of one comparison for each match.
-struct Matches<'a, 'b> {
-    playing: &'a mut [Playing<'b>],
+struct MatchRunner<'a, 'b> {
+    running: &'a mut [RunningMatch<'b>],
     plan: &'a MatchPlan,
     started: Instant,
     progress: &'a dyn Fn(&str),
 }
 
-impl Sides for Matches<'_, '_> {
+impl Sides for MatchRunner<'_, '_> {
     type Block = Readings;
     type Error = Infallible;
 
     fn sides(&self, stage: Stage) -> usize {
-        if stage == Stage::Confirm { CLOSER_LOOK } else { FIRST_LOOK }
+        if stage == Stage::Confirm { CONFIRM_SIDES } else { SCREEN_SIDES }
     }
 
     fn announce(&self, round: interleave::Round) {
@@ -138,91 +138,91 @@ impl Sides for Matches<'_, '_> {
             Stage::Confirm => ("a closer look", round.index as u64),
             _ => ("first look", round.number),
         };
-        let name = &self.playing[round.comparison].of.name;
+        let name = &self.running[round.comparison].spec.name;
         (self.progress)(&format!("side by side: {name}, {stage}, pair {}", before + 1));
     }
 
     fn measure(&mut self, round: interleave::Round, side: usize) -> Result<Option<Readings>, Infallible> {
         let sides = self.sides(round.stage);
-        let playing = &mut self.playing[round.comparison];
-        Ok(if playing.is_decided { None } else { playing.block_among(side, sides) })
+        let running = &mut self.running[round.comparison];
+        Ok(if running.is_decided { None } else { running.block_in_round(side, sides) })
     }
 
     fn record(&mut self, round: interleave::Round, blocks: Round) {
-        let playing = &mut self.playing[round.comparison];
-        playing.record(round.stage, blocks);
-        playing.is_decided = playing.rounds.is_decided(self.plan);
+        let running = &mut self.running[round.comparison];
+        running.record(round.stage, blocks);
+        running.is_decided = running.rounds.is_decided(self.plan);
     }
 }
 
-impl Screening for Matches<'_, '_> {
+impl Screening for MatchRunner<'_, '_> {
     fn look(&self, comparisons: &[usize]) -> Vec<Look> {
-        let has_time = self.started.elapsed() < self.plan.screens_again_for;
-        comparisons.iter().map(|&index| self.playing[index].rounds.look(self.plan, has_time)).collect()
+        let has_time = self.started.elapsed() < self.plan.rescreen_budget;
+        comparisons.iter().map(|&index| self.running[index].rounds.look(self.plan, has_time)).collect()
     }
 
     /// Returns the most rounds that a suspect may get. It stops earlier once it is decided.
     fn rounds_to_confirm(&self, _: usize, _: usize) -> usize {
-        self.plan.fresh_pairs(true).1
+        self.plan.fresh_pair_limits(true).1
     }
 }
 
 /// A match whose rounds have all three sides, and are only recorded.
-struct Itself<'a> {
-    playing: Playing<'a>,
+struct SelfComparison<'a> {
+    running: RunningMatch<'a>,
     progress: &'a dyn Fn(&str),
 }
 
-impl Sides for Itself<'_> {
+impl Sides for SelfComparison<'_> {
     type Block = Readings;
     type Error = Infallible;
 
     fn sides(&self, _: Stage) -> usize {
-        CLOSER_LOOK
+        CONFIRM_SIDES
     }
 
     fn announce(&self, round: interleave::Round) {
-        let protocol = &self.playing.of.old.protocol;
+        let protocol = &self.running.spec.base.protocol;
         (self.progress)(&format!("{protocol} with itself, round {} of {}", round.index + 1, round.count));
     }
 
     fn measure(&mut self, _: interleave::Round, side: usize) -> Result<Option<Readings>, Infallible> {
-        Ok(self.playing.block_among(side, CLOSER_LOOK))
+        Ok(self.running.block_in_round(side, CONFIRM_SIDES))
     }
 
     fn record(&mut self, round: interleave::Round, blocks: Round) {
-        self.playing.record(round.stage, blocks);
+        self.running.record(round.stage, blocks);
     }
 }
 
 /// Calibrates the number of commits per block. All sides use the same number, so that they do the same work.
-fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playing<'a> {
-    let kind = match of.load {
+fn calibrate<'a>(spec: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> RunningMatch<'a> {
+    let kind = match spec.load {
         MatchLoad::Timed(kind) => kind,
         MatchLoad::Saturated(clients) => LoadKind::Closed { clients },
-        MatchLoad::Fixed(load, _) => return Playing::new(of, load),
+        MatchLoad::Fixed(load, _) => return RunningMatch::new(spec, load),
         MatchLoad::Life(_) => unreachable!("lives have no blocks"),
     };
-    progress(&format!("side by side: {}, measuring the time per commit", of.name));
-    let seconds = plan.block_s(of);
-    let is_duet = matches!(of.load, MatchLoad::Saturated(_))
-        && [OLD, NEW].into_iter().all(|side| knows_duets(of, side));
+    progress(&format!("side by side: {}, measuring the time per commit", spec.name));
+    let seconds = plan.block_s(spec);
+    let is_duet = matches!(spec.load, MatchLoad::Saturated(_))
+        && [BASE, HEAD].into_iter().all(|side| supports_duets(spec, side));
     let load = |commits| match kind {
         LoadKind::Closed { clients } if is_duet => BlockLoad::Saturated { clients, commits },
-        _ => BlockLoad::of(kind, commits, seconds),
+        _ => BlockLoad::new(kind, commits, seconds),
     };
-    let mut playing = Playing::new(of, load(FEWEST_COMMITS));
+    let mut running = RunningMatch::new(spec, load(MIN_COMMITS));
     if let LoadKind::Closed { .. } = kind {
-        for commits in PILOTS {
-            playing.load = load(commits);
-            let Some(Readings { block, .. }) = playing.block(OLD) else { return playing };
-            playing.load = load(((block.throughput_per_s * seconds) as u64).max(FEWEST_COMMITS));
-            if commits as f64 / block.throughput_per_s > LONG_ENOUGH.as_secs_f64() {
+        for commits in PILOT_COMMITS {
+            running.load = load(commits);
+            let Some(Readings { block, .. }) = running.block(BASE) else { return running };
+            running.load = load(((block.throughput_per_s * seconds) as u64).max(MIN_COMMITS));
+            if commits as f64 / block.throughput_per_s > MIN_PILOT_TIME.as_secs_f64() {
                 break;
             }
         }
     }
-    if plan.planted > 0.0 {
+    if plan.injected_slowdown > 0.0 {
         // An open loop injects its slow-down per request, and not all requests may be served.
         let cpu_ns = |Readings { block, .. }| match kind {
             LoadKind::Open { rate_per_s } => {
@@ -231,35 +231,35 @@ fn begin<'a>(of: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) -> Playi
             LoadKind::Closed { .. } => block.cpu_ns_per_commit,
         };
         // Use the median, because a single block would be too noisy.
-        let mut seen = Vec::from_iter((0..PILOT_BLOCKS).filter_map(|_| playing.block(OLD).and_then(cpu_ns)));
-        playing.burn = (plan.planted * median(&mut seen).unwrap_or_default() / burn_ns()) as u64;
+        let mut seen = Vec::from_iter((0..PILOT_BLOCKS).filter_map(|_| running.block(BASE).and_then(cpu_ns)));
+        running.burn = (plan.injected_slowdown * median(&mut seen).unwrap_or_default() / burn_ns()) as u64;
     }
-    playing
+    running
 }
 
 /// Returns whether a side's program supports blocks that share a core. With earlier versions, the sides run closed
 /// loops one after the other instead.
-fn knows_duets(of: &Match, side: usize) -> bool {
-    let answer = ask_block(of, side, BlockLoad::Saturated { clients: 1, commits: 0 }, 0);
+fn supports_duets(spec: &Match, side: usize) -> bool {
+    let answer = request_block(spec, side, BlockLoad::Saturated { clients: 1, commits: 0 }, 0);
     !matches!(answer, Err(PartError::NotUnderstood { .. }))
 }
 
-fn ask_block(of: &Match, side: usize, load: BlockLoad, burn: u64) -> Result<Readings, PartError> {
-    let player = if side == NEW { &of.new } else { &of.old };
-    let program = if side == COPY { &of.copy } else { &player.program };
-    let block = RowBlock { burn: if side == NEW { burn } else { 0 }, ..of.block_of(player, load) };
-    ask(program, &Part::Block(Box::new(block)), LIMIT)
+fn request_block(spec: &Match, side: usize, load: BlockLoad, burn: u64) -> Result<Readings, PartError> {
+    let player = if side == HEAD { &spec.head } else { &spec.base };
+    let program = if side == COPY { &spec.copy } else { &player.program };
+    let block = RowBlock { burn: if side == HEAD { burn } else { 0 }, ..spec.block_request(player, load) };
+    ask(program, &Part::Block(Box::new(block)), MATCH_BLOCK_TIMEOUT)
 }
 
-impl<'a> Playing<'a> {
-    fn new(of: &'a Match, load: BlockLoad) -> Self {
-        Playing {
-            of,
+impl<'a> RunningMatch<'a> {
+    fn new(spec: &'a Match, load: BlockLoad) -> Self {
+        RunningMatch {
+            spec,
             load,
             burn: 0,
             recorded: None,
             pending: BTreeMap::new(),
-            rounds: Rounds::of(of.quantities.clone()),
+            rounds: Rounds::new(spec.quantities.clone()),
             is_decided: false,
         }
     }
@@ -273,11 +273,11 @@ impl<'a> Playing<'a> {
 
     /// Measures a block of one side alone. Returns `None` if this or an earlier block failed, and records the failure.
     fn block(&mut self, side: usize) -> Option<Readings> {
-        self.block_among(side, 1)
+        self.block_in_round(side, 1)
     }
 
     /// Measures a side's block in a round of `sides` sides. In a duet, the first call runs all sides.
-    fn block_among(&mut self, side: usize, sides: usize) -> Option<Readings> {
+    fn block_in_round(&mut self, side: usize, sides: usize) -> Option<Readings> {
         if self.rounds.failed.is_some() {
             return None;
         }
@@ -289,12 +289,12 @@ impl<'a> Playing<'a> {
             let others = (0..sides).filter(|&other| is_duet && sides > 1 && other != side);
             let all = Vec::from_iter([side].into_iter().chain(others));
             let core = allowed_cores().last().copied().filter(|_| is_duet);
-            let answers = at_once(core, &all, |side| ask_block(self.of, side, self.load, self.burn));
+            let answers = run_concurrently(core, &all, |side| request_block(self.spec, side, self.load, self.burn));
             for (side, answer) in all.into_iter().zip(answers) {
-                match answer.map_err(|error| Played::failed(side, &error)) {
+                match answer.map_err(|error| MatchResult::failed(side, &error)) {
                     Ok(readings) => drop(self.pending.insert(side, readings)),
                     Err(failed) if failed.exit_code >= self.rounds.exit_code => {
-                        (self.rounds.failed, self.rounds.exit_code) = (failed.why_not, failed.exit_code);
+                        (self.rounds.failed, self.rounds.exit_code) = (failed.failure, failed.exit_code);
                     }
                     Err(_) => {}
                 }
@@ -309,7 +309,7 @@ mod tests {
     use consensus_bench_data::scenario::profile;
     use rand::Rng;
 
-    use super::super::{Block, Player, Quantity};
+    use super::super::{Block, MatchSide, Quantity};
     use super::*;
     use crate::policy::Policy;
     use crate::report::FindingVerdict;
@@ -326,16 +326,16 @@ mod tests {
         let file = std::fs::read(std::env::var("BLOCKS").unwrap()).unwrap();
         let recorded: BTreeMap<String, Vec<super::super::Round>> = serde_json::from_slice(&file).unwrap();
         let (recorded, policy) = (Vec::from_iter(recorded.into_values()), Policy::shipped().unwrap());
-        let player = Player { program: "".into(), protocol: "p".into(), settings: [].into() };
+        let player = MatchSide { program: "".into(), protocol: "p".into(), settings: [].into() };
         let load = BlockLoad::Closed { clients: 1, commits: 1 };
-        let of = Match {
+        let spec = Match {
             name: "p".into(),
             cluster: profile("quick").unwrap().remove(0),
             load: MatchLoad::Fixed(load, 0.0),
-            quantities: Quantity::OF_LOADS.map(|one| one.under(&policy, "p")).into(),
-            old: player.clone(),
+            quantities: Quantity::LOAD_QUANTITIES.map(|one| one.with_policy_tolerance(&policy, "p")).into(),
+            base: player.clone(),
             copy: "".into(),
-            new: player,
+            head: player,
         };
         let (plan, mut random) = (MatchPlan::new(policy.paired, 1), ChaCha8Rng::seed_from_u64(1));
         let mut draw = |index: usize| {
@@ -344,10 +344,10 @@ mod tests {
             arms.shuffle(&mut random);
             let window = rounds.iter().cycle().skip(random.random_range(0..rounds.len())).take(rounds.len());
             let blocks = window.map(|round| arms.map(|arm| Block::clone(&round[arm]).into()).into());
-            Playing { recorded: Some(blocks.collect()), ..Playing::new(&of, load) }
+            RunningMatch { recorded: Some(blocks.collect()), ..RunningMatch::new(&spec, load) }
         };
         let raises_alarm = |_: &usize| {
-            let played = decide((0..MATCHES).map(&mut draw).collect(), &plan, |_| ());
+            let played = run_until_decided((0..MATCHES).map(&mut draw).collect(), &plan, |_| ());
             let mut verdicts = played.iter().flat_map(|one| one.metrics.values());
             verdicts.any(|judged| judged.verdict == FindingVerdict::Regressed)
         };

@@ -21,17 +21,17 @@ mod row_block;
 mod verdicts;
 
 pub use arms::{Arm, Arms, PairError, Round, calibrate_commits, cost_of, cpu_per_commit_ns, run_round};
-pub(crate) use blame::{causes_of, sample_block};
+pub(crate) use blame::{find_causes, sample_block};
 pub use block::{BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;
-pub(crate) use decision::{Decided, Played, Rounds, decide_all};
+pub(crate) use decision::{QuantityVerdict, MatchResult, Rounds, decide_all};
 pub use error_rates::{Study, StudyPlan, study_of};
 pub use judge::{Judged, Rules, Stage, judge, shift_of, suspicious};
 pub(crate) use match_plan::{
-    COPY, GOSSIP_TIMING, Match, MatchLoad, MatchPlan, NEW, OLD, Player, SATURATING_CLIENTS, sockets_and_log,
+    COPY, GOSSIP_TIMING, Match, MatchLoad, MatchPlan, HEAD, BASE, MatchSide, SATURATING_CLIENTS, tcp_and_log_variants,
 };
-pub(crate) use matches::{play, play_itself};
+pub(crate) use matches::{run_matches, count_false_alarms};
 pub use noise::{BenchNoise, DetectedEffect, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError};
 pub(crate) use quantity::Quantity;
 pub use quantity::row;

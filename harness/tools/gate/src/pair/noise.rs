@@ -17,9 +17,9 @@ pub const NOISE_FILE: &str = "noise.json";
 pub const NOISE_SCHEMA_VERSION: u32 = 2;
 const DOCUMENT: Document = Document { what: "noise of a machine", version: NOISE_SCHEMA_VERSION };
 /// The fewest windows without a false alarm that allow a benchmark to block.
-const FEWEST_WINDOWS: usize = 300;
+const MIN_WINDOWS: usize = 300;
 /// The fewest rounds. With fewer, the windows are nearly identical.
-const FEWEST_ROUNDS: usize = 200;
+const MIN_ROUNDS: usize = 200;
 
 /// The noise of one machine.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -80,10 +80,10 @@ impl BenchNoise {
                 "{false_alarms} of {windows} A/A comparisons on this machine gave a false alarm"
             ));
         }
-        if *windows < FEWEST_WINDOWS || *rounds < FEWEST_ROUNDS {
+        if *windows < MIN_WINDOWS || *rounds < MIN_ROUNDS {
             return Some(format!(
-                "its noise was measured in {windows} windows of {rounds} rounds, but at least {FEWEST_WINDOWS} windows \
-                 of {FEWEST_ROUNDS} rounds are needed"
+                "its noise was measured in {windows} windows of {rounds} rounds, but at least {MIN_WINDOWS} windows \
+                 of {MIN_ROUNDS} rounds are needed"
             ));
         }
         (self.tolerance > tolerance)

@@ -7,35 +7,35 @@ use consensus_bench_run::life::{Life, Pause};
 
 /// The distance in slices within which pauses match. Hash tables with random keys grow a few slices earlier or later in
 /// each life.
-const NEAR: usize = 3;
+const MAX_SLICE_DISTANCE: usize = 3;
 /// The amount by which a pause must grow in addition to its tolerance.
-const LEAST_NS: f64 = 2e6;
+const MIN_GROWTH_NS: f64 = 2e6;
 
 /// The pauses that all lives of one side have had.
 #[derive(Clone, Debug)]
 pub(super) struct Pauses {
     /// The pause of each slice but the first, in the order of the life.
-    at: Vec<Pause>,
+    by_slice: Vec<Pause>,
     /// The longest pause near each of those slices.
     near_ns: Vec<f64>,
 }
 
 impl Pauses {
-    pub(super) fn of(life: &Life) -> Pauses {
-        let mut at = life.pauses();
-        at.sort_by_key(|pause| pause.slice);
+    pub(super) fn from_life(life: &Life) -> Pauses {
+        let mut by_slice = life.pauses();
+        by_slice.sort_by_key(|pause| pause.slice);
         let longest =
-            |index: usize| at[near(index, at.len())].iter().map(|pause| pause.ns).fold(0.0, f64::max);
-        Pauses { near_ns: (0..at.len()).map(longest).collect(), at }
+            |index: usize| by_slice[nearby_slices(index, by_slice.len())].iter().map(|pause| pause.ns).fold(0.0, f64::max);
+        Pauses { near_ns: (0..by_slice.len()).map(longest).collect(), by_slice }
     }
 
     /// Returns the pauses that both lives have, up to the end of the shorter life.
-    pub(super) fn and(&self, again: &Pauses) -> Pauses {
+    pub(super) fn intersect(&self, again: &Pauses) -> Pauses {
         Pauses {
-            at: self
-                .at
+            by_slice: self
+                .by_slice
                 .iter()
-                .zip(&again.at)
+                .zip(&again.by_slice)
                 .map(|(one, other)| Pause { ns: one.ns.min(other.ns), ..*one })
                 .collect(),
             near_ns: self.near_ns.iter().zip(&again.near_ns).map(|(one, other)| one.min(*other)).collect(),
@@ -43,13 +43,13 @@ impl Pauses {
     }
 
     pub(super) fn longest_ns(&self) -> f64 {
-        self.at.iter().map(|pause| pause.ns).fold(0.0, f64::max)
+        self.by_slice.iter().map(|pause| pause.ns).fold(0.0, f64::max)
     }
 
     /// Returns the pauses that the other side lacks, longest first, each with the other side's pause at that point.
-    pub(super) fn beyond(&self, other: &Pauses, tolerance: f64) -> Vec<(Pause, f64)> {
+    pub(super) fn missing_from(&self, other: &Pauses, tolerance: f64) -> Vec<(Pause, f64)> {
         let both =
-            (0..self.at.len().min(other.at.len())).map(|index| (self.at[index], self.like_ns(other, index)));
+            (0..self.by_slice.len().min(other.by_slice.len())).map(|index| (self.by_slice[index], self.counterpart_ns(other, index)));
         let mut beyond =
             Vec::from_iter(both.filter(|(pause, there_ns)| exceeds(pause.ns, *there_ns, tolerance)));
         beyond.sort_by(|a, b| b.0.ns.total_cmp(&a.0.ns));
@@ -58,33 +58,33 @@ impl Pauses {
 
     /// Returns the length of the other side's pause that may correspond to this side's pause at `index`. A shorter
     /// pause nearby does not correspond if this side still has that one too.
-    fn like_ns(&self, other: &Pauses, index: usize) -> f64 {
+    fn counterpart_ns(&self, other: &Pauses, index: usize) -> f64 {
         let near_ns = other.near_ns[index];
-        if self.at[index].ns <= near_ns + LEAST_NS {
+        if self.by_slice[index].ns <= near_ns + MIN_GROWTH_NS {
             return near_ns;
         }
-        let beside = near(index, self.at.len()).filter(|&one| one != index);
-        let still_ns = beside.map(|one| self.at[one].ns).fold(0.0, f64::max);
-        other.at[index].ns.max(near_ns - still_ns)
+        let beside = nearby_slices(index, self.by_slice.len()).filter(|&one| one != index);
+        let still_ns = beside.map(|one| self.by_slice[one].ns).fold(0.0, f64::max);
+        other.by_slice[index].ns.max(near_ns - still_ns)
     }
 
     /// Returns the longest new pause that has not merely moved, with the length that it is compared with.
-    pub(super) fn added_to(&self, other: &Pauses, tolerance: f64) -> Option<(Pause, f64)> {
+    pub(super) fn longest_added(&self, other: &Pauses, tolerance: f64) -> Option<(Pause, f64)> {
         let vanished = other
-            .beyond(self, tolerance)
+            .missing_from(self, tolerance)
             .into_iter()
             .map(|(pause, _)| pause.ns)
             .chain(std::iter::repeat(0.0));
-        let ranks = self.beyond(other, tolerance).into_iter().zip(vanished);
+        let ranks = self.missing_from(other, tolerance).into_iter().zip(vanished);
         let mut compared = ranks.map(|((pause, there_ns), vanished_ns)| (pause, there_ns.max(vanished_ns)));
         compared.find(|(pause, before_ns)| exceeds(pause.ns, *before_ns, tolerance))
     }
 }
 
-fn near(index: usize, slices: usize) -> Range<usize> {
-    index.saturating_sub(NEAR)..slices.min(index + NEAR + 1)
+fn nearby_slices(index: usize, slices: usize) -> Range<usize> {
+    index.saturating_sub(MAX_SLICE_DISTANCE)..slices.min(index + MAX_SLICE_DISTANCE + 1)
 }
 
 pub(super) fn exceeds(ns: f64, other_ns: f64, tolerance: f64) -> bool {
-    ns > (1.0 + tolerance) * other_ns + LEAST_NS
+    ns > (1.0 + tolerance) * other_ns + MIN_GROWTH_NS
 }

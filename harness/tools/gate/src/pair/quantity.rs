@@ -21,48 +21,48 @@ pub(crate) struct Quantity {
 }
 
 impl Quantity {
-    pub(crate) const CPU: Quantity = Quantity::lower("cpu_ns_per_commit", "ns");
+    pub(crate) const CPU: Quantity = Quantity::lower_is_better("cpu_ns_per_commit", "ns");
     pub(crate) const THROUGHPUT: Quantity =
-        Quantity { better: Better::Higher, needs_quiet: true, ..Quantity::lower("throughput_per_s", "1/s") };
+        Quantity { better: Better::Higher, needs_quiet: true, ..Quantity::lower_is_better("throughput_per_s", "1/s") };
     pub(crate) const P50: Quantity =
-        Quantity { needs_quiet: true, ..Quantity::lower("response_ns_p50", "ns") };
+        Quantity { needs_quiet: true, ..Quantity::lower_is_better("response_ns_p50", "ns") };
     /// The p99 of a block depends on a few requests.
     pub(crate) const P99: Quantity =
-        Quantity { needs_quiet: true, tolerance: 0.5, ..Quantity::lower("response_ns_p99", "ns") };
+        Quantity { needs_quiet: true, tolerance: 0.5, ..Quantity::lower_is_better("response_ns_p99", "ns") };
     /// The heap hardly varies.
     pub(crate) const MEMORY: Quantity =
-        Quantity { tolerance: 0.02, ..Quantity::lower("own_heap_bytes", "bytes") };
+        Quantity { tolerance: 0.02, ..Quantity::lower_is_better("own_heap_bytes", "bytes") };
     /// An outage ends with a timer, whose phase differs from block to block.
     pub(crate) const OUTAGE: Quantity =
-        Quantity { tolerance: 0.1, ..Quantity::lower("unavailability_ns", "ns") };
+        Quantity { tolerance: 0.1, ..Quantity::lower_is_better("unavailability_ns", "ns") };
 
     /// A pause is a single event, whose length varies with the caches.
-    pub(crate) const PAUSE: Quantity = Quantity { tolerance: 0.5, ..Quantity::lower(LONGEST_PAUSE, "ns") };
-    pub(crate) const AGED: Quantity = Quantity { tolerance: 0.15, ..Quantity::lower(AGED_COST, "ns") };
-    pub(crate) const SETTLED: Quantity =
-        Quantity { tolerance: 0.02, ..Quantity::lower(SETTLED_MEMORY, "bytes") };
+    pub(crate) const PAUSE: Quantity = Quantity { tolerance: 0.5, ..Quantity::lower_is_better(LONGEST_PAUSE, "ns") };
+    pub(crate) const AGED_CPU: Quantity = Quantity { tolerance: 0.15, ..Quantity::lower_is_better(AGED_COST, "ns") };
+    pub(crate) const SETTLED_HEAP: Quantity =
+        Quantity { tolerance: 0.02, ..Quantity::lower_is_better(SETTLED_MEMORY, "bytes") };
     /// The quantities of a long life.
-    pub(crate) const OF_LIVES: [Quantity; 3] = [Self::PAUSE, Self::AGED, Self::SETTLED];
+    pub(crate) const LIFE_QUANTITIES: [Quantity; 3] = [Self::PAUSE, Self::AGED_CPU, Self::SETTLED_HEAP];
 
     pub(crate) const ALL: [Quantity; 6] =
         [Self::CPU, Self::THROUGHPUT, Self::P50, Self::P99, Self::MEMORY, Self::OUTAGE];
     /// The quantities of every block with a load.
-    pub(crate) const OF_LOADS: [Quantity; 3] = [Self::CPU, Self::THROUGHPUT, Self::P50];
+    pub(crate) const LOAD_QUANTITIES: [Quantity; 3] = [Self::CPU, Self::THROUGHPUT, Self::P50];
 
-    const fn lower(metric: &'static str, unit: &'static str) -> Quantity {
+    const fn lower_is_better(metric: &'static str, unit: &'static str) -> Quantity {
         Quantity { metric, unit, better: Better::Lower, needs_quiet: false, tolerance: 0.0 }
     }
 
     /// Returns the quantity with the policy's tolerance for a protocol, unless it has its own tolerance.
-    pub(crate) fn under(self, policy: &Policy, protocol: &str) -> Quantity {
+    pub(crate) fn with_policy_tolerance(self, policy: &Policy, protocol: &str) -> Quantity {
         if self.tolerance > 0.0 {
             return self;
         }
-        self.tolerating(policy.ruling(Tier::Paired, &row(protocol), self.metric).tolerance)
+        self.with_min_tolerance(policy.ruling(Tier::Paired, &row(protocol), self.metric).tolerance)
     }
 
     /// Returns the quantity with at least this tolerance.
-    pub(crate) fn tolerating(self, tolerance: f64) -> Quantity {
+    pub(crate) fn with_min_tolerance(self, tolerance: f64) -> Quantity {
         Quantity { tolerance: self.tolerance.max(tolerance), ..self }
     }
 }

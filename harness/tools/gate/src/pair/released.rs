@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::arms::Round;
-use super::verdicts::have_their_cores;
+use super::verdicts::has_low_run_delay;
 
 /// Rounds, by the name of the benchmark.
 pub type Blocks = BTreeMap<String, Vec<Round>>;
@@ -16,5 +16,5 @@ pub fn pairs_of(rounds: &[Round], metric: &str, base: &str, arm: &str) -> Vec<(f
 
 /// Returns whether the median block's threads waited for a core for less than the fraction `run_delay` of the time.
 pub fn is_quiet<'a>(rounds: impl IntoIterator<Item = &'a Round>, run_delay: f64) -> bool {
-    have_their_cores(rounds.into_iter().flat_map(BTreeMap::values), run_delay)
+    has_low_run_delay(rounds.into_iter().flat_map(BTreeMap::values), run_delay)
 }

@@ -16,7 +16,7 @@ use consensus_bench_run::suite::{Registration, Suite};
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 
-use super::block::{BLOCK_VERSION, Block, closed_block, saturated_block};
+use super::block::{BLOCK_VERSION, Block, measure_closed_block, measure_saturated_block};
 use super::quantity::Quantity;
 use crate::part::{BlockLoad, RowBlock};
 
@@ -40,7 +40,7 @@ impl From<Block> for Readings {
 }
 
 impl Readings {
-    fn none() -> Readings {
+    fn empty() -> Readings {
         let (throughput_per_s, response_ns_p50) = (0.0, 0.0);
         Block {
             version: BLOCK_VERSION,
@@ -66,7 +66,7 @@ impl Readings {
 
 impl RowBlock {
     /// Returns the block's protocol on its cluster, and a folder for the logs.
-    pub(crate) fn staged(&self, suite: &Suite) -> Result<(Pair, TempDir), RunError> {
+    pub(crate) fn prepare(&self, suite: &Suite) -> Result<(Pair, TempDir), RunError> {
         let known = suite.get(&self.protocol).map_err(|error| RunError::Failed(error.to_string()))?;
         let registration = Registration { settings: self.settings.clone(), ..known.clone() };
         let in_memory = matches!(self.load, BlockLoad::Saturated { .. }).then(folder_in_memory).flatten();
@@ -81,20 +81,20 @@ impl RowBlock {
 
 /// Measures the block in this process, and checks the safety of its cluster.
 pub(crate) fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readings, RunError> {
-    let (pair, folder) = spec.staged(suite)?;
+    let (pair, folder) = spec.prepare(suite)?;
     match spec.load {
         BlockLoad::Closed { clients, commits } => {
-            closed_block(&pair, clients, commits, spec.burn, folder.path()).map(Readings::from)
+            measure_closed_block(&pair, clients, commits, spec.burn, folder.path()).map(Readings::from)
         }
         // A request without commits only checks that this program supports such blocks.
-        BlockLoad::Saturated { commits: 0, .. } => Ok(Readings::none()),
+        BlockLoad::Saturated { commits: 0, .. } => Ok(Readings::empty()),
         BlockLoad::Saturated { clients, commits } => {
-            saturated_block(&pair, clients, commits, spec.burn, folder.path()).map(Readings::from)
+            measure_saturated_block(&pair, clients, commits, spec.burn, folder.path()).map(Readings::from)
         }
         BlockLoad::Open { rate_per_s, seconds } => {
             let length = Duration::from_secs_f64(seconds);
             let measure = || open_loop(&pair, rate_per_s, length, folder.path());
-            let result = burning(spec.burn as f64 * rate_per_s, measure)?;
+            let result = while_burning_cpu(spec.burn as f64 * rate_per_s, measure)?;
             let metric = |name: &str| result.metric(name).map(|metric| metric.value);
             let block = Block {
                 version: BLOCK_VERSION,
@@ -107,14 +107,14 @@ pub(crate) fn measure_row_block(suite: &Suite, spec: &RowBlock) -> Result<Readin
             Ok(Readings { response_ns_p99, ..block.into() })
         }
         BlockLoad::Heap { commits } => {
-            Ok(Readings { own_heap_bytes: heap_after(&pair, commits, folder.path())?, ..Readings::none() })
+            Ok(Readings { own_heap_bytes: heap_after(&pair, commits, folder.path())?, ..Readings::empty() })
         }
         BlockLoad::Fault => {
             let result = complete(pair.run(folder.path(), &Progress::default()))?;
             let cycle = result.faults.iter().flat_map(|fault| &fault.cycles).next();
             Ok(Readings {
                 unavailability_ns: cycle.map(|one| one.unavailability_ns as f64),
-                ..Readings::none()
+                ..Readings::empty()
             })
         }
     }
@@ -134,8 +134,8 @@ fn heap_after(pair: &Pair, commits: u64, folder: &Path) -> Result<Option<f64>, R
 
 /// Runs `measure` while another thread runs an empty loop at `iterations_per_s`. An open loop has no place to inject a
 /// slow-down, and this adds the same CPU time to the process.
-fn burning<T>(iterations_per_s: f64, measure: impl FnOnce() -> T) -> T {
-    const PIECE: Duration = Duration::from_millis(2);
+fn while_burning_cpu<T>(iterations_per_s: f64, measure: impl FnOnce() -> T) -> T {
+    const BURN_INTERVAL: Duration = Duration::from_millis(2);
     let over = AtomicBool::new(iterations_per_s <= 0.0);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -144,7 +144,7 @@ fn burning<T>(iterations_per_s: f64, measure: impl FnOnce() -> T) -> T {
                 let due = (started.elapsed().as_secs_f64() * iterations_per_s) as u64;
                 burn(due.saturating_sub(burnt));
                 burnt = due;
-                std::thread::sleep(PIECE);
+                std::thread::sleep(BURN_INTERVAL);
             }
         });
         let measured = measure();

@@ -15,7 +15,7 @@ pub struct Evidence {
 }
 
 /// Returns whether the median block's threads waited for a core for less than the fraction `run_delay` of the time.
-pub(super) fn have_their_cores<'a>(blocks: impl Iterator<Item = &'a Block>, run_delay: f64) -> bool {
+pub(super) fn has_low_run_delay<'a>(blocks: impl Iterator<Item = &'a Block>, run_delay: f64) -> bool {
     let mut delays: Vec<f64> = blocks.filter_map(|block| block.run_delay).collect();
     stats::median(&mut delays).is_some_and(|delay| delay < run_delay)
 }

@@ -22,7 +22,7 @@ pub(crate) struct ScenariosPolicy {
 
 impl ScenariosPolicy {
     /// Makes the files relative to the policy at `path`.
-    pub(super) fn beside(self, path: &Path) -> Self {
+    pub(super) fn relative_to(self, path: &Path) -> Self {
         let folder = if self.files.is_empty() { None } else { path.parent() };
         ScenariosPolicy { folder: folder.map(Path::to_path_buf).unwrap_or_default(), ..self }
     }
@@ -35,7 +35,7 @@ impl ScenariosPolicy {
 impl Policy {
     /// Returns the plans of the named scenarios. The policy's own scenario overrides a built-in one, so that it is
     /// unaffected when a later version ships a scenario of the same name.
-    pub(crate) fn plans_called(&self, names: &[String]) -> Result<Vec<Plan>, ScenarioError> {
+    pub(crate) fn plans_named(&self, names: &[String]) -> Result<Vec<Plan>, ScenarioError> {
         let mut known = Plans::of_profile("quick")?;
         let own: Vec<Plan> = self.own_plans()?.into_iter().map(|(_, own)| own).collect();
         known.all.retain(|plan| own.iter().all(|own| own.scenario.name != plan.scenario.name));
@@ -50,7 +50,7 @@ impl Policy {
     }
 
     /// Returns a note for each file with placement settings, which the gate ignores.
-    pub(crate) fn placements_left_out(&self) -> Vec<String> {
+    pub(crate) fn ignored_placement_notes(&self) -> Vec<String> {
         let is_placed = |plans: Plans| plans.all.iter().any(|plan| plan.placement != Where::default());
         let placed = self.scenarios.paths().filter(|path| Plans::read(path).is_ok_and(is_placed));
         placed
@@ -95,8 +95,8 @@ mod tests {
         write("own.toml", &(scenario("mine") + &scenario("wan")));
         write("policy.toml", "[scenarios]\nfiles = [\"own.toml\"]\n");
         let policy = Policy::read(&folder.path().join("policy.toml")).unwrap();
-        let found = policy.plans_called(&["mine", "wan", "cost"].map(String::from)).unwrap();
-        let built_in = Policy::shipped().unwrap().plans_called(&["wan", "cost"].map(String::from)).unwrap();
+        let found = policy.plans_named(&["mine", "wan", "cost"].map(String::from)).unwrap();
+        let built_in = Policy::shipped().unwrap().plans_named(&["wan", "cost"].map(String::from)).unwrap();
         assert_eq!((found[0].scenario.name.as_str(), &found[2]), ("mine", &built_in[1]));
         assert_ne!(found[1], built_in[0]);
         let own = Some(folder.path().join("own.toml"));
@@ -104,7 +104,7 @@ mod tests {
 
         let error = |names: &[&str]| {
             let names: Vec<String> = names.iter().map(|name| name.to_string()).collect();
-            policy.plans_called(&names).unwrap_err().to_string()
+            policy.plans_named(&names).unwrap_err().to_string()
         };
         assert!(error(&["mein"]).starts_with("no scenario `mein`; available: mine, wan, low_load"));
         write("own.toml", &scenario("mine").replace("lan", "nowhere"));
@@ -119,7 +119,7 @@ mod tests {
         }
         let text = "[scenarios]\nfiles = [\"a.toml\", \"b.toml\"]\n";
         let policy = Policy::parse(&folder.path().join("policy.toml"), text).unwrap();
-        let error = policy.plans_called(&[]).unwrap_err().to_string();
+        let error = policy.plans_named(&[]).unwrap_err().to_string();
         assert!(
             error.contains("b.toml: ") && error.ends_with("has a scenario `mine` too: rename one of them")
         );

@@ -139,7 +139,7 @@ proptest! {
     #[test]
     fn wildcard_matching_agrees_with_a_regex(pattern in "[ab*]{0,6}", name in "[ab]{0,8}") {
         let text = format!("^{}$", pattern.replace('*', ".*"));
-        prop_assert_eq!(is_like(&pattern, &name), regex::Regex::new(&text).unwrap().is_match(&name));
+        prop_assert_eq!(matches_pattern(&pattern, &name), regex::Regex::new(&text).unwrap().is_match(&name));
     }
 
     #[test]

@@ -11,15 +11,15 @@ use crate::gate::source::{self, cargo};
 use crate::policy::BuildPolicy;
 
 /// The folder of `llvm-cov` and `llvm-profdata`. Only the tools of the compiler's own LLVM can read its counters.
-pub(super) struct Tools(PathBuf);
+pub(super) struct LlvmTools(PathBuf);
 
-impl Tools {
+impl LlvmTools {
     /// Returns the tools of a workspace's toolchain, if they are installed.
-    pub(super) fn of(workspace: &Path) -> Option<Tools> {
+    pub(super) fn find(workspace: &Path) -> Option<LlvmTools> {
         let mut rustc = Command::new("rustc");
-        let libraries = printed_by(rustc.current_dir(workspace).args(["--print", "target-libdir"])).ok()?;
-        let tools = Tools(Path::new(libraries.trim()).parent()?.join("bin"));
-        printed_by(tools.command("llvm-cov").arg("--version")).is_ok().then_some(tools)
+        let libraries = stdout_of(rustc.current_dir(workspace).args(["--print", "target-libdir"])).ok()?;
+        let tools = LlvmTools(Path::new(libraries.trim()).parent()?.join("bin"));
+        stdout_of(tools.command("llvm-cov").arg("--version")).is_ok().then_some(tools)
     }
 
     fn command(&self, name: &str) -> Command {
@@ -42,11 +42,11 @@ impl Instrumented {
     ) -> Result<Instrumented, CoverageError> {
         let folder = || tempfile::tempdir().map_err(|error| CoverageError::Tool(error.to_string()));
         let (runs, of_build_scripts) = (folder()?, folder()?);
-        let mut command = cargo::instrumented(workspace, target);
+        let mut command = cargo::instrumented_command(workspace, target);
         // Build scripts and macros are instrumented too, and would otherwise write their counters among the sources.
         command.env("LLVM_PROFILE_FILE", of_build_scripts.path().join("%m.profraw"));
         let program =
-            source::program_of(command, "the working tree", &build.arguments, &build.program, progress)?;
+            source::run_build(command, "the working tree", &build.arguments, &build.program, progress)?;
         Ok(Instrumented { program, runs })
     }
 
@@ -60,7 +60,7 @@ impl Instrumented {
     /// Returns the counts of all runs so far for the sources in these folders, in lcov format.
     pub(super) fn lcov<'a>(
         &self,
-        tools: &Tools,
+        tools: &LlvmTools,
         folders: impl Iterator<Item = &'a Path>,
     ) -> Result<String, CoverageError> {
         let files = fs::read_dir(self.runs.path()).map_err(|error| CoverageError::Tool(error.to_string()))?;
@@ -69,18 +69,18 @@ impl Instrumented {
             .map(|file| file.path())
             .filter(|path| path.extension() == Some("profraw".as_ref()));
         let merged = self.runs.path().join("all.profdata");
-        printed_by(tools.command("llvm-profdata").args(["merge", "-sparse", "-o"]).arg(&merged).args(runs))?;
+        stdout_of(tools.command("llvm-profdata").args(["merge", "-sparse", "-o"]).arg(&merged).args(runs))?;
         let mut export = tools.command("llvm-cov");
         export
             .args(["export", "-format=lcov", "-instr-profile"])
             .arg(&merged)
             .arg(&self.program)
             .args(folders);
-        printed_by(&mut export)
+        stdout_of(&mut export)
     }
 }
 
-fn printed_by(command: &mut Command) -> Result<String, CoverageError> {
+fn stdout_of(command: &mut Command) -> Result<String, CoverageError> {
     let output = command.stdin(Stdio::null()).output();
     let failed = |why: &str| CoverageError::Tool(format!("{}: {why}", command.get_program().display()));
     let output = output.map_err(|error| failed(&error.to_string()))?;
@@ -92,7 +92,7 @@ fn printed_by(command: &mut Command) -> Result<String, CoverageError> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::lines::Lines;
+    use super::super::lines::LineCoverage;
     use super::*;
 
     const SOURCE: &str = "\
@@ -122,20 +122,20 @@ fn unused<T>() {}
     fn the_functions_that_no_run_executed_are_listed() {
         let package = tempfile::tempdir().unwrap();
         let root = package.path().canonicalize().unwrap();
-        let Some(tools) = Tools::of(&root) else { return eprintln!("skipped: {}", CoverageError::NoTools) };
+        let Some(tools) = LlvmTools::find(&root) else { return eprintln!("skipped: {}", CoverageError::NoTools) };
         let manifest = "[package]\nname = \"a\"\nedition = \"2021\"\n[[bin]]\nname = \"a\"\npath = \"a.rs\"\n[workspace]\n";
         for (file, text) in [("Cargo.toml", manifest), ("a.rs", SOURCE), ("build.rs", "fn main() {}")] {
             fs::write(root.join(file), text).unwrap();
         }
-        printed_by(Command::new("cargo").current_dir(&root).args(["generate-lockfile", "--offline"]))
+        stdout_of(Command::new("cargo").current_dir(&root).args(["generate-lockfile", "--offline"]))
             .unwrap();
         let build = BuildPolicy { arguments: Vec::new(), program: "a".into() };
         let program = Instrumented::build(&root, &build, &root.join("target"), &|_| {}).unwrap();
-        printed_by(&mut program.command()).unwrap();
-        printed_by(program.command().arg("generic")).unwrap();
+        stdout_of(&mut program.command()).unwrap();
+        stdout_of(program.command().arg("generic")).unwrap();
 
         let lcov = program.lcov(&tools, [root.as_path()].into_iter()).unwrap();
-        let report = Lines::of_lcov(&lcov).within(&root).report().unwrap();
+        let report = LineCoverage::from_lcov(&lcov).within(&root).report().unwrap();
         let expected = "10 of 18 lines were executed (55.6 %), and 3 of 5 functions. These were not:\n\
                         a.rs: 10 of 18 lines\n     14  reachable\n     20  unused\n";
         assert_eq!(report, expected);

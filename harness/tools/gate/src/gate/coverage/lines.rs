@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 /// The coverage of each source file.
 #[derive(Default)]
-pub(super) struct Lines(BTreeMap<PathBuf, File>);
+pub(super) struct LineCoverage(BTreeMap<PathBuf, FileCoverage>);
 
 #[derive(Clone, Default)]
-struct File {
+struct FileCoverage {
     /// Whether each line with code was executed.
     lines: BTreeMap<usize, bool>,
     /// Whether each function or closure was executed, by its first line. All instances of a generic function count as
@@ -17,14 +17,14 @@ struct File {
 }
 
 /// The coverage of one crate, whose sources are in `folder`.
-pub(super) struct Library<'a> {
+pub(super) struct CrateCoverage<'a> {
     folder: &'a Path,
-    files: Vec<(&'a Path, &'a File)>,
+    files: Vec<(&'a Path, &'a FileCoverage)>,
 }
 
-impl Lines {
-    pub(super) fn of_lcov(lcov: &str) -> Lines {
-        let mut all = Lines::default();
+impl LineCoverage {
+    pub(super) fn from_lcov(lcov: &str) -> LineCoverage {
+        let mut all = LineCoverage::default();
         for record in lcov.split("end_of_record") {
             let fields = |tag: &'static str| record.lines().filter_map(move |line| line.strip_prefix(tag));
             let pairs = |tag| fields(tag).filter_map(|field| field.split_once(','));
@@ -32,25 +32,25 @@ impl Lines {
             let file = all.0.entry(path.into()).or_default();
             let line_of: HashMap<&str, &str> = pairs("FN:").map(|(line, name)| (name, line)).collect();
             let calls = pairs("FNDA:").filter_map(|(count, name)| Some((*line_of.get(name)?, count)));
-            calls.for_each(|(line, count)| note(&mut file.functions, line, count));
-            pairs("DA:").for_each(|(line, count)| note(&mut file.lines, line, count));
+            calls.for_each(|(line, count)| record_count(&mut file.functions, line, count));
+            pairs("DA:").for_each(|(line, count)| record_count(&mut file.lines, line, count));
         }
         all
     }
 
-    pub(super) fn within<'a>(&'a self, folder: &'a Path) -> Library<'a> {
+    pub(super) fn within<'a>(&'a self, folder: &'a Path) -> CrateCoverage<'a> {
         let own = self.0.iter().filter_map(|(path, file)| Some((path.strip_prefix(folder).ok()?, file)));
-        Library { folder, files: own.collect() }
+        CrateCoverage { folder, files: own.collect() }
     }
 }
 
-fn note(executed: &mut BTreeMap<usize, bool>, line: &str, count: &str) {
+fn record_count(executed: &mut BTreeMap<usize, bool>, line: &str, count: &str) {
     if let Ok(line) = line.parse() {
         *executed.entry(line).or_default() |= count != "0";
     }
 }
 
-impl Library<'_> {
+impl CrateCoverage<'_> {
     /// Returns the totals and, for each file, the functions that were never executed. Returns `None` if the crate has
     /// no line with code.
     pub(super) fn report(&self) -> Option<String> {
@@ -62,7 +62,7 @@ impl Library<'_> {
             let source = Vec::from_iter(source.lines());
             let mut heading = Some(format!("{}: {own} of {} lines\n", path.display(), file.lines.len()));
             for (&line, was_executed) in &file.functions {
-                let Some(name) = source.get(line.wrapping_sub(1)).and_then(|text| function_in(text)) else {
+                let Some(name) = source.get(line.wrapping_sub(1)).and_then(|text| function_name(text)) else {
                     continue;
                 };
                 functions += 1;
@@ -84,7 +84,7 @@ impl Library<'_> {
 
 /// Returns the name of the function that begins in a source line, or `None` for a closure. The counters have only the
 /// mangled names of instances.
-fn function_in(line: &str) -> Option<&str> {
+fn function_name(line: &str) -> Option<&str> {
     let name = line.split_whitespace().skip_while(|word| *word != "fn").nth(1)?;
     name.split(['(', '<']).next().filter(|name| !name.is_empty())
 }

@@ -6,16 +6,16 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
 /// The variable that lets gungraun count at random addresses.
-const ANY_ADDRESS: (&str, &str) = ("GUNGRAUN_ALLOW_ASLR", "yes");
+const ALLOW_ASLR: (&str, &str) = ("GUNGRAUN_ALLOW_ASLR", "yes");
 
 /// Returns the environment variable that gungraun needs on this machine, if any.
-pub(super) fn variable() -> Option<(&'static str, &'static str)> {
-    (!can_be_fixed()).then_some(ANY_ADDRESS)
+pub(super) fn env_var() -> Option<(&'static str, &'static str)> {
+    (!can_disable_aslr()).then_some(ALLOW_ASLR)
 }
 
 /// Returns a note for the report if addresses are not fixed.
 pub(super) fn note() -> Option<String> {
-    (!can_be_fixed()).then(|| {
+    (!can_disable_aslr()).then(|| {
         "this machine refuses `setarch -R`, as containers do, so both sides were counted at random addresses: a count \
          may differ by a few instructions from run to run"
             .into()
@@ -23,7 +23,7 @@ pub(super) fn note() -> Option<String> {
 }
 
 /// Returns whether addresses can be fixed. The result is cached, so that both sides are counted alike.
-pub(super) fn can_be_fixed() -> bool {
+pub(super) fn can_disable_aslr() -> bool {
     static TRIED: OnceLock<bool> = OnceLock::new();
     *TRIED.get_or_init(|| {
         let mut command = Command::new("setarch");
@@ -47,7 +47,7 @@ mod tests {
             "gate::instructions::layout::tests::what_refuses_fixed_addresses_is_counted_without_them";
         if let Some(refuses) = std::env::var_os(AGAIN) {
             let refuses = refuses == "1";
-            assert_eq!(variable(), refuses.then_some(ANY_ADDRESS));
+            assert_eq!(env_var(), refuses.then_some(ALLOW_ASLR));
             assert_eq!(note().is_some(), refuses);
             return;
         }

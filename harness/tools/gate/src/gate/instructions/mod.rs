@@ -24,21 +24,21 @@ use consensus_bench_explore::first_difference_of;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::suite::Suite;
 
-use self::program::{Asked, USUAL_TIME};
+use self::program::{CountRequests, TARGET_COUNT_TIME};
 use self::summary::ROW_PREFIX;
 use super::error::GateError;
 use super::instructions_error::MANIFEST;
 pub use super::instructions_error::{InstructionsError, NO_VALGRIND};
 use super::options::{BASE, HEAD};
-use super::sides::io;
-use super::source::{SAME_LAYOUT, workspace};
-use super::tiers::{Gate, broken_promise, not_run as tier_not_run, ran, status_without};
+use super::sides::io_error;
+use super::source::{ALIGN_FUNCTIONS_FLAG, workspace};
+use super::tiers::{Gate, violation_report, not_run as tier_not_run, empty_report, status_after_skipping};
 use super::values::{Known, Reference, judge_values};
 use crate::policy::Policy;
 use crate::report::{Finding, Tier, TierReport, TierStatus};
 
 /// The command that writes the committed counts for this machine.
-const COMMIT_THEM: &str = "cargo consensus-bench baseline instructions";
+const BASELINE_COMMAND: &str = "cargo consensus-bench baseline instructions";
 const PACKAGE: &str = "consensus-bench-instructions";
 const WORKLOADS: &str = "instruction-workloads";
 const BENCH: &str = "instructions";
@@ -48,12 +48,12 @@ const GUNGRAUN_VARIABLES: [&str; 2] = ["GUNGRAUN_", "IAI_CALLGRIND_"];
 impl Gate<'_> {
     pub(super) fn instructions(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
-        if names_of(self.suite).is_empty() {
+        if countable_protocols(self.suite).is_empty() {
             let reason = "callgrind counts only this process, and these protocols run in others";
             return Ok(tier_not_run(Tier::Instructions, reason.into(), false));
         }
         if !has_valgrind() {
-            return Ok(TierReport { status: not_run(policy), ..ran(Tier::Instructions) });
+            return Ok(TierReport { status: not_run(policy), ..empty_report(Tier::Instructions) });
         }
         let workspace = workspace(self.store);
         match workspace.join(MANIFEST).is_file() {
@@ -61,7 +61,7 @@ impl Gate<'_> {
                 // Nearly all of this time goes into builds, so it does not count against the budget.
                 let started = Instant::now();
                 let report = self.instructions_of_package(&workspace, progress);
-                self.time.left_out += started.elapsed();
+                self.time.excluded += started.elapsed();
                 report
             }
             false => self.instructions_of_programs(progress),
@@ -86,7 +86,7 @@ impl Gate<'_> {
             }
         } else {
             match self.store.instructions_baseline()? {
-                Some(committed) => (committed, Reference::Committed(COMMIT_THEM)),
+                Some(committed) => (committed, Reference::Committed(BASELINE_COMMAND)),
                 None => return self.nothing_committed(),
             }
         };
@@ -98,33 +98,33 @@ impl Gate<'_> {
 
     /// Judges the protocols of any suite by running the programs of both sides.
     fn instructions_of_programs(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
-        let built = self.built(progress)?;
+        let built = self.build_programs(progress)?;
         let committed = if built.is_some() { None } else { self.store.instructions_baseline()? };
         if built.is_none() && committed.is_none() {
             return self.nothing_committed();
         }
-        let own = std::env::current_exe().map_err(|source| io("this program", source))?;
+        let own = std::env::current_exe().map_err(|source| io_error("this program", source))?;
         let head = built.as_ref().map_or(&own, |built| &built.head);
         progress("instructions: measuring the time per commit");
         check_determinism(self.suite)?;
-        let protocols = names_of(self.suite);
-        let left = self.time.end_of(Tier::Instructions).saturating_duration_since(Instant::now());
+        let protocols = countable_protocols(self.suite);
+        let left = self.time.deadline_for(Tier::Instructions).saturating_duration_since(Instant::now());
         // Each protocol is counted on both sides.
         let each = left / (2 * protocols.len().max(1) as u32);
-        let asked = match Asked::of(head, &protocols, each) {
+        let asked = match CountRequests::calibrate(head, &protocols, each) {
             Err(PartError::Interrupted) => return Err(GateError::Interrupted),
             Err(PartError::Unsafe { reason }) => {
-                return Ok(broken_promise(Tier::Instructions, "instructions", reason, &self.options.policy));
+                return Ok(violation_report(Tier::Instructions, "instructions", reason, &self.options.policy));
             }
-            asked => asked.map_err(InstructionsError::of_program)?,
+            asked => asked.map_err(InstructionsError::from_part_error)?,
         };
-        let count = |asked: &Asked, program: &Path, side: &str| {
+        let count = |asked: &CountRequests, program: &Path, side: &str| {
             asked.count(program, |what| progress(&format!("instructions of the {side}: {what}")))
         };
         let (old, reference) = match (committed, &built) {
-            (Some(committed), _) => (committed, Reference::Committed(COMMIT_THEM)),
+            (Some(committed), _) => (committed, Reference::Committed(BASELINE_COMMAND)),
             (None, None) => return self.nothing_committed(),
-            (None, Some(built)) => match asked.known_to(&built.base) {
+            (None, Some(built)) => match asked.supported_by(&built.base) {
                 // The base's program may be too old to understand the request.
                 Err(PartError::NotUnderstood { reason, .. }) => {
                     let reason = format!("the base's program can't be counted: {reason}");
@@ -132,7 +132,7 @@ impl Gate<'_> {
                     return Ok(tier_not_run(Tier::Instructions, reason, required));
                 }
                 known => {
-                    let known = known.map_err(InstructionsError::of_program);
+                    let known = known.map_err(InstructionsError::from_part_error);
                     let counted = known.and_then(|known| count(&known, &built.base, BASE));
                     (counted.map_err(GateError::InstructionsOfBase)?, Reference::Base)
                 }
@@ -141,7 +141,7 @@ impl Gate<'_> {
         let new = count(&asked, head, HEAD);
         let report = self.judge_instructions(old, new, reference, asked.left_out)?;
         Ok(TierReport {
-            status: status_without(Tier::Instructions, &asked.without_time, &self.options.policy),
+            status: status_after_skipping(Tier::Instructions, &asked.out_of_time, &self.options.policy),
             ..report
         })
     }
@@ -149,7 +149,7 @@ impl Gate<'_> {
     fn nothing_committed(&self) -> Result<TierReport, GateError> {
         let required = self.options.policy.instructions.required;
         let reason =
-            format!("no counts are committed for this machine: pass `--base`, or run `{COMMIT_THEM}`");
+            format!("no counts are committed for this machine: pass `--base`, or run `{BASELINE_COMMAND}`");
         self.nothing_to_compare(Tier::Instructions, reason, required)
     }
 
@@ -163,15 +163,15 @@ impl Gate<'_> {
         let policy = &self.options.policy;
         let new = match new {
             Err(InstructionsError::Unsafe { reason }) => {
-                return Ok(broken_promise(Tier::Instructions, "instructions", reason, policy));
+                return Ok(violation_report(Tier::Instructions, "instructions", reason, policy));
             }
             counted => counted?,
         };
         self.check_names(Tier::Instructions, old.metrics().chain(new.metrics()))?;
-        let (old, new) = (self.of_this_suite(old), self.of_this_suite(new));
+        let (old, new) = (self.only_selected(old), self.only_selected(new));
         let (judged, findings) = judge(&old, &new, reference, policy);
         notes.extend(layout::note());
-        Ok(TierReport { judged, findings, notes, ..ran(Tier::Instructions) })
+        Ok(TierReport { judged, findings, notes, ..empty_report(Tier::Instructions) })
     }
 }
 
@@ -180,8 +180,8 @@ pub fn measure_suite(suite: &Suite, progress: impl Fn(&str)) -> Result<ExactValu
     let own = std::env::current_exe()
         .map_err(|source| InstructionsError::NotStarted { program: "this program".into(), source })?;
     check_determinism(suite)?;
-    Asked::of(&own, &names_of(suite), USUAL_TIME)
-        .map_err(InstructionsError::of_program)?
+    CountRequests::calibrate(&own, &countable_protocols(suite), TARGET_COUNT_TIME)
+        .map_err(InstructionsError::from_part_error)?
         .count(&own, progress)
 }
 
@@ -190,16 +190,16 @@ pub fn measure_suite(suite: &Suite, progress: impl Fn(&str)) -> Result<ExactValu
 fn check_determinism(suite: &Suite) -> Result<(), InstructionsError> {
     let mut counted = suite.all().iter().filter(|one| !is_program(&*one.protocol));
     counted.try_for_each(|one| match first_difference_of(one) {
-        Ok(Some(what)) => Err(InstructionsError::of_protocol(&one.name, what)),
+        Ok(Some(what)) => Err(InstructionsError::not_counted(&one.name, what)),
         Err(error) if one.simulates().is_ok() => {
-            Err(InstructionsError::of_protocol(&one.name, error.to_string()))
+            Err(InstructionsError::not_counted(&one.name, error.to_string()))
         }
         Ok(None) | Err(_) => Ok(()),
     })
 }
 
 /// Returns the protocols whose instructions can be counted.
-fn names_of(suite: &Suite) -> Vec<String> {
+fn countable_protocols(suite: &Suite) -> Vec<String> {
     suite.all().iter().filter(|one| !is_program(&*one.protocol)).map(|one| one.name.clone()).collect()
 }
 
@@ -241,15 +241,15 @@ pub fn measure(source: &Path, target: &Path) -> Result<ExactValues, Instructions
     if !has_valgrind() {
         return Err(InstructionsError::NoValgrind);
     }
-    let workloads = run(source, target, &["run", "--profile", "bench", "--bin", WORKLOADS], &[])?;
+    let workloads = run_cargo(source, target, &["run", "--profile", "bench", "--bin", WORKLOADS], &[])?;
     // Flags of gungraun need the `=`: without it the value would be taken for a filter.
     let arguments = ["--", "--output-format=json", "--nosummary=true"];
-    let summaries = run(source, target, &["bench", "--bench", BENCH], &arguments)?;
+    let summaries = run_cargo(source, target, &["bench", "--bench", BENCH], &arguments)?;
     summary::values(&workloads, &summaries)
 }
 
 /// Runs cargo and returns its standard output.
-fn run(source: &Path, target: &Path, what: &[&str], then: &[&str]) -> Result<String, InstructionsError> {
+fn run_cargo(source: &Path, target: &Path, what: &[&str], then: &[&str]) -> Result<String, InstructionsError> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let not_started =
         |source| InstructionsError::NotStarted { program: cargo.to_string_lossy().into_owned(), source };
@@ -264,10 +264,10 @@ fn run(source: &Path, target: &Path, what: &[&str], then: &[&str]) -> Result<Str
         }
     }
     // Setting `RUSTFLAGS` also overrides the flags in the user's cargo configuration, such as another target CPU.
-    command.env("RUSTFLAGS", SAME_LAYOUT).env_remove("CARGO_ENCODED_RUSTFLAGS");
+    command.env("RUSTFLAGS", ALIGN_FUNCTIONS_FLAG).env_remove("CARGO_ENCODED_RUSTFLAGS");
     command.env("CARGO_TARGET_DIR", &target).env("GUNGRAUN_HOME", target.join("gungraun"));
     command.env("CARGO_BUILD_BUILD_DIR", &target).env("CARGO_TERM_COLOR", "never");
-    command.envs(layout::variable());
+    command.envs(layout::env_var());
     let output = command.stdin(Stdio::null()).output().map_err(not_started)?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());

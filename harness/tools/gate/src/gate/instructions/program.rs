@@ -15,37 +15,37 @@ use serde::{Deserialize, Serialize};
 
 use super::layout;
 use super::{InstructionsError, ROW_PREFIX, has_valgrind};
-use crate::part::{CountedWork, Part};
+use crate::part::{CountRequest, Part};
 
 /// The number of commits that are counted, and the minimum for a protocol with slow commits.
-const COMMITS: u64 = 1_024;
-const FEWEST_COMMITS: u64 = 32;
+const MAX_COMMITS: u64 = 1_024;
+const MIN_COMMITS: u64 = 32;
 /// The largest factor by which callgrind slows a program down.
-const SLOWER: f64 = 100.0;
+const MAX_CALLGRIND_SLOWDOWN: f64 = 100.0;
 /// The intended time per protocol under callgrind, and the timeout.
-pub(super) const USUAL_TIME: Duration = Duration::from_secs(30);
-const LIMIT: Duration = Duration::from_secs(600);
+pub(super) const TARGET_COUNT_TIME: Duration = Duration::from_secs(30);
+const COUNT_TIMEOUT: Duration = Duration::from_secs(600);
 /// The relative difference that two counts of one program may have. It is below the default tolerance of the tier.
-const LARGEST_SPREAD: f64 = 0.005;
+const MAX_SPREAD: f64 = 0.005;
 
 /// The program's answer to a counting request.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Answer {
+pub(crate) enum CountResponse {
     Counted(CountedCommits),
     /// The protocol has no virtual time, for this reason.
     NotSimulated(String),
 }
 
 /// Runs the counted commits in this process.
-pub(crate) fn count_work(suite: &Suite, work: &CountedWork) -> Result<Answer, RunError> {
+pub(crate) fn count_work(suite: &Suite, work: &CountRequest) -> Result<CountResponse, RunError> {
     let unknown = |error: SuiteError| RunError::Failed(error.to_string());
     let registration = suite.get(&work.protocol).map_err(unknown)?;
     let settings = Settings::checked(registration.settings.clone(), &registration.protocol.descriptor())?;
     match count_commits(&*registration.protocol, &settings, work.commits) {
-        Ok(counted) => Ok(Answer::Counted(counted)),
+        Ok(counted) => Ok(CountResponse::Counted(counted)),
         Err(RunError::Settings(error @ LaunchError::NotSimulated { .. })) => {
-            Ok(Answer::NotSimulated(error.to_string()))
+            Ok(CountResponse::NotSimulated(error.to_string()))
         }
         Err(error) => Err(error),
     }
@@ -53,27 +53,27 @@ pub(crate) fn count_work(suite: &Suite, work: &CountedWork) -> Result<Answer, Ru
 
 /// The counting requests in the order of protocols, kept so that both programs get the same requests.
 #[derive(Debug, Default)]
-pub(super) struct Asked {
-    work: Vec<CountedWork>,
+pub(super) struct CountRequests {
+    work: Vec<CountRequest>,
     /// A note for each protocol that can't be counted.
     pub(super) left_out: Vec<String>,
     /// The rows that were left out only for lack of time.
-    pub(super) without_time: Vec<String>,
+    pub(super) out_of_time: Vec<String>,
 }
 
-impl Asked {
-    /// Determines how many commits of each protocol callgrind can count in `USUAL_TIME`, and in at most `time`.
-    pub(super) fn of(program: &Path, protocols: &[String], time: Duration) -> Result<Asked, PartError> {
-        let mut asked = Asked::default();
+impl CountRequests {
+    /// Determines how many commits of each protocol callgrind can count in `TARGET_COUNT_TIME`, and in at most `time`.
+    pub(super) fn calibrate(program: &Path, protocols: &[String], time: Duration) -> Result<CountRequests, PartError> {
+        let mut asked = CountRequests::default();
         for protocol in protocols {
             match commits_within(program, protocol, time)? {
-                Ok(0..FEWEST_COMMITS) => {
+                Ok(0..MIN_COMMITS) => {
                     asked
                         .left_out
                         .push(format!("{protocol}: not counted: its commits take too long under callgrind"));
-                    asked.without_time.push(format!("{ROW_PREFIX}{protocol}"));
+                    asked.out_of_time.push(format!("{ROW_PREFIX}{protocol}"));
                 }
-                Ok(commits) => asked.work.push(CountedWork { protocol: protocol.clone(), commits }),
+                Ok(commits) => asked.work.push(CountRequest { protocol: protocol.clone(), commits }),
                 Err(why) => asked.left_out.push(format!("{protocol}: not counted: {why}")),
             }
         }
@@ -81,14 +81,14 @@ impl Asked {
     }
 
     /// Returns the requests that another program supports. That program may come from a commit with fewer protocols.
-    pub(super) fn known_to(&self, program: &Path) -> Result<Asked, PartError> {
+    pub(super) fn supported_by(&self, program: &Path) -> Result<CountRequests, PartError> {
         let known: Vec<String> = ask(program, &Part::Protocols, QUICK)?;
         let work =
             self.work.iter().filter(|work| known.contains(&work.protocol)).cloned().collect::<Vec<_>>();
         if let Some(first) = work.first() {
-            ask::<Answer>(program, &Part::Count(CountedWork { commits: 1, ..first.clone() }), LIMIT)?;
+            ask::<CountResponse>(program, &Part::Count(CountRequest { commits: 1, ..first.clone() }), COUNT_TIMEOUT)?;
         }
-        Ok(Asked { work, ..Asked::default() })
+        Ok(CountRequests { work, ..CountRequests::default() })
     }
 
     /// Counts all requests with a program. Rows and metrics are those of [`measure`](super::measure).
@@ -120,31 +120,31 @@ impl Asked {
 
 /// Returns the number of commits that can be counted within `time`, or the reason why the protocol can't be counted.
 fn commits_within(program: &Path, protocol: &str, time: Duration) -> Result<Result<u64, String>, PartError> {
-    let pilot = CountedWork { protocol: protocol.into(), commits: FEWEST_COMMITS };
-    let counted = match ask(program, &Part::Count(pilot), LIMIT)? {
-        Answer::Counted(counted) => counted,
-        Answer::NotSimulated(why) => return Ok(Err(why)),
+    let pilot = CountRequest { protocol: protocol.into(), commits: MIN_COMMITS };
+    let counted = match ask(program, &Part::Count(pilot), COUNT_TIMEOUT)? {
+        CountResponse::Counted(counted) => counted,
+        CountResponse::NotSimulated(why) => return Ok(Err(why)),
     };
-    let of_all = SLOWER * Duration::from_nanos(counted.real_ns.max(1)).as_secs_f64();
-    let within = |time: Duration| (FEWEST_COMMITS as f64 * time.as_secs_f64() / of_all) as u64;
-    Ok(Ok(within(USUAL_TIME).clamp(FEWEST_COMMITS, COMMITS).min(within(time))))
+    let of_all = MAX_CALLGRIND_SLOWDOWN * Duration::from_nanos(counted.real_ns.max(1)).as_secs_f64();
+    let within = |time: Duration| (MIN_COMMITS as f64 * time.as_secs_f64() / of_all) as u64;
+    Ok(Ok(within(TARGET_COUNT_TIME).clamp(MIN_COMMITS, MAX_COMMITS).min(within(time))))
 }
 
 /// Counts in two processes at once, and refuses counts that differ.
 fn count_twice(
     program: &Path,
-    work: &CountedWork,
+    work: &CountRequest,
 ) -> Result<Option<(u64, CountedCommits)>, InstructionsError> {
     let (first, second) = std::thread::scope(|scope| {
-        let other = scope.spawn(|| count(program, work));
-        (count(program, work), other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+        let other = scope.spawn(|| count_once(program, work));
+        (count_once(program, work), other.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
     });
     let (first, second) = (first?, second?);
     let per_commit =
         |(instructions, counted): (u64, CountedCommits)| instructions as f64 / counted.commits as f64;
     match first.map(per_commit).zip(second.map(per_commit)) {
-        Some((one, other)) if (one / other - 1.0).abs() > LARGEST_SPREAD => {
-            Err(InstructionsError::of_protocol(
+        Some((one, other)) if (one / other - 1.0).abs() > MAX_SPREAD => {
+            Err(InstructionsError::not_counted(
                 &work.protocol,
                 format!(
                     "two runs of one program took {one:.0} and {other:.0} instructions for each commit; the likely causes are hash \
@@ -156,7 +156,7 @@ fn count_twice(
     }
 }
 
-fn count(program: &Path, work: &CountedWork) -> Result<Option<(u64, CountedCommits)>, InstructionsError> {
+fn count_once(program: &Path, work: &CountRequest) -> Result<Option<(u64, CountedCommits)>, InstructionsError> {
     let failed = |reason: String| InstructionsError::Failed {
         command: format!("valgrind --tool=callgrind: {}", work.protocol),
         source_folder: program.into(),
@@ -164,7 +164,7 @@ fn count(program: &Path, work: &CountedWork) -> Result<Option<(u64, CountedCommi
     };
     let folder = tempfile::tempdir().map_err(|error| failed(error.to_string()))?;
     let file = folder.path().join("counts");
-    let mut command = match layout::can_be_fixed() {
+    let mut command = match layout::can_disable_aslr() {
         true => {
             let mut command = Command::new("setarch");
             command.args([ARCH, "-R", "valgrind"]);
@@ -178,13 +178,13 @@ fn count(program: &Path, work: &CountedWork) -> Result<Option<(u64, CountedCommi
         .arg(format!("--callgrind-out-file={}", file.display()))
         .arg(program);
     let answer =
-        ask_within(command, program, &Part::Count(work.clone()), LIMIT).map_err(|error| match error {
+        ask_within(command, program, &Part::Count(work.clone()), COUNT_TIMEOUT).map_err(|error| match error {
             PartError::Unsafe { reason } => InstructionsError::Unsafe { reason },
             error => failed(error.reason()),
         })?;
-    let Answer::Counted(counted) = answer else { return Ok(None) };
+    let CountResponse::Counted(counted) = answer else { return Ok(None) };
     let text = std::fs::read_to_string(&file).map_err(|error| failed(error.to_string()))?;
-    match total(&text) {
+    match parse_total(&text) {
         Some(0) => {
             Err(failed("its program has no symbols: build it without `strip` in [profile.release]".into()))
         }
@@ -194,7 +194,7 @@ fn count(program: &Path, work: &CountedWork) -> Result<Option<(u64, CountedCommi
 }
 
 /// Returns the instructions of all threads from a callgrind output file.
-fn total(text: &str) -> Option<u64> {
+fn parse_total(text: &str) -> Option<u64> {
     let line = text.lines().rev().find_map(|line| line.strip_prefix("totals:"))?;
     line.split_whitespace().next()?.parse().ok()
 }
@@ -205,7 +205,7 @@ mod tests {
 
     #[test]
     fn the_total_of_a_file_is_its_last_one() {
-        assert_eq!(total("events: Ir\nsummary: 12\n\ntotals: 1234567\n"), Some(1_234_567));
-        assert_eq!(total("events: Ir\n"), None);
+        assert_eq!(parse_total("events: Ir\nsummary: 12\n\ntotals: 1234567\n"), Some(1_234_567));
+        assert_eq!(parse_total("events: Ir\n"), None);
     }
 }

@@ -81,7 +81,7 @@ impl Summary {
 pub(super) fn values(workloads: &str, summaries: &str) -> Result<ExactValues, InstructionsError> {
     let workloads: BTreeMap<String, Counted> = serde_json::from_str(workloads)
         .map_err(|error| not_understood("the workloads' report", error.to_string()))?;
-    let mut instructions = instructions(summaries)?;
+    let mut instructions = parse_instructions(summaries)?;
     let mut values = Vec::new();
     for (name, counted) in workloads {
         let Counted { per, operations, allocations, allocated_bytes } = counted;
@@ -105,7 +105,7 @@ pub(super) fn values(workloads: &str, summaries: &str) -> Result<ExactValues, In
 }
 
 /// Returns the instruction count of each workload.
-fn instructions(summaries: &str) -> Result<BTreeMap<String, u64>, InstructionsError> {
+fn parse_instructions(summaries: &str) -> Result<BTreeMap<String, u64>, InstructionsError> {
     let mut found = BTreeMap::new();
     for (index, line) in summaries.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
         let what = format!("gungraun's summary {}", index + 1);

@@ -8,11 +8,11 @@ use super::wording;
 use crate::report::{Finding, FindingVerdict, GateReport, Tier};
 
 /// The most causes that are shown. The rest are only counted.
-const MOST_CAUSES: usize = 8;
+const MAX_CAUSES: usize = 8;
 /// A smaller relative change is more often an effect than a cause.
-const NOTABLE: f64 = 0.05;
+const MIN_NOTABLE_CHANGE: f64 = 0.05;
 /// Metrics ordered from causes to effects, each with its name and the words before and after its value.
-const BASIC: [(&str, &str, &str); 18] = [
+const CAUSE_METRICS: [(&str, &str, &str); 18] = [
     ("sent_per_commit", "", " per commit"),
     ("messages_per_commit", "messages", " per commit"),
     ("flushes_in_sequence", "flushes in sequence", ""),
@@ -52,31 +52,31 @@ pub(super) fn causes(report: &GateReport) -> Vec<String> {
             }
         }
     }
-    causes.iter_mut().for_each(|cause| cause.findings.sort_by_key(|finding| order(finding)));
-    causes.sort_by_key(|cause| wording::gravity(cause.findings[0]));
-    let left = causes.len().saturating_sub(MOST_CAUSES);
+    causes.iter_mut().for_each(|cause| cause.findings.sort_by_key(|finding| sort_key(finding)));
+    causes.sort_by_key(|cause| wording::severity_key(cause.findings[0]));
+    let left = causes.len().saturating_sub(MAX_CAUSES);
     let more =
         (left > 0).then(|| format!("and {} of other protocols or tiers", quantity::counted(left, "finding")));
-    causes.iter().take(MOST_CAUSES).map(Cause::line).chain(more).collect()
+    causes.iter().take(MAX_CAUSES).map(Cause::line).chain(more).collect()
 }
 
 /// Returns the line for a protocol's changed counts, or `None` if none has changed.
-pub(crate) fn cause_of_counts(protocol: &str, findings: &[Finding]) -> Option<String> {
+pub(crate) fn describe_count_changes(protocol: &str, findings: &[Finding]) -> Option<String> {
     let mut findings = Vec::from_iter(findings);
-    findings.sort_by_key(|finding| order(finding));
+    findings.sort_by_key(|finding| sort_key(finding));
     (!findings.is_empty()).then(|| Cause { tier: Tier::Exact, protocol, findings }.line())
 }
 
 /// Returns a sort key that puts the finding that explains the others first.
-fn order(finding: &Finding) -> impl Ord + use<> {
+fn sort_key(finding: &Finding) -> impl Ord + use<> {
     let is_small =
-        finding.base.zip(finding.head).is_some_and(|(base, head)| (head - base).abs() < NOTABLE * base.abs());
-    (wording::gravity(finding), is_small, basic(&finding.metric).unwrap_or(BASIC.len()))
+        finding.base.zip(finding.head).is_some_and(|(base, head)| (head - base).abs() < MIN_NOTABLE_CHANGE * base.abs());
+    (wording::severity_key(finding), is_small, cause_rank(&finding.metric).unwrap_or(CAUSE_METRICS.len()))
 }
 
-fn basic(metric: &str) -> Option<usize> {
+fn cause_rank(metric: &str) -> Option<usize> {
     let key = Key::of(metric);
-    BASIC.iter().position(|(name, ..)| key.is(name))
+    CAUSE_METRICS.iter().position(|(name, ..)| key.is(name))
 }
 
 impl Cause<'_> {
@@ -87,17 +87,17 @@ impl Cause<'_> {
             0 => String::new(),
             count => format!("; {} too", quantity::counted(count, &format!("other {what}"))),
         };
-        wording::clean(&format!(
+        wording::sanitize(&format!(
             "{} {}: {}{others}",
             self.protocol,
             wording::verdict(first),
-            in_words(self.tier, first)
+            describe_finding(self.tier, first)
         ))
     }
 }
 
 /// Describes a finding: its metric, its values before and after, and its scenario.
-pub(super) fn in_words(tier: Tier, finding: &Finding) -> String {
+pub(super) fn describe_finding(tier: Tier, finding: &Finding) -> String {
     let scenario = finding.row.split('/').next().unwrap_or_default();
     let remark = wording::remark(finding);
     if tier == Tier::Safety && !finding.metric.is_empty() {
@@ -111,18 +111,18 @@ pub(super) fn in_words(tier: Tier, finding: &Finding) -> String {
     }
     let key = Key::of(&finding.metric);
     let subject = key.subject.as_deref().unwrap_or_default();
-    let (place, name, per) = match basic(&finding.metric).map(|index| BASIC[index]) {
+    let (place, name, per) = match cause_rank(&finding.metric).map(|index| CAUSE_METRICS[index]) {
         // A message type is shown under its own name.
         Some((_, "", per)) => (key.part.in_words(), subject, per),
         Some((_, name, per)) => (format!("{} {subject}", key.part.in_words()), name, per),
         None => (String::new(), finding.metric.as_str(), ""),
     };
-    let head = wording::head(tier, finding);
+    let head = wording::format_head(tier, finding);
     let values = match wording::has_base(tier) {
-        true => format!("{} → {head}", wording::value(tier, finding, finding.base)),
+        true => format!("{} → {head}", wording::format_value(tier, finding, finding.base)),
         false => head,
     };
-    let interval = finding.shift.as_ref().map(wording::interval).unwrap_or_default();
+    let interval = finding.shift.as_ref().map(wording::format_interval).unwrap_or_default();
     let about = Vec::from_iter(
         [scenario, place.trim(), &interval, &remark].into_iter().filter(|part| !part.is_empty()),
     );
@@ -134,7 +134,7 @@ pub(super) fn in_words(tier: Tier, finding: &Finding) -> String {
 mod tests {
     use super::*;
     use crate::gate::output::samples;
-    use crate::gate::tiers::ran;
+    use crate::gate::tiers::empty_report;
     use crate::report::{Effect, TierReport};
 
     fn lines(changes: &[(&str, &str, f64, f64)]) -> Vec<String> {
@@ -145,7 +145,7 @@ mod tests {
             head: Some(head),
             ..Finding::about(row, Effect::Block)
         };
-        let tier = TierReport { findings: changes.iter().map(finding).collect(), ..ran(Tier::Exact) };
+        let tier = TierReport { findings: changes.iter().map(finding).collect(), ..empty_report(Tier::Exact) };
         causes(&GateReport { tiers: vec![tier], ..samples::pass() })
     }
 

@@ -9,14 +9,14 @@ use super::wording;
 use crate::report::{Finding, FindingVerdict, GateReport, TierReport, TierStatus};
 
 /// The name of the report, and the class name of the tiers' own cases.
-const GATE: &str = "consensus-bench gate";
+const REPORT_NAME: &str = "consensus-bench gate";
 /// The case name for a finding about a whole row.
-const WHOLE_ROW: &str = "the row as a whole";
+const WHOLE_ROW_CASE: &str = "the row as a whole";
 /// The case name for the comparison of the base with itself.
-const CONTROL: &str = "base against itself";
+const CONTROL_CASE: &str = "base against itself";
 
 pub(super) fn junit(report: &GateReport) -> Result<String, SerializeError> {
-    let mut junit = Report::new(GATE);
+    let mut junit = Report::new(REPORT_NAME);
     junit.set_time(report.tiers.iter().map(duration).fold(Duration::ZERO, Duration::saturating_add));
     for tier in &report.tiers {
         junit.add_test_suite(suite(report, tier));
@@ -31,13 +31,13 @@ fn suite(report: &GateReport, tier: &TierReport) -> TestSuite {
     if let Some(control) = &tier.control {
         let status = match control.alarms.len() {
             0 => TestCaseStatus::success(),
-            _ => with_message(TestCaseStatus::skipped(), &wording::control(control)),
+            _ => with_message(TestCaseStatus::skipped(), &wording::describe_control(control)),
         };
-        suite.add_test_case(case(GATE, CONTROL, status, &wording::control(control)));
+        suite.add_test_case(case(REPORT_NAME, CONTROL_CASE, status, &wording::describe_control(control)));
     }
     suite.add_test_cases(tier.findings.iter().map(|finding| case_of_finding(tier, finding)));
-    let notes = tier.notes.iter().map(|note| wording::clean(note));
-    let again = format!("To reproduce: {}", wording::command(report));
+    let notes = tier.notes.iter().map(|note| wording::sanitize(note));
+    let again = format!("To reproduce: {}", wording::reproduce_command(report));
     suite.set_system_out(notes.chain([again]).collect::<Vec<_>>().join("\n"));
     suite
 }
@@ -55,16 +55,16 @@ fn case_of_tier(tier: &TierReport) -> TestCase {
             TestCaseStatus::non_success(NonSuccessKind::Error)
         }
     };
-    let status = match wording::why_not(tier) {
+    let status = match wording::not_run_reason(tier) {
         Some(why) => with_message(status, &why),
         None => status,
     };
-    case(GATE, tier.tier.name(), status, &format!("{} metrics judged", tier.judged))
+    case(REPORT_NAME, tier.tier.name(), status, &format!("{} metrics judged", tier.judged))
 }
 
 fn case_of_finding(tier: &TierReport, finding: &Finding) -> TestCase {
     let sentence = wording::sentence(tier.tier, finding);
-    let status = if wording::keeps_out(finding) {
+    let status = if wording::is_blocking(finding) {
         let mut failure = TestCaseStatus::non_success(NonSuccessKind::Failure);
         failure.set_type(finding.verdict.name()).set_description(&sentence);
         with_message(failure, &sentence)
@@ -73,9 +73,9 @@ fn case_of_finding(tier: &TierReport, finding: &Finding) -> TestCase {
     } else {
         TestCaseStatus::success()
     };
-    let metric = wording::clean(&finding.metric);
-    let name = if metric.is_empty() { WHOLE_ROW } else { &metric };
-    case(&wording::clean(&finding.row), name, status, &sentence)
+    let metric = wording::sanitize(&finding.metric);
+    let name = if metric.is_empty() { WHOLE_ROW_CASE } else { &metric };
+    case(&wording::sanitize(&finding.row), name, status, &sentence)
 }
 
 fn with_message(mut status: TestCaseStatus, message: &str) -> TestCaseStatus {
@@ -164,7 +164,7 @@ mod tests {
                 prop_assert_eq!(suite.test_cases.len(), tier.findings.len() + others);
                 for (case, finding) in suite.test_cases[others..].iter().zip(&tier.findings) {
                     let fails = matches!(case.status, TestCaseStatus::NonSuccess { .. });
-                    prop_assert_eq!(fails, wording::keeps_out(finding));
+                    prop_assert_eq!(fails, wording::is_blocking(finding));
                 }
             }
             // The characters that XML 1.0 allows.

@@ -14,24 +14,24 @@ pub const MARKER: &str = "<!-- consensus-bench gate -->";
 pub const LONGEST_COMMENT: usize = 60_000;
 
 /// The most rows in one table, so that a tier with thousands of findings leaves room for the others.
-const MOST_ROWS: usize = 100;
+const MAX_ROWS: usize = 100;
 
 /// The longest cell or note, in characters.
-const LONGEST_TEXT: usize = 400;
+const MAX_TEXT_CHARS: usize = 400;
 
 /// The longest command, in bytes. A longer one is omitted, because a truncated command is useless.
-const LONGEST_COMMAND: usize = 4_000;
+const MAX_COMMAND_BYTES: usize = 4_000;
 
 /// The space reserved for the line that says how much was left out.
-const LEFT_OUT_ROOM: usize = 160;
+const OMISSION_NOTE_BYTES: usize = 160;
 
 /// The opening and closing tags of the collapsed section with all values.
-const FOLD: &str = "<details><summary>Every value</summary>\n";
-const UNFOLD: &str = "\n</details>\n\n";
+const DETAILS_OPEN: &str = "<details><summary>Every value</summary>\n";
+const DETAILS_CLOSE: &str = "\n</details>\n\n";
 
-const COUNTED: [&str; 7] = ["row", "metric", "base", "head", "change", "verdict", "note"];
-const TARGETED: [&str; 5] = ["row", "metric", "measured", "verdict", "note"];
-const MEASURED: [&str; 11] = [
+const COUNT_COLUMNS: [&str; 7] = ["row", "metric", "base", "head", "change", "verdict", "note"];
+const TARGET_COLUMNS: [&str; 5] = ["row", "metric", "measured", "verdict", "note"];
+const PAIRED_COLUMNS: [&str; 11] = [
     "row",
     "metric",
     "base",
@@ -46,48 +46,48 @@ const MEASURED: [&str; 11] = [
 ];
 
 pub(super) fn markdown(report: &GateReport) -> String {
-    within(report, LONGEST_COMMENT, MOST_ROWS)
+    render_within(report, LONGEST_COMMENT, MAX_ROWS)
 }
 
-fn within(report: &GateReport, longest: usize, most_rows: usize) -> String {
-    let again = again(report);
-    let room = longest.saturating_sub(again.len() + UNFOLD.len() + LEFT_OUT_ROOM);
-    let mut page = Page { text: String::new(), room, most_rows, left_out: 0 };
+fn render_within(report: &GateReport, longest: usize, max_rows: usize) -> String {
+    let reproduce = reproduce_section(report);
+    let max_bytes = longest.saturating_sub(reproduce.len() + DETAILS_CLOSE.len() + OMISSION_NOTE_BYTES);
+    let mut page = Page { text: String::new(), max_bytes, max_rows, left_out: 0 };
     page.line(MARKER);
     page.line(&format!("## {}\n", text(&wording::short_headline(report))));
-    page.line(&format!("{}\n", text(&wording::sides(report))));
+    page.line(&format!("{}\n", text(&wording::describe_sides(report))));
     // The prefix is needed because a name may begin with Markdown syntax.
     page.list("", causes(report).iter().map(|cause| format!("Finding: {}", text(cause))));
     for (name, lines) in wording::stories(report) {
         page.line(&format!("What happened in {}:\n\n{}", text(&name), fenced("text", &lines.join("\n"))));
     }
-    tiers(&mut page, report);
+    add_tiers(&mut page, report);
     page.list("", report.notes.iter().map(|note| format!("Note: {}", text(note))));
-    let is_folded = report.tiers.iter().any(|tier| !tier.findings.is_empty()) && page.line(FOLD);
+    let is_folded = report.tiers.iter().any(|tier| !tier.findings.is_empty()) && page.line(DETAILS_OPEN);
     for tier in &report.tiers {
-        changes(&mut page, tier);
+        add_changes(&mut page, tier);
     }
-    inconclusive(&mut page, report);
+    add_inconclusive(&mut page, report);
     if is_folded {
-        page.text += UNFOLD;
+        page.text += DETAILS_CLOSE;
     }
-    page.end(&again)
+    page.finish(&reproduce)
 }
 
 /// The comment so far, with its limits.
 struct Page {
     text: String,
     /// The length limit, in bytes.
-    room: usize,
+    max_bytes: usize,
     /// The most rows in one table or list.
-    most_rows: usize,
+    max_rows: usize,
     /// The number of rows and lines that did not fit.
     left_out: usize,
 }
 
 impl Page {
     fn line(&mut self, line: &str) -> bool {
-        if self.text.len() + line.len() + 1 > self.room {
+        if self.text.len() + line.len() + 1 > self.max_bytes {
             self.left_out += 1;
             return false;
         }
@@ -124,19 +124,19 @@ impl Page {
         let heading = if heading.is_empty() { String::new() } else { format!("### {heading}\n\n") };
         let mut fits = self.line(&format!("{heading}{first}"));
         for (index, line) in others.enumerate() {
-            fits = fits && index + 1 < self.most_rows;
+            fits = fits && index + 1 < self.max_rows;
             if fits {
                 fits = self.line(&line);
             } else {
                 self.left_out += 1;
             }
         }
-        if self.text.len() < self.room {
+        if self.text.len() < self.max_bytes {
             self.text.push('\n');
         }
     }
 
-    fn end(mut self, again: &str) -> String {
+    fn finish(mut self, reproduce: &str) -> String {
         if self.left_out > 0 {
             let left_out = self.left_out;
             self.text += &format!(
@@ -144,52 +144,52 @@ impl Page {
                  them.**\n\n"
             );
         }
-        self.text + again
+        self.text + reproduce
     }
 }
 
-fn tiers(page: &mut Page, report: &GateReport) {
+fn add_tiers(page: &mut Page, report: &GateReport) {
     let row = |tier: &TierReport| {
         vec![
             wording::tier_name(tier.tier).into(),
-            cell(&wording::why_not(tier).unwrap_or_else(|| wording::status(tier).into())),
+            cell(&wording::not_run_reason(tier).unwrap_or_else(|| wording::status(tier).into())),
             tier.judged.to_string().into(),
-            wording::seconds(tier).into(),
+            wording::format_seconds(tier).into(),
         ]
     };
     page.table("", &["tier", "outcome", "judged", "seconds"], report.tiers.iter().map(row));
 }
 
-fn changes(page: &mut Page, tier: &TierReport) {
+fn add_changes(page: &mut Page, tier: &TierReport) {
     let (measured, counted): (Vec<&Finding>, Vec<&Finding>) =
-        wording::reported(tier).into_iter().partition(|finding| finding.shift.is_some());
+        wording::table_findings(tier).into_iter().partition(|finding| finding.shift.is_some());
     // The first table or list that is not empty gets the heading.
     let heading = format!("Tier {}", wording::tier_name(tier.tier));
     let rows = counted.iter().map(|finding| counted_row(tier, finding));
     let without_base =
         |[row, metric, _, head, _, verdict, note]: [Cell; 7]| vec![row, metric, head, verdict, note];
     let mut is_headed = match wording::has_base(tier.tier) {
-        true => page.table(&heading, &COUNTED, rows.map(Vec::from)),
-        false => page.table(&heading, &TARGETED, rows.map(without_base)),
+        true => page.table(&heading, &COUNT_COLUMNS, rows.map(Vec::from)),
+        false => page.table(&heading, &TARGET_COLUMNS, rows.map(without_base)),
     };
     let next = if is_headed { "" } else { &heading };
-    is_headed |= page.table(next, &MEASURED, measured.iter().map(|finding| measured_row(tier, finding)));
-    let control = tier.control.as_ref().map(|control| text(&wording::control(control)));
+    is_headed |= page.table(next, &PAIRED_COLUMNS, measured.iter().map(|finding| measured_row(tier, finding)));
+    let control = tier.control.as_ref().map(|control| text(&wording::describe_control(control)));
     let notes = tier.notes.iter().map(|note| format!("Note: {}", text(note)));
     page.list(if is_headed { "" } else { &heading }, control.into_iter().chain(notes));
 }
 
 fn counted_row(tier: &TierReport, finding: &Finding) -> [Cell; 7] {
-    let verdict = match wording::keeps_out(finding) {
+    let verdict = match wording::is_blocking(finding) {
         true => Cell::strong(wording::verdict(finding)),
         false => wording::verdict(finding).into(),
     };
     [
         identifier(&finding.row),
         identifier(&finding.metric),
-        cell(&wording::value(tier.tier, finding, finding.base)),
-        cell(&wording::head(tier.tier, finding)),
-        cell(&wording::change(finding)),
+        cell(&wording::format_value(tier.tier, finding, finding.base)),
+        cell(&wording::format_head(tier.tier, finding)),
+        cell(&wording::format_change(finding)),
         verdict,
         cell(&wording::remark(finding)),
     ]
@@ -199,17 +199,17 @@ fn measured_row(tier: &TierReport, finding: &Finding) -> Vec<Cell> {
     let mut row = counted_row(tier, finding).to_vec();
     let of_shift = finding.shift.iter().flat_map(|shift| {
         [
-            cell(&wording::interval(shift)),
-            cell(&wording::share(finding.tolerance)),
+            cell(&wording::format_interval(shift)),
+            cell(&wording::format_fraction(finding.tolerance)),
             shift.pairs.to_string().into(),
-            cell(&wording::share(shift.detectable)),
+            cell(&wording::format_fraction(shift.detectable)),
         ]
     });
     row.splice(5..5, of_shift);
     row
 }
 
-fn inconclusive(page: &mut Page, report: &GateReport) {
+fn add_inconclusive(page: &mut Page, report: &GateReport) {
     let items = report.tiers.iter().flat_map(|tier| {
         wording::inconclusive(tier).map(move |finding| {
             let [row, metric] =
@@ -221,9 +221,9 @@ fn inconclusive(page: &mut Page, report: &GateReport) {
 }
 
 /// Returns the section with the command that reproduces the report.
-fn again(report: &GateReport) -> String {
-    let command = wording::command(report);
-    if command.len() > LONGEST_COMMAND {
+fn reproduce_section(report: &GateReport) -> String {
+    let command = wording::reproduce_command(report);
+    if command.len() > MAX_COMMAND_BYTES {
         return "The command to reproduce this is too long for a comment; the JSON report has it.\n".into();
     }
     format!("To reproduce:\n\n{}", fenced("sh", &command))
@@ -250,8 +250,8 @@ pub(super) fn text(text: &str) -> String {
 }
 
 fn shortened(text: &str) -> String {
-    let text = wording::clean(text);
-    match text.char_indices().nth(LONGEST_TEXT) {
+    let text = wording::sanitize(text);
+    match text.char_indices().nth(MAX_TEXT_CHARS) {
         Some((at, _)) => format!("{}…", &text[..at]),
         None => text,
     }
@@ -267,7 +267,7 @@ mod tests {
 
     /// The content that a Markdown parser finds.
     #[derive(Debug, Default)]
-    struct Read {
+    struct ParsedMarkdown {
         /// The headers and rows of all tables, as plain text.
         tables: Vec<Vec<Vec<String>>>,
         code: String,
@@ -276,8 +276,8 @@ mod tests {
         others: Vec<String>,
     }
 
-    fn read(source: &str) -> Read {
-        let mut read = Read::default();
+    fn read(source: &str) -> ParsedMarkdown {
+        let mut read = ParsedMarkdown::default();
         let (mut in_cell, mut in_fence) = (false, false);
         for event in Parser::new_ext(source, Options::ENABLE_TABLES | Options::ENABLE_STRIKETHROUGH) {
             let table = read.tables.last_mut();
@@ -296,7 +296,7 @@ mod tests {
                     *table.and_then(|table| table.last_mut()?.last_mut()).unwrap() += &text;
                 }
                 Event::Text(_) | Event::Code(_) => {}
-                Event::Html(html) if [FOLD.trim(), UNFOLD.trim()].contains(&html.trim()) => {}
+                Event::Html(html) if [DETAILS_OPEN.trim(), DETAILS_CLOSE.trim()].contains(&html.trim()) => {}
                 Event::Html(html) | Event::InlineHtml(html) => read.html.push(html.to_string()),
                 Event::Start(
                     Tag::Paragraph
@@ -314,8 +314,8 @@ mod tests {
     }
 
     fn cut(text: &str) -> String {
-        let text = wording::clean(text);
-        match text.char_indices().nth(LONGEST_TEXT) {
+        let text = wording::sanitize(text);
+        match text.char_indices().nth(MAX_TEXT_CHARS) {
             Some((at, _)) => format!("{}…", &text[..at]),
             None => text,
         }
@@ -341,7 +341,7 @@ mod tests {
         let mut expected = Vec::new();
         for tier in &report.tiers {
             let (measured, counted): (Vec<&Finding>, Vec<&Finding>) =
-                wording::reported(tier).into_iter().partition(|finding| finding.shift.is_some());
+                wording::table_findings(tier).into_iter().partition(|finding| finding.shift.is_some());
             expected.extend(
                 counted
                     .iter()
@@ -350,7 +350,7 @@ mod tests {
             );
         }
         prop_assert_eq!(found, expected, "{}", source);
-        let command = wording::command(report);
+        let command = wording::reproduce_command(report);
         prop_assert_eq!(read.code.trim_end(), command.trim_end(), "{}", source);
         Ok(())
     }
@@ -379,12 +379,12 @@ mod tests {
         let mut report = samples::everything();
         let like = report.tiers[1].findings[0].clone();
         report.tiers[1].findings = vec![like; 2_000];
-        let (all, none) = rows(&within(&report, 10_000_000, 10_000));
+        let (all, none) = rows(&render_within(&report, 10_000_000, 10_000));
         assert_eq!((all > 2_000, none), (true, 0));
-        for (longest, most_rows) in
-            [(LONGEST_COMMENT, MOST_ROWS), (LONGEST_COMMENT, 10_000), (5_000, MOST_ROWS)]
+        for (longest, max_rows) in
+            [(LONGEST_COMMENT, MAX_ROWS), (LONGEST_COMMENT, 10_000), (5_000, MAX_ROWS)]
         {
-            let source = within(&report, longest, most_rows);
+            let source = render_within(&report, longest, max_rows);
             assert!(source.len() <= longest, "{}", source.len());
             let (shown, left_out) = rows(&source);
             assert!(left_out > 1_000, "{left_out}");

@@ -8,9 +8,9 @@ use consensus_bench_table::Table;
 
 use super::markdown::text;
 use super::proof_words::{
-    change, headline, measured_name, rests_on_less, sentences, size, thousands, values,
+    format_signed_percent, headline, measured_name, may_weaken_guarantee, sentences, format_percent, format_thousands, format_values,
 };
-use super::wording::clean;
+use super::wording::sanitize;
 use crate::gate::prove::{Proof, ProofVerdict};
 use crate::report::{Side, Tier};
 
@@ -42,11 +42,11 @@ pub fn write_proof(proof: &Proof, format: ProofFormat, path: &Path) -> Result<()
 }
 
 fn paragraph(proof: &Proof) -> String {
-    let notes = proof.notes.iter().map(|note| format!("Note: {}.", clean(note)));
+    let notes = proof.notes.iter().map(|note| format!("Note: {}.", sanitize(note)));
     let all: Vec<String> = sentences(proof).into_iter().chain(notes).collect();
     format!(
         "{}: {}. {}\n\nTo repeat:\n  {}\n",
-        clean(&proof.protocol),
+        sanitize(&proof.protocol),
         headline(proof),
         all.join(" "),
         proof.reproduce.join("\n  ")
@@ -54,13 +54,13 @@ fn paragraph(proof: &Proof) -> String {
 }
 
 fn markdown(proof: &Proof) -> String {
-    let mut page = format!("### `{}`: {}\n\n", clean(&proof.protocol), headline(proof));
+    let mut page = format!("### `{}`: {}\n\n", sanitize(&proof.protocol), headline(proof));
     for sentence in sentences(proof) {
         page += &format!("- {}\n", text(&sentence));
     }
-    page += &measured(proof);
-    page += &counted(proof);
-    page += &format!("\n**How it was measured.** {}\n", method(proof));
+    page += &measurements_table(proof);
+    page += &counts_table(proof);
+    page += &format!("\n**How it was measured.** {}\n", describe_method(proof));
     for note in proof.notes.iter().map(|note| text(note)) {
         page += &format!("\nNote: {note}.\n");
     }
@@ -70,27 +70,27 @@ fn markdown(proof: &Proof) -> String {
     )
 }
 
-fn measured(proof: &Proof) -> String {
+fn measurements_table(proof: &Proof) -> String {
     let findings = proof.speed.iter().flat_map(|speed| &speed.findings);
     let rows = findings.filter_map(|finding| {
         let shift = finding.shift?;
         let values = [
-            super::wording::value(Tier::Paired, finding, finding.base),
-            super::wording::head(Tier::Paired, finding),
+            super::wording::format_value(Tier::Paired, finding, finding.base),
+            super::wording::format_head(Tier::Paired, finding),
         ];
         let [before, after] = values;
-        let interval = format!("{} to {}", change(shift.lower), change(shift.upper));
-        Some([measured_name(finding), before, after, change(shift.relative), interval])
+        let interval = format!("{} to {}", format_signed_percent(shift.lower), format_signed_percent(shift.upper));
+        Some([measured_name(finding), before, after, format_signed_percent(shift.relative), interval])
     });
     table(Table::new(&["measured", "before", "after", "change", "95 % interval"]).with_rows(rows))
 }
 
-fn counted(proof: &Proof) -> String {
+fn counts_table(proof: &Proof) -> String {
     let changed = proof.changed_counts();
     let rows = changed.iter().map(|count| {
         let others = if count.others > 0 { format!(", and {} more", count.others) } else { String::new() };
-        let mark = if rests_on_less(count) { " (guarantees depend on it)" } else { "" };
-        [format!("{}{mark}", clean(&count.name)), values(count), format!("{}{others}", clean(&count.place))]
+        let mark = if may_weaken_guarantee(count) { " (guarantees depend on it)" } else { "" };
+        [format!("{}{mark}", sanitize(&count.name)), format_values(count), format!("{}{others}", sanitize(&count.location))]
     });
     table(Table::new(&["counted per commit", "before → after", "scenario, cluster and load"]).with_rows(rows))
 }
@@ -100,7 +100,7 @@ fn table(table: Table) -> String {
 }
 
 /// Describes the method for a reader who does not know this program.
-fn method(proof: &Proof) -> String {
+fn describe_method(proof: &Proof) -> String {
     let side =
         |side: &Side| side.commit.as_deref().map_or_else(|| text(&side.name), |commit| format!("`{commit}`"));
     let libraries: Vec<String> = proof
@@ -124,7 +124,7 @@ fn method(proof: &Proof) -> String {
     };
     let mut method = format!(
         "consensus-bench, a benchmark of consensus protocols, runs `{}` ({}) as a cluster of replicas, loads it with clients, and checks every answer; {change}.",
-        clean(&proof.protocol),
+        sanitize(&proof.protocol),
         text(&proof.implementation)
     );
     if proof.counts.is_some() {
@@ -134,12 +134,12 @@ fn method(proof: &Proof) -> String {
     if proof.safety.is_some() {
         let byzantine = match proof.byzantine_schedules {
             0 => String::new(),
-            count => format!(", at least {} of them with a Byzantine replica", thousands(count)),
+            count => format!(", at least {} of them with a Byzantine replica", format_thousands(count)),
         };
         method += &format!(
             " {} seeded schedules of crashes, partitions, pauses, and lost, delayed and duplicated messages were \
              simulated{byzantine}; agreement, durability, linearizability and liveness were checked after each.",
-            thousands(proof.schedules)
+            format_thousands(proof.schedules)
         );
     }
     if let Some(speed) = &proof.speed {
@@ -152,7 +152,7 @@ fn method(proof: &Proof) -> String {
         if let Some(control) = &speed.control {
             method += &format!(
                 "; two identical copies of the old version, measured likewise, differed in CPU time by {}",
-                size(control.largest_shift)
+                format_percent(control.largest_shift)
             );
         }
         method.push('.');

@@ -14,39 +14,39 @@ const WIDTH: u16 = 100;
 pub(super) fn summary(report: &GateReport) -> String {
     let causes = causes(report);
     let mut parts =
-        vec![format!("{}\n{}", wording::short_headline(report), paragraph(&wording::sides(report), ""))];
+        vec![format!("{}\n{}", wording::short_headline(report), paragraph(&wording::describe_sides(report), ""))];
     parts.extend(
         (!causes.is_empty())
             .then(|| Vec::from_iter(causes.iter().map(|cause| paragraph(cause, ""))).join("\n")),
     );
     parts.extend(stories(report));
     parts.push(tiers(report));
-    let controls = report.tiers.iter().filter_map(|tier| tier.control.as_ref().map(wording::control));
+    let controls = report.tiers.iter().filter_map(|tier| tier.control.as_ref().map(wording::describe_control));
     parts.extend(
-        controls.chain(report.notes.iter().map(|note| wording::clean(note))).map(|note| paragraph(&note, "")),
+        controls.chain(report.notes.iter().map(|note| wording::sanitize(note))).map(|note| paragraph(&note, "")),
     );
     let has_values = report.tiers.iter().any(|tier| !tier.findings.is_empty());
     let details = if has_values { " (`--details` shows every value)" } else { "" };
-    parts.push(format!("To reproduce{details}:\n  {}", wording::command(report)));
+    parts.push(format!("To reproduce{details}:\n  {}", wording::reproduce_command(report)));
     parts.join("\n\n")
 }
 
 pub(super) fn text(report: &GateReport) -> String {
     let mut parts = vec![
-        format!("{}\n{}", wording::headline(report), paragraph(&wording::sides(report), "")),
+        format!("{}\n{}", wording::headline(report), paragraph(&wording::describe_sides(report), "")),
         tiers(report),
     ];
     for tier in &report.tiers {
         parts.extend(changes(tier));
-        let control = tier.control.as_ref().map(wording::control);
+        let control = tier.control.as_ref().map(wording::describe_control);
         parts.extend(control.map(|control| paragraph(&format!("{}: {control}", tier.tier), "")));
     }
     parts.extend(stories(report));
     parts.extend(inconclusive(report));
-    let notes = report.notes.iter().map(|note| paragraph(&wording::clean(note), ""));
+    let notes = report.notes.iter().map(|note| paragraph(&wording::sanitize(note), ""));
     parts.extend(notes);
     // Unwrapped, so that it can be copied.
-    parts.push(format!("To reproduce:\n  {}", wording::command(report)));
+    parts.push(format!("To reproduce:\n  {}", wording::reproduce_command(report)));
     parts.join("\n\n")
 }
 
@@ -62,20 +62,20 @@ fn tiers(report: &GateReport) -> String {
             wording::tier_name(tier.tier),
             wording::status(tier).into(),
             tier.judged.to_string(),
-            wording::seconds(tier),
+            wording::format_seconds(tier),
         ]);
     }
     let said = report.tiers.iter().flat_map(|tier| {
-        let notes = tier.notes.iter().map(|note| wording::clean(note));
-        wording::why_not(tier).into_iter().chain(notes).map(|line| (tier.tier.to_string(), line))
+        let notes = tier.notes.iter().map(|note| wording::sanitize(note));
+        wording::not_run_reason(tier).into_iter().chain(notes).map(|line| (tier.tier.to_string(), line))
     });
-    Vec::from_iter([table.terminal()].into_iter().chain(each_once(said))).join("\n")
+    Vec::from_iter([table.terminal()].into_iter().chain(merge_remarks(said))).join("\n")
 }
 
 /// Renders a table of the paired measurements, and a table for each other row with changes.
 fn changes(tier: &TierReport) -> Option<String> {
     let (measured, counted): (Vec<&Finding>, Vec<&Finding>) =
-        wording::reported(tier).into_iter().partition(|finding| finding.shift.is_some());
+        wording::table_findings(tier).into_iter().partition(|finding| finding.shift.is_some());
     let mut rows: Vec<&str> = Vec::new();
     for finding in &counted {
         if !rows.contains(&finding.row.as_str()) {
@@ -84,14 +84,14 @@ fn changes(tier: &TierReport) -> Option<String> {
     }
     let of_row = |row: &&str| {
         let own: Vec<&Finding> = counted.iter().copied().filter(|finding| finding.row == **row).collect();
-        format!("{}: {}\n{}", tier.tier, wording::clean(row), of_row(tier, &own))
+        format!("{}: {}\n{}", tier.tier, wording::sanitize(row), render_row(tier, &own))
     };
-    let pairs = (!measured.is_empty()).then(|| of_pairs(tier, &measured));
+    let pairs = (!measured.is_empty()).then(|| render_paired(tier, &measured));
     let shown: Vec<String> = pairs.into_iter().chain(rows.iter().map(of_row)).collect();
     (!shown.is_empty()).then(|| shown.join("\n\n"))
 }
 
-fn of_row(tier: &TierReport, found: &[&Finding]) -> String {
+fn render_row(tier: &TierReport, found: &[&Finding]) -> String {
     let (whole, metrics): (Vec<&Finding>, Vec<&Finding>) =
         found.iter().partition(|finding| finding.metric.is_empty());
     let mut lines: Vec<String> =
@@ -108,11 +108,11 @@ fn of_row(tier: &TierReport, found: &[&Finding]) -> String {
             lines.push(table(&["metric", "measured", "verdict"], rows));
         }
     }
-    lines.extend(remarks(&metrics, |finding| wording::clean(&finding.metric)));
+    lines.extend(remarks(&metrics, |finding| wording::sanitize(&finding.metric)));
     lines.join("\n")
 }
 
-fn of_pairs(tier: &TierReport, found: &[&Finding]) -> String {
+fn render_paired(tier: &TierReport, found: &[&Finding]) -> String {
     let heads = [
         "benchmark",
         "base",
@@ -125,17 +125,17 @@ fn of_pairs(tier: &TierReport, found: &[&Finding]) -> String {
         "verdict",
     ];
     let mut lines = vec![table(&heads, found.iter().map(|finding| measured_row(tier, finding)))];
-    lines.extend(remarks(found, wording::name));
+    lines.extend(remarks(found, wording::finding_name));
     lines.join("\n")
 }
 
 /// Renders the remarks on findings, merging equal ones.
 fn remarks(found: &[&Finding], name: impl Fn(&Finding) -> String) -> Vec<String> {
-    each_once(found.iter().map(|finding| (name(finding), wording::remark(finding))))
+    merge_remarks(found.iter().map(|finding| (name(finding), wording::remark(finding))))
 }
 
 /// Returns a paragraph for each distinct remark, preceded by all names that it applies to.
-fn each_once(remarks: impl Iterator<Item = (String, String)>) -> Vec<String> {
+fn merge_remarks(remarks: impl Iterator<Item = (String, String)>) -> Vec<String> {
     let mut all: Vec<(String, Vec<String>)> = Vec::new();
     for (name, remark) in remarks.filter(|(_, remark)| !remark.is_empty()) {
         match all.iter_mut().find(|(said, _)| *said == remark) {
@@ -154,10 +154,10 @@ fn table(heads: &[&str], rows: impl Iterator<Item = impl IntoIterator<Item = Str
 
 fn counted_row(tier: &TierReport, finding: &Finding) -> [String; 5] {
     [
-        wording::clean(&finding.metric),
-        wording::value(tier.tier, finding, finding.base),
-        wording::head(tier.tier, finding),
-        wording::change(finding),
+        wording::sanitize(&finding.metric),
+        wording::format_value(tier.tier, finding, finding.base),
+        wording::format_head(tier.tier, finding),
+        wording::format_change(finding),
         // Put the text in parentheses on a second line, to leave room for the metric's name.
         wording::verdict(finding).replace(" (", "\n("),
     ]
@@ -165,13 +165,13 @@ fn counted_row(tier: &TierReport, finding: &Finding) -> [String; 5] {
 
 fn measured_row(tier: &TierReport, finding: &Finding) -> Vec<String> {
     let mut row = counted_row(tier, finding).to_vec();
-    row[0] = format!("{}\n{}", wording::clean(&finding.row), wording::clean(&finding.metric));
+    row[0] = format!("{}\n{}", wording::sanitize(&finding.row), wording::sanitize(&finding.metric));
     let of_shift = finding.shift.iter().flat_map(|shift| {
         [
-            wording::interval(shift),
-            wording::share(finding.tolerance),
+            wording::format_interval(shift),
+            wording::format_fraction(finding.tolerance),
             shift.pairs.to_string(),
-            wording::share(shift.detectable),
+            wording::format_fraction(shift.detectable),
         ]
     });
     row.splice(4..4, of_shift);
@@ -181,7 +181,7 @@ fn measured_row(tier: &TierReport, finding: &Finding) -> Vec<String> {
 fn inconclusive(report: &GateReport) -> Option<String> {
     let of_tier = |tier: &TierReport| {
         let line = |finding| {
-            let about = format!("{}: {}", wording::name(finding), wording::sentence(tier.tier, finding));
+            let about = format!("{}: {}", wording::finding_name(finding), wording::sentence(tier.tier, finding));
             paragraph(&format!("{}: {about}", tier.tier), "  ")
         };
         wording::inconclusive(tier).map(line).collect::<Vec<_>>()
@@ -232,9 +232,9 @@ mod tests {
         fn no_text_moves_the_cursor(report in samples::any_report()) {
             let shown = text(&report) + &summary(&report);
             prop_assert!(!shown.chars().any(|c| c.is_control() && c != '\n'), "{shown:?}");
-            for finding in report.tiers.iter().flat_map(wording::reported) {
+            for finding in report.tiers.iter().flat_map(wording::table_findings) {
                 if let Some(reason) = &finding.reason {
-                    let reason = wording::clean(reason);
+                    let reason = wording::sanitize(reason);
                     let words = reason.split(' ').next().unwrap_or_default();
                     prop_assert!(shown.contains(words), "{shown}");
                 }

@@ -5,35 +5,35 @@ use consensus_bench_explore::Promise;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use crate::report::{
-    Control, Effect, Finding, FindingVerdict, GateReport, GateVerdict, STORY, Shift, Side, Tier, TierReport,
+    Control, Effect, Finding, FindingVerdict, GateReport, GateVerdict, STORY_MARKER, Shift, Side, Tier, TierReport,
     TierStatus,
 };
 
 /// The most metrics that are named among those that differ between identical programs.
-const ALARMS_NAMED: usize = 5;
+const MAX_NAMED_ALARMS: usize = 5;
 
 /// Returns the text on one line, without characters that move the cursor or change the writing direction. Names and
 /// reasons may contain anything, and XML forbids most control characters.
-pub(super) fn clean(text: &str) -> String {
+pub(super) fn sanitize(text: &str) -> String {
     printable(text).split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 /// Returns the report's command on one line. Spaces are kept, because they may be part of an argument.
-pub(super) fn command(report: &GateReport) -> String {
+pub(super) fn reproduce_command(report: &GateReport) -> String {
     printable(report.reproduce.trim())
 }
 
 /// Returns the verdict with the number of metrics judged.
 pub(super) fn short_headline(report: &GateReport) -> String {
     let judged: usize = report.tiers.iter().map(|tier| tier.judged).sum();
-    format!("{}: {judged} metrics judged", verdict_in_words(report))
+    format!("{}: {judged} metrics judged", describe_verdict(report))
 }
 
 /// Returns the short headline with the numbers of findings.
 pub(super) fn headline(report: &GateReport) -> String {
     let of = |fits: &dyn Fn(&Finding) -> bool| findings(report).filter(|finding| fits(finding)).count();
     let mut parts = vec![short_headline(report)];
-    let kept_out = of(&keeps_out);
+    let kept_out = of(&is_blocking);
     if kept_out > 0 {
         parts.push(format!("{kept_out} blocking"));
     }
@@ -49,11 +49,11 @@ pub(super) fn headline(report: &GateReport) -> String {
 }
 
 /// Returns the verdict in words. If only tiers without a verdict prevent a pass, it names those tiers.
-fn verdict_in_words(report: &GateReport) -> String {
+fn describe_verdict(report: &GateReport) -> String {
     let has_none = |tier: &&TierReport| matches!(tier.status, TierStatus::Failed { of_baseline: true, .. });
     let names: Vec<&str> = report.tiers.iter().filter(has_none).map(|tier| tier.tier.name()).collect();
     match report.verdict {
-        GateVerdict::BaselineMissing if !names.is_empty() && !findings(report).any(keeps_out) => {
+        GateVerdict::BaselineMissing if !names.is_empty() && !findings(report).any(is_blocking) => {
             format!("no verdict on {}", names.join(", "))
         }
         GateVerdict::Unsafe if !findings(report).any(is_safety_violation) => "crash or stall".into(),
@@ -78,14 +78,14 @@ fn findings(report: &GateReport) -> impl Iterator<Item = &Finding> {
 }
 
 /// Describes the two sides and the machine.
-pub(super) fn sides(report: &GateReport) -> String {
-    let base = report.base.as_ref().map_or_else(|| "the committed baselines".into(), side);
+pub(super) fn describe_sides(report: &GateReport) -> String {
+    let base = report.base.as_ref().map_or_else(|| "the committed baselines".into(), describe_side);
     let machine = &report.machine;
     let place = format!("{}, {} cores, {}", machine.cpu_model, machine.cores, machine.fingerprint);
-    clean(&format!("{} against {base}, on {place}", side(&report.head)))
+    sanitize(&format!("{} against {base}, on {place}", describe_side(&report.head)))
 }
 
-fn side(side: &Side) -> String {
+fn describe_side(side: &Side) -> String {
     match &side.commit {
         Some(commit) => format!("{} ({commit})", side.name),
         None => side.name.clone(),
@@ -107,19 +107,19 @@ pub(super) fn status(tier: &TierReport) -> &'static str {
 }
 
 /// Returns the reason why a tier did not run or finish.
-pub(super) fn why_not(tier: &TierReport) -> Option<String> {
+pub(super) fn not_run_reason(tier: &TierReport) -> Option<String> {
     match &tier.status {
         TierStatus::Ran => None,
         TierStatus::NotRun { reason, forbidden: true } => {
-            Some(clean(&format!("not run, which the policy forbids: {reason}")))
+            Some(sanitize(&format!("not run, which the policy forbids: {reason}")))
         }
-        TierStatus::NotRun { reason, .. } => Some(clean(&format!("not run: {reason}"))),
-        TierStatus::Failed { reason, .. } => Some(clean(&format!("failed: {reason}"))),
+        TierStatus::NotRun { reason, .. } => Some(sanitize(&format!("not run: {reason}"))),
+        TierStatus::Failed { reason, .. } => Some(sanitize(&format!("failed: {reason}"))),
     }
 }
 
 /// Formats a tier's duration, or a placeholder if it did not run.
-pub(super) fn seconds(tier: &TierReport) -> String {
+pub(super) fn format_seconds(tier: &TierReport) -> String {
     match &tier.status {
         TierStatus::NotRun { .. } => NOTHING.into(),
         _ => format!("{:.1}", tier.seconds),
@@ -128,19 +128,19 @@ pub(super) fn seconds(tier: &TierReport) -> String {
 
 /// Returns the findings that get a table row, worst first. Passed and inconclusive findings are omitted unless they
 /// were measured in pairs, where the detectable effect is part of the verdict.
-pub(super) fn reported(tier: &TierReport) -> Vec<&Finding> {
+pub(super) fn table_findings(tier: &TierReport) -> Vec<&Finding> {
     let is_told = |finding: &&Finding| {
         finding.shift.is_some()
             || !matches!(finding.verdict, FindingVerdict::Passed | FindingVerdict::Inconclusive)
     };
     let mut reported: Vec<&Finding> = tier.findings.iter().filter(is_told).collect();
-    reported.sort_by_key(|finding| gravity(finding));
+    reported.sort_by_key(|finding| severity_key(finding));
     reported
 }
 
 /// Returns a sort key that puts the worst finding first.
-pub(super) fn gravity(finding: &Finding) -> (bool, u8) {
-    (!keeps_out(finding), severity(finding.verdict))
+pub(super) fn severity_key(finding: &Finding) -> (bool, u8) {
+    (!is_blocking(finding), severity(finding.verdict))
 }
 
 /// Returns the inconclusive findings.
@@ -163,23 +163,23 @@ fn severity(verdict: FindingVerdict) -> u8 {
 }
 
 /// Returns whether a finding counts against the change.
-fn is_bad(finding: &Finding) -> bool {
+fn counts_against_change(finding: &Finding) -> bool {
     !matches!(GateVerdict::from(finding), GateVerdict::Pass | GateVerdict::Inconclusive)
 }
 
 /// Returns whether a finding alone blocks the change.
-pub(super) fn keeps_out(finding: &Finding) -> bool {
-    finding.effect == Effect::Block && is_bad(finding)
+pub(super) fn is_blocking(finding: &Finding) -> bool {
+    finding.effect == Effect::Block && counts_against_change(finding)
 }
 
 /// Returns whether a finding counts against the change without being allowed to block it.
 pub(super) fn is_warning(finding: &Finding) -> bool {
-    finding.effect != Effect::Block && is_bad(finding)
+    finding.effect != Effect::Block && counts_against_change(finding)
 }
 
 /// Returns the row and the metric of a finding.
-pub(super) fn name(finding: &Finding) -> String {
-    clean(&format!("{} {}", finding.row, finding.metric))
+pub(super) fn finding_name(finding: &Finding) -> String {
+    sanitize(&format!("{} {}", finding.row, finding.metric))
 }
 
 /// Returns the verdict of a finding in words.
@@ -190,37 +190,37 @@ pub(super) fn verdict(finding: &Finding) -> String {
 
 /// Formats a value of a finding. Counts are compared for equality, so they get enough digits to distinguish base and
 /// head.
-pub(super) fn value(tier: Tier, finding: &Finding, value: Option<f64>) -> String {
+pub(super) fn format_value(tier: Tier, finding: &Finding, value: Option<f64>) -> String {
     match value {
         None => NOTHING.into(),
         Some(value) if matches!(tier, Tier::Exact | Tier::Instructions) => {
             let time = |value: Option<f64>| value.map(|value| quantity::in_unit(value, "ns"));
             match finding.unit == "ns" && time(finding.base) != time(finding.head) {
                 true => quantity::in_unit(value, "ns"),
-                false => told_apart(value, finding.base, finding.head),
+                false => format_distinctly(value, finding.base, finding.head),
             }
         }
-        Some(value) => clean(&quantity::of_metric(&finding.metric, value, &finding.unit)),
+        Some(value) => sanitize(&quantity::of_metric(&finding.metric, value, &finding.unit)),
     }
 }
 
 /// Formats a value with three significant digits, or with enough decimals to distinguish base and head.
-pub(super) fn told_apart(value: f64, base: Option<f64>, head: Option<f64>) -> String {
-    const MOST_DECIMALS: usize = 17;
+pub(super) fn format_distinctly(value: f64, base: Option<f64>, head: Option<f64>) -> String {
+    const MAX_DECIMALS: usize = 17;
     let shown = |value: f64, decimals: usize| format!("{value:.decimals$}");
-    let usual = (2.0 - value.abs().log10().floor()).clamp(0.0, MOST_DECIMALS as f64) as usize;
+    let usual = (2.0 - value.abs().log10().floor()).clamp(0.0, MAX_DECIMALS as f64) as usize;
     let differ = |decimals: &usize| {
         base == head || base.map(|one| shown(one, *decimals)) != head.map(|one| shown(one, *decimals))
     };
-    let text = shown(value, (usual..MOST_DECIMALS).find(differ).unwrap_or(MOST_DECIMALS));
+    let text = shown(value, (usual..MAX_DECIMALS).find(differ).unwrap_or(MAX_DECIMALS));
     if text.contains('.') { text.trim_end_matches('0').trim_end_matches('.').into() } else { text }
 }
 
 /// Formats the head's value. For paired measurements, this is the base's value scaled by the paired change. The median
 /// of all the head's blocks is not used in the comparison, and may have moved differently.
-pub(super) fn head(tier: Tier, finding: &Finding) -> String {
+pub(super) fn format_head(tier: Tier, finding: &Finding) -> String {
     let by_pairs = finding.base.zip(finding.shift).map(|(base, shift)| base * (1.0 + shift.relative));
-    value(tier, finding, by_pairs.or(finding.head))
+    format_value(tier, finding, by_pairs.or(finding.head))
 }
 
 /// Returns whether a tier compares with a base. The tier `targets` compares with thresholds instead.
@@ -229,7 +229,7 @@ pub(super) fn has_base(tier: Tier) -> bool {
 }
 
 /// Formats the relative change of a finding.
-pub(super) fn change(finding: &Finding) -> String {
+pub(super) fn format_change(finding: &Finding) -> String {
     if let Some(shift) = &finding.shift {
         return quantity::change(shift.relative);
     }
@@ -240,27 +240,27 @@ pub(super) fn change(finding: &Finding) -> String {
 }
 
 /// Formats the confidence interval of a change.
-pub(super) fn interval(shift: &Shift) -> String {
+pub(super) fn format_interval(shift: &Shift) -> String {
     format!("{} to {}", quantity::change(shift.lower), quantity::change(shift.upper))
 }
 
 /// Formats a fraction without a sign, such as a tolerance or a detectable effect.
-pub(super) fn share(value: f64) -> String {
+pub(super) fn format_fraction(value: f64) -> String {
     quantity::change(value.abs()).trim_start_matches('+').into()
 }
 
 /// Returns a finding's reason and owner, or an empty string if it has neither.
 pub(super) fn remark(finding: &Finding) -> String {
     let owner = finding.owner.as_ref().map(|owner| format!("owner: {owner}"));
-    let reason = finding.reason.as_ref().and_then(|reason| reason.split(STORY).next()).map(String::from);
-    clean(&Vec::from_iter(reason.into_iter().chain(owner)).join("; "))
+    let reason = finding.reason.as_ref().and_then(|reason| reason.split(STORY_MARKER).next()).map(String::from);
+    sanitize(&Vec::from_iter(reason.into_iter().chain(owner)).join("; "))
 }
 
 /// Returns the name and the story lines of each finding that has a story.
 pub(super) fn stories(report: &GateReport) -> impl Iterator<Item = (String, Vec<String>)> {
     findings(report).filter_map(|finding| {
-        let (_, story) = finding.reason.as_ref()?.split_once(STORY)?;
-        Some((name(finding), story.lines().map(printable).collect()))
+        let (_, story) = finding.reason.as_ref()?.split_once(STORY_MARKER)?;
+        Some((finding_name(finding), story.lines().map(printable).collect()))
     })
 }
 
@@ -269,10 +269,10 @@ pub(super) fn sentence(tier: Tier, finding: &Finding) -> String {
     let mut parts = vec![verdict(finding)];
     match has_base(tier) {
         true if finding.base.is_some() || finding.head.is_some() => {
-            parts.push(format!("{} → {}", value(tier, finding, finding.base), head(tier, finding)));
-            parts.extend(change_in_full(finding));
+            parts.push(format!("{} → {}", format_value(tier, finding, finding.base), format_head(tier, finding)));
+            parts.extend(format_change_details(finding));
         }
-        false if finding.head.is_some() => parts.push(value(tier, finding, finding.head)),
+        false if finding.head.is_some() => parts.push(format_value(tier, finding, finding.head)),
         _ => {}
     }
     parts.extend(Some(remark(finding)).filter(|remark| !remark.is_empty()));
@@ -280,27 +280,27 @@ pub(super) fn sentence(tier: Tier, finding: &Finding) -> String {
 }
 
 /// Formats the change with its interval, tolerance and number of pairs.
-pub(super) fn change_in_full(finding: &Finding) -> Option<String> {
-    let change = change(finding);
+pub(super) fn format_change_details(finding: &Finding) -> Option<String> {
+    let change = format_change(finding);
     let Some(shift) = &finding.shift else { return (change != NOTHING).then_some(change) };
     Some(format!(
         "{change} ({}; tolerance {}; {} pairs, detectable {})",
-        interval(shift),
-        share(finding.tolerance),
+        format_interval(shift),
+        format_fraction(finding.tolerance),
         shift.pairs,
-        share(shift.detectable)
+        format_fraction(shift.detectable)
     ))
 }
 
 /// Describes the result of comparing the base with itself.
-pub(super) fn control(control: &Control) -> String {
-    let (judged, largest) = (control.judged, share(control.largest_shift));
+pub(super) fn describe_control(control: &Control) -> String {
+    let (judged, largest) = (control.judged, format_fraction(control.largest_shift));
     if control.alarms.is_empty() {
         return format!(
             "base against itself (A/A): no difference in {judged} metrics, largest shift {largest}"
         );
     }
-    let mut names: Vec<String> = control.alarms.iter().take(ALARMS_NAMED).map(name).collect();
+    let mut names: Vec<String> = control.alarms.iter().take(MAX_NAMED_ALARMS).map(finding_name).collect();
     let others = control.alarms.len() - names.len();
     if others > 0 {
         names.push(format!("{others} more"));
@@ -322,13 +322,13 @@ mod tests {
 
     #[test]
     fn clean_removes_line_breaks_and_control_characters() {
-        assert_eq!(clean(" a\n\u{1b}[31mb\r\n\tc\u{0} "), "a [31mb c");
-        assert_eq!(clean("x\u{202e}y\u{ffff}z\u{feff}"), "x y z\u{feff}");
+        assert_eq!(sanitize(" a\n\u{1b}[31mb\r\n\tc\u{0} "), "a [31mb c");
+        assert_eq!(sanitize("x\u{202e}y\u{ffff}z\u{feff}"), "x y z\u{feff}");
     }
 
     #[test]
     fn shares_have_no_sign() {
-        assert_eq!((share(0.05).as_str(), share(-0.012).as_str()), ("5.0 %", "1.2 %"));
+        assert_eq!((format_fraction(0.05).as_str(), format_fraction(-0.012).as_str()), ("5.0 %", "1.2 %"));
     }
 
     /// Both medians can be the same while nearly every pair shows a change.
@@ -365,7 +365,7 @@ mod tests {
     fn alarms_of_the_control_are_named() {
         let found = samples::everything().tiers.remove(3).findings;
         let alarms = [found.clone(), found].concat();
-        let reported = control(&Control { judged: 32, alarms, largest_shift: 0.131 });
+        let reported = describe_control(&Control { judged: 32, alarms, largest_shift: 0.131 });
         assert_eq!(
             reported,
             "base against itself (A/A): 10 of 32 metrics differ between identical programs, by up to 13 %, \
@@ -378,9 +378,9 @@ mod tests {
     proptest! {
         #[test]
         fn any_text_becomes_one_line(text in any::<String>()) {
-            let clean = clean(&text);
+            let clean = sanitize(&text);
             prop_assert!(!clean.chars().any(consensus_bench_data::output::is_unseen));
-            prop_assert_eq!(&super::clean(&clean), &clean);
+            prop_assert_eq!(&super::sanitize(&clean), &clean);
         }
     }
 }

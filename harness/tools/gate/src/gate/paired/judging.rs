@@ -5,33 +5,33 @@ use consensus_bench_compare::interleave::{Look, Stage};
 
 use super::{Contest, Outcome, row};
 use crate::pair::{
-    Block, COPY, Decided, Judged, MatchPlan, NEW, Noise, OLD, Quantity, Rounds, decide_all, judge, shift_of,
+    Block, COPY, QuantityVerdict, Judged, MatchPlan, HEAD, Noise, BASE, Quantity, Rounds, decide_all, judge, shift_of,
 };
 use crate::policy::Policy;
 use crate::report::{Control, Effect, Finding, FindingVerdict, Shift, Tier};
 
 /// The protocols of a contest, with their rounds so far. A round has the blocks of base, head and copy, in this order.
-pub(super) struct Benches<'a> {
+pub(super) struct ContestRounds<'a> {
     contest: &'a Contest<'a>,
     plan: MatchPlan,
     pub(super) protocols: Vec<&'a str>,
     rounds: Vec<Rounds>,
 }
 
-impl<'a> Benches<'a> {
+impl<'a> ContestRounds<'a> {
     /// Sets up the benchmarks. Metrics that the policy ignores are not run, and do not count in the correction for
     /// multiple comparisons.
     pub(super) fn new(contest: &'a Contest<'a>) -> Self {
         let policy = contest.policy;
         let of_protocol = |protocol: &'a String| {
-            let mut judged = Vec::from(Quantity::OF_LOADS.map(|quantity| quantity.under(policy, protocol)));
+            let mut judged = Vec::from(Quantity::LOAD_QUANTITIES.map(|quantity| quantity.with_policy_tolerance(policy, protocol)));
             judged.retain(|one| {
                 policy.ruling(Tier::Paired, &row(protocol), one.metric).effect != Effect::Ignore
             });
-            (!judged.is_empty()).then(|| (protocol.as_str(), Rounds::of(judged)))
+            (!judged.is_empty()).then(|| (protocol.as_str(), Rounds::new(judged)))
         };
         let (protocols, rounds) = contest.protocols.iter().filter_map(of_protocol).unzip();
-        Benches {
+        ContestRounds {
             contest,
             plan: MatchPlan::new(policy.paired.clone(), contest.seed).thorough(),
             protocols,
@@ -48,7 +48,7 @@ impl<'a> Benches<'a> {
             let screen_pairs = self.plan.policy.screen_pairs;
             draw(&mut self, Stage::Screen, screen_pairs);
             if self.look(index) == Look::Suspect {
-                let fresh_pairs = self.to_confirm(index);
+                let fresh_pairs = self.confirm_rounds_needed(index);
                 draw(&mut self, Stage::Confirm, fresh_pairs);
             }
         }
@@ -63,18 +63,18 @@ impl<'a> Benches<'a> {
         self.rounds[index].look(&self.plan, false)
     }
 
-    pub(super) fn to_confirm(&self, index: usize) -> usize {
-        self.rounds[index].to_confirm(&self.plan)
+    pub(super) fn confirm_rounds_needed(&self, index: usize) -> usize {
+        self.rounds[index].confirm_rounds_needed(&self.plan)
     }
 
     /// Returns the findings. Suspects are judged only by their fresh rounds, and the other benchmarks by their
     /// screening rounds.
     pub(super) fn outcome(&self) -> Outcome {
-        let finding = |decided: &Decided<'_>, side| {
-            let medians = self.rounds[decided.of].medians(decided.quantity, side);
-            finding_of(
+        let finding = |decided: &QuantityVerdict<'_>, side| {
+            let medians = self.rounds[decided.match_index].medians(decided.quantity, side);
+            paired_finding(
                 self.contest.policy,
-                &row(self.protocols[decided.of]),
+                &row(self.protocols[decided.match_index]),
                 decided.quantity,
                 decided.judged,
                 medians,
@@ -84,18 +84,18 @@ impl<'a> Benches<'a> {
             Vec::from_iter(decide_all(&self.rounds, &self.plan, COPY).iter().map(|one| finding(one, COPY)));
         let noise_of_cpu_time =
             largest_shift(of_copy.iter().filter(|one| one.metric == Quantity::CPU.metric));
-        let control = control_of(of_copy);
+        let control = control_summary(of_copy);
         let noise = self.contest.noise.filter(|noise| noise.is_of(&self.plan.policy));
-        let admitted = |decided: &Decided<'_>| {
-            let mut finding = finding(decided, NEW);
+        let admitted = |decided: &QuantityVerdict<'_>| {
+            let mut finding = finding(decided, HEAD);
             if !control.alarms.is_empty() {
                 finding.verdict = FindingVerdict::Inconclusive;
                 finding.reason = Some("the base differs from its own copy".into());
             }
-            admit(&mut finding, noise, || self.is_beyond_noise(decided));
+            downgrade_if_noisy(&mut finding, noise, || self.is_beyond_noise(decided));
             finding
         };
-        let findings = decide_all(&self.rounds, &self.plan, NEW).iter().map(admitted).collect();
+        let findings = decide_all(&self.rounds, &self.plan, HEAD).iter().map(admitted).collect();
         Outcome { findings, control, notes: self.notes(), noise_of_cpu_time, left_out: Vec::new() }
     }
 
@@ -124,27 +124,27 @@ impl<'a> Benches<'a> {
     /// Returns whether a regression exceeds the noise that these rounds show, for a machine without noise data. The
     /// head must also be a regression against the copy, and its smallest plausible change from the base must exceed the
     /// copy's largest.
-    fn is_beyond_noise(&self, decided: &Decided<'_>) -> bool {
-        let [of_head, of_copy, from_copy] = [[OLD, NEW], [OLD, COPY], [COPY, NEW]]
-            .map(|sides| self.rounds[decided.of].evidence(&self.plan, decided.quantity, sides));
+    fn is_beyond_noise(&self, decided: &QuantityVerdict<'_>) -> bool {
+        let [of_head, of_copy, from_copy] = [[BASE, HEAD], [BASE, COPY], [COPY, HEAD]]
+            .map(|sides| self.rounds[decided.match_index].evidence(&self.plan, decided.quantity, sides));
         let shifts = [&of_head, &of_copy, &from_copy].map(|one| shift_of(&one.pairs, self.plan.seed));
         let [Some(of_head), Some(of_copy), Some(beyond_copy)] = shifts else { return false };
         judge(beyond_copy, &from_copy.rules, from_copy.stage).verdict == FindingVerdict::Regressed
-            && least_change(&of_head) > most_change(&of_copy)
+            && min_abs_change(&of_head) > max_abs_change(&of_copy)
     }
 }
 
-/// Returns the smallest absolute change within the confidence interval. `most_change` returns the largest.
-fn least_change(shift: &Shift) -> f64 {
+/// Returns the smallest absolute change within the confidence interval. `max_abs_change` returns the largest.
+fn min_abs_change(shift: &Shift) -> f64 {
     if shift.lower * shift.upper <= 0.0 { 0.0 } else { shift.lower.abs().min(shift.upper.abs()) }
 }
 
-fn most_change(shift: &Shift) -> f64 {
+fn max_abs_change(shift: &Shift) -> f64 {
     shift.lower.abs().max(shift.upper.abs())
 }
 
 /// Converts a verdict to a finding, with the medians of both sides.
-pub(in crate::gate) fn finding_of(
+pub(in crate::gate) fn paired_finding(
     policy: &Policy,
     row: &str,
     &Quantity { metric, unit, better, tolerance, .. }: &Quantity,
@@ -173,7 +173,7 @@ fn largest_shift<'a>(findings: impl Iterator<Item = &'a Finding>) -> f64 {
     findings.filter_map(|finding| Some(finding.shift?.relative.abs())).fold(0.0, f64::max)
 }
 
-fn control_of(findings: Vec<Finding>) -> Control {
+fn control_summary(findings: Vec<Finding>) -> Control {
     let largest_shift = largest_shift(findings.iter());
     let judged = findings.len();
     let differs =
@@ -184,7 +184,7 @@ fn control_of(findings: Vec<Finding>) -> Control {
 /// Downgrades a regressed or inconclusive finding to a warning unless it may block. It may block if this machine's
 /// noise was measured under rules that are no looser and gave no false alarm. Without such data, a regression may block
 /// if it exceeds the noise that the rounds themselves show.
-fn admit(finding: &mut Finding, noise: Option<&Noise>, is_beyond_noise: impl FnOnce() -> bool) {
+fn downgrade_if_noisy(finding: &mut Finding, noise: Option<&Noise>, is_beyond_noise: impl FnOnce() -> bool) {
     let may_alarm = matches!(finding.verdict, FindingVerdict::Regressed | FindingVerdict::Inconclusive);
     if finding.effect != Effect::Block || !may_alarm {
         return;
@@ -265,13 +265,13 @@ mod tests {
     fn judged_with(policy: &str, screened: &Blocks, confirmed: &Blocks, noise: Option<Noise>) -> Outcome {
         let policy = Policy::parse(Path::new("policy.toml"), policy).unwrap();
         let protocols = PROTOCOLS.map(String::from);
-        let contest = Contest { noise: noise.as_ref(), ..Contest::of_records(&protocols, &policy, 1) };
+        let contest = Contest { noise: noise.as_ref(), ..Contest::for_recorded_rounds(&protocols, &policy, 1) };
         replayed(&contest, screened, confirmed).outcome()
     }
 
-    fn replayed<'a>(contest: &'a Contest<'a>, screened: &Blocks, confirmed: &Blocks) -> Benches<'a> {
+    fn replayed<'a>(contest: &'a Contest<'a>, screened: &Blocks, confirmed: &Blocks) -> ContestRounds<'a> {
         let mut drawn = 0;
-        Benches::new(contest).replay(|protocol, stage| {
+        ContestRounds::new(contest).replay(|protocol, stage| {
             let rounds = &if stage == Stage::Confirm { confirmed } else { screened }[protocol];
             drawn += 1;
             [BASE, HEAD, COPY].map(|arm| rounds[drawn % rounds.len()][arm].clone()).into()
@@ -309,7 +309,7 @@ mod tests {
     fn noisy_benchmarks_get_more_rounds() {
         let policy = Policy::shipped().unwrap();
         let protocols = PROTOCOLS.map(String::from);
-        let contest = Contest::of_records(&protocols, &policy, 1);
+        let contest = Contest::for_recorded_rounds(&protocols, &policy, 1);
         let calm = blocks(10, |_, _| 1.0, 0.0);
         let mut wild = calm.clone();
         for (index, round) in wild.values_mut().flatten().enumerate() {
@@ -320,14 +320,14 @@ mod tests {
                 *cost *= if up { 1.05 } else { 0.95 };
             }
         }
-        let pairs = |blocks: &Blocks| replayed(&contest, blocks, blocks).to_confirm(1);
-        assert_eq!((pairs(&calm), Benches::new(&contest).to_confirm(1)), (24, 24));
+        let pairs = |blocks: &Blocks| replayed(&contest, blocks, blocks).confirm_rounds_needed(1);
+        assert_eq!((pairs(&calm), ContestRounds::new(&contest).confirm_rounds_needed(1)), (24, 24));
         assert!((60..=240).contains(&pairs(&wild)), "{}", pairs(&wild));
         // An obvious change needs no extra rounds, even with zero tolerance.
-        let strict = policy.to_prove(1).unwrap();
-        let contest = Contest::of_records(&protocols, &strict, 1);
+        let strict = policy.for_proof(1).unwrap();
+        let contest = Contest::for_recorded_rounds(&protocols, &strict, 1);
         let faster = blocks(10, |_, arm| if arm == HEAD { 0.8 } else { 1.0 }, 0.0);
-        assert_eq!(replayed(&contest, &faster, &faster).to_confirm(1), 24);
+        assert_eq!(replayed(&contest, &faster, &faster).confirm_rounds_needed(1), 24);
     }
 
     #[test]

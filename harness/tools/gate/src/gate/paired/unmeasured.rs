@@ -5,7 +5,7 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 use super::Contest;
-use super::judging::Benches;
+use super::judging::ContestRounds;
 use crate::pair::{Block, Round};
 use crate::policy::Policy;
 use crate::report::{Effect, FindingVerdict};
@@ -29,9 +29,9 @@ pub fn blocked_unmeasured(
     let protocols = [protocol.to_string()];
     let mut random = ChaCha8Rng::seed_from_u64(seed);
     let blocks = |gate: &usize| {
-        let contest = Contest::of_records(&protocols, policy, seed.wrapping_add(*gate as u64));
+        let contest = Contest::for_recorded_rounds(&protocols, policy, seed.wrapping_add(*gate as u64));
         // Sample with replacement, because with a large spread a gate needs more rounds than were recorded.
-        let outcome = Benches::new(&contest)
+        let outcome = ContestRounds::new(&contest)
             .replay(|_, _| rounds[random.random_range(0..rounds.len())].clone())
             .outcome();
         outcome

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use consensus_bench_explore::{ExploreError, Finding, Violation, are_alike};
 use consensus_bench_run::suite::Registration;
 
-use super::{Proof, ProveError, not_built};
+use super::{Proof, ProveError, shorten_build_error};
 use crate::gate::error::GateError;
 use crate::gate::options::{BASE, HEAD};
 use crate::gate::safety::Batch;
@@ -15,8 +15,8 @@ use crate::gate::sides::Sides;
 use crate::report::{Effect, FindingVerdict};
 
 /// Debug assertions are slow, so they get at most this many schedules of each kind.
-const MOST_SCHEDULES: u64 = 1_000;
-const HOW_TO_REPEAT: &str = " with CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true";
+const MAX_SCHEDULES: u64 = 1_000;
+const REPRODUCE_SUFFIX: &str = " with CARGO_PROFILE_RELEASE_DEBUG_ASSERTIONS=true";
 
 /// Runs up to `count` schedules of each kind, until one has a violation that the base lacks.
 pub(super) fn run(
@@ -26,9 +26,9 @@ pub(super) fn run(
     count: u64,
     progress: &impl Fn(&str),
 ) -> Result<(), ProveError> {
-    let (name, count) = (&registration.name, count.min(MOST_SCHEDULES));
+    let (name, count) = (&registration.name, count.min(MAX_SCHEDULES));
     let build = |side| {
-        sides.build_with_assertions(side, registration.protocol.adapter_type(), progress).map_err(not_built)
+        sides.build_with_assertions(side, registration.protocol.adapter_type(), progress).map_err(shorten_build_error)
     };
     let Some(head) = build(HEAD)? else {
         proof
@@ -37,7 +37,7 @@ pub(super) fn run(
         return Ok(());
     };
     let progress = &|what: &str| progress(&format!("with debug assertions: {what}"));
-    let mut base = Base { build: &|| build(BASE), program: None, violations: Vec::new() };
+    let mut base = LazyBase { build: &|| build(BASE), program: None, violations: Vec::new() };
     let mut judged = 0;
     for batch in
         Batch::all(registration, count, count).map_err(|error| GateError::from(ExploreError::from(error)))?
@@ -48,7 +48,7 @@ pub(super) fn run(
         let mut findings = batch.findings(name, &explored, Effect::Block);
         // The run without assertions has already reported the schedules that were cut off.
         findings.retain(|one| one.verdict == FindingVerdict::Unsafe);
-        findings.iter_mut().flat_map(|one| &mut one.reason).for_each(|reason| *reason += HOW_TO_REPEAT);
+        findings.iter_mut().flat_map(|one| &mut one.reason).for_each(|reason| *reason += REPRODUCE_SUFFIX);
         proof.safety.iter_mut().for_each(|report| report.findings.append(&mut findings));
         if !explored.findings.is_empty() {
             break;
@@ -64,14 +64,14 @@ pub(super) fn run(
 }
 
 /// The base with debug assertions, which is built only when the head has failed one.
-struct Base<'a> {
+struct LazyBase<'a> {
     build: &'a dyn Fn() -> Result<Option<PathBuf>, ProveError>,
     program: Option<PathBuf>,
     /// One violation of each kind that both sides have.
     violations: Vec<Violation>,
 }
 
-impl Base<'_> {
+impl LazyBase<'_> {
     /// Returns whether the base has no violation similar to a finding's first one, under the same seed or any other
     /// seed of the batch.
     fn lacks(

@@ -8,15 +8,15 @@ use consensus_bench_data::child::run_to_end;
 use serde::Serialize;
 
 use super::{ProveError, first_error};
-use crate::gate::source::cargo::optimised;
+use crate::gate::source::cargo::optimised_command;
 use crate::gate::source::metadata::{Metadata, Package};
 
 /// The package that has these tests.
-const TESTS: &str = "protocol-conformance";
+const CONFORMANCE_PACKAGE: &str = "protocol-conformance";
 /// The prefix of this program's package names.
-const ITSELF: &str = "consensus-bench";
+const HARNESS_PACKAGE_PREFIX: &str = "consensus-bench";
 /// The timeout for the tests.
-const HANGS: Duration = Duration::from_secs(3 * 3_600);
+const TEST_TIMEOUT: Duration = Duration::from_secs(3 * 3_600);
 
 /// The results of the conformance tests.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
@@ -52,15 +52,15 @@ pub(super) enum Touched {
 /// Finds the tests of a workspace that a change can break, without running them.
 pub(super) fn find(tree: &Path, touched: &Touched) -> Result<Conformance, ProveError> {
     let not_read = |printed: String| ProveError::Tests { reason: first_error(&printed) };
-    let metadata = Metadata::of(tree, &["--locked"]).map_err(not_read)?;
-    let packages = tested(&metadata, touched);
+    let metadata = Metadata::read(tree, &["--locked"]).map_err(not_read)?;
+    let packages = packages_to_test(&metadata, touched);
     if packages.is_empty() {
         let reason = format!(
-            "no package of the workspace depends on `{TESTS}`; docs/guides/adapters.md says how to add them"
+            "no package of the workspace depends on `{CONFORMANCE_PACKAGE}`; docs/guides/adapters.md says how to add them"
         );
         return Err(ProveError::Tests { reason });
     }
-    Ok(Conformance { packages, changed: judges(&metadata, touched), ..Conformance::default() })
+    Ok(Conformance { packages, changed: changed_judging_files(&metadata, touched), ..Conformance::default() })
 }
 
 /// Runs the tests that were found.
@@ -74,14 +74,14 @@ pub(super) fn run(
     progress(&format!("conformance tests of {packages}"));
     let Conformance { passed, failed, .. } = cargo_test(&found.packages, &[], tree, target)?;
     if passed == 0 && failed.is_empty() {
-        let reason = format!("{packages} has no tests: call a macro of `{TESTS}` in tests/conformance.rs");
+        let reason = format!("{packages} has no tests: call a macro of `{CONFORMANCE_PACKAGE}` in tests/conformance.rs");
         return Err(ProveError::Tests { reason });
     }
     Ok(Conformance { passed, failed, ..found })
 }
 
 /// Returns the first of the head's failed tests that also fails in `tree`.
-pub(super) fn fails_too(
+pub(super) fn first_shared_failure(
     head: &Conformance,
     tree: &Path,
     target: &Path,
@@ -100,11 +100,11 @@ fn cargo_test(
     tree: &Path,
     target: &Path,
 ) -> Result<Conformance, ProveError> {
-    let mut command = optimised("test", tree, target);
+    let mut command = optimised_command("test", tree, target);
     command.args(["--no-fail-fast", "--tests"]).args(packages.iter().flat_map(|package| ["-p", package]));
     command.args(["--", "--exact"]).args(names);
-    let ended = run_to_end(command, &[], HANGS, Path::new("cargo test"))?;
-    let found = read(&String::from_utf8_lossy(&ended.output));
+    let ended = run_to_end(command, &[], TEST_TIMEOUT, Path::new("cargo test"))?;
+    let found = parse_test_output(&String::from_utf8_lossy(&ended.output));
     if !ended.status.success() && found.failed.is_empty() {
         let error = first_error(&String::from_utf8_lossy(&ended.errors));
         return Err(ProveError::Tests { reason: format!("{error}; `cargo test` shows the full output") });
@@ -114,8 +114,8 @@ fn cargo_test(
 
 /// Returns the packages with conformance tests that contain or depend on the touched code. If there are none, the
 /// change is in a place unknown to cargo, and all such packages are tested.
-fn tested(metadata: &Metadata, touched: &Touched) -> Vec<String> {
-    let has_tests = |package: &&Package| package.dependencies.iter().any(|one| one.name == TESTS);
+fn packages_to_test(metadata: &Metadata, touched: &Touched) -> Vec<String> {
+    let has_tests = |package: &&Package| package.dependencies.iter().any(|one| one.name == CONFORMANCE_PACKAGE);
     let changed: BTreeSet<&str> = match touched {
         Touched::Packages(names) => metadata
             .packages
@@ -124,7 +124,7 @@ fn tested(metadata: &Metadata, touched: &Touched) -> Vec<String> {
             .map(|one| one.id.as_str())
             .collect(),
         Touched::Files { files, top } => {
-            files.iter().flat_map(|file| owners(metadata, &top.join(file))).collect()
+            files.iter().flat_map(|file| owning_packages(metadata, &top.join(file))).collect()
         }
     };
     // Don't follow dependencies through an adapter. Its own tests cover the change, and a suite of other adapters takes
@@ -138,7 +138,7 @@ fn tested(metadata: &Metadata, touched: &Touched) -> Vec<String> {
 
 /// Returns the local package that a file belongs to. A file that every build reads belongs to all members, and any
 /// other file to none.
-fn owners<'a>(metadata: &'a Metadata, file: &Path) -> Vec<&'a str> {
+fn owning_packages<'a>(metadata: &'a Metadata, file: &Path) -> Vec<&'a str> {
     let of_all = ["Cargo.toml", "Cargo.lock", ".cargo"].map(|name| metadata.workspace_root.join(name));
     if of_all.iter().any(|one| file.starts_with(one)) {
         return metadata.members().map(|package| package.id.as_str()).collect();
@@ -149,15 +149,15 @@ fn owners<'a>(metadata: &'a Metadata, file: &Path) -> Vec<&'a str> {
 }
 
 /// Returns the changed files that are tests or code of this program.
-fn judges(metadata: &Metadata, touched: &Touched) -> Vec<String> {
+fn changed_judging_files(metadata: &Metadata, touched: &Touched) -> Vec<String> {
     let Touched::Files { files, top } = touched else { return Vec::new() };
     let is_own = |id: &&str| {
         let name =
             metadata.packages.iter().find(|package| package.id == **id).map(|package| package.name.as_str());
-        name.is_some_and(|name| name == TESTS || name.starts_with(ITSELF))
+        name.is_some_and(|name| name == CONFORMANCE_PACKAGE || name.starts_with(HARNESS_PACKAGE_PREFIX))
     };
     let is_test = |file: &str| Path::new(file).components().any(|part| part.as_os_str() == "tests");
-    let judges = |file: &&String| match owners(metadata, &top.join(file)).as_slice() {
+    let judges = |file: &&String| match owning_packages(metadata, &top.join(file)).as_slice() {
         [owner] => is_test(file) || is_own(owner),
         _ => false,
     };
@@ -165,7 +165,7 @@ fn judges(metadata: &Metadata, touched: &Touched) -> Vec<String> {
 }
 
 /// Parses the output of `cargo test` into the number of passed tests and the failures.
-fn read(printed: &str) -> Conformance {
+fn parse_test_output(printed: &str) -> Conformance {
     let mut found = Conformance::default();
     let mut lines = printed.lines().peekable();
     while let Some(line) = lines.next() {
@@ -219,7 +219,7 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
 
     #[test]
     fn failed_test_is_reported_with_name_and_first_line() {
-        let found = read(PRINTED);
+        let found = parse_test_output(PRINTED);
         assert_eq!(found.passed, 42);
         let name = "log::commits_are_durable".to_string();
         assert_eq!(found.failed, [FailedTest { name, reason: "command 17 is gone after a crash".into() }]);
@@ -230,7 +230,7 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
     fn workspace() -> Metadata {
         let package = |name: &str, tests: bool| {
             let dependencies = if tests {
-                serde_json::json!([{ "name": TESTS, "req": "*" }])
+                serde_json::json!([{ "name": CONFORMANCE_PACKAGE, "req": "*" }])
             } else {
                 serde_json::json!([])
             };
@@ -252,14 +252,14 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
     #[test]
     fn packages_that_a_change_can_break_are_tested() {
         let of = |file: &str| {
-            tested(&workspace(), &Touched::Files { files: vec![file.into()], top: "/w".into() }).join(" ")
+            packages_to_test(&workspace(), &Touched::Files { files: vec![file.into()], top: "/w".into() }).join(" ")
         };
         assert_eq!(of("adapter/src/lib.rs"), "adapter");
         assert_eq!(of("library/src/lib.rs"), "adapter");
         assert_eq!(of("suite/src/main.rs"), "adapter other");
         assert_eq!(of("included.in"), "adapter other");
         assert_eq!(of("Cargo.lock"), "adapter other");
-        assert_eq!(tested(&workspace(), &Touched::Packages(vec!["library".into()])), ["adapter"]);
+        assert_eq!(packages_to_test(&workspace(), &Touched::Packages(vec!["library".into()])), ["adapter"]);
     }
 
     #[test]
@@ -271,7 +271,7 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
             "Cargo.toml",
         ];
         let changed =
-            judges(&workspace(), &Touched::Files { files: files.map(String::from).into(), top: "/w".into() });
+            changed_judging_files(&workspace(), &Touched::Files { files: files.map(String::from).into(), top: "/w".into() });
         assert_eq!(changed, ["adapter/tests/conformance.rs", "consensus-bench/src/lib.rs"]);
     }
 }

@@ -4,25 +4,25 @@ use consensus_bench_compare::{ExactValues, row_of};
 use consensus_bench_data::metric::{Key, Part, Variant};
 use consensus_bench_data::results::{Better, Metric, Outcome};
 
-use super::{ProveError, unsafe_base};
-use crate::gate::counting::{Counted, counted_plans, that_can_run};
+use super::{ProveError, unsafe_base_error};
+use crate::gate::counting::{Counted, counted_plans, runnable_plans};
 use crate::gate::error::GateError;
 use crate::gate::exact::judge_counts;
 use crate::gate::options::{BASE, HEAD};
-use crate::gate::tiers::{Gate, ran};
+use crate::gate::tiers::{Gate, empty_report};
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
 
 /// The allowance for rounding errors in a ratio.
-const ROUNDING: f64 = 1e-9;
+const ROUNDING_TOLERANCE: f64 = 1e-9;
 
 /// The known counts, with their plain names and their roles.
-const COUNTS: [(&str, &str, Role); 9] = [
-    ("messages_per_commit", "messages between replicas", Role::Promise),
-    ("rounds_per_commit", "one-way delays", Role::Promise),
-    ("syncs_per_commit", "flushes to disk", Role::Promise),
-    ("signatures_per_commit", "signatures made", Role::Promise),
-    ("verifications_per_commit", "signatures checked", Role::Promise),
-    ("macs_per_commit", "MACs created and verified", Role::Promise),
+const KNOWN_COUNTS: [(&str, &str, Role); 9] = [
+    ("messages_per_commit", "messages between replicas", Role::Guarantee),
+    ("rounds_per_commit", "one-way delays", Role::Guarantee),
+    ("syncs_per_commit", "flushes to disk", Role::Guarantee),
+    ("signatures_per_commit", "signatures made", Role::Guarantee),
+    ("verifications_per_commit", "signatures checked", Role::Guarantee),
+    ("macs_per_commit", "MACs created and verified", Role::Guarantee),
     ("bytes_per_commit", "bytes between replicas", Role::Cost),
     ("allocations_per_commit", "allocations", Role::CpuTime),
     ("allocated_bytes_per_commit", "bytes allocated", Role::CpuTime),
@@ -33,7 +33,7 @@ const COUNTS: [(&str, &str, Role); 9] = [
 pub(in crate::gate) enum Role {
     /// The protocol's guarantee depends on this count. If it falls, other checks must show that the guarantee still
     /// holds.
-    Promise,
+    Guarantee,
     /// A cost that CPU time does not show.
     Cost,
     /// A cost that CPU time includes. An increase is accepted if CPU time falls.
@@ -47,7 +47,7 @@ pub(in crate::gate) struct ChangedCount {
     pub(in crate::gate) name: String,
     pub(in crate::gate) role: Role,
     /// Scenario, cluster and load.
-    pub(in crate::gate) place: String,
+    pub(in crate::gate) location: String,
     pub(in crate::gate) base: Option<f64>,
     pub(in crate::gate) head: Option<f64>,
     pub(in crate::gate) verdict: FindingVerdict,
@@ -63,18 +63,18 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
     // A row that the base lacks was not compared, and only gets a note.
     let is_told = |finding: &&Finding| {
         let is_new_row = finding.verdict == FindingVerdict::New && finding.metric.is_empty();
-        !is_new_row && !is_of_a_variant(finding) && finding.verdict != FindingVerdict::Passed
+        !is_new_row && !is_per_message_type(finding) && finding.verdict != FindingVerdict::Passed
     };
     for finding in counts.findings.iter().filter(is_told) {
-        let (place, metric) = split(&finding.metric);
-        let known = COUNTS.iter().position(|(name, ..)| *name == metric);
-        let (name, role) = known.map_or((in_words(&metric), role_of(&metric)), |index| {
-            (COUNTS[index].1.to_string(), COUNTS[index].2)
+        let (location, metric) = split_metric(&finding.metric);
+        let known = KNOWN_COUNTS.iter().position(|(name, ..)| *name == metric);
+        let (name, role) = known.map_or((plain_name(&metric), role_of(&metric)), |index| {
+            (KNOWN_COUNTS[index].1.to_string(), KNOWN_COUNTS[index].2)
         });
         let one = ChangedCount {
             name,
             role,
-            place: format!("{}{}{}", finding.row, if place.is_empty() { "" } else { ", " }, place),
+            location: format!("{}{}{}", finding.row, if location.is_empty() { "" } else { ", " }, location),
             base: finding.base,
             head: finding.head,
             verdict: finding.verdict,
@@ -86,7 +86,7 @@ pub(in crate::gate) fn changed_counts(counts: &TierReport) -> Vec<ChangedCount> 
                 *known = ChangedCount { others: known.others + 1, ..one };
             }
             Some((_, known)) => known.others += 1,
-            None => changed.push((known.unwrap_or(COUNTS.len()), one)),
+            None => changed.push((known.unwrap_or(KNOWN_COUNTS.len()), one)),
         }
     }
     changed.sort_by_key(|(order, one)| (one.verdict != FindingVerdict::Unsafe, *order));
@@ -99,12 +99,12 @@ fn role_of(metric: &str) -> Role {
 
 /// Returns whether a finding counts a single message type. A change may send one type instead of another, so only their
 /// sum is judged.
-fn is_of_a_variant(finding: &Finding) -> bool {
+fn is_per_message_type(finding: &Finding) -> bool {
     Key::of(&finding.metric).is("sent_per_commit")
 }
 
-/// Returns a name for a metric that is not in `COUNTS`. An empty metric means the whole row.
-fn in_words(metric: &str) -> String {
+/// Returns a name for a metric that is not in `KNOWN_COUNTS`. An empty metric means the whole row.
+fn plain_name(metric: &str) -> String {
     if metric.is_empty() { "all counts of a scenario".into() } else { metric.replace('_', " ") }
 }
 
@@ -118,7 +118,7 @@ pub(in crate::gate) fn is_worse(verdict: FindingVerdict) -> bool {
 }
 
 /// Splits a metric's name into a description of its cluster and load, and the name of the count.
-fn split(metric: &str) -> (String, String) {
+fn split_metric(metric: &str) -> (String, String) {
     let key = Key::of(metric);
     match key.part {
         Part::Cell { .. } | Part::Growth { .. } => (key.part.in_words(), key.name_in_part()),
@@ -129,15 +129,15 @@ fn split(metric: &str) -> (String, String) {
 impl Gate<'_> {
     /// Compares the counts of the head's program with those of the base's. A count below the theoretical minimum for
     /// the kind of protocol is always a violation.
-    pub(super) fn counts_of_both(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, ProveError> {
+    pub(super) fn compare_counts(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, ProveError> {
         let plans = counted_plans(&self.options.policy).map_err(GateError::from)?;
-        let (plans, _) = that_can_run(self.suite, plans);
-        let Some(built) = self.built(progress)? else { return Ok(ran(Tier::Exact)) };
-        let base = self.results_of(&built.base, BASE, &plans, progress)?;
+        let (plans, _) = runnable_plans(self.suite, plans);
+        let Some(built) = self.build_programs(progress)? else { return Ok(empty_report(Tier::Exact)) };
+        let base = self.run_plans(&built.base, BASE, &plans, progress)?;
         if let Some(broken) = base.iter().find(|result| result.outcome == Outcome::Unsafe) {
-            return Err(unsafe_base(&format!("{}: {}", row_of(broken), broken.safety.violations.join("; "))));
+            return Err(unsafe_base_error(&format!("{}: {}", row_of(broken), broken.safety.violations.join("; "))));
         }
-        let head = self.results_of(&built.head, HEAD, &plans, progress)?;
+        let head = self.run_plans(&built.head, HEAD, &plans, progress)?;
         let metrics_of_base = |row: &str| {
             let result = base.iter().find(|result| row_of(result) == row);
             result.map(|result| result.metrics.as_slice()).unwrap_or_default()
@@ -154,7 +154,7 @@ impl Gate<'_> {
         let (judged, mut findings) = judge_counts(&counted, &reference, false, None, &self.options.policy);
         findings.retain(|one| !below.iter().any(|two| (&two.row, &two.metric) == (&one.row, &one.metric)));
         findings.extend(below);
-        Ok(TierReport { judged, findings, notes: counted.not_simulated(), ..ran(Tier::Exact) })
+        Ok(TierReport { judged, findings, notes: counted.not_simulated(), ..empty_report(Tier::Exact) })
     }
 }
 
@@ -168,7 +168,7 @@ fn below_floors(row: &str, base: &[Metric], head: &[Metric]) -> Vec<Finding> {
         let name = &key.with(Variant::Plain).name();
         // A loop that begins or ends within a batch may count a little less.
         let usual = value(base, &ratio.name).unwrap_or(1.0).min(1.0);
-        let now = value(head, name).filter(|_| ratio.value < usual - ROUNDING)?;
+        let now = value(head, name).filter(|_| ratio.value < usual - ROUNDING_TOLERANCE)?;
         Some(Finding {
             metric: name.into(),
             better: Better::Lower,
@@ -199,11 +199,11 @@ mod tests {
             finding("lan_replicas_5_clients_1_messages_per_commit", (16.0, 17.0), FindingVerdict::Regressed),
             finding("crash_recovery_ns", (3.0, 2.0), FindingVerdict::Improved),
         ];
-        let changed = changed_counts(&TierReport { findings, ..ran(Tier::Exact) });
+        let changed = changed_counts(&TierReport { findings, ..empty_report(Tier::Exact) });
         let told: Vec<String> = changed
             .iter()
             .map(|one| {
-                format!("{}, {}: {:?} {:?}, {} more", one.name, one.place, one.base, one.head, one.others)
+                format!("{}, {}: {:?} {:?}, {} more", one.name, one.location, one.base, one.head, one.others)
             })
             .collect();
         insta::assert_snapshot!(told.join("\n"), @r"

@@ -11,7 +11,7 @@ use thiserror::Error;
 use super::first_error;
 use super::patches::{FOLDER, Manifest};
 use crate::gate::source::Repository;
-use crate::gate::source::cargo::configured_as;
+use crate::gate::source::cargo::configured_command;
 use crate::gate::source::metadata::{Metadata, Package};
 
 /// A request to replace a dependency with a changed library.
@@ -76,8 +76,8 @@ impl FromStr for Patch {
 /// use.
 pub(super) fn apply(patches: &[Patch], [base, head]: &[PathBuf; 2]) -> Result<Vec<Library>, PatchError> {
     let Some(first) = patches.first() else { return Ok(Vec::new()) };
-    let uses = Metadata::of(base, &[]).map_err(|printed| first.not_resolved(&printed))?;
-    let read = |tree: &Path| Manifest::of(tree).map_err(failed_at(tree));
+    let uses = Metadata::read(base, &[]).map_err(|printed| first.not_resolved(&printed))?;
+    let read = |tree: &Path| Manifest::read(tree).map_err(io_error_at(tree));
     let (mut of_base, mut of_head) = (read(base)?, read(head)?);
     let (mut libraries, mut workspaces) = (Vec::new(), Vec::new());
     for patch in patches {
@@ -97,9 +97,9 @@ pub(super) fn apply(patches: &[Patch], [base, head]: &[PathBuf; 2]) -> Result<Ve
         copy_source(root, &head.join(&copy))?;
         // Patch the other packages of its workspace too, because a second version of one would have different types.
         for new in &workspace.packages {
-            let Some(old) = used_for(new, &uses, &of_base) else { continue };
+            let Some(old) = replaced_dependency(new, &uses, &of_base) else { continue };
             let (source, original) =
-                (old.source.as_deref(), Metadata::seen_from(base, old.folder(), &["--no-deps"]));
+                (old.source.as_deref(), Metadata::read_with_config(base, old.folder(), &["--no-deps"]));
             let original = original.map_err(|printed| patch.not_resolved(&printed))?.workspace_root;
             of_base.patch(&old.name, source, &copy_once(&original, old, base, &mut workspaces)?);
             of_head.patch(
@@ -108,10 +108,10 @@ pub(super) fn apply(patches: &[Patch], [base, head]: &[PathBuf; 2]) -> Result<Ve
                 &copy.join(new.folder().strip_prefix(root).unwrap_or(Path::new(""))),
             );
         }
-        of_head.adopt(&read(root)?, &copy);
+        of_head.copy_patches(&read(root)?, &copy);
     }
     for (manifest, tree) in [(of_base, base), (of_head, head)] {
-        manifest.write().map_err(failed_at(tree))?;
+        manifest.write().map_err(io_error_at(tree))?;
         for (patch, library) in patches.iter().zip(&libraries) {
             if !patch.is_used_in(tree).map_err(|printed| patch.not_resolved(&printed))? {
                 return Err(patch.other_version(&uses, &library.version));
@@ -122,7 +122,7 @@ pub(super) fn apply(patches: &[Patch], [base, head]: &[PathBuf; 2]) -> Result<Ve
 }
 
 /// Returns the dependency that the changed package `new` can replace.
-fn used_for<'a>(new: &Package, uses: &'a Metadata, manifest: &Manifest) -> Option<&'a Package> {
+fn replaced_dependency<'a>(new: &Package, uses: &'a Metadata, manifest: &Manifest) -> Option<&'a Package> {
     let can_be_patched = |one: &&Package| one.source.is_some() || manifest.patch_of(&one.name).is_some();
     let is_it = |one: &&Package| one.name == new.name && is_compatible(&one.version, &new.version);
     uses.packages.iter().filter(is_it).find(can_be_patched)
@@ -147,7 +147,7 @@ fn copy_once(
     Ok(copy.join(package.folder().strip_prefix(root).unwrap_or(Path::new(""))))
 }
 
-fn failed_at(path: &Path) -> impl FnOnce(std::io::Error) -> PatchError {
+fn io_error_at(path: &Path) -> impl FnOnce(std::io::Error) -> PatchError {
     let path = path.to_path_buf();
     move |source| PatchError::Io { path, source }
 }
@@ -160,7 +160,7 @@ impl Patch {
         if !path.join("Cargo.toml").is_file() {
             return Err(PatchError::NoManifest { package, path });
         }
-        let metadata = match Metadata::seen_from(tree, &path, &["--no-deps"]) {
+        let metadata = match Metadata::read_with_config(tree, &path, &["--no-deps"]) {
             Ok(metadata) => metadata,
             Err(printed) => {
                 return Err(PatchError::NotReadable { package, path, reason: first_error(&printed) });
@@ -197,12 +197,12 @@ impl Patch {
     fn is_used_in(&self, tree: &Path) -> Result<bool, String> {
         let top = tree.canonicalize().unwrap_or_else(|_| tree.into());
         let is_copy = |one: &Package| one.name == self.package && one.folder().starts_with(&top);
-        let is_used = || Ok::<_, String>(Metadata::of(tree, &[])?.packages.iter().any(is_copy));
+        let is_used = || Ok::<_, String>(Metadata::read(tree, &[])?.packages.iter().any(is_copy));
         if is_used() == Ok(true) {
             return Ok(true);
         }
         // The lock file may pin an older version, although a newer one is allowed.
-        let mut update = configured_as(tree);
+        let mut update = configured_command(tree);
         update.args(["update", "--quiet", &self.package, "--manifest-path"]).arg(top.join("Cargo.toml"));
         update.output().map_err(|error| format!("cargo: {error}"))?;
         is_used()
@@ -242,9 +242,9 @@ fn is_compatible(one: &str, other: &str) -> bool {
 /// Copies a library's source. The copies get new modification times, so that cargo builds them.
 fn copy_source(from: &Path, to: &Path) -> Result<(), PatchError> {
     let is_package = from.join("Cargo.toml").exists();
-    fs::create_dir_all(to).map_err(failed_at(to))?;
-    for entry in fs::read_dir(from).map_err(failed_at(from))? {
-        let entry = entry.map_err(failed_at(from))?;
+    fs::create_dir_all(to).map_err(io_error_at(to))?;
+    for entry in fs::read_dir(from).map_err(io_error_at(from))? {
+        let entry = entry.map_err(io_error_at(from))?;
         let (path, copy) = (entry.path(), to.join(entry.file_name()));
         // Only a package's top-level `target` is skipped. Elsewhere `target` may be a module.
         if path.ends_with(".git")
@@ -254,11 +254,11 @@ fn copy_source(from: &Path, to: &Path) -> Result<(), PatchError> {
             continue;
         }
         // Follow symbolic links, which would point elsewhere from the copy.
-        let about = fs::metadata(&path).map_err(failed_at(&path))?;
+        let about = fs::metadata(&path).map_err(io_error_at(&path))?;
         if about.is_dir() {
             copy_source(&path, &copy)?;
         } else if about.is_file() {
-            fs::read(&path).and_then(|bytes| fs::write(&copy, bytes)).map_err(failed_at(&path))?;
+            fs::read(&path).and_then(|bytes| fs::write(&copy, bytes)).map_err(io_error_at(&path))?;
         }
     }
     Ok(())
@@ -338,7 +338,7 @@ mod tests {
             );
             assert_eq!(apply(&patches, &trees).unwrap().len(), named.len());
             for tree in &trees {
-                let packages = Metadata::of(tree, &["--locked"]).unwrap().packages;
+                let packages = Metadata::read(tree, &["--locked"]).unwrap().packages;
                 assert_eq!(
                     Vec::from_iter(packages.iter().map(|one| one.name.as_str())),
                     ["library", "suite", "types"]

@@ -9,7 +9,7 @@ use toml::{Table, Value};
 /// The folder for the copies of libraries within a workspace.
 pub(super) const FOLDER: &str = "patched";
 /// The prefix of a registry source in cargo's metadata.
-const REGISTRY: &str = "registry+";
+const REGISTRY_PREFIX: &str = "registry+";
 const CRATES_IO: &str = "https://github.com/rust-lang/crates.io-index";
 
 /// The manifest of a workspace.
@@ -19,7 +19,7 @@ pub(super) struct Manifest {
 }
 
 impl Manifest {
-    pub(super) fn of(workspace: &Path) -> Result<Manifest, Error> {
+    pub(super) fn read(workspace: &Path) -> Result<Manifest, Error> {
         let path = workspace.join("Cargo.toml");
         let invalid = |error: toml::de::Error| Error::new(ErrorKind::InvalidData, error.message());
         Ok(Manifest { table: fs::read_to_string(&path)?.parse().map_err(invalid)?, path })
@@ -43,7 +43,7 @@ impl Manifest {
 
     /// Patches a package to come from `folder`. This replaces its existing patch, or else its source.
     pub(super) fn patch(&mut self, package: &str, source: Option<&str>, folder: &Path) {
-        let usual = || (patched_source(source.unwrap_or_default()), package.into());
+        let usual = || (patch_source_key(source.unwrap_or_default()), package.into());
         let (source, key) = self.patch_of(package).unwrap_or_else(usual);
         let mut entry = Table::from_iter([("path".into(), folder.display().to_string().into())]);
         entry.extend((key != package).then(|| ("package".into(), package.into())));
@@ -52,7 +52,7 @@ impl Manifest {
 
     /// Copies the patches of a library's workspace, which is in `folder` within this one. Cargo reads only the patches
     /// of the root manifest.
-    pub(super) fn adopt(&mut self, library: &Manifest, folder: &Path) {
+    pub(super) fn copy_patches(&mut self, library: &Manifest, folder: &Path) {
         for (source, key, entry) in library.patches() {
             let mut entry = entry.clone();
             if let Some(Value::String(path)) = entry.get_mut("path") {
@@ -86,8 +86,8 @@ fn table_in<'a>(table: &'a mut Table, key: &str) -> Option<&'a mut Table> {
 }
 
 /// Returns the key of a package's source in `[patch]`: `crates-io`, or a URL.
-fn patched_source(source: &str) -> String {
-    match source.strip_prefix(REGISTRY) {
+fn patch_source_key(source: &str) -> String {
+    match source.strip_prefix(REGISTRY_PREFIX) {
         Some(CRATES_IO) => "crates-io".into(),
         Some(registry) => registry.into(),
         None => {
@@ -106,7 +106,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let manifest = |text: &str| {
             fs::write(folder.path().join("Cargo.toml"), text).unwrap();
-            Manifest::of(folder.path()).unwrap()
+            Manifest::read(folder.path()).unwrap()
         };
         let library =
             manifest("[patch.crates-io]\ncodec = { path = 'codec' }\nother = { path = 'theirs' }\n");
@@ -115,7 +115,7 @@ mod tests {
         );
         own.patch("raft", Some("git+https://example.org/raft?rev=1#12"), Path::new("patched/raft"));
         own.patch("log", Some("git+https://example.org/log#12"), Path::new("patched/log"));
-        own.adopt(&library, Path::new("patched/raft"));
+        own.copy_patches(&library, Path::new("patched/raft"));
         own.write().unwrap();
         insta::assert_snapshot!(fs::read_to_string(folder.path().join("Cargo.toml")).unwrap(), @r#"
         [patch.crates-io.codec]

@@ -4,21 +4,21 @@
 use consensus_bench_explore::ExploreError;
 use consensus_bench_run::suite::Registration;
 
-use super::{Proof, ProveError, unsafe_base};
+use super::{Proof, ProveError, unsafe_base_error};
 use crate::gate::error::GateError;
 use crate::gate::safety::Batch;
-use crate::gate::sides::Built;
-use crate::gate::tiers::ran;
+use crate::gate::sides::BuiltPrograms;
+use crate::gate::tiers::empty_report;
 use crate::report::{Effect, FindingVerdict, Tier, TierReport};
 
 /// After a violation, the base runs at least this many schedules of the same kind, because a change of timing can move
 /// a bug of the base to other seeds.
-const FEWEST_ON_THE_BASE: u64 = 1_000;
+const MIN_BASE_SCHEDULES: u64 = 1_000;
 
 /// Runs `count` schedules of each kind, until one violates a guarantee.
 pub(super) fn run(
     proof: &mut Proof,
-    built: &Built,
+    built: &BuiltPrograms,
     registration: &Registration,
     count: u64,
     progress: &impl Fn(&str),
@@ -29,7 +29,7 @@ pub(super) fn run(
     proof.schedules = batches.iter().map(|batch| batch.count).sum();
     proof.byzantine_schedules =
         batches.iter().filter(|batch| batch.byzantine > 0).map(|batch| batch.count).sum();
-    let mut report: TierReport = ran(Tier::Safety);
+    let mut report: TierReport = empty_report(Tier::Safety);
     for batch in batches {
         let explored = batch.run_in(&built.head, name, progress)?;
         report.judged += explored.schedules as usize;
@@ -37,12 +37,12 @@ pub(super) fn run(
         if explored.findings.is_empty() {
             continue;
         }
-        let again = Batch { count: (3 * explored.schedules).max(FEWEST_ON_THE_BASE), ..batch };
+        let again = Batch { count: (3 * explored.schedules).max(MIN_BASE_SCHEDULES), ..batch };
         match again.run_in(&built.base, name, |what| progress(&format!("base: {what}"))) {
             Ok(of_base) => {
                 let found = again.findings(name, &of_base, Effect::Block);
                 if let Some(first) = found.iter().find(|found| found.verdict == FindingVerdict::Unsafe) {
-                    return Err(unsafe_base(first.reason.as_deref().unwrap_or_default()));
+                    return Err(unsafe_base_error(first.reason.as_deref().unwrap_or_default()));
                 }
                 let run = of_base.schedules;
                 proof

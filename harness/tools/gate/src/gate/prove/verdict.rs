@@ -82,7 +82,7 @@ impl ProofVerdict {
 impl Proof {
     /// Returns the proof with its verdict computed from the results.
     pub(in crate::gate) fn judged(self) -> Proof {
-        let verdict = if self.breaks_a_promise() {
+        let verdict = if self.has_violation() {
             ProofVerdict::Unsafe
         } else if self.costs_more() {
             ProofVerdict::Worse
@@ -95,13 +95,13 @@ impl Proof {
     }
 
     /// Returns the findings of violated guarantees.
-    fn broken(&self) -> impl Iterator<Item = &Finding> {
+    fn violations(&self) -> impl Iterator<Item = &Finding> {
         let tiers = [&self.counts, &self.safety, &self.speed].into_iter().flatten();
         tiers.flat_map(|tier| &tier.findings).filter(|finding| finding.verdict == FindingVerdict::Unsafe)
     }
 
-    pub(super) fn breaks_a_promise(&self) -> bool {
-        self.broken().next().is_some()
+    pub(super) fn has_violation(&self) -> bool {
+        self.violations().next().is_some()
             || self.conformance.as_ref().is_some_and(|tests| !tests.failed.is_empty())
     }
 
@@ -111,7 +111,7 @@ impl Proof {
     }
 
     fn costs_more(&self) -> bool {
-        self.worse_count().is_some() || self.slower().is_some()
+        self.worse_count().is_some() || self.worse_measurement().is_some()
     }
 
     /// Returns the first count that got worse and is not excused. Allocations may rise if CPU time, which includes
@@ -123,7 +123,7 @@ impl Proof {
     }
 
     /// Returns the first measured value that got worse.
-    pub(in crate::gate) fn slower(&self) -> Option<&Finding> {
+    pub(in crate::gate) fn worse_measurement(&self) -> Option<&Finding> {
         let mut measured = self.speed.iter().flat_map(|speed| &speed.findings);
         measured.find(|finding| finding.effect == Effect::Block && is_worse(finding.verdict))
     }
@@ -148,7 +148,7 @@ impl Proof {
     /// Returns whether all schedules and tests were run without a violation.
     pub(in crate::gate) fn passed_all_checks(&self) -> bool {
         let run = self.safety.as_ref().map_or(0, |safety| safety.judged as u64);
-        self.schedules > 0 && run >= self.schedules && self.conformance.is_some() && !self.breaks_a_promise()
+        self.schedules > 0 && run >= self.schedules && self.conformance.is_some() && !self.has_violation()
     }
 }
 

@@ -6,35 +6,35 @@ use std::process::{Command, Stdio};
 
 use serde::Deserialize;
 
-use super::{SAME_LAYOUT, text};
+use super::{ALIGN_FUNCTIONS_FLAG, stdout_text};
 
 /// The separator between flags in `CARGO_ENCODED_RUSTFLAGS`.
-const FLAG_ENDS: char = '\x1f';
+const FLAG_SEPARATOR: char = '\x1f';
 
 /// Returns the workspace that the current folder belongs to.
-pub(super) fn workspace_here() -> Option<PathBuf> {
+pub(super) fn current_workspace() -> Option<PathBuf> {
     let mut command = Command::new("cargo");
     command.args(["locate-project", "--workspace", "--message-format", "plain"]);
     let output = command.stdin(Stdio::null()).output().ok()?;
     // Without a workspace cargo prints nothing, and an empty path has no parent.
-    Path::new(&text(&output)).parent().map(Path::to_path_buf)
+    Path::new(&stdout_text(&output)).parent().map(Path::to_path_buf)
 }
 
 /// Returns the top folder of the checkout that contains `folder`.
-pub(in crate::gate) fn checkout_of(folder: &Path) -> Option<&Path> {
+pub(in crate::gate) fn checkout_root(folder: &Path) -> Option<&Path> {
     folder.ancestors().find(|above| above.join(".git").exists())
 }
 
 /// Returns a cargo command with the configuration and the toolchain of a folder. Cargo also reads the configuration of
 /// all parent folders, and a commit's folder is inside the working tree. The command therefore runs outside the working
 /// tree, and gets the commit's own configuration files as arguments.
-pub(in crate::gate) fn configured_as(folder: &Path) -> Command {
+pub(in crate::gate) fn configured_command(folder: &Path) -> Command {
     let mut command = Command::new("cargo");
     // Disable colours, because cargo's errors go into reports.
     command.stdin(Stdio::null()).env("CARGO_TERM_COLOR", "never");
     let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.into());
-    let top = checkout_of(&folder);
-    let Some((top, outside)) = top.zip(top.and_then(|top| checkout_of(top.parent()?)?.parent())) else {
+    let top = checkout_root(&folder);
+    let Some((top, outside)) = top.zip(top.and_then(|top| checkout_root(top.parent()?)?.parent())) else {
         command.current_dir(&folder);
         return command;
     };
@@ -49,8 +49,8 @@ pub(in crate::gate) fn configured_as(folder: &Path) -> Command {
 
 /// Returns a configured cargo command that keeps all intermediate files in `target`. In a `build.build-dir` that both
 /// sides share, cargo would mistake the base's files for the head's.
-fn building_in(folder: &Path, target: &Path) -> Command {
-    let mut command = configured_as(folder);
+fn command_with_build_dir(folder: &Path, target: &Path) -> Command {
+    let mut command = configured_command(folder);
     let target = toml::Value::from(target.to_string_lossy().as_ref());
     command.arg("--config").arg(format!("build.build-dir={target}"));
     command
@@ -61,56 +61,56 @@ fn toolchain_of(folder: &Path) -> Option<String> {
     let mut command = Command::new("rustup");
     let output =
         command.current_dir(folder).args(["show", "active-toolchain"]).stdin(Stdio::null()).output().ok()?;
-    text(&output).split_whitespace().next().filter(|_| output.status.success()).map(String::from)
+    stdout_text(&output).split_whitespace().next().filter(|_| output.status.success()).map(String::from)
 }
 
 /// Returns a cargo subcommand that builds the workspace in `folder`, optimised and with the lock file unchanged.
-pub(in crate::gate) fn optimised(subcommand: &str, folder: &Path, target: &Path) -> Command {
+pub(in crate::gate) fn optimised_command(subcommand: &str, folder: &Path, target: &Path) -> Command {
     let absolute = |path: &Path| std::path::absolute(path).unwrap_or_else(|_| path.into());
-    let mut command = building_in(folder, &absolute(target));
+    let mut command = command_with_build_dir(folder, &absolute(target));
     command
         .args([subcommand, "--release", "--locked", "--manifest-path"])
         .arg(absolute(folder).join("Cargo.toml"));
     command.arg("--target-dir").arg(absolute(target));
-    command.envs(flags(folder).map(|flags| ("CARGO_ENCODED_RUSTFLAGS", flags)));
+    command.envs(gate_flags(folder).map(|flags| ("CARGO_ENCODED_RUSTFLAGS", flags)));
     command
 }
 
 /// Returns a build command that adds coverage counters.
-pub(in crate::gate) fn instrumented(folder: &Path, target: &Path) -> Command {
-    let flags = format!("{}{FLAG_ENDS}-Cinstrument-coverage", usual_flags(folder).unwrap_or_default());
-    let mut command = optimised("build", folder, target);
-    command.env("CARGO_ENCODED_RUSTFLAGS", flags.trim_start_matches(FLAG_ENDS));
+pub(in crate::gate) fn instrumented_command(folder: &Path, target: &Path) -> Command {
+    let flags = format!("{}{FLAG_SEPARATOR}-Cinstrument-coverage", configured_flags(folder).unwrap_or_default());
+    let mut command = optimised_command("build", folder, target);
+    command.env("CARGO_ENCODED_RUSTFLAGS", flags.trim_start_matches(FLAG_SEPARATOR));
     command
 }
 
-/// Returns the flags of a normal build in `folder` plus [`SAME_LAYOUT`], encoded for `CARGO_ENCODED_RUSTFLAGS`. Cargo
-/// takes flags from one of several places and reveals them only to build scripts, so this runs one. Returns `None` if
-/// that fails, and the build then keeps its normal flags.
-pub(super) fn flags(folder: &Path) -> Option<String> {
-    let usual = usual_flags(folder)?;
-    Some(match has_layout(&usual) {
+/// Returns the flags of a normal build in `folder` plus [`ALIGN_FUNCTIONS_FLAG`], encoded for
+/// `CARGO_ENCODED_RUSTFLAGS`. Cargo takes flags from one of several places and reveals them only to build scripts, so
+/// this runs one. Returns `None` if that fails, and the build then keeps its normal flags.
+pub(super) fn gate_flags(folder: &Path) -> Option<String> {
+    let usual = configured_flags(folder)?;
+    Some(match has_alignment_flag(&usual) {
         true => usual,
-        false => format!("{usual}{FLAG_ENDS}{}", layout()).trim_start_matches(FLAG_ENDS).into(),
+        false => format!("{usual}{FLAG_SEPARATOR}{}", encoded_alignment_flag()).trim_start_matches(FLAG_SEPARATOR).into(),
     })
 }
 
 /// Returns whether normal builds in a folder have the same flags as the gate's, so that they can share artifacts.
-pub(in crate::gate) fn builds_alike(folder: &Path) -> bool {
-    usual_flags(folder).is_some_and(|usual| has_layout(&usual))
+pub(in crate::gate) fn has_gate_flags(folder: &Path) -> bool {
+    configured_flags(folder).is_some_and(|usual| has_alignment_flag(&usual))
 }
 
-fn has_layout(flags: &str) -> bool {
-    flags.ends_with(&layout())
+fn has_alignment_flag(flags: &str) -> bool {
+    flags.ends_with(&encoded_alignment_flag())
 }
 
-fn layout() -> String {
-    SAME_LAYOUT.replace(' ', &FLAG_ENDS.to_string())
+fn encoded_alignment_flag() -> String {
+    ALIGN_FUNCTIONS_FLAG.replace(' ', &FLAG_SEPARATOR.to_string())
 }
 
 /// Returns the flags of a normal build in `folder`, or `None` if even an empty package can't be built. The real build
 /// then reports the reason.
-fn usual_flags(folder: &Path) -> Option<String> {
+fn configured_flags(folder: &Path) -> Option<String> {
     let package = tempfile::tempdir().ok()?;
     let write = |file: &str, text: &str| std::fs::write(package.path().join(file), text).ok();
     write(
@@ -122,7 +122,7 @@ fn usual_flags(folder: &Path) -> Option<String> {
         "build.rs",
         r#"fn main() { std::fs::write("flags", std::env::var("CARGO_ENCODED_RUSTFLAGS").unwrap()).unwrap() }"#,
     )?;
-    let mut command = building_in(folder, &package.path().join("target"));
+    let mut command = command_with_build_dir(folder, &package.path().join("target"));
     command.args(["check", "--quiet", "--manifest-path"]);
     command.arg(package.path().join("Cargo.toml")).arg("--target-dir").arg(package.path().join("target"));
     command.output().ok()?;
@@ -130,23 +130,23 @@ fn usual_flags(folder: &Path) -> Option<String> {
 }
 
 /// Runs a build that prints JSON messages. Returns the programs that it built, or its errors if it failed.
-pub(super) fn programs_of(
+pub(super) fn built_programs(
     mut build: Command,
     progress: &dyn Fn(&str),
 ) -> std::io::Result<Result<Vec<PathBuf>, String>> {
     #[derive(Deserialize)]
-    struct Made {
-        target: Named,
+    struct Artifact {
+        target: ArtifactTarget,
         executable: Option<PathBuf>,
     }
     #[derive(Deserialize)]
-    struct Named {
+    struct ArtifactTarget {
         name: String,
     }
     let mut errors = tempfile::tempfile()?;
     let mut child = build.stdout(Stdio::piped()).stderr(errors.try_clone()?).spawn()?;
     let lines = child.stdout.take().into_iter().flat_map(|output| BufReader::new(output).split(b'\n'));
-    let made = lines.map_while(Result::ok).filter_map(|line| serde_json::from_slice::<Made>(&line).ok());
+    let made = lines.map_while(Result::ok).filter_map(|line| serde_json::from_slice::<Artifact>(&line).ok());
     let programs =
         made.inspect(|made| progress(&made.target.name)).filter_map(|made| made.executable).collect();
     if child.wait()?.success() {

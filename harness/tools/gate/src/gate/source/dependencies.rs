@@ -6,24 +6,24 @@ use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::cargo::checkout_of;
+use super::cargo::checkout_root;
 use super::metadata::Metadata;
 
 /// The folder of optimised builds, within a target directory or one of its platform folders.
-const OPTIMISED: &str = "release";
+const RELEASE_FOLDER: &str = "release";
 /// The folder of cargo's fingerprints, by package.
-const KNOWN: &str = ".fingerprint";
+const FINGERPRINT_FOLDER: &str = ".fingerprint";
 /// The folder of compiled libraries and programs.
-const COMPILED: &str = "deps";
+const DEPS_FOLDER: &str = "deps";
 /// The folder of build scripts and their output.
-const SCRIPTS: &str = "build";
+const BUILD_SCRIPT_FOLDER: &str = "build";
 /// The extensions of files that the compiler replaces but never modifies, so two folders can share them as hard links.
-const LIBRARIES: [&str; 3] = ["rlib", "rmeta", "so"];
+const LIBRARY_EXTENSIONS: [&str; 3] = ["rlib", "rmeta", "so"];
 
 /// Initialises a new target directory with the compiled dependencies of `other`. The own packages of `tree`, the
 /// sources to be built, are left out, because cargo would judge the other side's artifacts only by file times. If this
 /// step fails, everything is built, which only takes longer.
-pub(in crate::gate) fn lend(other: &Path, target: &Path, tree: &Path) {
+pub(in crate::gate) fn reuse(other: &Path, target: &Path, tree: &Path) {
     if target.exists() || !other.exists() {
         return;
     }
@@ -34,12 +34,12 @@ pub(in crate::gate) fn lend(other: &Path, target: &Path, tree: &Path) {
     let is_lent = |entry: &str| entry.rsplit_once('-').is_none_or(|(package, _)| !own.contains(package));
     let lend_folder = |folder: PathBuf| {
         let (from, to) = (other.join(&folder), begun.join(&folder));
-        copy(&from.join(KNOWN), &to.join(KNOWN), &is_lent)?;
+        copy_folder(&from.join(FINGERPRINT_FOLDER), &to.join(FINGERPRINT_FOLDER), &is_lent)?;
         // Skip programs, which have no extension and are never dependencies.
-        copy(&from.join(COMPILED), &to.join(COMPILED), &|entry| entry.contains('.'))?;
-        copy(&from.join(SCRIPTS), &to.join(SCRIPTS), &|_| true)
+        copy_folder(&from.join(DEPS_FOLDER), &to.join(DEPS_FOLDER), &|entry| entry.contains('.'))?;
+        copy_folder(&from.join(BUILD_SCRIPT_FOLDER), &to.join(BUILD_SCRIPT_FOLDER), &|_| true)
     };
-    let copied = optimised_in(other)
+    let copied = release_folders(other)
         .and_then(|folders| folders.into_iter().try_for_each(lend_folder))
         .and_then(|()| fs::rename(&begun, target));
     if copied.is_err() {
@@ -48,11 +48,11 @@ pub(in crate::gate) fn lend(other: &Path, target: &Path, tree: &Path) {
 }
 
 /// Returns the folders of optimised builds: the default one, and one for each explicitly requested platform.
-fn optimised_in(target: &Path) -> io::Result<Vec<PathBuf>> {
-    let mut folders = vec![PathBuf::from(OPTIMISED)];
+fn release_folders(target: &Path) -> io::Result<Vec<PathBuf>> {
+    let mut folders = vec![PathBuf::from(RELEASE_FOLDER)];
     for entry in fs::read_dir(target)? {
-        let folder = Path::new(&entry?.file_name()).join(OPTIMISED);
-        if target.join(&folder).join(KNOWN).is_dir() {
+        let folder = Path::new(&entry?.file_name()).join(RELEASE_FOLDER);
+        if target.join(&folder).join(FINGERPRINT_FOLDER).is_dir() {
             folders.push(folder);
         }
     }
@@ -61,8 +61,8 @@ fn optimised_in(target: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// Returns the names of the packages whose sources are part of the commit, or `None` if cargo fails.
 fn own_packages(tree: &Path) -> Option<BTreeSet<String>> {
-    let metadata = Metadata::of(tree, &["--locked"]).ok()?;
-    let top = checkout_of(tree).unwrap_or(tree).canonicalize().ok()?;
+    let metadata = Metadata::read(tree, &["--locked"]).ok()?;
+    let top = checkout_root(tree).unwrap_or(tree).canonicalize().ok()?;
     let is_outside = |folder: &Path| folder.canonicalize().is_ok_and(|folder| !folder.starts_with(&top));
     let own = metadata
         .packages
@@ -72,7 +72,7 @@ fn own_packages(tree: &Path) -> Option<BTreeSet<String>> {
 }
 
 /// Copies the wanted entries of a folder with their modification times, which cargo uses to detect outdated files.
-fn copy(from: &Path, to: &Path, is_wanted: &dyn Fn(&str) -> bool) -> io::Result<()> {
+fn copy_folder(from: &Path, to: &Path, is_wanted: &dyn Fn(&str) -> bool) -> io::Result<()> {
     fs::create_dir_all(to)?;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
@@ -82,9 +82,9 @@ fn copy(from: &Path, to: &Path, is_wanted: &dyn Fn(&str) -> bool) -> io::Result<
             continue;
         }
         let is_library =
-            from.ends_with(COMPILED) && LIBRARIES.iter().any(|one| path.extension() == Some(one.as_ref()));
+            from.ends_with(DEPS_FOLDER) && LIBRARY_EXTENSIONS.iter().any(|one| path.extension() == Some(one.as_ref()));
         if kind.is_dir() {
-            copy(&path, &copied, &|_| true)?;
+            copy_folder(&path, &copied, &|_| true)?;
         } else if kind.is_file() && !(is_library && fs::hard_link(&path, &copied).is_ok()) {
             fs::copy(&path, &copied)?;
             File::open(&copied)?.set_modified(entry.metadata()?.modified()?)?;
@@ -119,10 +119,10 @@ mod tests {
         let [other, target, tree] =
             ["base-target", "head-target", "head"].map(|name| folder.path().join(name));
         package(&tree, "1");
-        lend(&other, &target, &tree);
+        reuse(&other, &target, &tree);
         assert!(!target.exists(), "there is nothing to lend");
         write(&other.join("release/deps/libx.rlib"), "x");
-        lend(&other, &target, &tree);
+        reuse(&other, &target, &tree);
         assert!(!target.exists() && fs::read_dir(folder.path()).unwrap().count() == 2, "half of one is none");
 
         let made = other.join("release/build/x-1/out/made");
@@ -132,7 +132,7 @@ mod tests {
         write(&other.join("gungraun/old"), "counts");
         let past = SystemTime::now() - Duration::from_secs(3_600);
         File::open(&made).unwrap().set_modified(past).unwrap();
-        lend(&other, &target, &tree);
+        reuse(&other, &target, &tree);
         let copied = target.join("release/build/x-1/out/made");
         assert_eq!(fs::read_to_string(&copied).unwrap(), "made");
         assert_eq!(copied.metadata().unwrap().modified().unwrap(), past);
@@ -143,7 +143,7 @@ mod tests {
         );
 
         write(&other.join("release/deps/liby.rlib"), "y");
-        lend(&other, &target, &tree);
+        reuse(&other, &target, &tree);
         assert!(!target.join("release/deps/liby.rlib").exists());
     }
 
@@ -156,7 +156,7 @@ mod tests {
         package(&path("head"), "head");
         let printed = |side: &str, other: &str| {
             let (tree, target) = (path(side), path(&format!("{side}-target")));
-            lend(&path(&format!("{other}-target")), &target, &tree);
+            reuse(&path(&format!("{other}-target")), &target, &tree);
             let worktree = Worktree { root: folder.path().into(), top: tree.clone(), folder: tree };
             let program = worktree.build(side, &[], "own", &target).unwrap();
             String::from_utf8(Command::new(program).output().unwrap().stdout).unwrap()

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use super::cargo::configured_as;
+use super::cargo::configured_command;
 
 /// The packages of a workspace and their dependencies, by name, version and source.
-pub(in crate::gate) type Graph = BTreeMap<String, Unit>;
+pub(in crate::gate) type Graph = BTreeMap<String, BuildUnit>;
 
 /// A package as it is built.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(in crate::gate) struct Unit {
+pub(in crate::gate) struct BuildUnit {
     /// The name of its library, as paths in code spell it.
     pub(in crate::gate) library: Option<String>,
     pub(in crate::gate) programs: Vec<String>,
@@ -91,25 +91,25 @@ struct EdgeKind {
 
 impl Metadata {
     /// Reads the metadata of a folder's workspace, with `flags` such as `--locked`. The error is cargo's output.
-    pub(in crate::gate) fn of(folder: &Path, flags: &[&str]) -> Result<Metadata, String> {
-        Metadata::seen_from(folder, folder, flags)
+    pub(in crate::gate) fn read(folder: &Path, flags: &[&str]) -> Result<Metadata, String> {
+        Metadata::read_with_config(folder, folder, flags)
     }
 
     /// Reads the metadata without the packages for other platforms, which a build has not downloaded.
-    pub(in crate::gate) fn of_host(folder: &Path) -> Result<Metadata, String> {
+    pub(in crate::gate) fn read_for_host(folder: &Path) -> Result<Metadata, String> {
         let host = std::process::Command::new("rustc").args(["--print", "host-tuple"]).output();
-        let host = super::text(&host.map_err(|error| format!("rustc: {error}"))?);
-        Metadata::of(folder, &["--filter-platform", &host])
+        let host = super::stdout_text(&host.map_err(|error| format!("rustc: {error}"))?);
+        Metadata::read(folder, &["--filter-platform", &host])
     }
 
     /// Reads the metadata of `folder` with the toolchain and the configuration of `other`.
-    pub(in crate::gate) fn seen_from(
+    pub(in crate::gate) fn read_with_config(
         other: &Path,
         folder: &Path,
         flags: &[&str],
     ) -> Result<Metadata, String> {
         let manifest = std::path::absolute(folder.join("Cargo.toml")).map_err(|error| error.to_string())?;
-        let mut command = configured_as(other);
+        let mut command = configured_command(other);
         command
             .args(["metadata", "--format-version", "1", "--quiet", "--manifest-path"])
             .arg(manifest)
@@ -139,7 +139,7 @@ impl Metadata {
                     move |target: &&Target| target.kind.iter().any(|kind| kinds.contains(&kind.as_str()));
                 package.targets.iter().filter(is_of_kind).map(|target| target.name.clone())
             };
-            let unit = Unit {
+            let unit = BuildUnit {
                 library: named(&["lib", "rlib"]).next().map(|name| name.replace('-', "_")),
                 programs: named(&["bin"]).collect(),
                 folder: package.source.is_none().then(|| package.folder().into()),

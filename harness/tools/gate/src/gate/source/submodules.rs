@@ -5,7 +5,7 @@ use std::path::Path;
 use super::{SourceError, git};
 
 /// The file mode with which git lists a submodule.
-const SUBMODULE: &str = "160000";
+const SUBMODULE_MODE: &str = "160000";
 
 /// Clones the working tree's submodules into a new worktree, using the network only if a commit is missing. Submodules
 /// that are not checked out in the working tree are skipped.
@@ -16,7 +16,7 @@ pub(super) fn check_out(working: &Path, tree: &Path) -> Result<(), SourceError> 
     let listed = git(tree, &["ls-files", "--stage", "-z"])?;
     for line in String::from_utf8_lossy(&listed.stdout).split('\0') {
         let Some((about, path)) = line.split_once('\t') else { continue };
-        let (Some(SUBMODULE), Some(commit)) = (about.split(' ').next(), about.split(' ').nth(1)) else {
+        let (Some(SUBMODULE_MODE), Some(commit)) = (about.split(' ').next(), about.split(' ').nth(1)) else {
             continue;
         };
         let (known, folder) = (working.join(path), tree.join(path));

@@ -39,7 +39,7 @@ fn worktree_has_its_commit_and_is_removed_on_drop() {
     assert_eq!(std::fs::read_to_string(path.join("a")).unwrap(), "2");
     drop((tree, again));
     assert!(!path.exists());
-    let known = text(&git(&repository.root, &["worktree", "list"]).unwrap());
+    let known = stdout_text(&git(&repository.root, &["worktree", "list"]).unwrap());
     assert_eq!(known.lines().count(), 1, "{known}");
 }
 
@@ -151,7 +151,7 @@ fn a_workspace_keeps_its_place_within_the_repository() {
 #[test]
 fn a_build_has_the_flags_and_the_target_that_the_project_configures() {
     let host = Command::new("rustc").args(["--print", "host-tuple"]).output().unwrap();
-    let host = text(&host);
+    let host = stdout_text(&host);
     for flags in ["[build]".to_string(), format!("[target.{host}]"), "[target.'cfg(unix)']".into()] {
         let folder = tempfile::tempdir().unwrap();
         let repository = repository(folder.path());
@@ -164,7 +164,7 @@ fn a_build_has_the_flags_and_the_target_that_the_project_configures() {
         };
         let only = commit(&repository, ".cargo/config.toml", &config);
         let tree = repository.worktree(&only, &folder.path().join("target/base")).unwrap();
-        let flags = cargo::flags(&tree.folder).unwrap();
+        let flags = cargo::gate_flags(&tree.folder).unwrap();
         assert_eq!(flags, "--cfg\u{1f}needed\u{1f}-C\u{1f}llvm-args=-align-all-functions=6");
         let built = tree.build("base", &[], "own", &folder.path().join("target/base-target")).unwrap();
         assert_eq!(printed(&built), "built");
@@ -224,9 +224,9 @@ fn git_errors_keep_cause_and_remedy_without_progress_output() {
                    To add an exception for this directory, call:\n\n\tgit config --global --add safe.directory /a\n";
     let shown = "fatal: detected dubious ownership in repository at '/a'\nTo add an exception for this directory, call:\n\
                  git config --global --add safe.directory /a";
-    assert_eq!(reason_in(printed), shown);
-    assert_eq!(reason_in("what\n"), "what");
-    assert_eq!(reason_in(""), "it failed without output");
+    assert_eq!(git_error_message(printed), shown);
+    assert_eq!(git_error_message("what\n"), "what");
+    assert_eq!(git_error_message(""), "it failed without output");
 }
 
 #[test]
