@@ -7,8 +7,8 @@ use consensus_bench_data::store::{RESULTS_FILE, Store};
 use serde::{Deserialize, Serialize};
 
 /// The file in the store's home that lists the runs of the last invocation.
-const FILE: &str = "cargo-bench.json";
-const RUNS: Document = Document { what: "list of the runs of a `cargo bench`", version: 1 };
+const RECORD_FILE: &str = "cargo-bench.json";
+const RECORD_FORMAT: Document = Document { what: "list of the runs of a `cargo bench`", version: 1 };
 
 /// One invocation of cargo. Process ids are reused, so the start time is part of the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,20 +22,20 @@ pub struct Call {
 pub(crate) fn newest_runs(store: &Store) -> Vec<String> {
     let newest = store.latest().map(|run| run.run_id).ok();
     let of_call =
-        made(store).map(|made| made.runs).filter(|runs| newest.is_some_and(|one| runs.contains(&one)));
+        read_last_record(store).map(|record| record.runs).filter(|runs| newest.is_some_and(|one| runs.contains(&one)));
     let mut runs = of_call.unwrap_or_default();
     runs.retain(|run| store.home.join(run).join(RESULTS_FILE).is_file());
     if runs.is_empty() { vec!["latest".into()] } else { runs }
 }
 
 /// Reads the record of the last invocation. An unreadable file is treated as missing.
-fn made(store: &Store) -> Option<Made> {
-    RUNS.read_or_older(&store.home.join(FILE)).ok()
+fn read_last_record(store: &Store) -> Option<CallRecord> {
+    RECORD_FORMAT.read_or_older(&store.home.join(RECORD_FILE)).ok()
 }
 
 /// The record of what the targets of one invocation have run so far.
 #[derive(Debug, Serialize, Deserialize)]
-struct Made {
+struct CallRecord {
     call: Call,
     /// The ids of the runs, in order.
     runs: Vec<String>,
@@ -55,30 +55,30 @@ impl Call {
     }
 
     /// Returns the benchmarks that earlier targets ran in place of others, or `None` if the filter has not matched yet.
-    pub(crate) fn matched(self, store: &Store) -> Option<Vec<String>> {
-        let made = self.made(store);
-        made.has_matched.then_some(made.stood_in)
+    pub(crate) fn earlier_matches(self, store: &Store) -> Option<Vec<String>> {
+        let record = self.read_record(store);
+        record.has_matched.then_some(record.stood_in)
     }
 
     /// Records that the filter has matched, and which benchmarks this target runs in place of others.
-    pub(crate) fn note_match(self, store: &Store, stood_in: Vec<String>) -> Result<(), FileError> {
-        let mut made = self.made(store);
-        made.has_matched = true;
-        made.stood_in.extend(stood_in);
-        RUNS.write(&store.home.join(FILE), &made)
+    pub(crate) fn record_match(self, store: &Store, stood_in: Vec<String>) -> Result<(), FileError> {
+        let mut record = self.read_record(store);
+        record.has_matched = true;
+        record.stood_in.extend(stood_in);
+        RECORD_FORMAT.write(&store.home.join(RECORD_FILE), &record)
     }
 
-    fn made(self, store: &Store) -> Made {
-        let nothing = Made { call: self, runs: Vec::new(), has_matched: false, stood_in: Vec::new() };
-        made(store).filter(|made| made.call == self).unwrap_or(nothing)
+    fn read_record(self, store: &Store) -> CallRecord {
+        let nothing = CallRecord { call: self, runs: Vec::new(), has_matched: false, stood_in: Vec::new() };
+        read_last_record(store).filter(|record| record.call == self).unwrap_or(nothing)
     }
 
     /// Adds a run to this invocation and returns all its runs. The record of any other invocation is overwritten.
     pub fn add(self, store: &Store, run: &str) -> Result<Vec<String>, FileError> {
-        let mut made = self.made(store);
-        made.runs.push(run.into());
-        RUNS.write(&store.home.join(FILE), &made)?;
-        Ok(made.runs)
+        let mut record = self.read_record(store);
+        record.runs.push(run.into());
+        RECORD_FORMAT.write(&store.home.join(RECORD_FILE), &record)?;
+        Ok(record.runs)
     }
 }
 
@@ -97,18 +97,18 @@ mod tests {
         let call = Call { process: 7, started_unix_s: 100 };
         assert_eq!(call.add(&store, "a").unwrap(), ["a"]);
         assert_eq!(call.add(&store, "b").unwrap(), ["a", "b"]);
-        assert_eq!(call.matched(&store), None);
-        call.note_match(&store, vec!["wan/pbft/exact".into()]).unwrap();
-        assert_eq!(call.matched(&store).unwrap(), ["wan/pbft/exact"]);
+        assert_eq!(call.earlier_matches(&store), None);
+        call.record_match(&store, vec!["wan/pbft/exact".into()]).unwrap();
+        assert_eq!(call.earlier_matches(&store).unwrap(), ["wan/pbft/exact"]);
         let later = Call { started_unix_s: 101, ..call };
-        assert_eq!(later.matched(&store), None);
+        assert_eq!(later.earlier_matches(&store), None);
         assert_eq!(later.add(&store, "c").unwrap(), ["c"]);
         // Older files without a version can be read too.
-        let text = std::fs::read_to_string(home.path().join(FILE)).unwrap();
+        let text = std::fs::read_to_string(home.path().join(RECORD_FILE)).unwrap();
         assert!(text.contains("\"schema_version\": 1,"), "{text}");
-        std::fs::write(home.path().join(FILE), text.replace("\"schema_version\": 1,", "")).unwrap();
-        assert_eq!(later.made(&store).runs, ["c"]);
-        std::fs::write(home.path().join(FILE), "{").unwrap();
+        std::fs::write(home.path().join(RECORD_FILE), text.replace("\"schema_version\": 1,", "")).unwrap();
+        assert_eq!(later.read_record(&store).runs, ["c"]);
+        std::fs::write(home.path().join(RECORD_FILE), "{").unwrap();
         assert_eq!(later.add(&store, "d").unwrap(), ["d"]);
     }
 

@@ -96,7 +96,7 @@ enum Subcommands {
     #[command(
         after_help = "Example: cargo consensus-bench-servers record etcd --server db1:2379 --for 10m --output load.toml"
     )]
-    Record(record::Record),
+    Record(record::RecordCommand),
     /// Compares two runs, baselines, programs or protocols
     ///
     /// Runs and baselines are measured again, interleaved, if their programs are still available. Two builds of
@@ -143,7 +143,7 @@ enum Subcommands {
                             cargo consensus-bench report latest --format text\n\n\
                             `latest` is the newest run; after `cargo bench`, that is only its last target."
     )]
-    Report(report::Report),
+    Report(report::ReportCommand),
     /// Searches random fault schedules for violated guarantees
     ///
     /// Schedules run in virtual time, and a seed always produces the same schedule.
@@ -224,14 +224,14 @@ enum Subcommands {
 pub fn main(suite: &Suite) -> ExitCode {
     let run = || {
         if std::env::var_os(child::VARIABLE).is_some() {
-            return Ok(answer::take_over(&manifests::added_to(suite)?).unwrap_or(ExitCode::FAILURE));
+            return Ok(answer::take_over(&manifests::extend_suite(suite)?).unwrap_or(ExitCode::FAILURE));
         }
         let definition =
             definition(has_server_preset() || suite.all().iter().any(|one| is_server(&*one.protocol)));
         let command = parse(definition.clone().get_matches())?;
         run_command(suite, command, definition)
     };
-    run().unwrap_or_else(report)
+    run().unwrap_or_else(report_failure)
 }
 
 /// Runs the command line of a suite that has its own flags. These flags are accepted before and after every subcommand,
@@ -243,7 +243,7 @@ pub fn main_with_flags<Flags: clap::Args>(
     suite: impl FnOnce(Vec<Flags>) -> Result<Suite, String>,
 ) -> ExitCode {
     if std::env::var_os(child::VARIABLE).is_some() {
-        return suite(Vec::new()).map_or_else(|error| report(Failure::usage(error)), |suite| main(&suite));
+        return suite(Vec::new()).map_or_else(|error| report_failure(Failure::usage(error)), |suite| main(&suite));
     }
     let definition = with_flags::<Flags>(definition(has_server_preset()));
     let matches = definition.clone().get_matches();
@@ -254,12 +254,12 @@ pub fn main_with_flags<Flags: clap::Args>(
         let command = parse(matches)?;
         run_command(&suite(flags).map_err(|error| Failure::usage(printable(&error)))?, command, definition)
     };
-    run().unwrap_or_else(report)
+    run().unwrap_or_else(report_failure)
 }
 
 /// Returns the commands and flags that every suite has.
 fn definition(has_servers: bool) -> clap::Command {
-    help::grouped(with_own_examples(Arguments::command()), has_servers)
+    help::with_groups(with_own_examples(Arguments::command()), has_servers)
 }
 
 /// Returns whether the program is meant for servers. This checks the preset, because help is printed before flags have
@@ -279,7 +279,7 @@ fn with_flags<Flags: clap::Args>(command: clap::Command) -> clap::Command {
 fn parse(mut matches: clap::ArgMatches) -> Result<Subcommands, Failure> {
     let mut command =
         Arguments::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit()).command;
-    manifests::adopt(names::protocols_of(&mut command))?;
+    manifests::resolve_paths(names::protocol_arguments(&mut command))?;
     Ok(command)
 }
 
@@ -290,9 +290,9 @@ fn run_command(
 ) -> Result<ExitCode, Failure> {
     fit_terminal();
     child::note_that_this_program_answers();
-    let suite = &manifests::added_to(suite)?;
-    names::settle(&mut command, suite);
-    manifests::refuse_folders(names::protocols_of(&mut command), suite)?;
+    let suite = &manifests::extend_suite(suite)?;
+    names::normalize(&mut command, suite);
+    manifests::refuse_folders(names::protocol_arguments(&mut command), suite)?;
     let run = || match command {
         Subcommands::List { protocols, source, format } => list::list(suite, &protocols, &source, format),
         Subcommands::Run(run) => run.run(suite),
@@ -337,7 +337,7 @@ fn run_command(
     }
 }
 
-fn report(failure: Failure) -> ExitCode {
+fn report_failure(failure: Failure) -> ExitCode {
     // An error may quote file names and file contents, so make it safe to print.
     let text = with_own_command(failure.message);
     let lines: Vec<String> = text.lines().map(printable).collect();

@@ -34,7 +34,7 @@ use consensus_bench_run::hooks;
 use consensus_bench_run::job::{Admission, Job};
 use consensus_bench_run::run::Pair;
 use overview::Overview;
-use pace::Pace;
+use pace::WriteThrottle;
 use protocol_core::Descriptor;
 use thiserror::Error;
 
@@ -103,7 +103,7 @@ pub struct Session {
     has_baseline: bool,
     results: RunResults,
     plans: RunPlans,
-    pace: Pace,
+    throttle: WriteThrottle,
     /// The descriptors of the protocols that ran, by name, for the advice.
     descriptors: BTreeMap<String, Descriptor>,
     /// Whether every table is printed, instead of only the short ones.
@@ -117,10 +117,10 @@ pub struct Session {
     /// The state of the overview, or `None` in other runs.
     overview: Option<Overview>,
     /// The number of rows whose tables have been printed, and the notes that were printed with those tables.
-    shown: usize,
-    said: BTreeSet<String>,
+    shown_rows: usize,
+    printed_notes: BTreeSet<String>,
     stopped: bool,
-    worst: u8,
+    exit_code: u8,
 }
 
 impl Session {
@@ -167,17 +167,17 @@ impl Session {
             baseline,
             results,
             plans: RunPlans::default(),
-            pace: Pace::start(),
+            throttle: WriteThrottle::start(),
             descriptors: BTreeMap::new(),
             details: false,
             fails_on_regression: false,
             needs_a_verdict: false,
             knobs: Vec::new(),
             overview: None,
-            shown: 0,
-            said: BTreeSet::new(),
+            shown_rows: 0,
+            printed_notes: BTreeSet::new(),
             stopped: false,
-            worst: EXIT_OK,
+            exit_code: EXIT_OK,
         })
     }
 
@@ -206,22 +206,22 @@ impl Session {
     /// printed and there is no result.
     pub fn run(&mut self, id: &str, pair: &Pair) {
         let admission = Admission::of([(id.into(), pair.clone().into())], &self.store.home);
-        self.note_refusals(&admission);
+        self.record_refusals(&admission);
         admission.admitted.iter().for_each(|(id, job)| self.run_job(id, job));
     }
 
     /// Prints and records the refused jobs. A job that is too large for this machine fails the run, because its numbers
     /// are missing.
-    fn note_refusals(&mut self, admission: &Admission) {
+    fn record_refusals(&mut self, admission: &Admission) {
         admission.refusals().iter().for_each(|line| eprintln!("{}", printable(line)));
         self.plans.refused.extend(admission.refused.iter().cloned());
         if admission.exceeds_machine {
-            self.worst = self.worst.max(EXIT_USAGE);
+            self.exit_code = self.exit_code.max(EXIT_USAGE);
         }
     }
 
     /// Returns the job with its load scaled to suit its protocol, or with the load that the baseline used.
-    pub(crate) fn scaled(&self, job: Job, plan: &Plan) -> Job {
+    pub(crate) fn scale_load(&self, job: Job, plan: &Plan) -> Job {
         let rows = self.baseline.iter().flat_map(|baseline| &baseline.runs).flat_map(|run| &run.rows);
         let mut earlier =
             rows.filter(|row| row.protocol == job.pair.name && row.scenario.name == plan.scenario.name);
@@ -244,24 +244,24 @@ impl Session {
             self.stopped = true;
             return self.failed(id, &format!("{error}\nnothing more runs"));
         }
-        self.keep_topologies(job);
+        self.record_topologies(job);
         let progress = Progress::default();
         let line = Line::show(id, &progress, self.options.verbosity);
         let row = run_with_fresh_lives(job, &folder.path, &progress);
         drop(line);
-        self.enter(id, job, &folder, row);
+        self.record_row(id, job, &folder, row);
     }
 
     /// Records the row that a job produced, and runs the job's post hooks.
-    fn enter(&mut self, id: &str, job: &Job, folder: &RunFolder, mut row: Row) {
+    fn record_row(&mut self, id: &str, job: &Job, folder: &RunFolder, mut row: Row) {
         let pair = &job.pair;
-        self.double(id, job, folder, &mut row);
+        self.run_doubled(id, job, folder, &mut row);
         self.plans.enter(&row);
         let result = &row.result;
         match &result.outcome {
             Outcome::Unsafe => {
                 print_violations(id, &result.safety.violations);
-                self.worst = EXIT_UNSAFE;
+                self.exit_code = EXIT_UNSAFE;
             }
             Outcome::Failed { reason } => self.failed(id, reason),
             Outcome::Completed | Outcome::Interrupted => {}
@@ -272,10 +272,10 @@ impl Session {
         self.results.results.push(result.clone());
         self.descriptors.insert(pair.name.clone(), pair.protocol.descriptor());
         // Hooks are given the path of the results.
-        if self.pace.is_due() || !pair.scenario.hooks.post.is_empty() {
+        if self.throttle.is_due() || !pair.scenario.hooks.post.is_empty() {
             self.write(id, folder);
         }
-        self.remember(id, &row);
+        self.add_to_history(id, &row);
         if let Err(error) = hooks::after(pair, &folder.path, &folder.results_path(), result) {
             self.failed(id, &error.to_string());
         }
@@ -283,7 +283,7 @@ impl Session {
 
     /// Copies custom topologies into the run's manifest, because their files may change or may be missing on other
     /// machines.
-    fn keep_topologies(&mut self, job: &Job) {
+    fn record_topologies(&mut self, job: &Job) {
         for name in job.work.topologies() {
             // An unreadable topology fails its job, which reports the error.
             if topology::built_in(name).is_err()
@@ -295,7 +295,7 @@ impl Session {
     }
 
     /// Adds a row to the history. If the history can't be written, the run fails but keeps its other outputs.
-    fn remember(&mut self, id: &str, row: &Row) {
+    fn add_to_history(&mut self, id: &str, row: &Row) {
         let Some(retention) = self.options.history.clone() else { return };
         if self.history.is_none() {
             match History::open(&self.store.history_path()) {
@@ -317,7 +317,7 @@ impl Session {
     /// Prints a failure and records it in the exit code.
     pub fn failed(&mut self, id: &str, reason: &str) {
         eprintln!("FAILED {id}: {reason}");
-        self.worst = self.worst.max(EXIT_TOOL);
+        self.exit_code = self.exit_code.max(EXIT_TOOL);
     }
 
     /// Returns the results so far.
@@ -340,24 +340,24 @@ impl Session {
             if self.details || !self.only_compares() {
                 self.show(&folder);
             }
-            self.use_baselines();
-            self.advise(&folder);
+            self.compare_and_save();
+            self.write_advice(&folder);
             if !self.options.is_test {
-                reported = self.report(&folder);
+                reported = self.write_reports(&folder);
             }
         } else if self.only_compares() {
-            self.use_baselines();
+            self.compare_and_save();
         }
         if !self.only_compares() {
-            self.tell(reported);
+            self.print_summary(reported);
         }
         if let Some(why) = why_lost() {
             self.failed("standard output", why);
         }
         if interrupt::requested() {
-            return self.worst.max(interrupt::EXIT_INTERRUPTED);
+            return self.exit_code.max(interrupt::EXIT_INTERRUPTED);
         }
-        self.worst
+        self.exit_code
     }
 
     fn folder(&mut self) -> Result<RunFolder, StoreError> {
@@ -386,7 +386,7 @@ impl Session {
         if let Err(error) = self.planned().write(&folder.results_path()) {
             self.failed(id, &error.to_string());
         }
-        self.pace.written_since(begin);
+        self.throttle.record_write(begin);
     }
 }
 

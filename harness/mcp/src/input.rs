@@ -9,14 +9,14 @@ use tokio::sync::watch::{Receiver, Sender, channel};
 /// Standard input, which carries the assistant's messages.
 pub(crate) struct Input {
     stdin: Stdin,
-    is_over: Sender<bool>,
+    is_disconnected: Sender<bool>,
 }
 
 impl Input {
     /// Returns the input, and a receiver whose value becomes `true` at end of file.
     pub(crate) fn new() -> (Self, Receiver<bool>) {
-        let (is_over, over) = channel(false);
-        (Input { stdin: tokio::io::stdin(), is_over }, over)
+        let (is_disconnected, disconnected) = channel(false);
+        (Input { stdin: tokio::io::stdin(), is_disconnected }, disconnected)
     }
 }
 
@@ -29,7 +29,7 @@ impl AsyncRead for Input {
         let before = buffer.filled().len();
         let read = ready!(Pin::new(&mut self.stdin).poll_read(context, buffer));
         if buffer.filled().len() == before && buffer.remaining() > 0 {
-            self.is_over.send_replace(true);
+            self.is_disconnected.send_replace(true);
         }
         Poll::Ready(read)
     }

@@ -25,7 +25,7 @@ const USAGE: &str = "Usage: consensus-bench-mcp PROGRAM\n\nServes PROGRAM, the p
 fn main() -> ExitCode {
     let arguments: Vec<PathBuf> = std::env::args_os().skip(1).map(PathBuf::from).collect();
     if arguments == [PathBuf::from("--store")] {
-        return ended(with_runtime(memory::store()));
+        return exit_code(with_runtime(memory::store()));
     }
     let [program] = &arguments[..] else {
         eprintln!("{USAGE}");
@@ -35,12 +35,12 @@ fn main() -> ExitCode {
         eprintln!("error: there is no program {}", program.display());
         return ExitCode::from(2);
     }
-    ended(with_runtime(serve(Program::new(program.clone()))))
+    exit_code(with_runtime(serve(Program::new(program.clone()))))
 }
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
-fn ended(outcome: Outcome) -> ExitCode {
+fn exit_code(outcome: Outcome) -> ExitCode {
     if let Err(error) = outcome {
         eprintln!("error: {error}");
         return ExitCode::FAILURE;
@@ -54,9 +54,9 @@ fn with_runtime(task: impl Future<Output = Outcome>) -> Outcome {
 
 /// Serves requests until the assistant disconnects, then waits for a running measurement to save its results.
 async fn serve(program: Program) -> Outcome {
-    let (input, is_over) = Input::new();
-    let server = Server::new(program, is_over);
-    let measuring = server.measuring();
+    let (input, is_disconnected) = Input::new();
+    let server = Server::new(program, is_disconnected);
+    let measuring = server.measurement_lock();
     server.serve((input, tokio::io::stdout())).await?.waiting().await?;
     drop(measuring.lock().await);
     Ok(())

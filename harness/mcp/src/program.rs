@@ -8,14 +8,14 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 
 /// The time that a run has to save its results after it is told to stop.
-const LAST_WORDS: Duration = Duration::from_secs(30);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) struct Program {
     path: PathBuf,
 }
 
 /// The output and exit code of a command.
-pub(crate) struct Said {
+pub(crate) struct CommandOutput {
     pub(crate) output: String,
     pub(crate) errors: String,
     /// The exit code, or `None` if a signal ended the process.
@@ -33,7 +33,7 @@ impl Program {
         &self,
         arguments: &[String],
         until: impl Future<Output = ()>,
-    ) -> std::io::Result<Said> {
+    ) -> std::io::Result<CommandOutput> {
         let mut command = Command::new(&self.path);
         command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let child = command.kill_on_drop(true).spawn()?;
@@ -47,10 +47,10 @@ impl Program {
                     kill_process(process, Signal::TERM).ok();
                 }
                 let late = |_| std::io::Error::other("it did not exit after an interrupt");
-                tokio::time::timeout(LAST_WORDS, &mut ended).await.map_err(late)??
+                tokio::time::timeout(SHUTDOWN_TIMEOUT, &mut ended).await.map_err(late)??
             }
         };
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        Ok(Said { output: text(&ended.stdout), errors: text(&ended.stderr), code: ended.status.code() })
+        Ok(CommandOutput { output: text(&ended.stdout), errors: text(&ended.stderr), code: ended.status.code() })
     }
 }

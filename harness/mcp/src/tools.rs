@@ -8,193 +8,193 @@ use serde_json::{Value, json};
 struct Argument {
     name: &'static str,
     about: &'static str,
-    kind: Kind,
+    kind: ArgumentKind,
     required: bool,
 }
 
 #[derive(Clone, Copy)]
-enum Kind {
+enum ArgumentKind {
     /// A positional argument.
-    Word,
+    Positional,
     /// A flag with a value.
     Flag(&'static str),
     /// A flag whose value is never a protocol, and may contain a slash.
-    Text(&'static str),
+    TextFlag(&'static str),
     /// A flag with several values, separated by commas.
-    Names(&'static str),
+    ListFlag(&'static str),
     /// One `--set NAME=VALUE` for each entry of an object.
     Settings,
 }
 
 /// The effect of a command on stored data.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Leaves {
-    Nothing,
+enum DataEffect {
+    ReadOnly,
     /// The command only adds data.
-    More,
+    Additive,
     /// The command may overwrite existing data.
-    Other,
+    Destructive,
 }
 
 pub(crate) struct Command {
     name: &'static str,
     about: &'static str,
     /// The leading arguments of the command line.
-    words: &'static [&'static str],
+    leading_arguments: &'static [&'static str],
     arguments: &'static [Argument],
     /// Whether the command measures. Measurements take a while and must not run concurrently.
     pub(crate) measures: bool,
-    leaves: Leaves,
+    effect: DataEffect,
 }
 
-const fn argument(name: &'static str, kind: Kind, about: &'static str) -> Argument {
+const fn optional(name: &'static str, kind: ArgumentKind, about: &'static str) -> Argument {
     Argument { name, about, kind, required: false }
 }
 
-const fn required(name: &'static str, kind: Kind, about: &'static str) -> Argument {
+const fn required(name: &'static str, kind: ArgumentKind, about: &'static str) -> Argument {
     Argument { name, about, kind, required: true }
 }
 
-const PROTOCOLS: &str = "Names of protocols, as shown by `list`; by default all";
-const RUN: &str = "A run's id, `latest`, or the name of a baseline";
+const PROTOCOLS_HELP: &str = "Names of protocols, as shown by `list`; by default all";
+const RUN_HELP: &str = "A run's id, `latest`, or the name of a baseline";
 
 pub(crate) const COMMANDS: [Command; 9] = [
     Command {
         name: "list",
         about: "Lists the protocols with their tunables, and the scenarios. Call it first: other tools take these names.",
-        words: &["list", "all"],
+        leading_arguments: &["list", "all"],
         arguments: &[],
         measures: false,
-        leaves: Leaves::Nothing,
+        effect: DataEffect::ReadOnly,
     },
     Command {
         name: "run",
         about: "Measures protocols in scenarios, and returns a summary with the run's id and its HTML report. Takes \
                 seconds for a scenario such as low_load, and minutes for all; several protocols are compared under the \
                 same load.",
-        words: &["run", "--quiet"],
+        leading_arguments: &["run", "--quiet"],
         arguments: &[
-            required("scenarios", Kind::Names("--scenario"), "Names of scenarios, as shown by `list`"),
-            argument("protocols", Kind::Names("--protocol"), PROTOCOLS),
-            argument("save", Kind::Flag("--save"), "Keeps the results as a baseline with this name"),
-            argument("settings", Kind::Settings, "Values for tunables, by name"),
+            required("scenarios", ArgumentKind::ListFlag("--scenario"), "Names of scenarios, as shown by `list`"),
+            optional("protocols", ArgumentKind::ListFlag("--protocol"), PROTOCOLS_HELP),
+            optional("save", ArgumentKind::Flag("--save"), "Keeps the results as a baseline with this name"),
+            optional("settings", ArgumentKind::Settings, "Values for tunables, by name"),
         ],
         measures: true,
         // A baseline of the same name is replaced.
-        leaves: Leaves::Other,
+        effect: DataEffect::Destructive,
     },
     Command {
         name: "compare",
         about: "Compares two runs or baselines, and runs both programs side by side if they were saved.",
         // `2m` is the default budget. Only runs and baselines accept the flag, so passing it ensures that an operand is
         // never executed as a program.
-        words: &["compare", "--budget", "2m"],
+        leading_arguments: &["compare", "--budget", "2m"],
         arguments: &[
-            required("a", Kind::Word, RUN),
-            required("b", Kind::Word, "The run or baseline to compare it with"),
+            required("a", ArgumentKind::Positional, RUN_HELP),
+            required("b", ArgumentKind::Positional, "The run or baseline to compare it with"),
         ],
         measures: true,
-        leaves: Leaves::Nothing,
+        effect: DataEffect::ReadOnly,
     },
     Command {
         name: "gate",
         about: "Checks whether the changes in this working tree may be merged. Takes minutes.",
-        words: &["gate", "--format", "markdown"],
+        leading_arguments: &["gate", "--format", "markdown"],
         arguments: &[
-            argument(
+            optional(
                 "base",
-                Kind::Text("--base"),
+                ArgumentKind::TextFlag("--base"),
                 "The commit to compare with; by default the committed baselines",
             ),
-            argument(
+            optional(
                 "tiers",
-                Kind::Names("--tier"),
+                ArgumentKind::ListFlag("--tier"),
                 "Tiers to run: safety, exact, instructions, paired or targets; by default all",
             ),
-            argument("protocols", Kind::Names("--protocol"), PROTOCOLS),
+            optional("protocols", ArgumentKind::ListFlag("--protocol"), PROTOCOLS_HELP),
         ],
         measures: true,
-        leaves: Leaves::More,
+        effect: DataEffect::Additive,
     },
     Command {
         name: "prove",
         about: "Proves that a change makes one protocol faster and keeps it safe, or says why not: CPU time per \
                 commit, counts, conformance tests and 10,000 fault schedules. Commit the change first, or name a \
                 changed library. Its text can be attached to a pull request. Takes many minutes.",
-        words: &["prove", "--format", "markdown"],
+        leading_arguments: &["prove", "--format", "markdown"],
         arguments: &[
-            required("protocol", Kind::Flag("--protocol"), "The protocol, as shown by `list`"),
-            argument(
+            required("protocol", ArgumentKind::Flag("--protocol"), "The protocol, as shown by `list`"),
+            optional(
                 "base",
-                Kind::Text("--base"),
+                ArgumentKind::TextFlag("--base"),
                 "The commit to compare with; by default the merge base of HEAD and its base branch",
             ),
-            argument(
+            optional(
                 "patch",
-                Kind::Text("--patch"),
+                ArgumentKind::TextFlag("--patch"),
                 "A changed library in place of the one that HEAD uses, as CRATE=PATH: raft=../raft-rs. Not with `base`",
             ),
         ],
         measures: true,
-        leaves: Leaves::More,
+        effect: DataEffect::Additive,
     },
     Command {
         name: "recommend",
         about: "Finds what limits the protocols of a run, and which settings to try next.",
-        words: &["recommend", "--format", "markdown"],
+        leading_arguments: &["recommend", "--format", "markdown"],
         arguments: &[
-            argument("run", Kind::Word, RUN),
-            argument("protocols", Kind::Names("--protocol"), PROTOCOLS),
+            optional("run", ArgumentKind::Positional, RUN_HELP),
+            optional("protocols", ArgumentKind::ListFlag("--protocol"), PROTOCOLS_HELP),
         ],
         measures: false,
-        leaves: Leaves::Nothing,
+        effect: DataEffect::ReadOnly,
     },
     Command {
         name: "explain",
         about: "Explains a rule that a recommendation names: how it is found, what helps, when it misleads.",
-        words: &["explain"],
-        arguments: &[argument("rule", Kind::Word, "The rule's name; by default all rules")],
+        leading_arguments: &["explain"],
+        arguments: &[optional("rule", ArgumentKind::Positional, "The rule's name; by default all rules")],
         measures: false,
-        leaves: Leaves::Nothing,
+        effect: DataEffect::ReadOnly,
     },
     Command {
         name: "history",
         about: "Lists earlier results, newest first, with their ids.",
-        words: &["history", "list"],
+        leading_arguments: &["history", "list"],
         arguments: &[
-            argument("protocol", Kind::Flag("--protocol"), "Only results of this protocol"),
-            argument("scenario", Kind::Flag("--scenario"), "Only results of this scenario"),
-            argument("since", Kind::Flag("--since"), "Only results from this recent period, as in 7d"),
+            optional("protocol", ArgumentKind::Flag("--protocol"), "Only results of this protocol"),
+            optional("scenario", ArgumentKind::Flag("--scenario"), "Only results of this scenario"),
+            optional("since", ArgumentKind::Flag("--since"), "Only results from this recent period, as in 7d"),
         ],
         measures: false,
-        leaves: Leaves::Nothing,
+        effect: DataEffect::ReadOnly,
     },
     Command {
         name: "trend",
         about: "Shows lasting changes of metrics over many runs, the worst first.",
-        words: &["history", "trend"],
+        leading_arguments: &["history", "trend"],
         arguments: &[
-            argument("metric", Kind::Flag("--metric"), "Only this metric, such as throughput_per_s"),
-            argument("protocol", Kind::Flag("--protocol"), "Only results of this protocol"),
-            argument("scenario", Kind::Flag("--scenario"), "Only results of this scenario"),
+            optional("metric", ArgumentKind::Flag("--metric"), "Only this metric, such as throughput_per_s"),
+            optional("protocol", ArgumentKind::Flag("--protocol"), "Only results of this protocol"),
+            optional("scenario", ArgumentKind::Flag("--scenario"), "Only results of this scenario"),
         ],
         measures: false,
-        leaves: Leaves::Nothing,
+        effect: DataEffect::ReadOnly,
     },
 ];
 
 impl Command {
-    pub(crate) fn named(name: &str) -> Option<&'static Command> {
+    pub(crate) fn find(name: &str) -> Option<&'static Command> {
         COMMANDS.iter().find(|command| command.name == name)
     }
 
     /// Returns the definition of the tool that is sent to assistants.
-    pub(crate) fn tool(&self) -> Tool {
+    pub(crate) fn to_tool(&self) -> Tool {
         let schema = |argument: &Argument| {
             let mut schema = match argument.kind {
-                Kind::Word | Kind::Flag(_) | Kind::Text(_) => json!({ "type": "string" }),
-                Kind::Names(_) => json!({ "type": "array", "items": { "type": "string" } }),
-                Kind::Settings => json!({ "type": "object", "additionalProperties": { "type": "number" } }),
+                ArgumentKind::Positional | ArgumentKind::Flag(_) | ArgumentKind::TextFlag(_) => json!({ "type": "string" }),
+                ArgumentKind::ListFlag(_) => json!({ "type": "array", "items": { "type": "string" } }),
+                ArgumentKind::Settings => json!({ "type": "object", "additionalProperties": { "type": "number" } }),
             };
             schema["description"] = argument.about.into();
             (argument.name.to_string(), schema)
@@ -208,22 +208,22 @@ impl Command {
         input.insert("additionalProperties".into(), false.into());
         // Without these hints, clients assume that a tool is destructive and accesses external systems.
         let hints = ToolAnnotations::new()
-            .read_only(self.leaves == Leaves::Nothing)
-            .destructive(self.leaves == Leaves::Other)
+            .read_only(self.effect == DataEffect::ReadOnly)
+            .destructive(self.effect == DataEffect::Destructive)
             .open_world(false);
         Tool::new(self.name, self.about, input).with_annotations(hints)
     }
 
     /// Builds the command line, or returns an error that describes the invalid argument.
-    pub(crate) fn line(&self, given: &JsonObject) -> Result<Vec<String>, String> {
+    pub(crate) fn command_line(&self, given: &JsonObject) -> Result<Vec<String>, String> {
         if let Some(unknown) = given.keys().find(|name| self.arguments.iter().all(|one| one.name != **name)) {
             let known: Vec<&str> = self.arguments.iter().map(|one| one.name).collect();
             return Err(format!("`{}` takes no `{unknown}`; it takes: {}", self.name, known.join(", ")));
         }
-        let mut line: Vec<String> = self.words.iter().map(ToString::to_string).collect();
+        let mut line: Vec<String> = self.leading_arguments.iter().map(ToString::to_string).collect();
         for argument in self.arguments {
             match given.get(argument.name).filter(|value| !value.is_null()) {
-                Some(value) => argument.add(value, &mut line)?,
+                Some(value) => argument.append_to(value, &mut line)?,
                 None if argument.required => {
                     return Err(format!("`{}` needs `{}`", self.name, argument.name));
                 }
@@ -235,12 +235,12 @@ impl Command {
 }
 
 impl Argument {
-    fn add(&self, value: &Value, line: &mut Vec<String>) -> Result<(), String> {
+    fn append_to(&self, value: &Value, line: &mut Vec<String>) -> Result<(), String> {
         let wrong = |what: &str| format!("`{}`: {what}", self.name);
         // Only a person may start the commands in a manifest, so paths are refused. Each comma-separated part is
         // checked, because the command line splits lists at commas.
         let is_name = |word: &str| {
-            matches!(self.kind, Kind::Text(_))
+            matches!(self.kind, ArgumentKind::TextFlag(_))
                 || word.split(',').map(str::trim).chain([word]).all(|one| Referent::of(one) == Referent::Name)
         };
         // A value that begins with a dash would be parsed as an option.
@@ -252,9 +252,9 @@ impl Argument {
             _ => Err(wrong(&format!("{value} is not a name"))),
         };
         match self.kind {
-            Kind::Word => line.push(word(value)?),
-            Kind::Flag(flag) | Kind::Text(flag) => line.extend([flag.to_string(), word(value)?]),
-            Kind::Names(flag) => {
+            ArgumentKind::Positional => line.push(word(value)?),
+            ArgumentKind::Flag(flag) | ArgumentKind::TextFlag(flag) => line.extend([flag.to_string(), word(value)?]),
+            ArgumentKind::ListFlag(flag) => {
                 // Some assistants send a single name as a string instead of an array.
                 let names = match value {
                     Value::Array(names) => names.iter().map(word).collect::<Result<Vec<_>, _>>()?,
@@ -264,7 +264,7 @@ impl Argument {
                     line.extend([flag.to_string(), names.join(",")]);
                 }
             }
-            Kind::Settings => {
+            ArgumentKind::Settings => {
                 let settings =
                     value.as_object().ok_or_else(|| wrong("it is not an object of names and numbers"))?;
                 for (name, value) in settings {
@@ -284,7 +284,7 @@ mod tests {
 
     fn line(tool: &str, given: Value) -> Result<String, String> {
         let given = given.as_object().cloned().unwrap_or_default();
-        Command::named(tool).unwrap().line(&given).map(|line| line.join(" "))
+        Command::find(tool).unwrap().command_line(&given).map(|line| line.join(" "))
     }
 
     #[test]

@@ -7,7 +7,7 @@ use regex::Regex;
 use crate::session::Baselines;
 
 /// Criterion's flags that take a value. They are listed so that a value is not mistaken for the filter.
-const WITH_VALUE: [&str; 20] = [
+const FLAGS_WITH_VALUE: [&str; 20] = [
     "-b",
     "-c",
     "-s",
@@ -59,7 +59,7 @@ impl BenchArgs {
     pub fn from_env() -> Self {
         let hidden = std::env::var(BASELINE_VARIABLE).ok();
         Self::parse(std::env::args().skip(1).chain(hidden)).unwrap_or_else(|error| {
-            eprintln!("error: {}", in_one_line(&error));
+            eprintln!("error: {}", describe_filter_error(&error));
             std::process::exit(i32::from(EXIT_USAGE))
         })
     }
@@ -68,7 +68,7 @@ impl BenchArgs {
     pub fn parse(arguments: impl IntoIterator<Item = String>) -> Result<Self, regex::Error> {
         let (mut args, mut filter) = (BenchArgs::default(), None);
         let (mut exact, mut bench, mut ignored) = (false, false, false);
-        for (flag, value) in flags(arguments) {
+        for (flag, value) in pair_flags(arguments) {
             match flag.as_str() {
                 "-s" | "--save-baseline" => args.save_baseline = value,
                 "-b" | "--baseline" => args.baseline = value,
@@ -105,7 +105,7 @@ impl BenchArgs {
 
 /// Describes an invalid filter in one line. The regex error has several lines, which show the pattern with a marker
 /// below it.
-fn in_one_line(error: &regex::Error) -> String {
+fn describe_filter_error(error: &regex::Error) -> String {
     let text = error.to_string();
     let cause = text.lines().last().unwrap_or_default();
     let cause = cause.strip_prefix("error: ").unwrap_or(cause);
@@ -114,34 +114,34 @@ fn in_one_line(error: &regex::Error) -> String {
 
 /// Criterion's flags that control its output and its stored samples.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Manner {
+pub(super) struct CriterionFlags {
     /// Whether `--verbose` was given.
     pub(super) verbose: bool,
     /// Whether `--output-format` was given, which means that a program reads Criterion's output.
     pub(super) has_format: bool,
     /// Whether Criterion's samples are discarded instead of saved as a baseline.
-    pub(super) discards: bool,
+    pub(super) discards_samples: bool,
     /// The baseline whose samples Criterion loads instead of measuring new ones.
-    pub(super) loads: Option<String>,
+    pub(super) load_baseline: Option<String>,
 }
 
-impl Manner {
-    pub(super) fn from_env() -> Manner {
-        Manner::parse(std::env::args().skip(1))
+impl CriterionFlags {
+    pub(super) fn from_env() -> CriterionFlags {
+        CriterionFlags::parse(std::env::args().skip(1))
     }
 
-    fn parse(arguments: impl IntoIterator<Item = String>) -> Manner {
-        let mut manner = Manner::default();
-        for (flag, value) in flags(arguments) {
+    fn parse(arguments: impl IntoIterator<Item = String>) -> CriterionFlags {
+        let mut criterion_flags = CriterionFlags::default();
+        for (flag, value) in pair_flags(arguments) {
             match flag.as_str() {
-                "-v" | "--verbose" => manner.verbose = true,
-                "--output-format" => manner.has_format = true,
-                "--discard-baseline" => manner.discards = true,
-                "--load-baseline" => manner.loads = value,
+                "-v" | "--verbose" => criterion_flags.verbose = true,
+                "--output-format" => criterion_flags.has_format = true,
+                "--discard-baseline" => criterion_flags.discards_samples = true,
+                "--load-baseline" => criterion_flags.load_baseline = value,
                 _ => {}
             }
         }
-        manner
+        criterion_flags
     }
 }
 
@@ -152,7 +152,7 @@ pub(super) fn hide_baseline_from_criterion() {
     #[cfg(unix)]
     {
         use std::os::unix::process::CommandExt;
-        let Some((hidden, others)) = apart(std::env::args().skip(1)) else { return };
+        let Some((hidden, others)) = split_baseline_flag(std::env::args().skip(1)) else { return };
         let Ok(program) = std::env::current_exe() else { return };
         let error = std::process::Command::new(program).args(others).env(BASELINE_VARIABLE, hidden).exec();
         eprintln!("--baseline beside --save-baseline: {error}");
@@ -160,8 +160,8 @@ pub(super) fn hide_baseline_from_criterion() {
 }
 
 /// Splits the arguments into the `--baseline` flag and the rest. Returns `None` unless `--save-baseline` is given too.
-fn apart(arguments: impl IntoIterator<Item = String>) -> Option<(String, Vec<String>)> {
-    let (compared, others): (Vec<_>, Vec<_>) = flags(arguments)
+fn split_baseline_flag(arguments: impl IntoIterator<Item = String>) -> Option<(String, Vec<String>)> {
+    let (compared, others): (Vec<_>, Vec<_>) = pair_flags(arguments)
         .into_iter()
         .partition(|(flag, _)| ["-b", "--baseline", "--baseline-lenient"].contains(&flag.as_str()));
     let saves = others.iter().any(|(flag, _)| ["-s", "--save-baseline"].contains(&flag.as_str()));
@@ -174,7 +174,7 @@ fn apart(arguments: impl IntoIterator<Item = String>) -> Option<(String, Vec<Str
 }
 
 /// Pairs each flag with its value, as Criterion does. Positional arguments have no value.
-fn flags(arguments: impl IntoIterator<Item = String>) -> Vec<(String, Option<String>)> {
+fn pair_flags(arguments: impl IntoIterator<Item = String>) -> Vec<(String, Option<String>)> {
     let mut arguments = arguments.into_iter();
     let mut flags = Vec::new();
     while let Some(argument) = arguments.next() {
@@ -182,13 +182,13 @@ fn flags(arguments: impl IntoIterator<Item = String>) -> Vec<(String, Option<Str
             Some((flag, value)) if flag.starts_with("--") => (flag.to_string(), Some(value.to_string())),
             _ => match argument.split_at_checked(2) {
                 // Accept `-sNAME` and `-s=NAME`.
-                Some((flag, value)) if !value.is_empty() && WITH_VALUE.contains(&flag) => {
+                Some((flag, value)) if !value.is_empty() && FLAGS_WITH_VALUE.contains(&flag) => {
                     (flag.to_string(), Some(value.strip_prefix('=').unwrap_or(value).to_string()))
                 }
                 _ => (argument, None),
             },
         };
-        if WITH_VALUE.contains(&flag.as_str()) && value.is_none() {
+        if FLAGS_WITH_VALUE.contains(&flag.as_str()) && value.is_none() {
             value = arguments.next();
         }
         flags.push((flag, value));
@@ -220,9 +220,9 @@ mod tests {
 
     #[test]
     fn a_baseline_is_hidden_only_where_another_is_saved() {
-        let apart = |line: &str| apart(line.split_whitespace().map(String::from));
-        assert_eq!(apart("--bench --baseline old raft"), None);
-        let (hidden, others) = apart("--bench --save-baseline new --baseline old raft").unwrap();
+        let split_baseline_flag = |line: &str| split_baseline_flag(line.split_whitespace().map(String::from));
+        assert_eq!(split_baseline_flag("--bench --baseline old raft"), None);
+        let (hidden, others) = split_baseline_flag("--bench --save-baseline new --baseline old raft").unwrap();
         assert_eq!(
             (hidden.as_str(), others.join(" ").as_str()),
             ("--baseline=old", "--bench --save-baseline=new raft")
@@ -240,10 +240,10 @@ mod tests {
 
     #[test]
     fn output_flags_are_parsed_in_any_position() {
-        let parse = |line: &str| Manner::parse(line.split_whitespace().map(String::from));
-        assert_eq!(parse("--bench --colour never openraft"), Manner::default());
+        let parse = |line: &str| CriterionFlags::parse(line.split_whitespace().map(String::from));
+        assert_eq!(parse("--bench --colour never openraft"), CriterionFlags::default());
         let all = parse("-v --output-format=bencher --discard-baseline --load-baseline old --baseline x");
-        let expected = Manner { verbose: true, has_format: true, discards: true, loads: Some("old".into()) };
+        let expected = CriterionFlags { verbose: true, has_format: true, discards_samples: true, load_baseline: Some("old".into()) };
         assert_eq!(all, expected);
     }
 
@@ -266,7 +266,7 @@ mod tests {
         assert!(error.is_ok(), "an id is taken as it is");
         let error = BenchArgs::parse(["--bench", "raft("].map(String::from)).unwrap_err();
         assert_eq!(
-            in_one_line(&error),
+            describe_filter_error(&error),
             "the filter is not a regular expression: unclosed group; escape a special character with `\\`"
         );
     }

@@ -9,7 +9,7 @@ use rustix::io::dup;
 use rustix::stdio::{dup2_stderr, dup2_stdout};
 
 /// A guard that redirects standard output and standard error to a file until it is dropped.
-pub(super) struct Aside {
+pub(super) struct OutputCapture {
     file: File,
     output: OwnedFd,
     /// The original standard error, or `None` if it is not redirected. On a terminal, Criterion shows a progress line
@@ -17,25 +17,25 @@ pub(super) struct Aside {
     errors: Option<OwnedFd>,
 }
 
-impl Aside {
+impl OutputCapture {
     /// Starts redirecting, but keeps the progress line on a terminal.
-    pub(super) fn begin() -> io::Result<Aside> {
-        Aside::turned(!io::stdout().is_terminal())
+    pub(super) fn begin() -> io::Result<OutputCapture> {
+        OutputCapture::new(!io::stdout().is_terminal())
     }
 
     /// Starts redirecting both streams.
-    pub(super) fn everything() -> io::Result<Aside> {
-        Aside::turned(true)
+    pub(super) fn begin_all() -> io::Result<OutputCapture> {
+        OutputCapture::new(true)
     }
 
-    fn turned(with_errors: bool) -> io::Result<Aside> {
+    fn new(with_errors: bool) -> io::Result<OutputCapture> {
         let errors = if with_errors { Some(dup(io::stderr())?) } else { None };
-        let aside = Aside { file: tempfile::tempfile()?, output: dup(io::stdout())?, errors };
-        aside.turn()?;
-        Ok(aside)
+        let capture = OutputCapture { file: tempfile::tempfile()?, output: dup(io::stdout())?, errors };
+        capture.redirect()?;
+        Ok(capture)
     }
 
-    fn turn(&self) -> io::Result<()> {
+    fn redirect(&self) -> io::Result<()> {
         io::stdout().flush()?;
         dup2_stdout(&self.file)?;
         if self.errors.is_some() {
@@ -44,7 +44,7 @@ impl Aside {
         Ok(())
     }
 
-    fn back(&self) -> io::Result<()> {
+    fn restore(&self) -> io::Result<()> {
         io::stdout().flush()?;
         dup2_stdout(&self.output)?;
         if let Some(errors) = &self.errors {
@@ -55,26 +55,26 @@ impl Aside {
 
     /// Runs `work` without the redirection, so that a benchmark's own messages are shown. After a panic, the
     /// redirection stays off.
-    pub(super) fn aloud<T>(&self, work: impl FnOnce() -> T) -> T {
+    pub(super) fn suspend<T>(&self, work: impl FnOnce() -> T) -> T {
         // A failed redirection affects only the output, so the error is ignored.
-        self.back().ok();
+        self.restore().ok();
         let done = work();
-        self.turn().ok();
+        self.redirect().ok();
         done
     }
 
     /// Ends the redirection and returns the captured output.
     pub(super) fn end(mut self) -> String {
-        self.back().ok();
-        let mut said = Vec::new();
-        self.file.rewind().and_then(|()| self.file.read_to_end(&mut said)).ok();
-        String::from_utf8_lossy(&said).into_owned()
+        self.restore().ok();
+        let mut captured = Vec::new();
+        self.file.rewind().and_then(|()| self.file.read_to_end(&mut captured)).ok();
+        String::from_utf8_lossy(&captured).into_owned()
     }
 }
 
-impl Drop for Aside {
+impl Drop for OutputCapture {
     fn drop(&mut self) {
-        self.back().ok();
+        self.restore().ok();
     }
 }
 
@@ -106,15 +106,15 @@ mod tests {
 
     fn speak() {
         println!("\nsaid before");
-        let aside = Aside::begin().unwrap();
+        let capture = OutputCapture::begin().unwrap();
         println!("said chatter");
         eprintln!("said more chatter");
-        aside.aloud(|| {
+        capture.suspend(|| {
             println!("said aloud");
             eprintln!("said aloud");
         });
         println!("said the rest");
-        assert_eq!(aside.end(), "said chatter\nsaid more chatter\nsaid the rest\n");
+        assert_eq!(capture.end(), "said chatter\nsaid more chatter\nsaid the rest\n");
         println!("said after");
     }
 }

@@ -17,15 +17,15 @@ use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, BenchmarkId, Criterion, PlottingBackend, Throughput};
 use protocol_core::{Family, Operation, Order};
 
-use super::args::{BenchArgs, Manner, hide_baseline_from_criterion};
-use super::aside::Aside;
-use super::profiler::{PprofProfiler, committed};
-use super::samples::Samples;
-use super::times::{Timed, times_table};
+use super::args::{BenchArgs, CriterionFlags, hide_baseline_from_criterion};
+use super::aside::OutputCapture;
+use super::profiler::{PprofProfiler, count_commits};
+use super::samples::SampleStore;
+use super::times::{LoopTiming, times_table};
 use crate::session::Session;
 
 /// The time that one sample may take before the cluster counts as hung.
-pub(super) const SAMPLE_LIMIT: Duration = Duration::from_secs(60);
+pub(super) const SAMPLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of commands in the round that checks the cluster before Criterion times it.
 const PROBE_COMMANDS: u64 = 100;
 
@@ -41,9 +41,9 @@ pub(super) fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion
     BenchArgs::from_env();
     hide_baseline_from_criterion();
     // Criterion warns that gnuplot is missing before a plotting backend can be chosen.
-    let aside = Aside::everything().ok();
+    let capture = OutputCapture::begin_all().ok();
     let criterion = Criterion::default();
-    drop(aside);
+    drop(capture);
     let criterion = criterion
         .plotting_backend(PlottingBackend::Plotters)
         .sample_size(15)
@@ -59,9 +59,9 @@ pub(super) fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion
 /// The state that a bench target needs to run its closed loops.
 pub(super) struct ClosedLoops<'a> {
     pub(super) criterion: Criterion,
-    pub(super) samples: Samples,
+    pub(super) samples: SampleStore,
     pub(super) args: &'a BenchArgs,
-    pub(super) manner: Manner,
+    pub(super) criterion_flags: CriterionFlags,
 }
 
 impl ClosedLoops<'_> {
@@ -73,8 +73,8 @@ impl ClosedLoops<'_> {
         scenario: &Scenario,
         clients: &[usize],
     ) {
-        let measures = measures(self.args);
-        let talks = talks(self.args, &self.manner);
+        let is_measuring = is_measuring(self.args);
+        let shows_output = shows_output(self.args, &self.criterion_flags);
         // All protocols share one group, so that Criterion's pages show them side by side.
         let mut group = self.criterion.benchmark_group(&scenario.name);
         group.throughput(Throughput::Elements(1));
@@ -84,7 +84,7 @@ impl ClosedLoops<'_> {
             // Skip gossip: a closed loop waits for every response, and an update may miss a replica permanently.
             if protocol.protocol.descriptor().order == Order::Set {
                 let id =
-                    |clients: &usize| format!("{}/{}/{}", scenario.name, protocol.name, parameter(*clients));
+                    |clients: &usize| format!("{}/{}/{}", scenario.name, protocol.name, clients_parameter(*clients));
                 if clients.iter().any(|clients| self.args.wants(&id(clients))) {
                     without.push(protocol.name.as_str());
                 }
@@ -93,21 +93,21 @@ impl ClosedLoops<'_> {
             let pair = protocol.pair(scenario, Limits::default());
             let mut waited = Vec::new();
             for &clients in clients {
-                let parameter = parameter(clients);
+                let parameter = clients_parameter(clients);
                 let id = [scenario.name.as_str(), &protocol.name, &parameter];
                 let started = SystemTime::now();
-                match closed_loop(&mut group, self.args, &pair, clients, talks) {
+                match closed_loop(&mut group, self.args, &pair, clients, shows_output) {
                     Ok(share) => waited.push(share),
                     Err(reason) => {
                         session.failed(&id.join("/"), &reason);
                         continue;
                     }
                 }
-                if !(measures && self.args.wants(&id.join("/"))) {
+                if !(is_measuring && self.args.wants(&id.join("/"))) {
                     continue;
                 }
-                let Some(time) = self.samples.measured(id, started) else {
-                    session.failed(&id.join("/"), &self.samples.why_unmeasured());
+                let Some(time) = self.samples.measured_time(id, started) else {
+                    session.failed(&id.join("/"), &self.samples.no_result_reason());
                     continue;
                 };
                 if let Err(reason) = self.samples.save(id) {
@@ -121,17 +121,17 @@ impl ClosedLoops<'_> {
                         protocol.name
                     ));
                 }
-                let stored = self.samples.beside.as_ref().and_then(|name| self.samples.stored(id, name));
-                times.push(Timed { protocol: protocol.name.clone(), clients, time, stored });
+                let stored = self.samples.shown_baseline.as_ref().and_then(|name| self.samples.stored_time(id, name));
+                times.push(LoopTiming { protocol: protocol.name.clone(), clients, time, stored });
             }
             disturbed.extend(
                 CoreUse::disturbance(&waited, scenario).map(|why| format!("* {}: {why}", protocol.name)),
             );
         }
-        quietly(talks, || group.finish());
-        let table = times_table(&scenario.name, &times, self.samples.beside.as_deref());
+        run_quietly(shows_output, || group.finish());
+        let table = times_table(&scenario.name, &times, self.samples.shown_baseline.as_deref());
         // Criterion's own output already has these numbers.
-        if !table.is_empty() && !talks {
+        if !table.is_empty() && !shows_output {
             say!("{table}");
             disturbed.iter().for_each(|line| say!("{line}"));
             // The overview prints this note in its summary instead.
@@ -147,29 +147,29 @@ impl ClosedLoops<'_> {
 
     /// Writes Criterion's index page, which links to the pages of all benchmarks.
     pub(super) fn finish(&self) {
-        quietly(talks(self.args, &self.manner), || self.criterion.final_summary());
+        run_quietly(shows_output(self.args, &self.criterion_flags), || self.criterion.final_summary());
     }
 }
 
 /// Returns whether Criterion measures, rather than only testing, listing or profiling.
-pub(super) fn measures(args: &BenchArgs) -> bool {
+pub(super) fn is_measuring(args: &BenchArgs) -> bool {
     !args.test && !args.list && !args.profile
 }
 
 /// Returns whether Criterion's own output is shown: in verbose mode, when a program reads it, or when there are no
 /// numbers for a table.
-pub(super) fn talks(args: &BenchArgs, manner: &Manner) -> bool {
-    manner.verbose || manner.has_format || !measures(args)
+pub(super) fn shows_output(args: &BenchArgs, criterion_flags: &CriterionFlags) -> bool {
+    criterion_flags.verbose || criterion_flags.has_format || !is_measuring(args)
 }
 
-/// Runs `work`, and hides Criterion's output unless `talks` is set.
-pub(super) fn quietly(talks: bool, work: impl FnOnce()) {
-    let aside = if talks { None } else { Aside::begin().ok() };
+/// Runs `work`, and hides Criterion's output unless `shows_output` is set.
+pub(super) fn run_quietly(shows_output: bool, work: impl FnOnce()) {
+    let capture = if shows_output { None } else { OutputCapture::begin().ok() };
     work();
-    drop(aside);
+    drop(capture);
 }
 
-pub(super) fn parameter(clients: usize) -> String {
+pub(super) fn clients_parameter(clients: usize) -> String {
     format!("clients={clients}")
 }
 
@@ -181,7 +181,7 @@ pub(super) fn checked_round(
     limit: Duration,
 ) -> Result<Duration, String> {
     let took = closed.round(clients, commands, limit).map_err(|error| error.to_string())?;
-    committed(commands);
+    count_commits(commands);
     let safety = closed.check().map_err(|error| error.to_string())?;
     if !safety.violations.is_empty() {
         print_violations("closed loop", &safety.violations);
@@ -191,7 +191,7 @@ pub(super) fn checked_round(
 }
 
 /// Launches a cluster with its clients, and verifies it with a short round of commands.
-pub(super) fn launched(pair: &Pair, folder: &std::path::Path) -> Result<ClosedStage, String> {
+pub(super) fn launch_checked(pair: &Pair, folder: &std::path::Path) -> Result<ClosedStage, String> {
     let stage = ClosedStage::launch(pair, &pair.scenario, folder).map_err(|error| error.to_string())?;
     checked_round(&stage, 1, PROBE_COMMANDS, pair.limits.start)?;
     Ok(stage)
@@ -204,53 +204,53 @@ pub(super) fn closed_loop(
     args: &BenchArgs,
     pair: &Pair,
     clients: usize,
-    talks: bool,
+    shows_output: bool,
 ) -> Result<f64, String> {
-    let id = format!("{}/{}/{}", pair.scenario.name, pair.name, parameter(clients));
+    let id = format!("{}/{}/{}", pair.scenario.name, pair.name, clients_parameter(clients));
     let wanted = !args.list && args.wants(&id);
     let logs = log_folder().map_err(|error| format!("folder for logs: {error}"))?;
     // Launch the cluster outside the benchmark, because Criterion would count the launch as the first sample.
-    let stage = if wanted { Some(launched(pair, logs.path())?) } else { None };
+    let stage = if wanted { Some(launch_checked(pair, logs.path())?) } else { None };
     if args.profile && stage.as_ref().is_some_and(|closed| !closed.stage().cluster().processes().is_empty()) {
         let why = "`--profile-time` samples this process only, and the replicas run in others";
         return Err(format!("{why}: attach `perf record -p` to those"));
     }
     let core_use = || stage.as_ref().map(|closed| CoreUse::of(&**closed.stage().cluster()));
     let before = core_use();
-    timed(group, (&pair.name, clients), talks, |commands| {
+    time_rounds(group, (&pair.name, clients), shows_output, |commands| {
         let Some(stage) = &stage else { unreachable!("Criterion runs what the filter wants") };
-        checked_round(stage, clients, commands, SAMPLE_LIMIT)
+        checked_round(stage, clients, commands, SAMPLE_TIMEOUT)
     })?;
     Ok(core_use().zip(before).map_or(0.0, |(after, before)| after.share_waited_since(&before)))
 }
 
 /// The minimum number of commands per client in a round with several clients.
-const LEAST_EACH: u64 = 4;
+const MIN_COMMANDS_PER_CLIENT: u64 = 4;
 
 /// Lets Criterion time `round`, which receives the number of commands to commit. Stops at the first round that fails.
-pub(super) fn timed(
+pub(super) fn time_rounds(
     group: &mut BenchmarkGroup<'_, WallTime>,
     (name, clients): (&str, usize),
-    talks: bool,
+    shows_output: bool,
     mut round: impl FnMut(u64) -> Result<Duration, String>,
 ) -> Result<(), String> {
-    let aside = if talks { None } else { Aside::begin().ok() };
+    let capture = if shows_output { None } else { OutputCapture::begin().ok() };
     let mut failure = None;
     // Criterion has no way for a benchmark to fail, so a failure unwinds through it.
     let run = catch_unwind(AssertUnwindSafe(|| {
-        group.bench_function(BenchmarkId::new(name, parameter(clients)), |bencher| {
+        group.bench_function(BenchmarkId::new(name, clients_parameter(clients)), |bencher| {
             bencher.iter_custom(|commands| {
                 // For a slow protocol, Criterion asks for only a few commands. That would measure the latency of a
                 // single command rather than the time per command under concurrency.
-                let sent = if clients > 1 { commands.max(LEAST_EACH * clients as u64) } else { commands };
+                let sent = if clients > 1 { commands.max(MIN_COMMANDS_PER_CLIENT * clients as u64) } else { commands };
                 let mut work = || {
                     if interrupt::requested() {
                         exit(i32::from(interrupt::EXIT_INTERRUPTED));
                     }
                     Ok(round(sent)?.mul_f64(commands as f64 / sent as f64))
                 };
-                let took = match &aside {
-                    Some(aside) => aside.aloud(work),
+                let took = match &capture {
+                    Some(capture) => capture.suspend(work),
                     None => work(),
                 };
                 took.unwrap_or_else(|error| {
@@ -260,11 +260,11 @@ pub(super) fn timed(
             });
         });
     }));
-    let said = aside.map(Aside::end).unwrap_or_default();
+    let captured = capture.map(OutputCapture::end).unwrap_or_default();
     match (run, failure) {
         (_, Some(failure)) => Err(failure),
         (Err(_), None) => {
-            eprint!("{said}");
+            eprint!("{captured}");
             Err("the benchmark panicked; its message is above".into())
         }
         (Ok(()), None) => Ok(()),

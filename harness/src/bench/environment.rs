@@ -29,7 +29,7 @@ pub(super) fn chosen_protocols(usual: &[&str], args: &BenchArgs) -> Vec<String> 
 
 pub(super) fn configured_plans() -> Result<Plans, ScenarioError> {
     match variable(FILE_VARIABLE) {
-        Some(path) => Plans::read(&from_caller(path.into())),
+        Some(path) => Plans::read(&resolve_from_caller(path.into())),
         None => Plans::of_profile(&preset()),
     }
 }
@@ -51,7 +51,7 @@ pub(super) fn has_quick_loads() -> bool {
 
 /// Resolves a path against the folder in which the user ran cargo. Falls back to the package's folder if the file
 /// exists only there.
-fn from_caller(path: PathBuf) -> PathBuf {
+fn resolve_from_caller(path: PathBuf) -> PathBuf {
     let meant = folder_of_caller().join(&path);
     if !meant.is_file() && path.is_file() { path } else { meant }
 }

@@ -8,41 +8,41 @@ use consensus_bench_run::suite::Suite;
 
 use super::args::BenchArgs;
 use super::environment::configured_plans;
-use super::piece::{Closed, Piece, Unusable};
+use super::piece::{ClosedLoopMode, Piece, SetupError};
 use crate::call::Call;
 
 /// The reason why a target runs nothing.
 pub(super) enum Unmatched {
     /// An earlier target of the same `cargo bench` has already run the matching benchmarks.
-    Served,
+    AlreadyRun,
     /// The filter matches no benchmark. The string is the error message.
-    Nothing(String),
+    NoBenchmark(String),
 }
 
 /// Returns the pieces that a target runs under the filter, and whether the filter has matched in an earlier target.
-pub(super) fn matched(
+pub(super) fn match_filter(
     own: Vec<Piece>,
     suite: &Suite,
     args: &BenchArgs,
 ) -> Result<(Vec<Piece>, bool), Unmatched> {
-    let Some(pattern) = asked(args) else { return Ok((own, false)) };
+    let Some(pattern) = required_filter(args) else { return Ok((own, false)) };
     let (call, store) = (Call::of_this_process(), Store::from_environment(""));
-    let earlier = call.and_then(|call| call.matched(&store));
-    let (pieces, stood_in) = chosen(own, suite, args, earlier.as_deref());
+    let earlier = call.and_then(|call| call.earlier_matches(&store));
+    let (pieces, stood_in) = select_pieces(own, suite, args, earlier.as_deref());
     match (pieces.is_empty(), earlier) {
-        (true, Some(_)) => Err(Unmatched::Served),
+        (true, Some(_)) => Err(Unmatched::AlreadyRun),
         (true, None) => {
             let names = Vec::from_iter(suite.all().iter().map(|protocol| protocol.name.as_str()));
-            Err(Unmatched::Nothing(match args.profile {
+            Err(Unmatched::NoBenchmark(match args.profile {
                 true => format!(
                     "`--profile-time` samples only closed loops, and none matches `{pattern}`; try `--bench commit`, or `cargo consensus-bench profile`"
                 ),
-                false => explained(pattern, &names),
+                false => describe_no_match(pattern, &names),
             }))
         }
         (false, earlier) => {
             // If this cannot be recorded, a later target merely repeats the same benchmarks.
-            call.map(|call| call.note_match(&store, stood_in));
+            call.map(|call| call.record_match(&store, stood_in));
             Ok((pieces, earlier.is_some()))
         }
     }
@@ -50,7 +50,7 @@ pub(super) fn matched(
 
 /// Returns the matching pieces, and the ids of their benchmarks if they belong to other targets. `earlier` holds the
 /// ids that earlier targets ran on behalf of others, or is `None` if the filter has not matched yet.
-fn chosen(
+fn select_pieces(
     own: Vec<Piece>,
     suite: &Suite,
     args: &BenchArgs,
@@ -59,32 +59,32 @@ fn chosen(
     let is_open = |piece: &Piece| {
         // A piece with reads has the ids of the plain scenario, but does other work.
         let done = earlier.filter(|_| piece.plan.read_percent.is_none()).unwrap_or_default();
-        piece.wanted(args).iter().any(|id| !done.contains(id))
+        piece.matching_ids(args).iter().any(|id| !done.contains(id))
     };
     let own = Vec::from_iter(own.into_iter().filter(is_open));
     if !own.is_empty() || earlier.is_some() {
         return (own, Vec::new());
     }
-    let others = Vec::from_iter(everything(suite).unwrap_or_default().into_iter().filter(is_open));
-    let ids = others.iter().flat_map(|piece| piece.wanted(args)).collect();
+    let others = Vec::from_iter(all_pieces(suite).unwrap_or_default().into_iter().filter(is_open));
+    let ids = others.iter().flat_map(|piece| piece.matching_ids(args)).collect();
     (others, ids)
 }
 
 /// Returns the closed loops of `commit` and every scenario, as their own targets run them.
-pub(super) fn everything(suite: &Suite) -> Result<Vec<Piece>, Unusable> {
+pub(super) fn all_pieces(suite: &Suite) -> Result<Vec<Piece>, SetupError> {
     let plans = configured_plans()?.all.into_iter();
-    let scenarios = plans.filter_map(|plan| Piece::of(plan, suite, Closed::Scenario).ok());
+    let scenarios = plans.filter_map(|plan| Piece::new(plan, suite, ClosedLoopMode::Scenario).ok());
     Ok([Piece::commit(suite)?].into_iter().chain(scenarios).collect())
 }
 
 /// Returns the filter that must match a benchmark, or `None` without a filter or with `--list`, whose output may be
 /// empty.
-pub(super) fn asked(args: &BenchArgs) -> Option<&str> {
+pub(super) fn required_filter(args: &BenchArgs) -> Option<&str> {
     let pattern = args.exact.as_deref().or(args.filter.as_ref().map(|filter| filter.as_str()));
     pattern.filter(|pattern| !pattern.is_empty() && !args.list)
 }
 
-fn explained(pattern: &str, protocols: &[&str]) -> String {
+fn describe_no_match(pattern: &str, protocols: &[&str]) -> String {
     let letters = |name: &str| -> String {
         name.chars().filter(|c| c.is_alphanumeric()).flat_map(char::to_lowercase).collect()
     };
@@ -102,22 +102,22 @@ mod tests {
 
     #[test]
     fn mistyped_filter_gets_a_suggestion() {
-        let explained = |pattern| explained(pattern, &["openraft", "raft-rs"]);
+        let describe_no_match = |pattern| describe_no_match(pattern, &["openraft", "raft-rs"]);
         assert_eq!(
-            explained("raft_rs"),
+            describe_no_match("raft_rs"),
             "no benchmark matches `raft_rs`, so nothing ran; did you mean `raft-rs`? `-- --list` lists all benchmarks"
         );
-        assert!(explained("paxos").contains("SCENARIO/PROTOCOL/…, with the protocols openraft, raft-rs: "));
+        assert!(describe_no_match("paxos").contains("SCENARIO/PROTOCOL/…, with the protocols openraft, raft-rs: "));
     }
 
     #[test]
     fn matching_scenario_runs_once_across_bench_targets() {
         let suite = Suite::default().select(&["no-op".into()]).unwrap();
         let run = |target: &str, filter: &str, earlier: Option<&[String]>| {
-            let own = Piece::of(configured_plans().unwrap().take(target).unwrap(), &suite, Closed::Scenario)
+            let own = Piece::new(configured_plans().unwrap().take(target).unwrap(), &suite, ClosedLoopMode::Scenario)
                 .unwrap();
             let args = BenchArgs::parse(["--bench", filter].map(String::from)).unwrap();
-            let (pieces, stood_in) = chosen(vec![own], &suite, &args, earlier);
+            let (pieces, stood_in) = select_pieces(vec![own], &suite, &args, earlier);
             (Vec::from_iter(pieces.into_iter().map(|piece| piece.plan.scenario.name)).join(" "), stood_in)
         };
         assert_eq!(run("cost", "no-op", None), ("cost".into(), Vec::new()));
@@ -131,10 +131,10 @@ mod tests {
     #[test]
     fn match_is_required_only_with_a_filter() {
         let parse = |line: &str| BenchArgs::parse(line.split_whitespace().map(String::from)).unwrap();
-        assert_eq!(asked(&parse("--bench --baseline before raft_rs")), Some("raft_rs"));
-        assert_eq!(asked(&parse("--bench --test --exact commit/raft_rs")), Some("commit/raft_rs"));
+        assert_eq!(required_filter(&parse("--bench --baseline before raft_rs")), Some("raft_rs"));
+        assert_eq!(required_filter(&parse("--bench --test --exact commit/raft_rs")), Some("commit/raft_rs"));
         for line in ["--bench --baseline before", "--bench --list raft_rs", "--list --ignored", "--ignored"] {
-            assert_eq!(asked(&parse(line)), None, "{line}");
+            assert_eq!(required_filter(&parse(line)), None, "{line}");
         }
     }
 }

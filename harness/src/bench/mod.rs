@@ -31,9 +31,9 @@ use criterion::measurement::WallTime;
 pub use environment::{FILE_VARIABLE, PRESET_VARIABLE, PROFILE_VARIABLE, PROTOCOLS_VARIABLE};
 use environment::{chosen_protocols, configured_plans};
 pub use overhead::{Bare, Commit, overhead};
-use piece::{Closed, Piece, Unusable, commit_scenario};
+use piece::{ClosedLoopMode, Piece, SetupError, commit_scenario};
 pub use profiler::PprofProfiler;
-use target::{Target, usage};
+use target::{BenchTarget, usage_error};
 
 /// Runs the overview of these protocols: the main scenarios in a short form, then one summary with measured advice.
 ///
@@ -45,12 +45,12 @@ pub fn overview_of(protocols: &[&str], suite: &Suite) -> ExitCode {
 
 /// Runs the target `commit`, which has only the closed loop, with 1, 64 and 256 clients.
 pub fn commit(suite: &Suite) -> ExitCode {
-    run(suite, || Ok(Target::of("commit", vec![Piece::commit(suite)?])))
+    run(suite, || Ok(BenchTarget::new("commit", vec![Piece::commit(suite)?])))
 }
 
 /// Runs [`commit`] for the given protocols only, unless a filter or [`PROTOCOLS_VARIABLE`] selects others.
 pub fn commit_of(protocols: &[&str], suite: &Suite) -> ExitCode {
-    run(suite, || Ok(Target::of("commit", vec![Piece::commit(&usual("commit", protocols, suite)?)?])))
+    run(suite, || Ok(BenchTarget::new("commit", vec![Piece::commit(&select_protocols("commit", protocols, suite)?)?])))
 }
 
 /// Runs one benchmark of the target `commit` in another target's `group`, whose name is `name`.
@@ -69,13 +69,13 @@ pub fn commit_closed_loop(
 /// Runs the named scenarios. For a load scenario, Criterion first times a closed loop with the scenario's clients. The
 /// harness then measures the scenario itself.
 pub fn scenarios(names: &[&str], suite: &Suite) -> ExitCode {
-    run(suite, || of_scenarios(names, suite))
+    run(suite, || scenarios_target(names, suite))
 }
 
 /// Runs [`scenarios`] for the given protocols only, unless a filter or [`PROTOCOLS_VARIABLE`] selects others. This
 /// keeps slow scenarios from running for every protocol by default.
 pub fn scenarios_of(names: &[&str], protocols: &[&str], suite: &Suite) -> ExitCode {
-    run(suite, || of_scenarios(names, &usual(names.first().unwrap_or(&""), protocols, suite)?))
+    run(suite, || scenarios_target(names, &select_protocols(names.first().unwrap_or(&""), protocols, suite)?))
 }
 
 /// Returns `None`, so that the caller runs its scenarios in full, unless this process was started to measure a part of another
@@ -89,32 +89,32 @@ pub fn overview(_names: &[&str], _protocols: &[&str], suite: &Suite) -> Option<E
 pub fn reads(percent: f64, suite: &Suite) -> ExitCode {
     run(suite, || {
         let plan = Plan { read_percent: Some(percent), ..configured_plans()?.take("latency")? };
-        Ok(Target::of("reads", vec![Piece::of(plan, suite, Closed::Nothing)?]))
+        Ok(BenchTarget::new("reads", vec![Piece::new(plan, suite, ClosedLoopMode::Off)?]))
     })
 }
 
 /// Runs every scenario of the preset for every protocol, without Criterion.
 pub fn comprehensive(suite: &Suite) -> ExitCode {
     run(suite, || {
-        let pieces = Piece::all(configured_plans()?.take_all(), suite, Closed::Nothing)?;
-        Ok(Target::of("comprehensive", pieces))
+        let pieces = Piece::from_plans(configured_plans()?.take_all(), suite, ClosedLoopMode::Off)?;
+        Ok(BenchTarget::new("comprehensive", pieces))
     })
 }
 
 /// Runs a target, unless this process was started to measure a part of another run.
-fn run(suite: &Suite, target: impl FnOnce() -> Result<Target, Unusable>) -> ExitCode {
+fn run(suite: &Suite, target: impl FnOnce() -> Result<BenchTarget, SetupError>) -> ExitCode {
     take_over(suite)
-        .unwrap_or_else(|| target().map_or_else(|error| usage(&error), |target| target.run(suite)))
+        .unwrap_or_else(|| target().map_or_else(|error| usage_error(&error), |target| target.run(suite)))
 }
 
-fn of_scenarios(names: &[&str], suite: &Suite) -> Result<Target, Unusable> {
+fn scenarios_target(names: &[&str], suite: &Suite) -> Result<BenchTarget, SetupError> {
     let file = configured_plans()?;
     let plans = names.iter().map(|name| file.take(name)).collect::<Result<_, _>>()?;
-    Ok(Target::of(names.first().unwrap_or(&"scenarios"), Piece::all(plans, suite, Closed::Scenario)?))
+    Ok(BenchTarget::new(names.first().unwrap_or(&"scenarios"), Piece::from_plans(plans, suite, ClosedLoopMode::Scenario)?))
 }
 
 /// Returns the protocols that a target measures, and prints how to select the others.
-fn usual(target: &str, protocols: &[&str], suite: &Suite) -> Result<Suite, Unusable> {
+fn select_protocols(target: &str, protocols: &[&str], suite: &Suite) -> Result<Suite, SetupError> {
     let args = BenchArgs::from_env();
     let asked = chosen_protocols(protocols, &args);
     let selected = suite.select(&asked)?;

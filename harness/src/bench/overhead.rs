@@ -20,19 +20,19 @@ use consensus_bench_table::quantity::{self, NOTHING};
 use criterion::measurement::WallTime;
 use criterion::{BenchmarkGroup, SamplingMode, Throughput};
 
-use super::args::{BenchArgs, Manner};
+use super::args::{BenchArgs, CriterionFlags};
 use super::closed::configured_criterion;
-use super::closed::{SAMPLE_LIMIT, checked_round, launched, measures, parameter, quietly, talks, timed};
+use super::closed::{SAMPLE_TIMEOUT, checked_round, launch_checked, is_measuring, clients_parameter, run_quietly, shows_output, time_rounds};
 use super::piece::commit_scenario;
-use super::samples::{Samples, Time};
-use super::target::{failed, usage};
-use super::times::{Timed, shown};
+use super::samples::{SampleStore, TimeEstimate};
+use super::target::{report_error, usage_error};
+use super::times::{LoopTiming, format_timing};
 
 /// The number of blocks that Criterion requests for each side, and their total duration. Blocks are short enough that
 /// the machine's noise affects both sides of a pair.
 const BLOCKS: usize = 30;
-const MEASURE: Duration = Duration::from_millis(500);
-const WARM_UP: Duration = Duration::from_millis(150);
+const MEASUREMENT_TIME: Duration = Duration::from_millis(500);
+const WARM_UP_TIME: Duration = Duration::from_millis(150);
 /// The seed that determines which side runs first in each pair.
 const SEED: u64 = 1;
 
@@ -52,18 +52,18 @@ pub struct Bare<'a> {
 pub fn overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> ExitCode {
     const GROUP: &str = "overhead";
     let criterion = configured_criterion(|criterion| {
-        criterion.sample_size(BLOCKS).measurement_time(MEASURE).warm_up_time(WARM_UP)
+        criterion.sample_size(BLOCKS).measurement_time(MEASUREMENT_TIME).warm_up_time(WARM_UP_TIME)
     });
-    let (args, manner) = (BenchArgs::from_env(), Manner::from_env());
+    let (args, criterion_flags) = (BenchArgs::from_env(), CriterionFlags::from_env());
     let scenario = match commit_scenario() {
         Ok(scenario) => Scenario { name: GROUP.into(), ..scenario },
-        Err(error) => return usage(&error),
+        Err(error) => return usage_error(&error),
     };
-    let samples = Samples::of(&args, &manner);
-    if let Some(missing) = samples.missing(&args, GROUP) {
-        return failed(&missing, EXIT_BASELINE);
+    let samples = SampleStore::new(&args, &criterion_flags);
+    if let Some(missing) = samples.missing_baseline_error(&args, GROUP) {
+        return report_error(&missing, EXIT_BASELINE);
     }
-    let talks = talks(&args, &manner);
+    let shows_output = shows_output(&args, &criterion_flags);
     let mut criterion = samples.configure(criterion);
     let mut group = criterion.benchmark_group(GROUP);
     // All blocks have the same length, so that their ratios have equal weight.
@@ -71,26 +71,26 @@ pub fn overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> ExitCode {
     let (mut rows, mut code) = (Vec::new(), ExitCode::SUCCESS);
     for bare in bare {
         let row = suite.get(bare.protocol).map_err(|error| error.to_string()).and_then(|protocol| {
-            Sides { protocol, clients, bare, scenario: &scenario, args: &args }
-                .run(&mut group, &samples, talks)
+            OverheadBench { protocol, clients, bare, scenario: &scenario, args: &args }
+                .run(&mut group, &samples, shows_output)
         });
         match row {
             // The filter may exclude both benchmarks of a library.
             Ok(row) if row.bare.is_none() && row.adapter.is_none() => {}
             Ok(row) => rows.push(row),
-            Err(reason) => code = failed(&format!("{GROUP}/{}: {reason}", bare.protocol), EXIT_TOOL),
+            Err(reason) => code = report_error(&format!("{GROUP}/{}: {reason}", bare.protocol), EXIT_TOOL),
         }
     }
-    quietly(talks, || group.finish());
-    quietly(talks, || criterion.final_summary());
+    run_quietly(shows_output, || group.finish());
+    run_quietly(shows_output, || criterion.final_summary());
     if !rows.is_empty() {
-        say!("\n{}", table(&rows, clients));
+        say!("\n{}", format_table(&rows, clients));
     }
     code
 }
 
 /// A bare program and its adapter, which are measured together.
-struct Sides<'a> {
+struct OverheadBench<'a> {
     protocol: &'a Registration,
     clients: usize,
     bare: &'a Bare<'a>,
@@ -99,44 +99,44 @@ struct Sides<'a> {
 }
 
 /// The results for one library.
-struct Row {
+struct OverheadRow {
     protocol: String,
-    bare: Option<Timed>,
-    adapter: Option<Timed>,
+    bare: Option<LoopTiming>,
+    adapter: Option<LoopTiming>,
     /// The times per commit of each pair of blocks: the bare program's, then the adapter's.
     pairs: Vec<(f64, f64)>,
 }
 
-impl Sides<'_> {
+impl OverheadBench<'_> {
     fn run(
         &self,
         group: &mut BenchmarkGroup<'_, WallTime>,
-        samples: &Samples,
-        talks: bool,
-    ) -> Result<Row, String> {
+        samples: &SampleStore,
+        shows_output: bool,
+    ) -> Result<OverheadRow, String> {
         let pair = self.protocol.pair(self.scenario, Limits::default());
         let names = [format!("bare-{}", pair.name), pair.name.clone()];
-        let parameter = parameter(self.clients);
+        let parameter = clients_parameter(self.clients);
         let ids = names.each_ref().map(|name| [self.scenario.name.as_str(), name, &parameter]);
         let wanted = ids.map(|id| !self.args.list && self.args.wants(&id.join("/")));
         // Do not interleave when profiling, or when the filter selects only one side.
-        let in_turns = wanted == [true; 2] && measures(self.args);
+        let in_turns = wanted == [true; 2] && is_measuring(self.args);
         let mut pairs = Vec::new();
         let mut times = [None, None];
         for (side, id) in ids.iter().enumerate() {
             let started = SystemTime::now();
             let sides = [in_turns || side == 0, in_turns || side == 1].map(|runs| runs && wanted[side]);
-            pairs.extend(self.benchmark(group, (&pair, &names[side]), side, sides, talks)?);
-            let Some(time) = samples.measured(*id, started).filter(|_| measures(self.args)) else { continue };
+            pairs.extend(self.benchmark(group, (&pair, &names[side]), side, sides, shows_output)?);
+            let Some(time) = samples.measured_time(*id, started).filter(|_| is_measuring(self.args)) else { continue };
             samples.save(*id)?;
-            let stored = samples.beside.as_ref().and_then(|name| samples.stored(*id, name));
-            times[side] = Some(Timed { protocol: pair.name.clone(), clients: self.clients, time, stored });
+            let stored = samples.shown_baseline.as_ref().and_then(|name| samples.stored_time(*id, name));
+            times[side] = Some(LoopTiming { protocol: pair.name.clone(), clients: self.clients, time, stored });
         }
         let [mut bare, mut adapter] = times;
         // Criterion measured one side after the other, so its times would contradict the ratio.
-        of_blocks(&mut bare, pairs.iter().map(|pair| pair.0));
-        of_blocks(&mut adapter, pairs.iter().map(|pair| pair.1));
-        Ok(Row { protocol: pair.name, bare, adapter, pairs })
+        estimate_from_blocks(&mut bare, pairs.iter().map(|pair| pair.0));
+        estimate_from_blocks(&mut adapter, pairs.iter().map(|pair| pair.1));
+        Ok(OverheadRow { protocol: pair.name, bare, adapter, pairs })
     }
 
     /// Lets Criterion time one side while the other side is interleaved with it. Returns the times of the pairs of
@@ -147,18 +147,18 @@ impl Sides<'_> {
         (pair, name): (&Pair, &str),
         side: usize,
         runs: [bool; 2],
-        talks: bool,
+        shows_output: bool,
     ) -> Result<Vec<(f64, f64)>, String> {
         let logs = log_folder().map_err(|error| format!("folder for logs: {error}"))?;
         let mut bare = runs[0].then(|| (self.bare.launch)());
-        let adapter = if runs[1] { Some(launched(pair, logs.path())?) } else { None };
+        let adapter = if runs[1] { Some(launch_checked(pair, logs.path())?) } else { None };
         let mut blocks: Vec<(u64, [f64; 2])> = Vec::new();
-        timed(group, (name, self.clients), talks, |commands| {
+        time_rounds(group, (name, self.clients), shows_output, |commands| {
             let mut took = [Duration::ZERO; 2];
             for turn in order(2, blocks.len() as u64, SEED) {
                 took[turn] = match (turn, &mut bare, &adapter) {
                     (0, Some(commit), _) => commit(commands),
-                    (1, _, Some(stage)) => checked_round(stage, self.clients, commands, SAMPLE_LIMIT)?,
+                    (1, _, Some(stage)) => checked_round(stage, self.clients, commands, SAMPLE_TIMEOUT)?,
                     _ => continue,
                 };
             }
@@ -173,19 +173,19 @@ impl Sides<'_> {
 }
 
 /// Replaces a side's time with an estimate from its blocks, if there are enough of them.
-fn of_blocks(timed: &mut Option<Timed>, blocks: impl Iterator<Item = f64>) {
+fn estimate_from_blocks(timed: &mut Option<LoopTiming>, blocks: impl Iterator<Item = f64>) {
     let blocks: Vec<f64> = blocks.collect();
     let found = hodges_lehmann(&blocks).zip(hodges_lehmann_interval(&blocks));
     if let (Some(timed), Some((ns, (lower, upper)))) = (timed, found) {
-        timed.time = Time { ns, lower, upper };
+        timed.time = TimeEstimate { ns, lower, upper };
     }
 }
 
-fn table(rows: &[Row], clients: usize) -> String {
+fn format_table(rows: &[OverheadRow], clients: usize) -> String {
     let mut table = Table::new(&["library", "bare", "through its adapter", "adapter ÷ bare"]);
     for row in rows {
-        let time = |timed: &Option<Timed>| timed.as_ref().map_or_else(|| NOTHING.into(), shown);
-        let ratio = ratio(&row.pairs).unwrap_or_else(|| NOTHING.into());
+        let time = |timed: &Option<LoopTiming>| timed.as_ref().map_or_else(|| NOTHING.into(), format_timing);
+        let ratio = format_ratio(&row.pairs).unwrap_or_else(|| NOTHING.into());
         table.add_row([row.protocol.clone(), time(&row.bare), time(&row.adapter), ratio]);
     }
     let shown = format!(
@@ -201,7 +201,7 @@ fn table(rows: &[Row], clients: usize) -> String {
 }
 
 /// Formats the ratio of the adapter's time to the bare program's, with the confidence interval of the signed-rank test.
-fn ratio(pairs: &[(f64, f64)]) -> Option<String> {
+fn format_ratio(pairs: &[(f64, f64)]) -> Option<String> {
     let logs = log_ratios(pairs);
     let (ratio, (lower, upper)) = (hodges_lehmann(&logs)?, hodges_lehmann_interval(&logs)?);
     let [ratio, lower, upper] = [ratio, lower, upper].map(|log| quantity::count(log.exp()));
@@ -218,7 +218,7 @@ mod tests {
         let mut pairs: Vec<(f64, f64)> =
             (0..40).map(|pair| f64::from(1 + pair / 10)).map(|slow| (100.0 * slow, 125.0 * slow)).collect();
         pairs[7].1 *= 50.0;
-        assert_eq!(ratio(&pairs).unwrap(), "1.25 [1.25 to 1.25]");
-        assert_eq!(ratio(&pairs[..3]), None, "too few for an interval");
+        assert_eq!(format_ratio(&pairs).unwrap(), "1.25 [1.25 to 1.25]");
+        assert_eq!(format_ratio(&pairs[..3]), None, "too few for an interval");
     }
 }

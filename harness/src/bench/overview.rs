@@ -8,25 +8,25 @@ use consensus_bench_run::suite::{Registration, Suite};
 
 use super::args::BenchArgs;
 use super::environment::{FILE_VARIABLE, chosen_protocols, configured_plans, has_quick_loads};
-use super::matching::everything;
-use super::piece::{Closed, Piece, Unusable};
-use super::target::Target;
+use super::matching::all_pieces;
+use super::piece::{ClosedLoopMode, Piece, SetupError};
+use super::target::BenchTarget;
 
 const LABEL: &str = "overview";
 /// The scenarios that have a table of their own, and run first.
-const WITH_TABLES: [&str; 5] = ["cost", "wan", "long_life", "scalability", "stress"];
+const SCENARIOS_WITH_TABLES: [&str; 5] = ["cost", "wan", "long_life", "scalability", "stress"];
 /// The scenarios that only the summary and the report show.
-const SUMMARISED: [&str; 6] =
+const SUMMARISED_SCENARIOS: [&str; 6] =
     ["virtual_byzantine", "low_load", "resources", "throughput", "durable", "fault_tolerance"];
 /// The number of faults that are kept from a scenario's list in real time.
-const FAULTS: usize = 1;
+const MAX_FAULTS: usize = 1;
 /// The number of cluster sizes in a sweep, and its client counts. Only the best closed loop of each size is shown.
-const SIZES: usize = 3;
+const MAX_SIZES: usize = 3;
 const CLIENTS: [usize; 2] = [16, 256];
 /// The maximum durations of the phases before the throughput search, in seconds. Each cluster of the search repeats the
 /// warm-up.
-const WARM_UP_S: f64 = 0.1;
-const RAMP_S: f64 = 0.5;
+const MAX_WARM_UP_S: f64 = 0.1;
+const MAX_RAMP_S: f64 = 0.5;
 /// The relative precision at which the throughput search ends. A shared machine's speed varies by more than this.
 const PRECISION: f64 = 0.06;
 /// The precision with a log on disk, whose speed varies even more.
@@ -40,23 +40,23 @@ const LOW_LOAD_S: f64 = 2.0;
 
 /// Returns the overview of the chosen protocols. Returns all scenarios instead if the filter selects individual
 /// scenarios.
-pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<Target, Unusable> {
+pub(super) fn target(usual: &[&str], suite: &Suite, args: &BenchArgs) -> Result<BenchTarget, SetupError> {
     let suite = suite.select(&chosen_protocols(usual, args))?;
     if args.list || variable(FILE_VARIABLE).is_some() {
-        return Ok(Target::of(LABEL, everything(&suite)?));
+        return Ok(BenchTarget::new(LABEL, all_pieces(&suite)?));
     }
     let Some(named) = named_protocols(&pieces(&suite)?, &suite, args) else {
-        return Ok(Target::of(LABEL, everything(&suite)?));
+        return Ok(BenchTarget::new(LABEL, all_pieces(&suite)?));
     };
     let pieces = pieces(&suite.select(&named)?)?;
-    Ok(Target { summarised: Some(&SUMMARISED), ..Target::of(LABEL, pieces) })
+    Ok(BenchTarget { summarised: Some(&SUMMARISED_SCENARIOS), ..BenchTarget::new(LABEL, pieces) })
 }
 
-fn pieces(suite: &Suite) -> Result<Vec<Piece>, Unusable> {
+fn pieces(suite: &Suite) -> Result<Vec<Piece>, SetupError> {
     let (file, mut pieces) = (configured_plans()?, vec![Piece::commit(suite)?]);
-    for name in WITH_TABLES.iter().chain(&SUMMARISED) {
-        let plan = if has_quick_loads() { shortened(file.take(name)?) } else { file.take(name)? };
-        let mut piece = Piece::of(plan, suite, Closed::Nothing)?;
+    for name in SCENARIOS_WITH_TABLES.iter().chain(&SUMMARISED_SCENARIOS) {
+        let plan = if has_quick_loads() { shorten(file.take(name)?) } else { file.take(name)? };
+        let mut piece = Piece::new(plan, suite, ClosedLoopMode::Off)?;
         if *name == "virtual_byzantine" {
             let tolerant = suite.all().iter().filter(|one| is_byzantine(one));
             match Vec::from_iter(tolerant.map(|one| one.name.clone())) {
@@ -78,7 +78,7 @@ fn is_byzantine(one: &Registration) -> bool {
 fn named_protocols(pieces: &[Piece], suite: &Suite, args: &BenchArgs) -> Option<Vec<String>> {
     let mut named = Vec::new();
     for protocol in suite.all() {
-        let ids = Vec::from_iter(pieces.iter().flat_map(|piece| piece.ids_of(protocol, args)));
+        let ids = Vec::from_iter(pieces.iter().flat_map(|piece| piece.benchmark_ids(protocol, args)));
         match ids.iter().filter(|id| args.wants(id)).count() {
             0 => {}
             wanted if wanted == ids.len() => named.push(protocol.name.clone()),
@@ -89,12 +89,12 @@ fn named_protocols(pieces: &[Piece], suite: &Suite, args: &BenchArgs) -> Option<
 }
 
 /// Shortens a plan that runs in real time: it keeps only the first faults and cluster sizes, and gets shorter phases.
-fn shortened(mut plan: Plan) -> Plan {
+fn shorten(mut plan: Plan) -> Plan {
     if let Work::Throughput(_) = plan.work {
         for phase in &mut plan.scenario.phases {
             match phase.kind {
-                PhaseKind::WarmUp => phase.duration_s = phase.duration_s.min(WARM_UP_S),
-                _ if phase.ramp.is_some() => phase.duration_s = phase.duration_s.min(RAMP_S),
+                PhaseKind::WarmUp => phase.duration_s = phase.duration_s.min(MAX_WARM_UP_S),
+                _ if phase.ramp.is_some() => phase.duration_s = phase.duration_s.min(MAX_RAMP_S),
                 _ => {}
             }
         }
@@ -111,10 +111,10 @@ fn shortened(mut plan: Plan) -> Plan {
         Work::Events { faults, timeline, .. } if is_real && timeline.is_empty() => {
             // The outage of a cluster without its majority is only the length of the fault.
             faults.retain(|fault| fault.target != Some(FaultTarget::Majority));
-            faults.truncate(FAULTS);
+            faults.truncate(MAX_FAULTS);
         }
         Work::Scalability(sweep) => {
-            sweep.replicas.truncate(SIZES);
+            sweep.replicas.truncate(MAX_SIZES);
             sweep.clients = CLIENTS.into();
         }
         Work::Throughput(search) => {
@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn only_real_time_plans_are_shortened_and_stay_valid() {
         let plans = Plans::of_profile("quick").unwrap();
-        let short = |name| shortened(plans.take(name).unwrap());
+        let short = |name| shorten(plans.take(name).unwrap());
         let faults = Vec::from_iter(short("fault_tolerance").work.events().map(|event| event.name()));
         assert_eq!(faults, ["crash_leader"]);
         assert_eq!(short("virtual_byzantine"), plans.take("virtual_byzantine").unwrap());

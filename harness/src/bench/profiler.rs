@@ -16,7 +16,7 @@ use criterion::profiler::Profiler;
 static COMMITTED: AtomicU64 = AtomicU64::new(0);
 
 /// Counts commands that a closed loop committed.
-pub(super) fn committed(commands: u64) {
+pub(super) fn count_commits(commands: u64) {
     COMMITTED.fetch_add(commands, Relaxed);
 }
 
@@ -37,14 +37,14 @@ impl Profiler for PprofProfiler {
     fn stop_profiling(&mut self, id: &str, folder: &Path) {
         let Some((sampling, before)) = self.running.take() else { return };
         let commits = COMMITTED.load(Relaxed).saturating_sub(before);
-        match write(id, sampling, (commits > 0).then_some(commits), folder) {
+        match write_profile(id, sampling, (commits > 0).then_some(commits), folder) {
             Ok(files) => println!("{id}: profile in {}", files.folder.display()),
             Err(error) => eprintln!("{id}: {error}"),
         }
     }
 }
 
-fn write(
+fn write_profile(
     id: &str,
     sampling: Sampling,
     commits: Option<u64>,
@@ -53,7 +53,7 @@ fn write(
     let sampled = sampling.stop_with_details()?;
     let samples = &sampled.samples;
     let machine = machine::describe().fingerprint;
-    let profiled = Profiled { commits, machine, commit: git_commit(), ..named(id) };
+    let profiled = Profiled { commits, machine, commit: git_commit(), ..parse_id(id) };
     let cpu_ns =
         samples.cpu_s.zip(commits).map(|(cpu_s, commits)| Bounded::exactly(cpu_s * 1e9 / commits as f64));
     let files = ProfileFiles::write(folder, samples, &attribute(samples, profiled, cpu_ns))?;
@@ -63,7 +63,7 @@ fn write(
 }
 
 /// Parses an id of the form `scenario/protocol/parameter=value`.
-fn named(id: &str) -> Profiled {
+fn parse_id(id: &str) -> Profiled {
     let mut parts = id.splitn(3, '/').map(str::to_string);
     let (scenario, protocol) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
     let clients = parts.next().and_then(|parameter| parameter.strip_prefix("clients=")?.parse().ok());
@@ -77,10 +77,10 @@ mod tests {
 
     #[test]
     fn id_is_parsed_into_scenario_protocol_and_clients() {
-        let named = named("high_load/raft-rs/clients=64");
+        let named = parse_id("high_load/raft-rs/clients=64");
         assert_eq!((named.scenario.as_str(), named.protocol.as_str()), ("high_load", "raft-rs"));
         assert_eq!(named.load, ProfiledLoad::Closed { clients: 64 });
-        assert_eq!(super::named("simulator/events").load, ProfiledLoad::Other);
-        assert_eq!(super::named("alone").protocol, "");
+        assert_eq!(super::parse_id("simulator/events").load, ProfiledLoad::Other);
+        assert_eq!(super::parse_id("alone").protocol, "");
     }
 }

@@ -12,23 +12,23 @@ use consensus_bench_data::store::Store;
 use criterion::Criterion;
 use serde::Deserialize;
 
-use super::args::{BenchArgs, Manner};
+use super::args::{BenchArgs, CriterionFlags};
 
 /// The name of a baseline that never exists. Criterion keeps a benchmark's pages in `report`, which has no entry with
 /// this name.
 const NOTHING_TO_COMPARE_WITH: &str = "report/nothing";
 /// The folder in which Criterion stores its latest samples.
-const NEWEST: &str = "new";
+const LATEST_FOLDER: &str = "new";
 /// The default name of Criterion's baseline.
-const USUAL: &str = "base";
+const DEFAULT_BASELINE: &str = "base";
 /// The files of a baseline.
-const FILES: [&str; 5] = ["benchmark.json", "estimates.json", "raw.csv", "sample.json", "tukey.json"];
+const BASELINE_FILES: [&str; 5] = ["benchmark.json", "estimates.json", "raw.csv", "sample.json", "tukey.json"];
 /// The length in bytes to which Criterion truncates folder names.
-const LONGEST_NAME: usize = 64;
+const MAX_NAME_BYTES: usize = 64;
 
 /// The typical time of an iteration, in nanoseconds, with its 95 % interval.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Time {
+pub(super) struct TimeEstimate {
     pub(super) ns: f64,
     pub(super) lower: f64,
     pub(super) upper: f64,
@@ -36,14 +36,14 @@ pub(super) struct Time {
 
 /// Criterion's output folder, and the baselines to save, show and load.
 #[derive(Clone, Debug)]
-pub(super) struct Samples {
+pub(super) struct SampleStore {
     home: PathBuf,
     /// The baseline under which new samples are saved.
     save: Option<String>,
     /// The baseline whose times are shown beside the new ones.
-    pub(super) beside: Option<String>,
+    pub(super) shown_baseline: Option<String>,
     /// The baseline that Criterion loads its samples from, or `None` if it measures new ones.
-    loads: Option<String>,
+    load_baseline: Option<String>,
 }
 
 /// The contents of `estimates.json`.
@@ -65,15 +65,15 @@ struct Interval {
     upper_bound: f64,
 }
 
-impl Samples {
+impl SampleStore {
     /// Creates the configuration from the command line.
-    pub(super) fn of(args: &BenchArgs, manner: &Manner) -> Samples {
-        let save = args.save_baseline.clone().or_else(|| args.baseline.is_none().then(|| USUAL.into()));
-        Samples {
-            home: home(),
-            save: save.filter(|_| !manner.discards && manner.loads.is_none()),
-            beside: args.baseline.clone(),
-            loads: manner.loads.clone(),
+    pub(super) fn new(args: &BenchArgs, criterion_flags: &CriterionFlags) -> SampleStore {
+        let save = args.save_baseline.clone().or_else(|| args.baseline.is_none().then(|| DEFAULT_BASELINE.into()));
+        SampleStore {
+            home: criterion_home(),
+            save: save.filter(|_| !criterion_flags.discards_samples && criterion_flags.load_baseline.is_none()),
+            shown_baseline: args.baseline.clone(),
+            load_baseline: criterion_flags.load_baseline.clone(),
         }
     }
 
@@ -83,18 +83,18 @@ impl Samples {
     }
 
     /// Returns the time of a benchmark, or `None` if Criterion has written no result after `since`.
-    pub(super) fn measured(&self, id: [&str; 3], since: SystemTime) -> Option<Time> {
-        match &self.loads {
-            Some(name) => self.stored(id, name),
+    pub(super) fn measured_time(&self, id: [&str; 3], since: SystemTime) -> Option<TimeEstimate> {
+        match &self.load_baseline {
+            Some(name) => self.stored_time(id, name),
             None => {
-                let written = self.folder(id).join(NEWEST).join("estimates.json").metadata().ok()?.modified();
-                written.is_ok_and(|written| written >= since).then(|| self.stored(id, NEWEST))?
+                let written = self.folder(id).join(LATEST_FOLDER).join("estimates.json").metadata().ok()?.modified();
+                written.is_ok_and(|written| written >= since).then(|| self.stored_time(id, LATEST_FOLDER))?
             }
         }
     }
 
     /// Returns the reason why a benchmark that ran has no time, with the remedy.
-    pub(super) fn why_unmeasured(&self) -> String {
+    pub(super) fn no_result_reason(&self) -> String {
         format!(
             "Criterion left no result in {}; make that folder writable, or set CRITERION_HOME to another",
             self.home.display()
@@ -102,26 +102,26 @@ impl Samples {
     }
 
     /// Returns the time stored in the baseline `name`, or `None` if it is missing or unreadable.
-    pub(super) fn stored(&self, id: [&str; 3], name: &str) -> Option<Time> {
+    pub(super) fn stored_time(&self, id: [&str; 3], name: &str) -> Option<TimeEstimate> {
         let text = std::fs::read(self.folder(id).join(name).join("estimates.json")).ok()?;
         let Estimates { mean, slope } = serde_json::from_slice(&text).ok()?;
         let Estimate { confidence_interval: Interval { lower_bound, upper_bound }, point_estimate } =
             slope.unwrap_or(mean);
-        Some(Time { ns: point_estimate, lower: lower_bound, upper: upper_bound })
+        Some(TimeEstimate { ns: point_estimate, lower: lower_bound, upper: upper_bound })
     }
 
     /// Copies a benchmark's latest samples to the requested baseline, if any.
     pub(super) fn save(&self, id: [&str; 3]) -> Result<(), String> {
         let Some(name) = &self.save else { return Ok(()) };
-        let (from, to) = (self.folder(id).join(NEWEST), self.folder(id).join(name));
+        let (from, to) = (self.folder(id).join(LATEST_FOLDER), self.folder(id).join(name));
         let copied = std::fs::create_dir_all(&to).and_then(|()| {
-            FILES.iter().try_for_each(|file| std::fs::copy(from.join(file), to.join(file)).map(drop))
+            BASELINE_FILES.iter().try_for_each(|file| std::fs::copy(from.join(file), to.join(file)).map(drop))
         });
         copied.map_err(|error| format!("baseline `{name}` of Criterion in {}: {error}", to.display()))
     }
 
     /// Returns an error message if no benchmark of `group` has the requested baseline.
-    pub(super) fn missing(&self, args: &BenchArgs, group: &str) -> Option<String> {
+    pub(super) fn missing_baseline_error(&self, args: &BenchArgs, group: &str) -> Option<String> {
         let name = args.baseline.as_ref().filter(|_| !args.lenient)?;
         let below = |folders: Vec<PathBuf>| -> Vec<PathBuf> {
             let entries = folders.iter().filter_map(|folder| std::fs::read_dir(folder).ok());
@@ -146,7 +146,7 @@ impl Samples {
         let named = |part: &str| {
             let safe: String =
                 part.chars().map(|c| if r#"?"/\*<>:|^"#.contains(c) { '_' } else { c }).collect();
-            safe[..safe.floor_char_boundary(LONGEST_NAME)].to_string()
+            safe[..safe.floor_char_boundary(MAX_NAME_BYTES)].to_string()
         };
         id.iter().fold(self.home.clone(), |folder, part| folder.join(named(part)))
     }
@@ -154,7 +154,7 @@ impl Samples {
 
 /// Returns `CRITERION_HOME`, or else the folder `criterion` in cargo's target directory, regardless of where the
 /// harness stores its runs.
-fn home() -> PathBuf {
+fn criterion_home() -> PathBuf {
     if let Some(home) = std::env::var_os("CRITERION_HOME") {
         return home.into();
     }
@@ -184,7 +184,7 @@ mod tests {
 
     const ID: [&str; 3] = ["commit", "raft-rs", "clients=1"];
 
-    fn measure(samples: &Samples, id: [&str; 3]) -> Option<Time> {
+    fn measure(samples: &SampleStore, id: [&str; 3]) -> Option<TimeEstimate> {
         let [group, function, parameter] = id;
         let started = SystemTime::now();
         let criterion = Criterion::default()
@@ -198,12 +198,12 @@ mod tests {
         let named = BenchmarkId::new(function, parameter);
         group.bench_function(named, |bencher| bencher.iter(|| black_box(7u64).pow(3)));
         group.finish();
-        samples.measured(id, started)
+        samples.measured_time(id, started)
     }
 
-    fn samples(folder: &Path, save: Option<&str>) -> Samples {
+    fn samples(folder: &Path, save: Option<&str>) -> SampleStore {
         let home = folder.join("target/criterion");
-        Samples { home, save: save.map(String::from), beside: None, loads: None }
+        SampleStore { home, save: save.map(String::from), shown_baseline: None, load_baseline: None }
     }
 
     #[test]
@@ -214,12 +214,12 @@ mod tests {
             let time = measure(&samples, ID).unwrap();
             assert!(time.lower <= time.ns && time.ns <= time.upper && time.ns > 0.0, "{time:?}");
             samples.save(ID).unwrap();
-            assert_eq!(samples.stored(ID, "main"), Some(time));
+            assert_eq!(samples.stored_time(ID, "main"), Some(time));
         }
         // Criterion would store the result of a comparison in this folder.
         assert!(!samples.folder(ID).join("change").exists());
         assert_eq!(
-            samples.measured(ID, SystemTime::now() + Duration::from_secs(1)),
+            samples.measured_time(ID, SystemTime::now() + Duration::from_secs(1)),
             None,
             "older than asked for"
         );
@@ -245,12 +245,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let samples = samples(folder.path(), Some("main"));
         let asked = |name: &str| BenchArgs { baseline: Some(name.into()), ..BenchArgs::default() };
-        let missing = samples.missing(&asked("main"), "commit").unwrap();
+        let missing = samples.missing_baseline_error(&asked("main"), "commit").unwrap();
         assert!(missing.ends_with("there are none yet"), "{missing}");
         measure(&samples, ID);
         samples.save(ID).unwrap();
-        assert_eq!(samples.missing(&asked("main"), "commit"), None);
-        let missing = samples.missing(&asked("old"), "commit").unwrap();
+        assert_eq!(samples.missing_baseline_error(&asked("main"), "commit"), None);
+        let missing = samples.missing_baseline_error(&asked("old"), "commit").unwrap();
         assert!(
             missing.contains("no baseline `old`") && missing.ends_with("baselines: main, new"),
             "{missing}"

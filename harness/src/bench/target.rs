@@ -14,78 +14,78 @@ use consensus_bench_run::run::Limits;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_table::fit_terminal;
 
-use super::args::{BenchArgs, Manner};
+use super::args::{BenchArgs, CriterionFlags};
 use super::closed::{ClosedLoops, criterion};
 use super::environment::has_quick_loads;
 use super::matching::{self, Unmatched};
 use super::piece::Piece;
-use super::samples::Samples;
+use super::samples::SampleStore;
 use crate::call::Call;
 use crate::session::{Baselines, Session, SessionError, SessionOptions};
 
 /// A bench target before it runs.
-pub(super) struct Target {
+pub(super) struct BenchTarget {
     pub(super) label: String,
     pub(super) pieces: Vec<Piece>,
     /// The scenarios that the overview's summary shows in place of their tables; `None` in other targets.
     pub(super) summarised: Option<&'static [&'static str]>,
 }
 
-impl Target {
-    pub(super) fn of(label: &str, pieces: Vec<Piece>) -> Target {
-        Target { label: label.into(), pieces, summarised: None }
+impl BenchTarget {
+    pub(super) fn new(label: &str, pieces: Vec<Piece>) -> BenchTarget {
+        BenchTarget { label: label.into(), pieces, summarised: None }
     }
 
     pub(super) fn run(self, suite: &Suite) -> ExitCode {
         // This comes first, because it exits with an error message if a flag is invalid.
         let criterion = criterion();
         fit_terminal();
-        let (args, manner) = (BenchArgs::from_env(), Manner::from_env());
+        let (args, criterion_flags) = (BenchArgs::from_env(), CriterionFlags::from_env());
         // Criterion's samples are stored under this name too.
         if let Some(Err(error)) = args.save_baseline.as_deref().map(check_name) {
-            return failed(&error, exit_code_of(&error));
+            return report_error(&error, exit_code_of(&error));
         }
         if let Err(error) = interrupt::listen() {
             eprintln!("Ctrl-C will lose results: {error}");
         }
-        let (mut pieces, is_served) = match matching::matched(self.pieces, suite, &args) {
+        let (mut pieces, is_served) = match matching::match_filter(self.pieces, suite, &args) {
             Ok(matched) => matched,
-            Err(Unmatched::Served) => return ExitCode::from(EXIT_OK),
-            Err(Unmatched::Nothing(why)) => return failed(&why, EXIT_BASELINE),
+            Err(Unmatched::AlreadyRun) => return ExitCode::from(EXIT_OK),
+            Err(Unmatched::NoBenchmark(why)) => return report_error(&why, EXIT_BASELINE),
         };
         let has_rows = pieces.iter().any(Piece::has_rows);
-        let options = match session_options(&args, &manner, has_rows) {
+        let options = match session_options(&args, &criterion_flags, has_rows) {
             Ok(options) => options,
-            Err(error) => return usage(&error),
+            Err(error) => return usage_error(&error),
         };
         let mut session = match Session::start(&self.label, options) {
             Ok(session) => session
-                .with_details(manner.verbose)
-                .failing_on_regression(false)
-                .needing_a_verdict()
-                .knowing(suite),
+                .with_details(criterion_flags.verbose)
+                .with_fail_on_regression(false)
+                .with_verdict_required()
+                .with_suite(suite),
             Err(SessionError::Baseline(error) | SessionError::Folder(error)) => {
-                return failed(&error, exit_code_of(&error));
+                return report_error(&error, exit_code_of(&error));
             }
         };
         if let Some(summarised) = self.summarised.filter(|_| !(args.test || args.list || args.profile))
             && let Err(why) = session.become_overview(suite, summarised)
         {
-            return failed(&why, EXIT_BASELINE);
+            return report_error(&why, EXIT_BASELINE);
         }
         // The comparison replaces Criterion's closed loops.
         pieces.retain(|piece| piece.has_rows() || !session.only_compares());
-        let samples = Samples::of(&args, &manner);
-        if let Some(missing) = samples.missing(&args, "commit").filter(|_| !has_rows) {
-            return failed(&missing, EXIT_BASELINE);
+        let samples = SampleStore::new(&args, &criterion_flags);
+        if let Some(missing) = samples.missing_baseline_error(&args, "commit").filter(|_| !has_rows) {
+            return report_error(&missing, EXIT_BASELINE);
         }
-        let mut loops = ClosedLoops { criterion: samples.configure(criterion), samples, args: &args, manner };
+        let mut loops = ClosedLoops { criterion: samples.configure(criterion), samples, args: &args, criterion_flags };
         for piece in &pieces {
             let clients = piece.clients();
             if !clients.is_empty() && !session.is_over() {
                 loops.run(&mut session, &piece.suite, &piece.plan.scenario, &clients);
             }
-            if piece.has_rows() && !session.defers(&piece.plan, &piece.suite) {
+            if piece.has_rows() && !session.defer(&piece.plan, &piece.suite) {
                 measure(&mut session, &args, piece);
                 session.show_new_rows();
             }
@@ -95,11 +95,11 @@ impl Target {
             loops.finish();
         }
         let is_relied_on =
-            matching::asked(&args).is_some() || args.baseline.is_some() || args.save_baseline.is_some();
+            matching::required_filter(&args).is_some() || args.baseline.is_some() || args.save_baseline.is_some();
         let ran_nothing =
             !(has_loops || session.only_compares() || args.list) && session.results().results.is_empty();
         match session.finish() {
-            EXIT_OK if is_relied_on && ran_nothing && !is_served => failed(
+            EXIT_OK if is_relied_on && ran_nothing && !is_served => report_error(
                 &"every benchmark that was asked for is refused, so nothing ran; choose other protocols",
                 EXIT_BASELINE,
             ),
@@ -110,11 +110,11 @@ impl Target {
 
 fn session_options(
     args: &BenchArgs,
-    manner: &Manner,
+    criterion_flags: &CriterionFlags,
     has_rows: bool,
 ) -> Result<SessionOptions, HistoryError> {
     // Without a terminal, each start would print a line, and cargo already names every target that it runs.
-    let quiet = !manner.verbose && !std::io::stderr().is_terminal();
+    let quiet = !criterion_flags.verbose && !std::io::stderr().is_terminal();
     Ok(SessionOptions {
         baselines: if has_rows { Baselines::from(args) } else { Baselines::default() },
         verbosity: if quiet { Verbosity::Quiet } else { Verbosity::Normal },
@@ -141,20 +141,20 @@ fn measure(session: &mut Session, args: &BenchArgs, Piece { plan, suite, .. }: &
         wanted.extend(floor_of(suite, &plan, Limits::default()).map(with_id));
     }
     if !(args.list || args.test) && has_quick_loads() {
-        wanted = wanted.into_iter().map(|(id, job)| (id, session.scaled(job, &plan))).collect();
+        wanted = wanted.into_iter().map(|(id, job)| (id, session.scale_load(job, &plan))).collect();
     }
     if args.list {
         wanted.iter().for_each(|(id, _)| say!("{id}: benchmark"));
     } else {
-        session.run_compared(&Admission::of(wanted, session.home()));
+        session.run_admitted(&Admission::of(wanted, session.home()));
     }
 }
 
-pub(super) fn usage(error: &dyn std::fmt::Display) -> ExitCode {
-    failed(error, EXIT_USAGE)
+pub(super) fn usage_error(error: &dyn std::fmt::Display) -> ExitCode {
+    report_error(error, EXIT_USAGE)
 }
 
-pub(super) fn failed(error: &dyn std::fmt::Display, code: u8) -> ExitCode {
+pub(super) fn report_error(error: &dyn std::fmt::Display, code: u8) -> ExitCode {
     eprintln!("error: {error}");
     ExitCode::from(code)
 }
@@ -166,7 +166,7 @@ mod tests {
     #[test]
     fn test_mode_is_left_out_of_reports() {
         let options = |test| {
-            session_options(&BenchArgs { test, ..BenchArgs::default() }, &Manner::default(), true).unwrap()
+            session_options(&BenchArgs { test, ..BenchArgs::default() }, &CriterionFlags::default(), true).unwrap()
         };
         assert_eq!((options(true).is_test, options(true).call), (true, None));
         assert!(!options(false).is_test);

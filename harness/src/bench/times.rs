@@ -3,24 +3,24 @@
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{NO_BREAK, Table, wrapped};
 
-use super::samples::Time;
+use super::samples::TimeEstimate;
 
 /// The maximum width of a line, in characters.
-const COLUMNS: usize = 100;
+const MAX_LINE_WIDTH: usize = 100;
 
 /// The result for one protocol and client count.
 #[derive(Clone, Debug)]
-pub(super) struct Timed {
+pub(super) struct LoopTiming {
     pub(super) protocol: String,
     pub(super) clients: usize,
-    pub(super) time: Time,
+    pub(super) time: TimeEstimate,
     /// The time in the requested baseline.
-    pub(super) stored: Option<Time>,
+    pub(super) stored: Option<TimeEstimate>,
 }
 
 /// Formats the times of one scenario as a table of protocols and client counts, or as a line if there is only one
-/// client count. `beside` is the requested baseline. Returns an empty string if there are no times.
-pub(super) fn times_table(scenario: &str, times: &[Timed], beside: Option<&str>) -> String {
+/// client count. `shown_baseline` is the requested baseline. Returns an empty string if there are no times.
+pub(super) fn times_table(scenario: &str, times: &[LoopTiming], shown_baseline: Option<&str>) -> String {
     let (mut clients, mut protocols): (Vec<usize>, Vec<&str>) = Default::default();
     for timed in times {
         if !clients.contains(&timed.clients) {
@@ -33,20 +33,20 @@ pub(super) fn times_table(scenario: &str, times: &[Timed], beside: Option<&str>)
     let (Some(first), Some(_)) = (clients.first(), protocols.first()) else { return String::new() };
     let of = |protocol: &str, clients: usize| {
         let timed = times.iter().find(|one| one.protocol == protocol && one.clients == clients);
-        timed.map_or_else(|| NOTHING.into(), shown)
+        timed.map_or_else(|| NOTHING.into(), format_timing)
     };
     // Stored times were measured at another time, so they are shown without a verdict.
-    let note = beside.map(|name| format!("; the times of `{name}` are in brackets, without a verdict"));
+    let note = shown_baseline.map(|name| format!("; the times of `{name}` are in brackets, without a verdict"));
     let note = note.filter(|_| times.iter().any(|one| one.stored.is_some())).unwrap_or_default();
     if clients.len() == 1 {
-        let about = format!("{scenario}: time per commit in a closed loop, {}{note}:", in_words(*first));
+        let about = format!("{scenario}: time per commit in a closed loop, {}{note}:", format_clients(*first));
         let all: Vec<String> = protocols
             .iter()
             .map(|name| format!("{name} {}", of(name, *first)).replace(' ', NO_BREAK))
             .collect();
-        return wrapped(&format!("{about} {}", all.join(", ")), "", COLUMNS).join("\n");
+        return wrapped(&format!("{about} {}", all.join(", ")), "", MAX_LINE_WIDTH).join("\n");
     }
-    let heads: Vec<String> = clients.iter().map(|&clients| in_words(clients)).collect();
+    let heads: Vec<String> = clients.iter().map(|&clients| format_clients(clients)).collect();
     let heads: Vec<&str> = std::iter::once("protocol").chain(heads.iter().map(String::as_str)).collect();
     let mut table = Table::new(&heads);
     for name in protocols {
@@ -55,14 +55,14 @@ pub(super) fn times_table(scenario: &str, times: &[Timed], beside: Option<&str>)
     format!("{scenario}: time per commit in a closed loop{note}\n{}", table.compact().terminal())
 }
 
-fn in_words(clients: usize) -> String {
+fn format_clients(clients: usize) -> String {
     if clients == 1 { "1 client".into() } else { format!("{clients} clients") }
 }
 
 /// Formats a time with its confidence interval, followed by the stored time in brackets.
-pub(super) fn shown(timed: &Timed) -> String {
-    let time = |time: &Time| quantity::in_unit(time.ns, "ns");
-    let Time { ns, lower, upper } = timed.time;
+pub(super) fn format_timing(timed: &LoopTiming) -> String {
+    let time = |time: &TimeEstimate| quantity::in_unit(time.ns, "ns");
+    let TimeEstimate { ns, lower, upper } = timed.time;
     let spread =
         quantity::interval(ns, lower, upper, "ns").map(|spread| format!(" {spread}")).unwrap_or_default();
     let stored = timed.stored.as_ref().map(|stored| format!(" ({})", time(stored))).unwrap_or_default();
@@ -73,9 +73,9 @@ pub(super) fn shown(timed: &Timed) -> String {
 mod tests {
     use super::*;
 
-    fn timed(protocol: &str, clients: usize, ns: f64, stored: Option<f64>) -> Timed {
-        let time = |ns: f64| Time { ns, lower: 0.98 * ns, upper: 1.03 * ns };
-        Timed { protocol: protocol.into(), clients, time: time(ns), stored: stored.map(time) }
+    fn timed(protocol: &str, clients: usize, ns: f64, stored: Option<f64>) -> LoopTiming {
+        let time = |ns: f64| TimeEstimate { ns, lower: 0.98 * ns, upper: 1.03 * ns };
+        LoopTiming { protocol: protocol.into(), clients, time: time(ns), stored: stored.map(time) }
     }
 
     #[test]
@@ -87,7 +87,7 @@ mod tests {
         ];
         insta::assert_snapshot!(times_table("commit", &all, None));
         let names = ["raft-rs", "openraft", "omnipaxos", "pbft", "tendermint-mac"];
-        let one: Vec<Timed> = names.iter().map(|name| timed(name, 1, 18_200.0, Some(17_000.0))).collect();
+        let one: Vec<LoopTiming> = names.iter().map(|name| timed(name, 1, 18_200.0, Some(17_000.0))).collect();
         insta::assert_snapshot!(times_table("low_load", &one, Some("before")));
         assert_eq!(times_table("commit", &[], None), "");
     }

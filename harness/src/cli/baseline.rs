@@ -108,7 +108,7 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
         BaselineCommand::Promote { name } => {
             store.promote(&name)?.iter().for_each(|path| say!("{}", path.display()));
         }
-        BaselineCommand::Exact { protocol } => return counts::commit_counts(suite, &store, &protocol),
+        BaselineCommand::Exact { protocol } => return counts::write_counts(suite, &store, &protocol),
         BaselineCommand::Instructions => {
             let line = step_line();
             line.set_message("instructions");

@@ -29,11 +29,11 @@ use super::{Format, step_line};
 
 /// The number of probes for each of the machine's timings.
 const PROBES: usize = 1_000;
-const PROBES_IN_BRIEF: usize = 80;
+const BRIEF_PROBES: usize = 80;
 /// The warning attached to numbers measured with [`Design::brief`].
-const BRIEF: &str = "measured only briefly, with --brief: unreliable";
+const BRIEF_WARNING: &str = "measured only briefly, with --brief: unreliable";
 /// The largest median error of the fit to the closed loops. Costs with a larger error are marked as disturbed.
-const FIT_ERROR_AT_MOST: f64 = 0.15;
+const MAX_FIT_ERROR: f64 = 0.15;
 
 #[derive(Args)]
 #[command(args_conflicts_with_subcommands = true)]
@@ -71,7 +71,7 @@ pub(super) enum CalibrateCommand {
 
 /// The JSON output: the calibration and the path that it was written to.
 #[derive(Serialize)]
-struct Report<'a> {
+struct CalibrationReport<'a> {
     path: &'a Path,
     elapsed_s: f64,
     not_calibrated: &'a [(String, String)],
@@ -95,12 +95,12 @@ impl Calibrate {
         let store = Store::from_environment(&machine.fingerprint);
         let path = self.output.clone().unwrap_or_else(|| costs_path(&store));
         // Errors are reported before anything is measured.
-        let before = costs_before(&path, &machine.fingerprint, path == costs_path(&store))?;
+        let before = costs_to_keep(&path, &machine.fingerprint, path == costs_path(&store))?;
         make_room(&path)?;
         let scratch = scratch_folder(&store)
             .map_err(|error| Failure::tool(format!("the folder for logs can't be created: {error}")))?;
         let (design, probes) = match self.brief {
-            true => (Design::brief(), PROBES_IN_BRIEF),
+            true => (Design::brief(), BRIEF_PROBES),
             false => (Design::default(), PROBES),
         };
         let mut calibration = Calibration {
@@ -108,7 +108,7 @@ impl Calibrate {
             calibrated_unix_s: now_unix_s(),
             harness_version: env!("CARGO_PKG_VERSION").into(),
             machine,
-            disturbed: self.brief.then(|| BRIEF.to_string()).into_iter().collect(),
+            disturbed: self.brief.then(|| BRIEF_WARNING.to_string()).into_iter().collect(),
             machine_times: Default::default(),
             protocols: before,
         };
@@ -118,7 +118,7 @@ impl Calibrate {
         match self.format {
             Format::Text => print(&calibration, &not_calibrated, &path, elapsed_s),
             Format::Json => {
-                let report = Report {
+                let report = CalibrationReport {
                     path: &path,
                     elapsed_s,
                     not_calibrated: &not_calibrated,
@@ -151,11 +151,11 @@ impl Calibrate {
                         run_delay_ns().zip(waited).map(|(after, before)| after.saturating_sub(before));
                     let waited_ns = waited.unwrap_or(0) as f64;
                     let share = waited_ns / started.elapsed().as_nanos() as f64;
-                    costs.disturbed = self.doubts(costs.fit_error_median, share);
+                    costs.disturbed = self.warnings(costs.fit_error_median, share);
                     calibration.protocols.retain(|known| known.protocol != costs.protocol);
                     calibration.protocols.push(costs);
                 }
-                Err(error) if self.passes_over(registration.protocol.descriptor().order, &error) => {
+                Err(error) if self.should_skip(registration.protocol.descriptor().order, &error) => {
                     not_calibrated.push((name.clone(), error.to_string()));
                 }
                 Err(error) => return Err(Failure::of(name, error)),
@@ -173,9 +173,9 @@ impl Calibrate {
     }
 
     /// Returns the reasons why one protocol's costs are unreliable.
-    fn doubts(&self, fit_error_median: f64, run_delay_share: f64) -> Vec<String> {
-        let brief = self.brief.then(|| BRIEF.to_string());
-        let missed = (fit_error_median > FIT_ERROR_AT_MOST).then(|| {
+    fn warnings(&self, fit_error_median: f64, run_delay_share: f64) -> Vec<String> {
+        let brief = self.brief.then(|| BRIEF_WARNING.to_string());
+        let missed = (fit_error_median > MAX_FIT_ERROR).then(|| {
             let percent = fit_error_median * 100.0;
             format!(
                 "for half of the closed loops used in the fit, the costs are off by more than {percent:.0} %"
@@ -191,7 +191,7 @@ impl Calibrate {
     /// Returns whether a protocol is skipped and reported instead of failing the command. This happens only when all
     /// protocols were requested, and only for a protocol that cannot be simulated or a gossip protocol that cannot keep
     /// up with a closed loop.
-    fn passes_over(&self, order: Order, error: &RunError) -> bool {
+    fn should_skip(&self, order: Order, error: &RunError) -> bool {
         let is_too_slow = order == Order::Set && matches!(error, RunError::ClosedLoop(_));
         self.protocol.is_empty() && (is_not_simulated(error) || is_too_slow)
     }
@@ -201,7 +201,7 @@ impl Calibrate {
 ///
 /// `is_own` is whether `path` is the default location of this machine's costs. A file elsewhere is replaced only if it
 /// was a calibration of this machine, because any other file may be the only copy.
-fn costs_before(path: &Path, here: &str, is_own: bool) -> Result<Vec<ProtocolCosts>, Failure> {
+fn costs_to_keep(path: &Path, here: &str, is_own: bool) -> Result<Vec<ProtocolCosts>, Failure> {
     let kept = |reason| {
         let path = path.display();
         Failure::baseline(format!(
@@ -297,10 +297,10 @@ mod tests {
     fn brief_calibration_needs_an_output_and_is_marked() {
         assert!(parsed(&["--brief"]).is_err());
         let brief = parsed(&["--brief", "--output", "costs.json"]).unwrap();
-        assert_eq!(brief.doubts(0.0, 0.0), [BRIEF]);
+        assert_eq!(brief.warnings(0.0, 0.0), [BRIEF_WARNING]);
         let whole = parsed(&[]).unwrap();
-        assert!(whole.doubts(0.15, 0.02).is_empty());
-        let [missed, waited] = &whole.doubts(0.2, 0.031)[..] else { panic!("two doubts") };
+        assert!(whole.warnings(0.15, 0.02).is_empty());
+        let [missed, waited] = &whole.warnings(0.2, 0.031)[..] else { panic!("two doubts") };
         assert!(missed.contains("more than 20 %") && waited.contains("3.1 % of the time"));
     }
 
@@ -309,11 +309,11 @@ mod tests {
         let not_simulated =
             || RunError::Settings(LaunchError::NotSimulated { protocol: "toy", why: "it is a toy" });
         let all = parsed(&[]).unwrap();
-        assert!(all.passes_over(Order::Total, &not_simulated()));
-        assert!(!all.passes_over(Order::Set, &RunError::Unsafe("two leaders".into())));
-        assert!(!all.passes_over(Order::Set, &RunError::NotFitted));
+        assert!(all.should_skip(Order::Total, &not_simulated()));
+        assert!(!all.should_skip(Order::Set, &RunError::Unsafe("two leaders".into())));
+        assert!(!all.should_skip(Order::Set, &RunError::NotFitted));
         let one = parsed(&["--protocol", "toy"]).unwrap();
-        assert!(!one.passes_over(Order::Total, &not_simulated()));
+        assert!(!one.should_skip(Order::Total, &not_simulated()));
         let hung = || {
             let (timeout, last_error) = (std::time::Duration::from_secs(30), "timed out".into());
             RunError::ClosedLoop(ClosedLoopError::TimedOut {
@@ -323,6 +323,6 @@ mod tests {
                 last_error,
             })
         };
-        assert!(all.passes_over(Order::Set, &hung()) && !all.passes_over(Order::Total, &hung()));
+        assert!(all.should_skip(Order::Set, &hung()) && !all.should_skip(Order::Total, &hung()));
     }
 }

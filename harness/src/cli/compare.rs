@@ -24,11 +24,11 @@ use super::failure::Failure;
 use super::gate::{ChosenCluster, Judging};
 use super::{Format, budget, step_line, store};
 
-const FOR_RUNS: &str = "For runs and baselines";
-const FOR_OTHERS: &str = "For programs and protocols";
+const RUNS_HEADING: &str = "For runs and baselines";
+const OTHERS_HEADING: &str = "For programs and protocols";
 
 #[derive(Args)]
-#[command(mut_args = under_heading)]
+#[command(mut_args = assign_heading)]
 pub(super) struct Compare {
     /// A baseline, a run id, `latest` (the newest run; after `cargo bench`, its last target), the path of a run,
     /// `exact` for the committed virtual-time counts, the path of a build of this program, or a protocol
@@ -36,17 +36,17 @@ pub(super) struct Compare {
     /// What to compare with A; it must be of the same kind
     pub(super) b: String,
     /// Also shows all stored numbers, with or without a verdict
-    #[arg(long, help_heading = FOR_RUNS)]
+    #[arg(long, help_heading = RUNS_HEADING)]
     all: bool,
     /// Exits with 3 if anything is worse, and otherwise with 5 if a row of B could not be compared
-    #[arg(long, help_heading = FOR_RUNS)]
+    #[arg(long, help_heading = RUNS_HEADING)]
     fail_on_regression: bool,
     /// Time for the first interleaved comparison of all rows, as in 30s or 5m; by default 2 minutes. Blocks are
     /// shortened to fit, down to a minimum. With 0s, nothing is rerun
-    #[arg(long, value_name = "TIME", help_heading = FOR_RUNS)]
+    #[arg(long, value_name = "TIME", help_heading = RUNS_HEADING)]
     budget: Option<String>,
     /// Slows down commits of the second side by this share, for studies
-    #[arg(long, hide = true, value_name = "SHARE", help_heading = FOR_RUNS)]
+    #[arg(long, hide = true, value_name = "SHARE", help_heading = RUNS_HEADING)]
     plant: Option<f64>,
     #[command(flatten)]
     cluster: ChosenCluster,
@@ -55,46 +55,46 @@ pub(super) struct Compare {
 }
 
 /// Moves the flags shared with the gate under the help heading of the operands that they apply to.
-fn under_heading(flag: Arg) -> Arg {
+fn assign_heading(flag: Arg) -> Arg {
     if flag.get_id() == "format" {
         flag.help("Output format; markdown and junit are only for programs and protocols")
-    } else if flag.is_positional() || flag.get_help_heading() == Some(FOR_RUNS) {
+    } else if flag.is_positional() || flag.get_help_heading() == Some(RUNS_HEADING) {
         flag
     } else {
-        flag.help_heading(FOR_OTHERS)
+        flag.help_heading(OTHERS_HEADING)
     }
 }
 
 /// The kind of an operand.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Kind {
+pub(super) enum OperandKind {
     /// Stored results. An unknown name also has this kind, because the store's error lists the names that exist.
     Run,
     Program,
     Protocol,
 }
 
-impl Kind {
+impl OperandKind {
     /// Classifies an operand. Stored results take precedence over a protocol of the same name, and over the executable
     /// bit of their file.
-    fn of(operand: &str, store: &Store, is_protocol: impl Fn(&str) -> bool) -> Kind {
+    fn classify(operand: &str, store: &Store, is_protocol: impl Fn(&str) -> bool) -> OperandKind {
         let is_unknown = || matches!(store.load(operand), Err(StoreError::UnknownReference { .. }));
         if operand == EXACT_BASELINE {
-            Kind::Run
+            OperandKind::Run
         } else if is_executable(Path::new(operand)) && store.load(operand).is_err() {
-            Kind::Program
+            OperandKind::Program
         } else if is_protocol(operand) && is_unknown() {
-            Kind::Protocol
+            OperandKind::Protocol
         } else {
-            Kind::Run
+            OperandKind::Run
         }
     }
 
     fn name(self) -> &'static str {
         match self {
-            Kind::Run => "runs and baselines",
-            Kind::Program => "programs",
-            Kind::Protocol => "protocols",
+            OperandKind::Run => "runs and baselines",
+            OperandKind::Program => "programs",
+            OperandKind::Protocol => "protocols",
         }
     }
 }
@@ -113,32 +113,32 @@ impl Compare {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let (store, judging) = (store(), &self.judging);
         match self.kind(&store, |name| suite.get(name).is_ok())? {
-            Kind::Run => self.of_runs(suite, store),
-            Kind::Program => {
+            OperandKind::Run => self.compare_runs(suite, store),
+            OperandKind::Program => {
                 let programs = Programs { base: self.a.clone().into(), head: self.b.clone().into() };
                 judging.of_programs(&suite.select(&judging.protocol)?, &programs, self.cluster)
             }
-            Kind::Protocol => judging.of_named([suite.get(&self.a)?, suite.get(&self.b)?], self.cluster),
+            OperandKind::Protocol => judging.of_named([suite.get(&self.a)?, suite.get(&self.b)?], self.cluster),
         }
     }
 
     /// Returns the kind of both operands. Fails if their kinds differ, or if a flag does not apply to that kind.
-    pub(super) fn kind(&self, store: &Store, is_protocol: impl Fn(&str) -> bool) -> Result<Kind, Failure> {
+    pub(super) fn kind(&self, store: &Store, is_protocol: impl Fn(&str) -> bool) -> Result<OperandKind, Failure> {
         let (a, b) = (&self.a, &self.b);
         let mixed = |one: &str, is: &str, other: &str| {
             format!(
                 "`{one}` is {is}, but `{other}` is not: compare two runs or baselines, two programs, or two protocols"
             )
         };
-        let kind = match (Kind::of(a, store, &is_protocol), Kind::of(b, store, &is_protocol)) {
+        let kind = match (OperandKind::classify(a, store, &is_protocol), OperandKind::classify(b, store, &is_protocol)) {
             (first, second) if first == second => first,
-            (Kind::Program, _) => return Err(Failure::usage(mixed(a, "an executable program", b))),
-            (_, Kind::Program) => return Err(Failure::usage(mixed(b, "an executable program", a))),
+            (OperandKind::Program, _) => return Err(Failure::usage(mixed(a, "an executable program", b))),
+            (_, OperandKind::Program) => return Err(Failure::usage(mixed(b, "an executable program", a))),
             // The other operand may be a baseline that was never saved, which scripts detect by the exit code.
-            (Kind::Protocol, _) => return Err(Failure::baseline(mixed(a, "a protocol", b))),
+            (OperandKind::Protocol, _) => return Err(Failure::baseline(mixed(a, "a protocol", b))),
             _ => return Err(Failure::baseline(mixed(b, "a protocol", a))),
         };
-        match self.misfit(kind) {
+        match self.inapplicable_flag(kind) {
             Some(flag) => {
                 Err(Failure::usage(format!("`--{flag}` does not apply to {}: leave it out", kind.name())))
             }
@@ -147,10 +147,10 @@ impl Compare {
     }
 
     /// Returns the first given flag that does not apply to this kind of operand.
-    fn misfit(&self, kind: Kind) -> Option<&'static str> {
+    fn inapplicable_flag(&self, kind: OperandKind) -> Option<&'static str> {
         let format = self.judging.format;
         let mut flags = Vec::new();
-        if kind == Kind::Run {
+        if kind == OperandKind::Run {
             flags.extend(self.judging.given());
             flags.extend([
                 ("network", self.cluster.network.is_some()),
@@ -164,7 +164,7 @@ impl Compare {
                 ("fail-on-regression", self.fail_on_regression),
                 ("budget", self.budget.is_some()),
                 ("plant", self.plant.is_some()),
-                ("protocol", kind == Kind::Protocol && !self.judging.protocol.is_empty()),
+                ("protocol", kind == OperandKind::Protocol && !self.judging.protocol.is_empty()),
             ]);
         }
         flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
@@ -174,9 +174,9 @@ impl Compare {
         if self.judging.format == OutputFormat::Json { Format::Json } else { Format::Text }
     }
 
-    fn of_runs(&self, suite: &Suite, store: Store) -> Result<u8, Failure> {
+    fn compare_runs(&self, suite: &Suite, store: Store) -> Result<u8, Failure> {
         if self.a == EXACT_BASELINE {
-            return self.with_exact(suite, &store);
+            return self.compare_with_exact(suite, &store);
         }
         if self.b == EXACT_BASELINE {
             let other = &self.a;
@@ -218,11 +218,11 @@ impl Compare {
         self.budget.as_ref().map_or(Ok(USUAL_BUDGET), |text| budget(text, Duration::ZERO))
     }
 
-    fn with_exact(&self, suite: &Suite, store: &Store) -> Result<u8, Failure> {
+    fn compare_with_exact(&self, suite: &Suite, store: &Store) -> Result<u8, Failure> {
         let (recorded, _) = store.rows(&self.b)?;
         let (committed, built_in) = (store.exact_baseline()?, Plans::of_profile("quick")?);
         let rows =
-            recorded.rows().map(|one| (one.row, other_than_committed(one, &committed, &built_in, suite)));
+            recorded.rows().map(|one| (one.row, difference_from_committed(one, &committed, &built_in, suite)));
         let comparison = compare_rows_exact(&committed, rows);
         match self.format() {
             Format::Text => say!("{comparison}"),
@@ -250,7 +250,7 @@ impl Compare {
 
 /// Describes how a row's conditions differ from those of its committed counts, or returns `None` if they match. Counts
 /// without a recorded task are assumed to come from a built-in scenario.
-fn other_than_committed(
+fn difference_from_committed(
     RowOfRun { run, row }: RowOfRun,
     committed: &ExactValues,
     built_in: &Plans,

@@ -23,7 +23,7 @@ use super::settings;
 
 /// The number of checks that run concurrently. It may exceed the number of cores, because most checks wait for their
 /// clusters.
-const AT_ONCE: usize = 4;
+const CONCURRENT_CHECKS: usize = 4;
 
 #[derive(Args)]
 pub(super) struct Conformance {
@@ -82,7 +82,7 @@ impl Conformance {
                 locked(&ended).push((check.name, verdict));
             }
         };
-        std::thread::scope(|scope| (0..AT_ONCE).for_each(|_| drop(scope.spawn(work))));
+        std::thread::scope(|scope| (0..CONCURRENT_CHECKS).for_each(|_| drop(scope.spawn(work))));
         if let Some(failure) = program.failure() {
             return Err(Failure::tool(failure));
         }
@@ -125,7 +125,7 @@ impl<'a> WithSettings<'a> {
         Ok(WithSettings { program, values })
     }
 
-    fn fill(&self, of_check: &Settings) -> Settings {
+    fn merge_settings(&self, of_check: &Settings) -> Settings {
         self.values.iter().fold(of_check.clone(), |filled, &(tunable, value)| filled.or(tunable, value))
     }
 }
@@ -152,12 +152,12 @@ impl Protocol for WithSettings<'_> {
     }
 
     fn replicas(&self, mut spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        spec.settings = self.fill(&spec.settings);
+        spec.settings = self.merge_settings(&spec.settings);
         self.program.replicas(spec)
     }
 
     async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
-        let filled = self.fill(&spec.settings);
+        let filled = self.merge_settings(&spec.settings);
         self.program.launch(LaunchSpec { settings: filled, ..spec }).await
     }
 }

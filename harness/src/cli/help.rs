@@ -4,7 +4,7 @@ use clap::Command;
 pub(super) use consensus_bench_command::help::*;
 
 /// The group that is listed only in programs with servers. Its commands work in every program.
-const SERVERS: &str = "Servers";
+const SERVERS_GROUP: &str = "Servers";
 
 /// Every visible command, in the order of the help.
 pub(super) const GROUPS: [(&str, &[&str]); 6] = [
@@ -13,15 +13,15 @@ pub(super) const GROUPS: [(&str, &[&str]); 6] = [
     ("Improve", &["recommend", "explain", "profile", "tune", "model", "quorums"]),
     ("Set up", &["new", "conformance", "calibrate", "completions", "mcp"]),
     ("Exchange", &["export", "import", "receipt", "reproduce"]),
-    (SERVERS, &["check", "record"]),
+    (SERVERS_GROUP, &["check", "record"]),
 ];
 
 /// Lists the program's commands under the headings of [`GROUPS`]; clap has only one heading for all of them.
-pub(super) fn grouped(program: Command, has_servers: bool) -> Command {
+pub(super) fn with_groups(program: Command, has_servers: bool) -> Command {
     let (header, literal) = (program.get_styles().get_header(), program.get_styles().get_literal());
     let width = GROUPS.iter().flat_map(|(_, names)| *names).map(|name| name.len()).max().unwrap_or(0);
     let mut template = String::from("{about}\n{usage-heading} {usage}\n\n");
-    for (heading, names) in GROUPS.iter().filter(|(heading, _)| has_servers || *heading != SERVERS) {
+    for (heading, names) in GROUPS.iter().filter(|(heading, _)| has_servers || *heading != SERVERS_GROUP) {
         template += &format!("{header}{heading}:{header:#}\n");
         for name in *names {
             let about = program.find_subcommand(name).and_then(Command::get_about);

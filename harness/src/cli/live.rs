@@ -9,10 +9,10 @@ use consensus_bench_exchange::export::escaped;
 use consensus_bench_load::progress::{Seen, now};
 
 /// The read and write timeout of a connection.
-const PATIENCE: Duration = Duration::from_secs(2);
+const IO_TIMEOUT: Duration = Duration::from_secs(2);
 /// The maximum size of a request, in bytes.
-const LONGEST_QUESTION: u64 = 16 * 1024;
-const TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+const MAX_REQUEST_BYTES: u64 = 16 * 1024;
+const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
 
 /// Serves the metrics on this port of localhost, on a new thread, and returns the address. Port 0 picks a free port.
 pub(super) fn serve(port: u16) -> io::Result<SocketAddr> {
@@ -21,31 +21,31 @@ pub(super) fn serve(port: u16) -> io::Result<SocketAddr> {
     std::thread::Builder::new().name("live".into()).spawn(move || {
         for stream in listener.incoming().flatten() {
             // Ignore errors from clients that disconnect early.
-            answer(stream).ok();
+            handle_request(stream).ok();
         }
     })?;
     Ok(address)
 }
 
-fn answer(mut stream: TcpStream) -> io::Result<()> {
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
-    let mut question = BufReader::new(stream.try_clone()?.take(LONGEST_QUESTION)).lines();
-    let first = question.next().transpose()?.unwrap_or_default();
-    while question.next().transpose()?.is_some_and(|line| !line.is_empty()) {}
+fn handle_request(mut stream: TcpStream) -> io::Result<()> {
+    stream.set_read_timeout(Some(IO_TIMEOUT))?;
+    stream.set_write_timeout(Some(IO_TIMEOUT))?;
+    let mut request = BufReader::new(stream.try_clone()?.take(MAX_REQUEST_BYTES)).lines();
+    let first = request.next().transpose()?.unwrap_or_default();
+    while request.next().transpose()?.is_some_and(|line| !line.is_empty()) {}
     let path = first.split(' ').nth(1).unwrap_or_default();
     let (status, text) = match path.split('?').next() {
-        Some("/metrics") => ("200 OK", metrics(&now())),
+        Some("/metrics") => ("200 OK", format_metrics(&now())),
         _ => ("404 Not Found", "see /metrics\n".into()),
     };
     let length = text.len();
     write!(
         stream,
-        "HTTP/1.1 {status}\r\nContent-Type: {TYPE}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{text}"
+        "HTTP/1.1 {status}\r\nContent-Type: {CONTENT_TYPE}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{text}"
     )
 }
 
-fn metrics(now: &[(String, Seen)]) -> String {
+fn format_metrics(now: &[(String, Seen)]) -> String {
     // Skip the step that groups interleaved protocols, whose id names no protocol.
     let labelled = now.iter().filter_map(|(id, seen)| {
         let (scenario, protocol) = id.split_once('/')?;
@@ -104,7 +104,7 @@ mod tests {
         };
         let leader = Some(ReplicaId(2));
         let seen = Seen { phase: "steady".into(), last: Some(last), succeeded: 12, failed: 1, leader };
-        let text = metrics(&[
+        let text = format_metrics(&[
             ("low_load: 2 protocols in turns".into(), Seen::default()),
             ("low_load/a\"b".into(), seen),
             ("low_load/swim".into(), Seen::default()),

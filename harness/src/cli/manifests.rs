@@ -18,22 +18,22 @@ use super::step_line;
 use crate::place::start_again;
 
 /// The file name of the manifest in a folder.
-const USUAL: &str = "protocol.toml";
+const MANIFEST_FILE: &str = "protocol.toml";
 
 /// Replaces each path of a manifest with the name of its protocol. If a manifest is new to this process, the program
 /// re-executes itself and this function does not return.
-pub(super) fn adopt(protocols: Vec<&mut String>) -> Result<(), Failure> {
+pub(super) fn resolve_paths(protocols: Vec<&mut String>) -> Result<(), Failure> {
     let mut named = named_manifests::all();
     let known = named.len();
     for protocol in protocols {
         if Referent::of(protocol) != Referent::Name && Path::new(protocol).is_dir() {
-            *protocol = Path::new(protocol).join(USUAL).display().to_string();
+            *protocol = Path::new(protocol).join(MANIFEST_FILE).display().to_string();
         }
         let Referent::Manifest { path: typed, variant } = Referent::of(protocol) else { continue };
         let path = std::path::absolute(typed).map_err(|error| Failure::usage(format!("{typed}: {error}")))?;
         match named.iter().find(|one| one.path == path) {
             Some(one) => *protocol = format!("{}{variant}", one.name),
-            None => named.push(NamedManifest { name: prepare(typed)?, typed: as_typed(typed), path }),
+            None => named.push(NamedManifest { name: build_and_test(typed)?, typed: as_typed(typed), path }),
         }
     }
     if named.len() == known {
@@ -44,13 +44,13 @@ pub(super) fn adopt(protocols: Vec<&mut String>) -> Result<(), Failure> {
 }
 
 /// Returns the suite extended with the manifests of this process.
-pub(super) fn added_to(suite: &Suite) -> Result<Suite, Failure> {
+pub(super) fn extend_suite(suite: &Suite) -> Result<Suite, Failure> {
     manifests::added_to(suite, &named_manifests::all()).map_err(Failure::usage)
 }
 
 /// Rejects a name that is not a protocol but a folder with a manifest, and suggests writing it as a path.
 pub(super) fn refuse_folders(protocols: Vec<&mut String>, suite: &Suite) -> Result<(), Failure> {
-    match protocols.iter().find(|name| suite.get(name).is_err() && Path::new(name).join(USUAL).is_file()) {
+    match protocols.iter().find(|name| suite.get(name).is_err() && Path::new(name).join(MANIFEST_FILE).is_file()) {
         Some(name) => Err(Failure::usage(format!(
             "`{name}` is not a protocol but a folder with a manifest: write `./{name}`"
         ))),
@@ -59,7 +59,7 @@ pub(super) fn refuse_folders(protocols: Vec<&mut String>, suite: &Suite) -> Resu
 }
 
 /// Builds a manifest's program, tests it if it is a replica program, and returns the name of its protocol.
-fn prepare(typed: &str) -> Result<String, Failure> {
+fn build_and_test(typed: &str) -> Result<String, Failure> {
     let located = read(Path::new(typed)).map_err(|why| Failure::usage(format!("{typed}: {why}")))?;
     let (name, line) = (located.manifest.name.clone(), step_line());
     line.set_message(format!("building {name}"));

@@ -9,19 +9,19 @@ use super::{BaselineCommand, CalibrateCommand, Subcommands};
 
 /// Normalizes the selected names. `all` becomes the empty list, which selects every applicable protocol, unless a
 /// protocol has that name. Duplicates are removed, because results, logs and baselines are keyed by name.
-pub(super) fn settle(command: &mut Subcommands, suite: &Suite) {
+pub(super) fn normalize(command: &mut Subcommands, suite: &Suite) {
     if let Subcommands::Run(run) = command {
-        keep_first(&mut run.scenario);
+        remove_duplicates(&mut run.scenario);
     }
-    let Some(protocols) = selection_of(command) else { return };
-    keep_first(protocols);
+    let Some(protocols) = selected_protocols(command) else { return };
+    remove_duplicates(protocols);
     if unless_all(protocols, |name| suite.get(name).is_ok()).is_empty() {
         protocols.clear();
     }
 }
 
 /// Returns the list with which a command selects protocols.
-fn selection_of(command: &mut Subcommands) -> Option<&mut Vec<String>> {
+fn selected_protocols(command: &mut Subcommands) -> Option<&mut Vec<String>> {
     Some(match command {
         Subcommands::Run(run) => &mut run.protocol,
         Subcommands::Baseline(BaselineCommand::Exact { protocol }) => protocol,
@@ -44,7 +44,7 @@ fn selection_of(command: &mut Subcommands) -> Option<&mut Vec<String>> {
 }
 
 /// Returns every argument of a command that can name a protocol.
-pub(super) fn protocols_of(command: &mut Subcommands) -> Vec<&mut String> {
+pub(super) fn protocol_arguments(command: &mut Subcommands) -> Vec<&mut String> {
     match command {
         Subcommands::List { protocols, .. } => protocols.iter_mut().collect(),
         Subcommands::Compare(compare) => {
@@ -62,11 +62,11 @@ pub(super) fn protocols_of(command: &mut Subcommands) -> Vec<&mut String> {
         Subcommands::Prove(prove) => vec![&mut prove.protocol],
         Subcommands::Quorums(quorums) => vec![&mut quorums.protocol],
         Subcommands::Tune(tune) => vec![&mut tune.protocol],
-        other => selection_of(other).into_iter().flatten().collect(),
+        other => selected_protocols(other).into_iter().flatten().collect(),
     }
 }
 
-fn keep_first(names: &mut Vec<String>) {
+fn remove_duplicates(names: &mut Vec<String>) {
     let mut known = BTreeSet::new();
     names.retain(|name| known.insert(name.clone()));
 }
@@ -82,7 +82,7 @@ mod tests {
     fn parsed(words: &str) -> Subcommands {
         let words = words.split('|').map(str::to_string);
         let mut command = Arguments::try_parse_from(words).unwrap().command;
-        settle(&mut command, &Suite::default());
+        normalize(&mut command, &Suite::default());
         command
     }
 

@@ -13,8 +13,8 @@ use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::say;
 
 use self::language::{Language, make_example};
-use self::protocol::{Template, add_protocol, file_of, type_of};
-use self::source::Source;
+use self::protocol::{Template, add_protocol, file_name_for, type_name_for};
+use self::source::PackageSource;
 use super::failure::Failure;
 
 /// The files of a new package. The placeholders `NAME`, `CRATE` and `SOURCE` are replaced.
@@ -40,11 +40,11 @@ const MANIFEST: &str = "Cargo.toml";
 const README: &str = "README.md";
 const TESTS: &str = "tests/conformance.rs";
 const POLICY: &str = "ci/policy.toml";
-const IGNORED: &str = ".gitignore";
+const GITIGNORE: &str = ".gitignore";
 /// The protocol that every new package has.
-const FIRST: &str = "primary-backup";
+const FIRST_PROTOCOL: &str = "primary-backup";
 /// Names that cargo refuses for packages, or that would shadow a crate that the package needs.
-const TAKEN: [&str; 10] = [
+const RESERVED_PACKAGE_NAMES: [&str; 10] = [
     "test",
     "core",
     "alloc",
@@ -57,7 +57,7 @@ const TAKEN: [&str; 10] = [
     "tokio",
 ];
 /// Crates that a module of the same name would shadow in the list of protocols.
-const HIDDEN: [&str; 3] = ["std", "consensus-bench", "protocol-core"];
+const SHADOWED_CRATES: [&str; 3] = ["std", "consensus-bench", "protocol-core"];
 /// Rust keywords, which can't name a module or a library.
 const KEYWORDS: &str = "abstract as async await become box break const continue crate do dyn else enum extern false final fn for gen \
                         if impl in let loop macro match mod move mut override priv pub ref return self static struct super \
@@ -95,15 +95,15 @@ impl New {
             (Some(name), _) => {
                 add_protocol(Path::new(""), name, template)?;
                 // Format only the new file.
-                settle(Path::new("."), &["rustfmt", "--edition=2024", &format!("src/{}", file_of(name))]);
+                run_best_effort(Path::new("."), &["rustfmt", "--edition=2024", &format!("src/{}", file_name_for(name))]);
             }
             (None, Some(folder)) => {
                 make_package(folder, self.source.as_deref(), template)?;
                 // Update the lock file now, keeping all versions. Otherwise a commit made before the first build would
                 // contain a lock file that the gate can't build with. Errors are ignored, because a build does the same
                 // update and reports them.
-                settle(folder, &["cargo", "update", "--workspace", "--quiet"]);
-                settle(folder, &["cargo", "fmt", "--quiet"]);
+                run_best_effort(folder, &["cargo", "update", "--workspace", "--quiet"]);
+                run_best_effort(folder, &["cargo", "fmt", "--quiet"]);
             }
             (None, None) => {}
         }
@@ -112,17 +112,17 @@ impl New {
 }
 
 fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Result<(), Failure> {
-    let folder = settled(asked);
+    let folder = canonical_path(asked);
     let name = folder.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    check("package", &name)?;
-    let repository = repository_of(&folder);
+    check_name("package", &name)?;
+    let repository = repository_root(&folder);
     let top = repository.as_deref().unwrap_or(&folder);
-    let source = Source::find(source)?.seen_from(&folder, repository.as_deref());
+    let source = PackageSource::find(source)?.relative_to(&folder, repository.as_deref());
 
-    let example = Path::new("src").join(file_of(FIRST));
-    let texts = FILES.map(|(file, text)| (folder.join(file), source.put_into(text)));
+    let example = Path::new("src").join(file_name_for(FIRST_PROTOCOL));
+    let texts = FILES.map(|(file, text)| (folder.join(file), source.fill_template(text)));
     let place = folder.strip_prefix(top).unwrap_or(Path::new("")).display().to_string();
-    let workflows = WORKFLOWS.map(|(file, text)| (top.join(file), placed(text, &place)));
+    let workflows = WORKFLOWS.map(|(file, text)| (top.join(file), fill_workflow_folder(text, &place)));
     let mut files: Vec<(PathBuf, String)> = texts.into_iter().chain(workflows).collect();
     for (file, text) in &mut files {
         // `--protocol NAME` in the README is a placeholder for the reader, so it is kept.
@@ -132,10 +132,10 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
             *text = template.add_dependencies(text).unwrap_or_else(|| text.clone());
         }
     }
-    files.push((folder.join(example), template.source(FIRST)));
-    files.extend(source.lock().map(|lock| (folder.join("Cargo.lock"), lock)));
-    write_files(files, (&folder, top), &["target"], &format!("{name} with the protocol `{FIRST}`"))?;
-    if let Source::Folder(clone) = &source
+    files.push((folder.join(example), template.source(FIRST_PROTOCOL)));
+    files.extend(source.lock_file().map(|lock| (folder.join("Cargo.lock"), lock)));
+    write_files(files, (&folder, top), &["target"], &format!("{name} with the protocol `{FIRST_PROTOCOL}`"))?;
+    if let PackageSource::Folder(clone) = &source
         && clone.is_absolute()
     {
         say!(
@@ -145,8 +145,8 @@ fn make_package(asked: &Path, source: Option<&str>, template: Template) -> Resul
         );
     }
     say!("Next:\n");
-    if folder != settled(Path::new(".")) {
-        say!("  cd {}", shown(asked));
+    if folder != canonical_path(Path::new(".")) {
+        say!("  cd {}", shell_quote(asked));
     }
     say!("  cargo bench                                # the overview; the first build takes minutes");
     say!("  cargo consensus-bench baseline exact       # counts to commit");
@@ -163,13 +163,13 @@ fn write_files(
     made: &str,
 ) -> Result<(), Failure> {
     // A repository may already have a README and workflows, which are kept. Any other existing file is an error.
-    let (readme, ignored) = (folder.join(README), folder.join(IGNORED));
+    let (readme, ignored) = (folder.join(README), folder.join(GITIGNORE));
     let mut kept = WORKFLOWS.map(|(file, _)| top.join(file)).to_vec();
     kept.push(readme.clone());
     kept.retain(|file| file.exists());
     files.retain(|(file, _)| !kept.contains(file));
     if let Some((file, _)) = files.iter().find(|(file, _)| file.exists()) {
-        return Err(exists(file));
+        return Err(already_exists_error(file));
     }
     let others = std::fs::read_to_string(&ignored).unwrap_or_default();
     let is_missing = |name: &&&str| !others.lines().any(|line| line.trim().trim_matches('/') == **name);
@@ -195,7 +195,7 @@ fn write_files(
 
 /// Returns the root of the git repository that will contain `folder`. A repository that ignores the folder does not
 /// count, as may happen with one in the home folder.
-fn repository_of(folder: &Path) -> Option<PathBuf> {
+fn repository_root(folder: &Path) -> Option<PathBuf> {
     let top = folder.ancestors().find(|above| above.join(".git").exists())?;
     let mut git = Command::new("git");
     git.current_dir(top).args(["check-ignore", "--quiet", "--"]).arg(folder).stderr(Stdio::null());
@@ -204,14 +204,14 @@ fn repository_of(folder: &Path) -> Option<PathBuf> {
 }
 
 /// Runs a command such as a formatter in `folder`. Failures are ignored, because the tool may not be installed.
-fn settle(folder: &Path, words: &[&str]) {
+fn run_best_effort(folder: &Path, words: &[&str]) {
     let mut command = Command::new(words[0]);
     command.current_dir(folder).args(&words[1..]);
     command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status().ok();
 }
 
 /// Returns the canonical path of a folder, which may be `.` or may not exist yet.
-fn settled(folder: &Path) -> PathBuf {
+fn canonical_path(folder: &Path) -> PathBuf {
     let absolute = std::path::absolute(folder).unwrap_or_else(|_| folder.into());
     let there = absolute.ancestors().find_map(|above| Some((above, above.canonicalize().ok()?)));
     there.map_or(absolute.clone(), |(above, known)| {
@@ -221,14 +221,14 @@ fn settled(folder: &Path) -> PathBuf {
 }
 
 /// Formats a path for a shell, with quotes if needed.
-fn shown(folder: &Path) -> String {
+fn shell_quote(folder: &Path) -> String {
     let folder = folder.display().to_string();
     let is_plain = folder.chars().all(|letter| letter.is_alphanumeric() || "/-_.".contains(letter));
     if is_plain { folder } else { format!("'{}'", folder.replace('\'', "'\\''")) }
 }
 
 /// Replaces `PLACE` in a workflow with the package's folder within its repository.
-fn placed(text: &str, place: &str) -> String {
+fn fill_workflow_folder(text: &str, place: &str) -> String {
     let is_keyword = ["null", "true", "false"].iter().any(|word| place.eq_ignore_ascii_case(word));
     let is_plain =
         !is_keyword && place.chars().all(|letter| letter.is_alphanumeric() || "/-_.".contains(letter));
@@ -247,7 +247,7 @@ fn placed(text: &str, place: &str) -> String {
     text.lines().map(line).collect()
 }
 
-fn check(what: &str, name: &str) -> Result<(), Failure> {
+fn check_name(what: &str, name: &str) -> Result<(), Failure> {
     let fits = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == '-';
     let is_name = name.starts_with(|letter: char| letter.is_ascii_lowercase())
         && name.chars().all(fits)
@@ -258,14 +258,14 @@ fn check(what: &str, name: &str) -> Result<(), Failure> {
             "`{name}` can't be the name of a {what}: write lower-case letters, digits and `-`, beginning with a letter"
         )));
     }
-    if what != "package" && name != FIRST && Template::any_has_word(&type_of(name)) {
-        let why = format!("the example already uses the name `{}`", type_of(name));
+    if what != "package" && name != FIRST_PROTOCOL && Template::any_has_word(&type_name_for(name)) {
+        let why = format!("the example already uses the name `{}`", type_name_for(name));
         return Err(Failure::usage(format!(
             "`{name}` can't be the name of a {what}, because {why}; choose another"
         )));
     }
-    let is_taken = what == "package" && TAKEN.contains(&name);
-    match is_taken || HIDDEN.contains(&name) || KEYWORDS.split_whitespace().any(|word| word == name) {
+    let is_taken = what == "package" && RESERVED_PACKAGE_NAMES.contains(&name);
+    match is_taken || SHADOWED_CRATES.contains(&name) || KEYWORDS.split_whitespace().any(|word| word == name) {
         true => Err(Failure::usage(format!(
             "`{name}` is reserved in Rust, or is the name of a dependency of this package; choose another"
         ))),
@@ -273,7 +273,7 @@ fn check(what: &str, name: &str) -> Result<(), Failure> {
     }
 }
 
-fn exists(file: &Path) -> Failure {
+fn already_exists_error(file: &Path) -> Failure {
     Failure::usage(format!("{} is there already; choose another name", file.display()))
 }
 
@@ -351,9 +351,9 @@ mod tests {
         let package = folder.path().join("fresh");
         write(&package.join(".git/HEAD"), "").unwrap();
         write(&package.join(README), "mine").unwrap();
-        write(&package.join(IGNORED), "*.log").unwrap();
+        write(&package.join(GITIGNORE), "*.log").unwrap();
         make_package(&package, None, Template::StateMachine).unwrap();
-        assert_eq!([README, IGNORED].map(|file| read(package.join(file))), ["mine", "*.log\n/target\n"]);
+        assert_eq!([README, GITIGNORE].map(|file| read(package.join(file))), ["mine", "*.log\n/target\n"]);
 
         let other = folder.path().join("other");
         write(&other.join("src/main.rs"), "mine").unwrap();
@@ -414,7 +414,7 @@ mod tests {
                 "path: |\n  it's: #2/target\nkey: \"a-${{ hashFiles('it''s: #2/lock') }}\"\nworking-directory: \"it's: #2\"\n",
             ),
         ] {
-            assert_eq!(placed(text, place), expected);
+            assert_eq!(fill_workflow_folder(text, place), expected);
         }
     }
 }

@@ -28,7 +28,7 @@ use crate::advice::{
 use crate::call::newest_runs;
 
 /// The maximum number of runs or profiles searched for a protocol's newest one.
-const LOOKED_THROUGH: usize = 100;
+const MAX_SEARCHED_RUNS: usize = 100;
 
 #[derive(Args)]
 pub(super) struct Recommend {
@@ -77,9 +77,9 @@ impl Recommend {
             all.withheld.extend(advice.withheld);
         }
         self.add_newest_profiles(suite, &store, &mut all);
-        all.recommendations.retain(|one| self.is_asked_for(&one.protocol));
-        all.symptoms.retain(|one| self.is_asked_for(&one.protocol));
-        all.withheld.retain(|one| self.is_asked_for(&one.protocol));
+        all.recommendations.retain(|one| self.is_selected(&one.protocol));
+        all.symptoms.retain(|one| self.is_selected(&one.protocol));
+        all.withheld.retain(|one| self.is_selected(&one.protocol));
         rank(&mut all.recommendations);
         match self.format {
             AdviceFormat::Text => say!("{}", text(&all)),
@@ -119,13 +119,13 @@ impl Recommend {
         };
         keep(&advice)?;
         if tried.is_ok() && !interrupt::requested() {
-            *tried = self.try_first(suite, rows, &mut advice, keep);
+            *tried = self.verify_first(suite, rows, &mut advice, keep);
         }
         Ok(advice)
     }
 
     /// Runs trials of the first recommendations, if `--verify` was given.
-    fn try_first(
+    fn verify_first(
         &self,
         suite: &Suite,
         rows: &[Row],
@@ -138,7 +138,7 @@ impl Recommend {
             let one = &advice.recommendations[index];
             let measured =
                 |result: &&Row| (&result.protocol, &result.scenario.name) == (&one.protocol, &one.scenario);
-            let is_next = left > 0 && self.is_asked_for(&one.protocol);
+            let is_next = left > 0 && self.is_selected(&one.protocol);
             let Some(result) = rows.iter().find(measured).filter(|_| is_next) else { continue };
             let Some(pair) = pair_of_row(result, one.cell.as_ref(), suite) else { continue };
             line.set_message(format!("trying {} on {}", one.rule, pair.id()));
@@ -160,7 +160,7 @@ impl Recommend {
         Ok(())
     }
 
-    fn is_asked_for(&self, protocol: &String) -> bool {
+    fn is_selected(&self, protocol: &String) -> bool {
         self.protocol.is_empty() || self.protocol.contains(protocol)
     }
 
@@ -176,7 +176,7 @@ impl Recommend {
             .map(|one| one.protocol.clone())
             .collect();
         let is_asked = |protocol: &str| {
-            !advised.contains(protocol) && suite.get(protocol).is_ok() && self.is_asked_for(&protocol.into())
+            !advised.contains(protocol) && suite.get(protocol).is_ok() && self.is_selected(&protocol.into())
         };
         let build = (git_commit(), machine::describe().fingerprint);
         let found = code_advice::of_newest(store, (build.0.as_deref(), &build.1), is_asked);
@@ -193,7 +193,7 @@ impl Recommend {
         if self.run.is_some() {
             return self.runs(suite, store, self.run.iter().cloned().collect());
         }
-        let profiles = Vec::from_iter(ProfileFiles::all(store).take(LOOKED_THROUGH).filter_map(|files| {
+        let profiles = Vec::from_iter(ProfileFiles::all(store).take(MAX_SEARCHED_RUNS).filter_map(|files| {
             let protocol = files.attribution().ok()?.profiled.protocol;
             Some((files.folder.parent()?.file_name()?.to_string_lossy().into_owned(), protocol))
         }));
@@ -230,7 +230,7 @@ impl Recommend {
         earlier.sort_by(|a, b| b.cmp(a));
         for name in &self.protocol {
             if !ids.iter().any(|id| has(id, name)) {
-                ids.extend(earlier.iter().take(LOOKED_THROUGH).find(|id| has(id, name)).cloned());
+                ids.extend(earlier.iter().take(MAX_SEARCHED_RUNS).find(|id| has(id, name)).cloned());
             }
         }
         ids

@@ -18,12 +18,12 @@ use super::failure::Failure;
 use crate::place::{Overheard, Unknown, overhear_all};
 
 /// The maximum number of phases, which keeps the scenario readable.
-const MOST_PHASES: usize = 60;
+const MAX_PHASES: usize = 60;
 /// The Zipf exponent below which keys count as uniformly used. Chance alone produces such small exponents.
-const EVEN: f64 = 0.1;
+const MIN_ZIPF_EXPONENT: f64 = 0.1;
 
 #[derive(Args)]
-pub(super) struct Record {
+pub(super) struct RecordCommand {
     /// Protocol name of the server whose traffic is recorded
     protocol: String,
     /// Address of the server; point its clients to the proxy address that this command prints
@@ -40,7 +40,7 @@ pub(super) struct Record {
     output: PathBuf,
 }
 
-impl Record {
+impl RecordCommand {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let registration = suite.get(&self.protocol)?;
         let refused = |reason: String| Failure::tool(format!("{}: {reason}", self.protocol));
@@ -63,18 +63,18 @@ impl Record {
             return Err(refused(format!(
                 "no request could be parsed on {} connections{}; TLS connections can't be recorded",
                 all.connections,
-                left_out(&unknown)
+                describe_skipped(&unknown)
             )));
         }
-        let again = self.command(&all);
-        let summary = summary(&all) + &left_out(&unknown);
-        write_atomically(&self.output, scenario_of(&all, &summary, &again).as_bytes())?;
+        let again = self.replay_command(&all);
+        let summary = summary(&all) + &describe_skipped(&unknown);
+        write_atomically(&self.output, format_scenario(&all, &summary, &again).as_bytes())?;
         say!("{}: {summary}\nto replay it: {again}", self.output.display());
         Ok(EXIT_OK)
     }
 
     /// Returns the command that replays the load.
-    fn command(&self, all: &Overheard) -> String {
+    fn replay_command(&self, all: &Overheard) -> String {
         let protocol = self.protocol.trim_end_matches("-registers");
         let mut command =
             format!("cargo consensus-bench run --file {} --protocol {protocol}", self.output.display());
@@ -99,7 +99,7 @@ fn read_percent(all: &Overheard) -> f64 {
 
 fn skew(all: &Overheard) -> f64 {
     let exponent = (100.0 * zipf_exponent(all.keys.values().copied().collect())).round() / 100.0;
-    if exponent < EVEN { 0.0 } else { exponent }
+    if exponent < MIN_ZIPF_EXPONENT { 0.0 } else { exponent }
 }
 
 /// Returns the median size of the written values.
@@ -118,7 +118,7 @@ fn summary(all: &Overheard) -> String {
         "{} requests on {} connections in {} s, {} % of them reads, over {} keys; median value size {} bytes",
         all.requests(),
         all.connections,
-        active(all).len(),
+        active_seconds(all).len(),
         read_percent(all),
         all.keys.len(),
         median_size(all)
@@ -126,7 +126,7 @@ fn summary(all: &Overheard) -> String {
 }
 
 /// Describes the requests that could not be parsed and are missing from the scenario.
-fn left_out(unknown: &Unknown) -> String {
+fn describe_skipped(unknown: &Unknown) -> String {
     match unknown.count() {
         0 => String::new(),
         count => format!("; {count} more could not be parsed and were skipped: {}", unknown.in_words()),
@@ -134,16 +134,16 @@ fn left_out(unknown: &Unknown) -> String {
 }
 
 /// Returns the request count of each second, from the first request to the last.
-fn active(all: &Overheard) -> &[u64] {
+fn active_seconds(all: &Overheard) -> &[u64] {
     let asked = |count: &u64| *count > 0;
     let first = all.per_second.iter().position(asked).unwrap_or(0);
     let last = all.per_second.iter().rposition(asked).map_or(first, |last| last + 1);
     &all.per_second[first..last]
 }
 
-fn scenario_of(all: &Overheard, summary: &str, again: &str) -> String {
-    let seconds = active(all);
-    let length = seconds.len().div_ceil(MOST_PHASES).max(1);
+fn format_scenario(all: &Overheard, summary: &str, again: &str) -> String {
+    let seconds = active_seconds(all);
+    let length = seconds.len().div_ceil(MAX_PHASES).max(1);
     let mut text = format!(
         "# {}.\n# To replay it: {again}\n# Faster or slower, as in: --speed 2\n\n[[scenario]]\nname = \"recorded\"\n\
          about = \"the load of real clients\"\npayload_bytes = {}\nstorage = \"wal\"\nnetwork = {{ kind = \"tcp\" }}\n",
@@ -182,30 +182,30 @@ mod tests {
         }
         let mut unknown = Unknown::default();
         (0..3).for_each(|_| unknown.note("EVALSHA"));
-        let record = Record {
+        let record = RecordCommand {
             protocol: "etcd".into(),
             server: "db:2379".into(),
             port: 0,
             lasts: None,
             output: "load.toml".into(),
         };
-        let again = record.command(&all);
+        let again = record.replay_command(&all);
         assert!(
             again.ends_with("--file load.toml --protocol etcd-registers --set read_percent=75 --set keys=8 --set keys_skew=0"),
             "{again}"
         );
         let scenarios =
-            scenario::parse("load.toml", &scenario_of(&all, &(summary(&all) + &left_out(&unknown)), &again))
+            scenario::parse("load.toml", &format_scenario(&all, &(summary(&all) + &describe_skipped(&unknown)), &again))
                 .unwrap();
         assert!(
-            scenario_of(&all, &left_out(&unknown), "")
+            format_scenario(&all, &describe_skipped(&unknown), "")
                 .contains("3 more could not be parsed and were skipped: 3 EVALSHA")
         );
         let rates: Vec<f64> = scenarios[0].phases.iter().map(|phase| phase.rate_per_s).collect();
         assert_eq!((rates, scenarios[0].payload_bytes), (vec![100.0, 100.0, 1.0, 400.0], 101));
         let long = Overheard { per_second: vec![7; 100_000], ..Overheard::default() };
         assert!(
-            scenario::parse("load.toml", &scenario_of(&long, "", "")).unwrap()[0].phases.len() <= MOST_PHASES
+            scenario::parse("load.toml", &format_scenario(&long, "", "")).unwrap()[0].phases.len() <= MAX_PHASES
         );
     }
 }

@@ -19,10 +19,10 @@ use super::store;
 use crate::call::newest_runs;
 
 /// The file name, in the store's home, of a report that does not belong to a single run.
-const TOGETHER_FILE: &str = "together.html";
+const COMBINED_FILE: &str = "together.html";
 
 #[derive(Args)]
-pub(super) struct Report {
+pub(super) struct ReportCommand {
     /// Runs by id, `latest`, baselines, or paths; two are compared. By default the newest run, with all
     /// targets of its `cargo bench`
     #[arg(value_name = "RUN")]
@@ -56,7 +56,7 @@ enum ReportFormat {
     OpenMetrics,
 }
 
-impl Report {
+impl ReportCommand {
     pub(super) fn run(&self) -> Result<u8, Failure> {
         if let Some(path) = self.output.as_ref().filter(|path| path.file_name().is_none()) {
             return Err(Failure::usage(format!("--output {} names no file", path.display())));
@@ -69,21 +69,21 @@ impl Report {
                 self.runs.len()
             ))),
             [] => match newest_runs(&store).as_slice() {
-                [one] => self.one(&store, load(&store, one)?),
+                [one] => self.show_single(&store, load(&store, one)?),
                 targets => {
                     let page = store.home.join(DEFAULT_FILE);
                     self.show(&Material::of_targets(&store, targets).map_err(Failure::no_run)?, &page)
                 }
             },
-            [one] => self.one(&store, load(&store, one)?),
+            [one] => self.show_single(&store, load(&store, one)?),
             several => {
                 let parts = several.iter().map(|run| load(&store, run)).collect::<Result<_, _>>()?;
-                self.one(&store, Material::together(parts))
+                self.show_single(&store, Material::together(parts))
             }
         }
     }
 
-    fn one(&self, store: &Store, material: Material) -> Result<u8, Failure> {
+    fn show_single(&self, store: &Store, material: Material) -> Result<u8, Failure> {
         self.show(&material, &self.page_path(store, &material))
     }
 
@@ -96,7 +96,7 @@ impl Report {
             ReportFormat::Html => self.write(&page(material), self.output.as_deref().unwrap_or(path))?,
             ReportFormat::Text => {
                 // A file gets no colours, even if standard output is a terminal.
-                let colours = self.file().is_none() && terminal::colours();
+                let colours = self.output_file().is_none() && terminal::colours();
                 self.print(&terminal::summary(material, colours))?;
             }
             ReportFormat::Json => self.print(&data::json(material)?)?,
@@ -139,19 +139,19 @@ impl Report {
                     // The home may not exist if there are only baselines. Errors are reported when the page is written.
                     std::fs::create_dir_all(&store.home).ok();
                 }
-                store.home.join(TOGETHER_FILE)
+                store.home.join(COMBINED_FILE)
             }
         }
     }
 
     fn write(&self, page: &str, path: &Path) -> Result<(), Failure> {
         write_atomically(path, page.as_bytes())?;
-        self.notice(format_args!("report: {}", path.display()));
+        self.print_notice(format_args!("report: {}", path.display()));
         Ok(())
     }
 
     /// Prints where a file was written. The notice goes to standard error if a program may be reading standard output.
-    fn notice(&self, text: std::fmt::Arguments<'_>) {
+    fn print_notice(&self, text: std::fmt::Arguments<'_>) {
         match self.format {
             ReportFormat::Html => say!("{text}"),
             ReportFormat::Text | ReportFormat::Json | ReportFormat::OpenMetrics => eprintln!("{text}"),
@@ -159,12 +159,12 @@ impl Report {
     }
 
     /// Returns the output file for text, or `None` for standard output.
-    fn file(&self) -> Option<&Path> {
+    fn output_file(&self) -> Option<&Path> {
         self.output.as_deref().filter(|path| !is_standard_output(path))
     }
 
     fn print(&self, text: &str) -> Result<(), Failure> {
-        match self.file() {
+        match self.output_file() {
             Some(path) => self.write(text, path),
             None => {
                 // Avoid a second trailing newline, because OpenMetrics does not allow empty lines.
@@ -181,7 +181,7 @@ impl Report {
         for (name, text) in &files {
             write_atomically(&folder.join(name), text.as_bytes())?;
         }
-        self.notice(format_args!("data of {} charts: {}", files.len() / 2, folder.display()));
+        self.print_notice(format_args!("data of {} charts: {}", files.len() / 2, folder.display()));
         Ok(())
     }
 }

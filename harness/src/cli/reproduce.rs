@@ -29,7 +29,7 @@ use crate::session::{Session, SessionOptions};
 
 /// The only programs that an error message may recommend for a receipt. The command in a receipt is untrusted text, so
 /// it is never recommended as it is.
-const PROGRAMS: [&str; 3] = ["consensus-bench", "consensus-bench-extra", "consensus-bench-servers"];
+const KNOWN_PROGRAMS: [&str; 3] = ["consensus-bench", "consensus-bench-extra", "consensus-bench-servers"];
 
 #[derive(Args)]
 pub(super) struct Reproduce {
@@ -48,10 +48,10 @@ pub(super) struct Reproduce {
 
 impl Reproduce {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        let mut claimed = self.chosen()?;
+        let mut claimed = self.read_receipt()?;
         let folder =
             tempfile::tempdir().map_err(|error| Failure::tool(format!("a temporary folder: {error}")))?;
-        let jobs = claimed.rows.iter().map(|row| self.job(&claimed, row, suite, folder.path()));
+        let jobs = claimed.rows.iter().map(|row| self.rebuild_job(&claimed, row, suite, folder.path()));
         let admission = self.admit(jobs.collect::<Result<_, _>>()?)?;
         check_costs(&Vec::from_iter(admission.admitted.iter().map(|(_, job)| job.pair.clone())))?;
         // Older receipts have rows for jobs that did not run.
@@ -62,7 +62,7 @@ impl Reproduce {
             eprintln!("Ctrl-C will lose results: {error}");
         }
         let mut session = Session::start("reproduce", SessionOptions::default())?;
-        session.run_compared(&admission);
+        session.run_admitted(&admission);
         let mut found = Receipt::of_rows(session.results(), &session.rows());
         let ended = session.finish();
         if interrupt::requested() {
@@ -85,11 +85,11 @@ impl Reproduce {
     fn admit(&self, jobs: Vec<Job>) -> Result<Admission, Failure> {
         let (admission, budget) = (admit(jobs)?, budget(&self.budget, Duration::ZERO)?);
         if admission.exceeds_machine {
-            return Err(self.refused(&admission.refusals().join("; ")));
+            return Err(self.refusal(&admission.refusals().join("; ")));
         }
         if time_of(&admission) > budget {
             let (needs, budget) = (estimate(&admission), &self.budget);
-            return Err(self.refused(&format!(
+            return Err(self.refusal(&format!(
                 "{needs}, and `--budget` is {budget}: raise it, or choose with --protocol"
             )));
         }
@@ -97,7 +97,7 @@ impl Reproduce {
     }
 
     /// Reads the receipt, and keeps only the rows of the requested protocols.
-    fn chosen(&self) -> Result<Receipt, Failure> {
+    fn read_receipt(&self) -> Result<Receipt, Failure> {
         let mut receipt = Receipt::read(&self.file).map_err(|error| Failure::usage(error.to_string()))?;
         // Error messages quote these names unescaped, so they are validated first.
         let is_name = |name: &str| {
@@ -109,7 +109,7 @@ impl Reproduce {
             .flat_map(|row| row.settings.keys().chain([&row.protocol]))
             .find(|name| !is_name(name));
         if let Some(name) = odd_name {
-            return Err(self.refused(&format!(
+            return Err(self.refusal(&format!(
                 "{} is not a valid protocol or setting name; ask for the original",
                 quoted(name)
             )));
@@ -118,11 +118,11 @@ impl Reproduce {
             receipt.rows.iter().map(|row| row.protocol.as_str()).collect();
         if let Some(name) = self.protocol.iter().find(|name| !known.contains(name.as_str())) {
             return Err(
-                self.refused(&format!("no protocol `{name}`; it has {}", Vec::from_iter(known).join(", ")))
+                self.refusal(&format!("no protocol `{name}`; it has {}", Vec::from_iter(known).join(", ")))
             );
         }
         if known.is_empty() {
-            return Err(self.refused("it has no results; ask for the original"));
+            return Err(self.refusal("it has no results; ask for the original"));
         }
         if !self.protocol.is_empty() {
             receipt.keep(&self.protocol);
@@ -132,19 +132,19 @@ impl Reproduce {
 
     /// Rebuilds the job of a row. A receipt is untrusted, so it may neither run a command nor name a file on this
     /// machine.
-    fn job(&self, receipt: &Receipt, row: &ReceiptRow, suite: &Suite, folder: &Path) -> Result<Job, Failure> {
+    fn rebuild_job(&self, receipt: &Receipt, row: &ReceiptRow, suite: &Suite, folder: &Path) -> Result<Job, Failure> {
         if !row.scenario.hooks.is_empty() {
-            return Err(self.refused("it has hooks, which `receipt` never writes; ask for the original"));
+            return Err(self.refusal("it has hooks, which `receipt` never writes; ask for the original"));
         }
         let plan = Plan::from(row.scenario.clone());
         let work = row.plan.as_ref().map_or(Some(plan.work.clone()), |stored| stored.under(&plan.scenario));
         let mut work =
-            work.ok_or_else(|| self.refused("a row's plan contradicts its scenario; ask for the original"))?;
+            work.ok_or_else(|| self.refusal("a row's plan contradicts its scenario; ask for the original"))?;
         for name in work.topologies_mut().into_iter().filter(|name| topology::built_in(name).is_err()) {
             let kept = receipt.manifest.topologies.iter().enumerate().find(|(_, (known, _))| *known == name);
             let kept = kept.and_then(|(index, (_, topology))| Some((index, toml::to_string(topology).ok()?)));
             let (index, text) = kept.ok_or_else(|| {
-                self.refused(&format!("it lacks the topology {}; ask for a new one", quoted(name)))
+                self.refusal(&format!("it lacks the topology {}; ask for a new one", quoted(name)))
             })?;
             let path = folder.join(format!("{index}.toml"));
             write_atomically(&path, text.as_bytes())?;
@@ -155,11 +155,11 @@ impl Reproduce {
         plan.check(&self.file.display().to_string())?;
         let one = suite.select(std::slice::from_ref(&row.protocol)).map_err(|error| {
             let made_by = receipt.manifest.command.first().and_then(|command| Path::new(command).file_name());
-            let suite = match PROGRAMS.iter().find(|program| made_by.is_some_and(|name| name == **program)) {
+            let suite = match KNOWN_PROGRAMS.iter().find(|program| made_by.is_some_and(|name| name == **program)) {
                 Some(program) => format!("`{program}`, which made it"),
                 None => "the suite that has this protocol".into(),
             };
-            self.refused(&format!(
+            self.refusal(&format!(
                 "{error}. Reproduce it with {suite}, or use --protocol to choose other rows or to name a manifest"
             ))
         })?;
@@ -168,7 +168,7 @@ impl Reproduce {
         Ok(job)
     }
 
-    fn refused(&self, why: &str) -> Failure {
+    fn refusal(&self, why: &str) -> Failure {
         Failure::usage(printable(&format!("{}: {why}", self.file.display())))
     }
 }

@@ -4,18 +4,18 @@ use clap::{Command, ValueEnum};
 use clap_complete::Shell;
 use consensus_bench_data::store::Store;
 
-use super::compare::Kind;
+use super::compare::OperandKind;
 use super::*;
 
 /// Returns the command's definition, independent of the terminal and of how the test was started.
 fn program(has_servers: bool) -> Command {
-    help::grouped(Arguments::command(), has_servers).term_width(100)
+    help::with_groups(Arguments::command(), has_servers).term_width(100)
 }
 
 fn parsed(words: &str) -> Subcommands {
     let arguments = Arguments::try_parse_from(std::iter::once("consensus-bench").chain(words.split(' ')));
     let mut command = arguments.unwrap_or_else(|error| panic!("{words}: {error}")).command;
-    names::settle(&mut command, &Suite::default());
+    names::normalize(&mut command, &Suite::default());
     command
 }
 
@@ -100,7 +100,7 @@ fn former_commands_are_subcommands_of_calibrate() {
 
 /// Returns the kind that `compare` assigns to these arguments. `raft`, `pbft` and `latest` are protocols, and `PROGRAM`
 /// is a program.
-fn compared(words: &str) -> Result<Kind, Failure> {
+fn compared(words: &str) -> Result<OperandKind, Failure> {
     let home = tempfile::tempdir().unwrap();
     let store = Store { home: home.path().into(), committed: None, fingerprint: "test".into() };
     let Subcommands::Compare(compare) = parsed(&format!("compare {}", words.replace("PROGRAM", "/bin/sh")))
@@ -114,11 +114,11 @@ fn compared(words: &str) -> Result<Kind, Failure> {
 #[test]
 fn compare_tells_the_kind_of_its_operands() {
     for (words, kind) in [
-        ("old new --all --budget 0s --format json", Kind::Run),
-        ("exact latest --fail-on-regression", Kind::Run),
-        ("latest latest", Kind::Run),
-        ("PROGRAM PROGRAM --protocol raft --strict --format junit", Kind::Program),
-        ("raft pbft --details --write markdown=x.md", Kind::Protocol),
+        ("old new --all --budget 0s --format json", OperandKind::Run),
+        ("exact latest --fail-on-regression", OperandKind::Run),
+        ("latest latest", OperandKind::Run),
+        ("PROGRAM PROGRAM --protocol raft --strict --format junit", OperandKind::Program),
+        ("raft pbft --details --write markdown=x.md", OperandKind::Protocol),
     ] {
         assert_eq!(compared(words).unwrap(), kind, "{words}");
     }

@@ -21,12 +21,12 @@ use super::{Report, Session, print_saved};
 /// The variable that replaces `--fail-on-regression` under `cargo bench`, which accepts only Criterion's flags.
 const FAIL_VARIABLE: &str = "CONSENSUS_BENCH_FAIL_ON_REGRESSION";
 /// The file name of the last comparison's HTML page, in the store's home.
-const PAGE: &str = "compared.html";
+const COMPARISON_PAGE: &str = "compared.html";
 
 impl Session {
     /// Makes the run exit with 3 if anything is worse than in the baseline. `FAIL_VARIABLE` enables this even if
     /// `fails` is false.
-    pub(crate) fn failing_on_regression(self, fails: bool) -> Session {
+    pub(crate) fn with_fail_on_regression(self, fails: bool) -> Session {
         let from_environment =
             std::env::var_os(FAIL_VARIABLE).is_some_and(|value| !value.is_empty() && value != "0");
         Session { fails_on_regression: fails || from_environment, ..self }
@@ -34,12 +34,12 @@ impl Session {
 
     /// Makes the run exit with 5 if a comparison yields no verdict. Bench targets always do this, because they have no
     /// flag for it.
-    pub(crate) fn needing_a_verdict(self) -> Session {
+    pub(crate) fn with_verdict_required(self) -> Session {
         Session { needs_a_verdict: true, ..self }
     }
 
     /// Registers the suite's protocols, which the session may compare without having measured a row for them.
-    pub(crate) fn knowing(mut self, suite: &Suite) -> Session {
+    pub(crate) fn with_suite(mut self, suite: &Suite) -> Session {
         let of_suite = suite.all().iter().map(|one| (one.name.clone(), one.protocol.descriptor()));
         self.descriptors.extend(of_suite);
         self
@@ -48,7 +48,7 @@ impl Session {
     /// Warns about scenarios that can't be judged against the baseline, and returns whether the jobs may run. A run
     /// with `--fail-on-regression` is refused. Under `cargo bench` the run continues and fails at the end, because
     /// cargo would otherwise skip its other targets.
-    pub(super) fn admits_to_baseline(&mut self, jobs: &[(String, Job)]) -> bool {
+    pub(super) fn check_against_baseline(&mut self, jobs: &[(String, Job)]) -> bool {
         let Some(baseline) = self.baseline.as_ref().filter(|_| !self.is_overview()) else { return true };
         let is_run = |row: &Row| {
             jobs.iter()
@@ -64,7 +64,7 @@ impl Session {
         for (name, why) in unjudged {
             if self.fails_on_regression && self.options.call.is_none() {
                 eprintln!("error: {name}: `--fail-on-regression` can't judge it: {why}");
-                self.worst = self.worst.max(EXIT_USAGE);
+                self.exit_code = self.exit_code.max(EXIT_USAGE);
                 return false;
             }
             eprintln!("{name}: it will get no verdict: {why}");
@@ -72,7 +72,7 @@ impl Session {
         true
     }
 
-    pub(super) fn use_baselines(&mut self) {
+    pub(super) fn compare_and_save(&mut self) {
         if let Some(baseline) = self.baseline.take() {
             self.compare_with(&baseline);
         }
@@ -92,7 +92,7 @@ impl Session {
         let needs_a_row = !(self.options.baselines.lenient || self.is_overview());
         if needs_a_row && compare_rows(baseline, &now).rows.is_empty() {
             eprintln!("baseline `{}`: it has no row that this run can be compared with", baseline.name);
-            self.end_with(EXIT_BASELINE);
+            self.set_exit_code(EXIT_BASELINE);
         }
         if self.is_over() {
             return eprintln!("baseline `{}`: not compared, because the run was stopped", baseline.name);
@@ -114,12 +114,12 @@ impl Session {
         );
         line.finish_and_clear();
         match found {
-            Ok(answer) => self.tell_answer(&answer),
+            Ok(answer) => self.print_answer(&answer),
             Err(error) => self.failed("baseline", &error.to_string()),
         }
     }
 
-    fn tell_answer(&mut self, answer: &Answer) {
+    fn print_answer(&mut self, answer: &Answer) {
         match self.options.report {
             Report::Tables => say!("\n{}", answer.shown(self.details)),
             Report::Json => eprintln!("{}", answer.shown(self.details)),
@@ -133,10 +133,10 @@ impl Session {
         let is_incomplete = (self.is_overview() || has_none) && answer.exit_code(true) == EXIT_BASELINE;
         let code = answer.exit_code(self.fails_on_regression || is_incomplete);
         if !(code == EXIT_BASELINE && self.options.baselines.lenient) {
-            self.end_with(code);
+            self.set_exit_code(code);
         }
         if self.is_overview() {
-            let path = self.store.home.join(PAGE);
+            let path = self.store.home.join(COMPARISON_PAGE);
             match write_atomically(&path, answer_page(answer).as_bytes()) {
                 Ok(()) => say!("report: {}", path.display()),
                 Err(error) => self.failed("report", &error.to_string()),
@@ -146,9 +146,9 @@ impl Session {
 
     /// Sets the exit code unless an earlier failure has set it, since that failure may have caused this one. A safety
     /// violation always takes precedence.
-    fn end_with(&mut self, code: u8) {
-        if self.worst == EXIT_OK || code == EXIT_UNSAFE {
-            self.worst = code;
+    fn set_exit_code(&mut self, code: u8) {
+        if self.exit_code == EXIT_OK || code == EXIT_UNSAFE {
+            self.exit_code = code;
         }
     }
 

@@ -17,10 +17,10 @@ use super::Session;
 impl Session {
     /// Prints the refusals and runs the admitted jobs, grouped by scenario. This program must be able to run as its own
     /// child process, which measures a part of the run.
-    pub(crate) fn run_compared(&mut self, admission: &Admission) {
-        self.note_refusals(admission);
+    pub(crate) fn run_admitted(&mut self, admission: &Admission) {
+        self.record_refusals(admission);
         let jobs = &admission.admitted;
-        if !self.admits_to_baseline(jobs) {
+        if !self.check_against_baseline(jobs) {
             return;
         }
         for of_scenario in jobs.chunk_by(|(_, a), (_, b)| a.pair.scenario.name == b.pair.scenario.name) {
@@ -29,8 +29,8 @@ impl Session {
             }
             if can_take_turns(of_scenario) {
                 self.run_together(of_scenario, "interleaved", run_in_turns);
-            } else if can_run_at_once(of_scenario) {
-                self.run_together(of_scenario, "at once", run_at_once);
+            } else if can_run_in_parallel(of_scenario) {
+                self.run_together(of_scenario, "at once", run_in_parallel);
             } else {
                 self.run_one_by_one(of_scenario);
             }
@@ -58,7 +58,7 @@ impl Session {
             Ok(folder) => folder,
             Err(error) => return self.failed(name, &error.to_string()),
         };
-        jobs.iter().for_each(|(_, job)| self.keep_topologies(job));
+        jobs.iter().for_each(|(_, job)| self.record_topologies(job));
         let progress = Progress::default();
         let id = format!("{name}: {} protocols {how}", jobs.len());
         let line = Line::show(&id, &progress, self.options.verbosity);
@@ -66,21 +66,21 @@ impl Session {
         drop(line);
         for (place, result) in results {
             let (id, job) = &jobs[place];
-            self.enter(id, job, &folder, result);
+            self.record_row(id, job, &folder, result);
         }
     }
 }
 
 /// Returns whether the jobs can run in parallel. Virtual time is unaffected by other work, and a simulated life
 /// excludes its run delay. Jobs with hooks expect to run alone.
-fn can_run_at_once(jobs: &[(String, Job)]) -> bool {
+fn can_run_in_parallel(jobs: &[(String, Job)]) -> bool {
     let fits =
         |job: &Job| (job.work.is_virtual() || job.has_simulated_life()) && job.pair.scenario.hooks.is_empty();
     jobs.len() > 1 && jobs.iter().all(|(_, job)| fits(job))
 }
 
 /// Runs the jobs in parallel, one per core. No further job starts after an interrupt.
-fn run_at_once(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
+fn run_in_parallel(jobs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
     let threads = std::thread::available_parallelism().map_or(1, usize::from).min(jobs.len());
     let next = AtomicUsize::new(0);
     let (sender, ended) = channel();

@@ -11,17 +11,17 @@ use consensus_bench_table::{labelled, shows_numbers};
 use super::Session;
 
 /// The maximum number of changed metrics listed on a line without `--verbose`.
-const NAMED: usize = 3;
+const MAX_LISTED_CHANGES: usize = 3;
 
 impl Session {
     /// Makes the session run every row again with each of these knobs doubled.
-    pub(crate) fn doubling(self, knobs: Vec<Knob>) -> Session {
+    pub(crate) fn with_doubled_knobs(self, knobs: Vec<Knob>) -> Session {
         Session { knobs, ..self }
     }
 
     /// Marks the numbers of a result that change when a knob is doubled. If a doubled run fails, the whole run fails,
     /// because the row's numbers would otherwise appear to have been checked.
-    pub(super) fn double(&mut self, id: &str, job: &Job, folder: &RunFolder, result: &mut ScenarioResult) {
+    pub(super) fn run_doubled(&mut self, id: &str, job: &Job, folder: &RunFolder, result: &mut ScenarioResult) {
         if self.knobs.is_empty() || !(shows_numbers(result) || result.commands_lost().is_some()) {
             return;
         }
@@ -45,7 +45,7 @@ impl Session {
         say!("\nWith each benchmark parameter doubled ({FOLLOWS_MARK} marks a result that changed with it):");
         for result in &self.results.results {
             let mut lines =
-                Vec::from_iter(self.knobs.iter().filter_map(|&knob| self.followers(result, knob)));
+                Vec::from_iter(self.knobs.iter().filter_map(|&knob| self.describe_changes(result, knob)));
             match self.plans.doubled_in(result) {
                 None => lines.push("not checked with every knob".into()),
                 Some([]) => lines.push("its scenario has none of these knobs".into()),
@@ -60,7 +60,7 @@ impl Session {
         }
     }
 
-    fn followers(&self, result: &ScenarioResult, knob: Knob) -> Option<String> {
+    fn describe_changes(&self, result: &ScenarioResult, knob: Knob) -> Option<String> {
         let change = |doubled: &Metric| {
             let (name, _) = Knob::in_name(&doubled.name).filter(|(_, of)| *of == knob)?;
             let own = result.headline(name).map(|metric| metric.value);
@@ -69,7 +69,7 @@ impl Session {
             Some(format!("{name} {} → {}", shown(value), shown(doubled.value)))
         };
         let mut changes = Vec::from_iter(result.metrics.iter().filter_map(change));
-        let more = if self.details { 0 } else { changes.len().saturating_sub(NAMED) };
+        let more = if self.details { 0 } else { changes.len().saturating_sub(MAX_LISTED_CHANGES) };
         changes.truncate(changes.len() - more);
         let more = if more > 0 { format!(" and {more} more (--verbose lists them)") } else { String::new() };
         (!changes.is_empty()).then(|| format!("{} changes {}{more}", knob.in_words(), changes.join(", ")))

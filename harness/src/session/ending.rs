@@ -49,23 +49,23 @@ impl Session {
         if self.details || self.only_compares() || self.options.report != Report::Tables {
             return;
         }
-        let rows = self.rows().split_off(self.shown);
-        self.shown += rows.len();
+        let rows = self.rows().split_off(self.shown_rows);
+        self.shown_rows += rows.len();
         let mut rows = Vec::from_iter(&rows);
         if let Some(overview) = &self.overview {
             rows.retain(|row| !overview.summarised.contains(&row.scenario.name.as_str()));
             // The overview's summary prints these notes, so mark them as already printed.
-            self.said.extend(read_notes(&results_of(&rows)));
+            self.printed_notes.extend(read_notes(&results_of(&rows)));
         }
         if !rows.is_empty() {
             // Under `cargo bench` no blank line is needed, because cargo has just printed the target's name.
             let gap = if self.options.call.is_some() { "" } else { "\n" };
-            say!("{gap}{}", new_tables(rows, &mut self.said));
+            say!("{gap}{}", new_tables(rows, &mut self.printed_notes));
         }
     }
 
     /// Writes the advice beside the results, where the HTML report reads it. The run has no profile yet at this point.
-    pub(super) fn advise(&mut self, folder: &RunFolder) {
+    pub(super) fn write_advice(&mut self, folder: &RunFolder) {
         let known = |name: &str| self.descriptors.get(name).cloned();
         let advice = advise_rows(&self.rows(), known, &Background::default());
         if let Err(error) = advice::write(&folder.path, &advice) {
@@ -76,7 +76,7 @@ impl Session {
     /// Writes the run's HTML report, and the combined report of all targets of this `cargo bench` so far. Returns this
     /// run's material and the path of the combined report, or of the run's own if there is none. If a report can't be
     /// written, the run fails but keeps its other outputs.
-    pub(super) fn report(&mut self, folder: &RunFolder) -> Option<(Material, PathBuf)> {
+    pub(super) fn write_reports(&mut self, folder: &RunFolder) -> Option<(Material, PathBuf)> {
         let material =
             Material::of_run(&self.store, RunRows::new(self.results.clone(), &self.plans), &folder.path);
         let path = folder.path.join(DEFAULT_FILE);
@@ -84,7 +84,7 @@ impl Session {
             self.failed("report", &error.to_string());
             return None;
         }
-        let of_all = self.report_on_call(folder).unwrap_or_else(|error| {
+        let of_all = self.write_combined_report(folder).unwrap_or_else(|error| {
             self.failed("report on all targets", &error.to_string());
             None
         });
@@ -92,7 +92,7 @@ impl Session {
     }
 
     /// Writes the combined report of all targets and returns its path, or `None` if only one target has run.
-    fn report_on_call(&self, folder: &RunFolder) -> Result<Option<PathBuf>, StoreError> {
+    fn write_combined_report(&self, folder: &RunFolder) -> Result<Option<PathBuf>, StoreError> {
         let Some(call) = self.options.call else { return Ok(None) };
         let runs = call.add(&self.store, &folder.id)?;
         if runs.len() < 2 {
@@ -104,7 +104,7 @@ impl Session {
     }
 
     /// Prints the summary of the results and the path of their report.
-    pub(super) fn tell(&mut self, reported: Option<(Material, PathBuf)>) {
+    pub(super) fn print_summary(&mut self, reported: Option<(Material, PathBuf)>) {
         let Some((mut material, mut path)) = reported.filter(|_| self.options.report == Report::Tables)
         else {
             return;
@@ -119,14 +119,14 @@ impl Session {
             say!("{line}");
         }
         if !terminal::is_by_family(&material) {
-            self.tell_of_code();
+            self.print_code_advice();
         }
         say!("report: {}", path.display());
     }
 
     /// Prints the most expensive location in the code, or how to find it. Only replicas in this process can be
     /// profiled.
-    fn tell_of_code(&self) {
+    fn print_code_advice(&self) {
         let manifest = &self.results.manifest;
         let rows = self.plans.rows(&self.results);
         let measured: Vec<(&str, &str)> = rows

@@ -61,7 +61,7 @@ impl Session {
     }
 
     /// Defers a real-time plan to the overview's comparison. Returns whether the plan then needs no rows of its own.
-    pub(crate) fn defers(&mut self, plan: &Plan, suite: &Suite) -> bool {
+    pub(crate) fn defer(&mut self, plan: &Plan, suite: &Suite) -> bool {
         let is_judged_by_blocks = self.has_baseline && !plan.work.is_virtual();
         let Some(overview) = self.overview.as_mut().filter(|_| is_judged_by_blocks) else { return false };
         let jobs = suite.all().iter().map(|protocol| job_of(protocol, plan, Limits::default()));
@@ -77,7 +77,7 @@ impl Session {
     /// returns the material with only the measured advice.
     pub(super) fn with_measured_advice(&mut self, mut material: Material, path: &Path) -> Material {
         let Some(suite) = self.overview.as_ref().map(|overview| &overview.suite) else { return material };
-        if self.worst == EXIT_OK && !self.is_over() {
+        if self.exit_code == EXIT_OK && !self.is_over() {
             let until = Instant::now() + TIME_FOR_ADVICE;
             self.profile(suite, &material);
             self.try_settings(suite, &material, until);

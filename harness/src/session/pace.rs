@@ -3,20 +3,20 @@
 
 use std::time::{Duration, Instant};
 
-/// Writing takes at most about 1/`PARTS` of the run's time. A real-time run still writes after every pair, because a
-/// pair takes seconds and a write takes milliseconds.
-const PARTS: u32 = 10;
+/// Writing takes at most about 1/`RUN_TO_WRITE_RATIO` of the run's time. A real-time run still writes after every pair,
+/// because a pair takes seconds and a write takes milliseconds.
+const RUN_TO_WRITE_RATIO: u32 = 10;
 
 /// The time that a run has spent writing its results.
-pub(super) struct Pace {
+pub(super) struct WriteThrottle {
     started: Instant,
     written_for: Duration,
     last: Duration,
 }
 
-impl Pace {
-    pub(super) fn start() -> Pace {
-        Pace { started: Instant::now(), written_for: Duration::ZERO, last: Duration::ZERO }
+impl WriteThrottle {
+    pub(super) fn start() -> WriteThrottle {
+        WriteThrottle { started: Instant::now(), written_for: Duration::ZERO, last: Duration::ZERO }
     }
 
     /// Returns whether there is time for another write, assuming that it takes as long as the last one.
@@ -24,14 +24,14 @@ impl Pace {
         is_due(self.started.elapsed(), self.written_for, self.last)
     }
 
-    pub(super) fn written_since(&mut self, begin: Instant) {
+    pub(super) fn record_write(&mut self, begin: Instant) {
         self.last = begin.elapsed();
         self.written_for += self.last;
     }
 }
 
 fn is_due(running_for: Duration, written_for: Duration, next: Duration) -> bool {
-    (written_for + next) * PARTS <= running_for
+    (written_for + next) * RUN_TO_WRITE_RATIO <= running_for
 }
 
 #[cfg(test)]

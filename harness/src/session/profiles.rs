@@ -21,15 +21,15 @@ use protocol_core::Order;
 use super::Session;
 use crate::advice::{self, on_code, rank};
 
-const TIME: Duration = Duration::from_millis(1_300);
+const PROFILE_TIME: Duration = Duration::from_millis(1_300);
 /// The minimum number of clients, which keeps a cluster busy. An idle cluster spends its CPU time on wake-ups.
-const FEWEST_CLIENTS: usize = 64;
+const MIN_CLIENTS: usize = 64;
 
 impl Session {
     /// Profiles the protocol that represents each family in the material.
     pub(super) fn profile(&self, suite: &Suite, material: &Material) {
         for family in families(material) {
-            let Some((run, result)) = subject(material, family.protocol).filter(|_| !self.is_over()) else {
+            let Some((run, result)) = row_to_profile(material, family.protocol).filter(|_| !self.is_over()) else {
                 continue;
             };
             if let Err(error) = self.profile_one(suite, material, run, result) {
@@ -48,11 +48,11 @@ impl Session {
         let pair = pair_of(result, None, suite, Limits::default());
         let Some(pair) = pair.filter(|pair| !is_server(&*pair.protocol)) else { return Ok(()) };
         let Some(folder) = self.store.folder_of(run) else { return Ok(()) };
-        let load = saturating(material, result, pair.protocol.descriptor().order);
+        let load = saturating_load(material, result, pair.protocol.descriptor().order);
         let line =
             Line::show(&format!("profile of {}", pair.name), &Progress::default(), self.options.verbosity);
         let own_folder = self.store.create_run("profile")?.path;
-        take_profile(&pair, load.into(), TIME, &own_folder)?.write(&own_folder)?;
+        take_profile(&pair, load.into(), PROFILE_TIME, &own_folder)?.write(&own_folder)?;
         drop(line);
         let mut kept = advice::read(&folder)?.unwrap_or_default();
         kept.recommendations
@@ -63,7 +63,7 @@ impl Session {
 }
 
 /// Returns the row whose cluster is profiled: the first completed load scenario with the most clients.
-fn subject<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults, &'a Row)> {
+fn row_to_profile<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults, &'a Row)> {
     let rows = material.runs.iter().flat_map(|RunRows { run, rows }| rows.iter().map(move |row| (run, row)));
     rows.filter(|(_, result)| result.protocol == protocol && result.placement.place.is_none())
         .filter(|(_, result)| result.work == Work::Load && result.outcome == Outcome::Completed)
@@ -72,7 +72,7 @@ fn subject<'a>(material: &'a Material, protocol: &str) -> Option<(&'a RunResults
 
 /// Returns a load that saturates the cluster. Gossip has no closed loop, so it gets its highest sustained rate, or else
 /// the highest throughput in its other results.
-fn saturating(material: &Material, result: &ScenarioResult, order: Order) -> LoadKind {
+fn saturating_load(material: &Material, result: &ScenarioResult, order: Order) -> LoadKind {
     let highest = |metric: &str| {
         let rows = material.results().filter(|row| row.protocol == result.protocol);
         let rates = rows.filter_map(|row| Some(row.metric(metric)?.value));
@@ -84,7 +84,7 @@ fn saturating(material: &Material, result: &ScenarioResult, order: Order) -> Loa
                 highest(YOUNG_RATE).or_else(|| highest(HIGHEST_RATE)).or_else(|| highest("throughput_per_s"));
             LoadKind::Open { rate_per_s: rate.unwrap_or(1.0).round() }
         }
-        _ => LoadKind::Closed { clients: result.scenario.clients.max(FEWEST_CLIENTS) },
+        _ => LoadKind::Closed { clients: result.scenario.clients.max(MIN_CLIENTS) },
     }
 }
 
@@ -102,9 +102,9 @@ mod tests {
         (idle.scenario.name, idle.scenario.clients) = ("low_load".into(), 1);
         run.results.insert(0, idle.clone());
         let material = Material::of_runs("", vec![RunRows::new(run, &Default::default())]);
-        assert_eq!(subject(&material, "raft-rs").unwrap().1.scenario.name, "stress");
-        assert_eq!(saturating(&material, &idle, Order::Total), LoadKind::Closed { clients: 64 });
+        assert_eq!(row_to_profile(&material, "raft-rs").unwrap().1.scenario.name, "stress");
+        assert_eq!(saturating_load(&material, &idle, Order::Total), LoadKind::Closed { clients: 64 });
         // The highest rate of the stored run is 8.4/s.
-        assert_eq!(saturating(&material, &idle, Order::Set), LoadKind::Open { rate_per_s: 8.0 });
+        assert_eq!(saturating_load(&material, &idle, Order::Set), LoadKind::Open { rate_per_s: 8.0 });
     }
 }

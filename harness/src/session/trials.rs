@@ -16,14 +16,14 @@ use super::Session;
 use crate::advice::{self, rank};
 
 /// The plan of a trial, with the fewest rounds that give a confidence interval. Disturbed rounds are repeated.
-const PLAN: Plan = Plan { rounds: 6, block: Duration::from_millis(100), seed: 1 };
+const TRIAL_PLAN: Plan = Plan { rounds: 6, block: Duration::from_millis(100), seed: 1 };
 
 impl Session {
     /// Runs a trial of each family's most promising setting, and stores the outcome with its run. No round starts after
     /// `until`.
     pub(super) fn try_settings(&self, suite: &Suite, material: &Material, until: Instant) {
         for family in families(material) {
-            let Some((one, run, result)) = candidate(material, family.protocol) else { continue };
+            let Some((one, run, result)) = trial_candidate(material, family.protocol) else { continue };
             if self.is_over() || Instant::now() >= until {
                 break;
             }
@@ -50,7 +50,7 @@ impl Session {
         };
         let line =
             Line::show(&format!("trial of {}", pair.name), &Progress::default(), self.options.verbosity);
-        match try_out(stored, pair, &PLAN, Some(until)) {
+        match try_out(stored, pair, &TRIAL_PLAN, Some(until)) {
             Err(TrialError::Interrupted) => return Ok(()),
             tried => tried?,
         };
@@ -62,7 +62,7 @@ impl Session {
 
 /// Returns a protocol's first untested setting whose effect a trial can measure, with the run and the row that it was
 /// recommended for.
-fn candidate<'a>(
+fn trial_candidate<'a>(
     material: &'a Material,
     protocol: &str,
 ) -> Option<(&'a Recommendation, &'a RunResults, &'a Row)> {
@@ -119,7 +119,7 @@ mod tests {
             worthwhile.clone(),
         ];
         material.advice = Some(Advice { recommendations, ..Advice::default() });
-        assert_eq!(candidate(&material, "raft-rs").map(|(one, ..)| one), Some(&worthwhile));
-        assert!(candidate(&material, "openraft").is_none());
+        assert_eq!(trial_candidate(&material, "raft-rs").map(|(one, ..)| one), Some(&worthwhile));
+        assert!(trial_candidate(&material, "openraft").is_none());
     }
 }

@@ -18,21 +18,21 @@ use super::super::step_line;
 use consensus_bench_gate::policy::workspace_policy;
 
 /// The maximum number of violations printed for a row. The same violation may recur under every seed.
-const NAMED_VIOLATIONS: usize = 3;
+const MAX_PRINTED_VIOLATIONS: usize = 3;
 /// The marker that starts a git merge conflict.
-const CONFLICT: &[u8] = b"<<<<<<< ";
+const CONFLICT_MARKER: &[u8] = b"<<<<<<< ";
 
 /// The protocols that are not counted, each with the reason.
-type Refused = Vec<(String, String)>;
+type Refusals = Vec<(String, String)>;
 
-pub(super) fn commit_counts(suite: &Suite, store: &Store, protocols: &[String]) -> Result<u8, Failure> {
+pub(super) fn write_counts(suite: &Suite, store: &Store, protocols: &[String]) -> Result<u8, Failure> {
     // Read the file first, so that errors are reported before anything is counted.
-    let before = committed(store, protocols.is_empty())?;
+    let before = read_committed(store, protocols.is_empty())?;
     let (policy, _) = workspace_policy(store, None)?;
     let plans = counted_plans(&policy)?;
     plans.iter().flat_map(|plan| suite.sizes_left_out_of(plan)).for_each(|which| eprintln!("{which}"));
     let line = step_line();
-    let (steady, refused) = repeatable(&suite.select(protocols)?);
+    let (steady, refused) = partition_countable(&suite.select(protocols)?);
     let counts = match steady.is_empty() {
         // An empty list of names would select every protocol.
         true => Counts::default(),
@@ -44,7 +44,7 @@ pub(super) fn commit_counts(suite: &Suite, store: &Store, protocols: &[String]) 
         return Ok(interrupt::EXIT_INTERRUPTED);
     }
     let counted = &counts.counted;
-    let code = report(counted, &refused);
+    let code = report_uncounted(counted, &refused);
     // Counting all protocols drops the rows of removed protocols. A protocol that failed keeps its old row.
     let keeps = |row: &str| !protocols.is_empty() || has_failed(row, counted, &refused);
     let values = before.only(keeps).with(counts.values().without_zeros());
@@ -58,7 +58,7 @@ pub(super) fn commit_counts(suite: &Suite, store: &Store, protocols: &[String]) 
 /// Reads the committed counts, which are empty if the file does not exist yet. When `all` protocols are counted, an
 /// unreadable file is replaced. A file with a merge conflict is always an error, because it may hold other people's
 /// changes.
-fn committed(store: &Store, all: bool) -> Result<ExactValues, Failure> {
+fn read_committed(store: &Store, all: bool) -> Result<ExactValues, Failure> {
     if store.committed.is_none() {
         return Err(StoreError::NoWorkspace.into());
     }
@@ -78,12 +78,12 @@ fn committed(store: &Store, all: bool) -> Result<ExactValues, Failure> {
 
 fn has_conflict(path: &Path) -> bool {
     let text = std::fs::read(path).unwrap_or_default();
-    text.split(|&byte| byte == b'\n').any(|line| line.starts_with(CONFLICT))
+    text.split(|&byte| byte == b'\n').any(|line| line.starts_with(CONFLICT_MARKER))
 }
 
 /// Returns the names of the deterministic protocols, and the other protocols with the reason why they are not counted.
 /// Counts that vary under the same seed cannot serve as a baseline.
-fn repeatable(suite: &Suite) -> (Vec<String>, Refused) {
+fn partition_countable(suite: &Suite) -> (Vec<String>, Refusals) {
     let (mut steady, mut refused) = (Vec::new(), Vec::new());
     for registration in suite.all() {
         let name = registration.name.clone();
@@ -96,7 +96,7 @@ fn repeatable(suite: &Suite) -> (Vec<String>, Refused) {
 }
 
 /// Prints the protocols and rows that have no counts, with the reasons, and returns the exit code.
-fn report(counted: &Counted, refused: &Refused) -> u8 {
+fn report_uncounted(counted: &Counted, refused: &Refusals) -> u8 {
     let mut code = EXIT_OK;
     for (name, why) in refused {
         eprintln!("{name} is not counted: {why}");
@@ -108,7 +108,7 @@ fn report(counted: &Counted, refused: &Refused) -> u8 {
             Outcome::Completed => {}
             Outcome::Unsafe => {
                 let violations = &result.safety.violations;
-                print_violations(&row, &violations[..violations.len().min(NAMED_VIOLATIONS)]);
+                print_violations(&row, &violations[..violations.len().min(MAX_PRINTED_VIOLATIONS)]);
                 code = EXIT_UNSAFE;
             }
             Outcome::Failed { reason } => {
@@ -123,7 +123,7 @@ fn report(counted: &Counted, refused: &Refused) -> u8 {
 }
 
 /// Returns whether a row could not be counted in this run. `row` is `scenario/protocol`, optionally with a seed.
-fn has_failed(row: &str, counted: &Counted, refused: &Refused) -> bool {
+fn has_failed(row: &str, counted: &Counted, refused: &Refusals) -> bool {
     let protocol = row.split('/').nth(1);
     refused.iter().any(|(name, _)| Some(name.as_str()) == protocol)
         || counted.had_no_time_for(row)
@@ -180,14 +180,14 @@ mod tests {
     #[test]
     fn counts_are_written_although_other_protocols_fail() {
         let (_folder, store) = workspace();
-        assert_eq!(commit_counts(&suite(), &store, &["good".into()]).unwrap(), EXIT_OK);
+        assert_eq!(write_counts(&suite(), &store, &["good".into()]).unwrap(), EXIT_OK);
         assert_eq!(rows(&store), ["cost/good"]);
 
         // Protocols that fail keep their rows, and protocols that left the suite lose theirs.
         let value = |row: &str| (row.to_string(), "messages".to_string(), 1.0);
         let before = ["cost/fails", "cost/gone", "cost/varies"].map(value);
         store.write_exact_baseline(&before.into_iter().collect()).unwrap();
-        assert_eq!(commit_counts(&suite(), &store, &[]).unwrap(), EXIT_TOOL);
+        assert_eq!(write_counts(&suite(), &store, &[]).unwrap(), EXIT_TOOL);
         assert_eq!(rows(&store), ["cost/fails", "cost/good", "cost/varies"]);
         let counted = store.exact_baseline().unwrap();
         assert_eq!(counted.get("cost/fails", "messages"), Some(1.0));
@@ -205,7 +205,7 @@ mod tests {
             scenarios_of(&Policy::parse(Path::new("policy.toml"), POLICY).unwrap().exact).unwrap();
         let suite = suite().select(&["good".into()]).unwrap();
         let counted = |limit| stoppable(limit, || count(&suite, &scenarios, |_| {}).unwrap()).unwrap();
-        let none = Refused::new();
+        let none = Refusals::new();
         assert!(has_failed("cost/good", &counted(Some(Instant::now())), &none));
         assert!(!has_failed("cost/good", &counted(None), &none));
     }
@@ -217,11 +217,11 @@ mod tests {
         let text = "{\n<<<<<<< HEAD\n  \"schema_version\": 1,\n=======\n>>>>>>> other\n}\n";
         fs::write(&path, text).unwrap();
         for protocols in [vec![], vec!["good".to_string()]] {
-            let error = commit_counts(&suite(), &store, &protocols).unwrap_err().to_string();
+            let error = write_counts(&suite(), &store, &protocols).unwrap_err().to_string();
             assert!(error.contains("exact.json has an unresolved conflict: choose one side"), "{error}");
             assert_eq!(fs::read_to_string(&path).unwrap(), text);
         }
         fs::write(&path, "cut off").unwrap();
-        assert!(commit_counts(&suite(), &store, &["good".into()]).is_err(), "others' rows would be lost");
+        assert!(write_counts(&suite(), &store, &["good".into()]).is_err(), "others' rows would be lost");
     }
 }

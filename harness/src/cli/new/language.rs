@@ -6,8 +6,8 @@ use clap::ValueEnum;
 use consensus_bench_data::output::say;
 use protocol_program::templates::{C, GO, MANIFEST, PYTHON};
 
-use super::source::Source;
-use super::{Failure, README, WORKFLOWS, check, placed, repository_of, settled, shown, write_files};
+use super::source::PackageSource;
+use super::{Failure, README, WORKFLOWS, check_name, fill_workflow_folder, repository_root, canonical_path, shell_quote, write_files};
 
 const WORKFLOW: &str = include_str!("../../../new/program.yml");
 
@@ -19,12 +19,12 @@ pub(super) enum Language {
 }
 
 pub(super) fn make_example(asked: &Path, language: Language, source: Option<&str>) -> Result<(), Failure> {
-    let folder = settled(asked);
+    let folder = canonical_path(asked);
     let name = folder.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
-    check("package", &name)?;
-    let repository = repository_of(&folder);
+    check_name("package", &name)?;
+    let repository = repository_root(&folder);
     let top = repository.as_deref().unwrap_or(&folder);
-    let source = Source::find(source)?.seen_from(top, repository.as_deref());
+    let source = PackageSource::find(source)?.relative_to(top, repository.as_deref());
     let example = match language {
         Language::Go => GO,
         Language::C => C,
@@ -40,17 +40,17 @@ pub(super) fn make_example(asked: &Path, language: Language, source: Option<&str
     let mut files: Vec<(PathBuf, String)> = example.into_iter().chain(others).map(named).collect();
     let place = folder.strip_prefix(top).unwrap_or(Path::new("")).display().to_string();
     let [(gate, _), (comment, comment_text)] = WORKFLOWS;
-    files.push((top.join(gate), placed(WORKFLOW, &place).replace("SOURCE", &arguments_to_install(&source))));
+    files.push((top.join(gate), fill_workflow_folder(WORKFLOW, &place).replace("SOURCE", &arguments_to_install(&source))));
     files.push((top.join(comment), comment_text.into()));
     write_files(files, (&folder, top), &["target", "replica.bin"], &name)?;
-    if matches!(&source, Source::Folder(clone) if clone.is_absolute()) {
+    if matches!(&source, PackageSource::Folder(clone) if clone.is_absolute()) {
         say!(
             "The workflow installs consensus-bench from a folder of this machine: write `--git ADDRESS --rev COMMIT` there."
         );
     }
     say!("Next:\n");
-    if folder != settled(Path::new(".")) {
-        say!("  cd {}", shown(asked));
+    if folder != canonical_path(Path::new(".")) {
+        say!("  cd {}", shell_quote(asked));
     }
     for command in
         ["conformance", "run --scenario cost --protocol", "baseline exact --protocol", "gate --protocol"]
@@ -61,15 +61,15 @@ pub(super) fn make_example(asked: &Path, language: Language, source: Option<&str
 }
 
 /// Returns the arguments that tell `cargo install` where to find consensus-bench.
-fn arguments_to_install(source: &Source) -> String {
+fn arguments_to_install(source: &PackageSource) -> String {
     const PACKAGE: &str = "consensus-bench-suite";
-    let quoted = |text: &str| shown(Path::new(text));
+    let quoted = |text: &str| shell_quote(Path::new(text));
     match source {
-        Source::Folder(clone) => format!("--path {}", shown(&clone.join("benches"))),
-        Source::Git { address, revision: None } => format!("--git {} {PACKAGE}", quoted(address)),
-        Source::Git { address, revision: Some(revision) } => {
+        PackageSource::Folder(clone) => format!("--path {}", shell_quote(&clone.join("benches"))),
+        PackageSource::Git { address, revision: None } => format!("--git {} {PACKAGE}", quoted(address)),
+        PackageSource::Git { address, revision: Some(revision) } => {
             format!("--git {} --rev {} {PACKAGE}", quoted(address), quoted(revision))
         }
-        Source::Registry => format!("{PACKAGE}@{}", env!("CARGO_PKG_VERSION")),
+        PackageSource::Registry => format!("{PACKAGE}@{}", env!("CARGO_PKG_VERSION")),
     }
 }

@@ -4,25 +4,25 @@ use std::path::Path;
 
 use consensus_bench_data::output::say;
 
-use super::{FIRST, Failure, MANIFEST, POLICY, TESTS, check, exists, write};
+use super::{FIRST_PROTOCOL, Failure, MANIFEST, POLICY, TESTS, check_name, already_exists_error, write};
 
 /// The line before which a new protocol is inserted into the list.
-const LIST_ENDS: &str = "// `consensus-bench new --protocol NAME` adds";
-const CONTRACT: &str = "consensus-bench-protocol";
-const HOST: &str = "protocol-tokio";
-const TOKIO: &str = r#"tokio = { version = "1", features = ["macros", "rt", "sync", "time"] }"#;
+const LIST_END_MARKER: &str = "// `consensus-bench new --protocol NAME` adds";
+const CONTRACT_CRATE: &str = "consensus-bench-protocol";
+const HOST_CRATE: &str = "protocol-tokio";
+const TOKIO_DEPENDENCY: &str = r#"tokio = { version = "1", features = ["macros", "rt", "sync", "time"] }"#;
 
 pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Result<(), Failure> {
-    check("protocol", name)?;
+    check_name("protocol", name)?;
     let (list, module) = (package.join("src/lib.rs"), name.replace('-', "_"));
     let text = std::fs::read_to_string(&list).map_err(|_| {
         Failure::usage(
             "there is no src/lib.rs here: call this in the folder of a package made by `consensus-bench new FOLDER`",
         )
     })?;
-    let file = package.join("src").join(file_of(name));
+    let file = package.join("src").join(file_name_for(name));
     if file.exists() {
-        return Err(exists(&file));
+        return Err(already_exists_error(&file));
     }
     write(&file, &template.source(name))?;
     say!("made {}", file.display());
@@ -30,10 +30,10 @@ pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Re
         add_host(&package.join(MANIFEST))?;
     }
     let (declared, entry) =
-        (format!("pub mod {module};"), format!("Arc::new({module}::{}) as _,", type_of(name)));
-    match text.split_once(LIST_ENDS) {
+        (format!("pub mod {module};"), format!("Arc::new({module}::{}) as _,", type_name_for(name)));
+    match text.split_once(LIST_END_MARKER) {
         Some((before, after)) => {
-            let text = format!("{before}{entry}\n        {LIST_ENDS}{after}");
+            let text = format!("{before}{entry}\n        {LIST_END_MARKER}{after}");
             write(&list, &with_module(&text, &declared))?;
             say!("put `{name}` into the list of {}", list.display());
         }
@@ -58,12 +58,12 @@ fn add_host(manifest: &Path) -> Result<(), Failure> {
         Some(text) if text == before => {}
         Some(text) => {
             write(manifest, &text)?;
-            say!("put `{HOST}` into the dependencies of {}", manifest.display());
+            say!("put `{HOST_CRATE}` into the dependencies of {}", manifest.display());
         }
-        None => say!("now add `{HOST}` to [dependencies], from the same source as `{CONTRACT}`"),
+        None => say!("now add `{HOST_CRATE}` to [dependencies], from the same source as `{CONTRACT_CRATE}`"),
     }
-    if !std::fs::read_to_string(manifest).is_ok_and(|text| text.contains(TOKIO)) {
-        say!("the example needs these features of tokio in [dependencies]:\n\n  {TOKIO}\n");
+    if !std::fs::read_to_string(manifest).is_ok_and(|text| text.contains(TOKIO_DEPENDENCY)) {
+        say!("the example needs these features of tokio in [dependencies]:\n\n  {TOKIO_DEPENDENCY}\n");
     }
     Ok(())
 }
@@ -87,7 +87,7 @@ fn add_tests(package: &Path, name: &str) -> Result<(), Failure> {
     let library = called("lib").or_else(|| called("package")).unwrap_or_else(|| "my_suite".into());
     let test = format!(
         "mod {module} {{\n    protocol_conformance::crash_tolerant_log!({library}::{module}::{});\n}}\n",
-        type_of(name)
+        type_name_for(name)
     );
     let file = package.join(TESTS);
     match std::fs::read_to_string(&file) {
@@ -100,12 +100,12 @@ fn add_tests(package: &Path, name: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) fn file_of(protocol: &str) -> String {
+pub(super) fn file_name_for(protocol: &str) -> String {
     format!("{}.rs", protocol.replace('-', "_"))
 }
 
 /// Converts `my-protocol` to `MyProtocol`.
-pub(super) fn type_of(protocol: &str) -> String {
+pub(super) fn type_name_for(protocol: &str) -> String {
     let capital = |word: &str| word[..1].to_uppercase() + &word[1..];
     protocol.split('-').map(capital).collect()
 }
@@ -136,28 +136,28 @@ impl Template {
 
     /// Returns the example under another name.
     pub(super) fn source(self, name: &str) -> String {
-        let explained_by = if self == Template::Tokio { HOST } else { CONTRACT };
+        let explained_by = if self == Template::Tokio { HOST_CRATE } else { CONTRACT_CRATE };
         let about = format!(
             "//! `{name}`: a primary numbers commands, sends them to its backups, and delivers once all have them. It tolerates \
              no fault.\n//! An example to start from; `cargo doc -p {explained_by} --open` explains what it uses.\n\n"
         );
         let example =
             self.example().replace("struct PrimaryBackup", "/// The protocol.\npub struct PrimaryBackup");
-        about + &example.replace("PrimaryBackup", &type_of(name)).replace(FIRST, name)
+        about + &example.replace("PrimaryBackup", &type_name_for(name)).replace(FIRST_PROTOCOL, name)
     }
 
     /// Returns a manifest with the dependencies that the example needs, or `None` if it has no line for the contract.
     pub(super) fn add_dependencies(self, manifest: &str) -> Option<String> {
         let parsed = manifest.parse::<toml::Table>().ok()?;
         let dependencies = parsed.get("dependencies")?.as_table()?;
-        let is_contract = |line: &&str| line.split_once('=').is_some_and(|(key, _)| key.trim() == CONTRACT);
+        let is_contract = |line: &&str| line.split_once('=').is_some_and(|(key, _)| key.trim() == CONTRACT_CRATE);
         let mut lines = manifest.lines().skip_while(|line| !line.trim_start().starts_with("[dependencies]"));
         let contract = lines.find(is_contract).filter(|line| !line.contains("workspace = "))?;
         // The host crate is beside the contract, whether the source is a clone, a git repository or a registry.
         let (source, _) = contract.split_once('=')?.1.rsplit_once('}')?;
-        let source = source.replace(&format!("protocols/{CONTRACT}"), &format!("protocols/{HOST}"));
-        let host = format!("{HOST} ={source}}} # runs a library's tasks in real and in virtual time");
-        let needed = [(HOST, host.as_str()), ("tokio", TOKIO)];
+        let source = source.replace(&format!("protocols/{CONTRACT_CRATE}"), &format!("protocols/{HOST_CRATE}"));
+        let host = format!("{HOST_CRATE} ={source}}} # runs a library's tasks in real and in virtual time");
+        let needed = [(HOST_CRATE, host.as_str()), ("tokio", TOKIO_DEPENDENCY)];
         let missing = needed
             .into_iter()
             .filter(|(name, _)| self == Template::Tokio && !dependencies.contains_key(*name));
@@ -182,7 +182,7 @@ mod tests {
         ] {
             let added = Template::Tokio.add_dependencies(&format!("{contract}{rest}")).unwrap();
             let dependencies = &added.parse::<toml::Table>().unwrap()["dependencies"];
-            assert_eq!(dependencies[HOST]["path"].as_str(), Some("../protocols/protocol-tokio"));
+            assert_eq!(dependencies[HOST_CRATE]["path"].as_str(), Some("../protocols/protocol-tokio"));
             assert!(dependencies.get("tokio").is_some(), "{added}");
             assert_eq!(Template::Tokio.add_dependencies(&added), Some(added));
         }

@@ -6,14 +6,14 @@ use consensus_bench_exchange::receipt::{MACHINE_MARGIN, TIME_MARGIN, TRAFFIC_MAR
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{NOTHING, count};
 
-const KINDS: [(Kind, &str); 5] = [
+const KIND_LABELS: [(Kind, &str); 5] = [
     (Kind::Safety, "safety checks"),
     (Kind::Count, "counts"),
     (Kind::Ratio, "ratios"),
     (Kind::Verdict, "verdicts on faults"),
     (Kind::Time, "times and rates"),
 ];
-const FINDINGS: [&str; 4] = ["agrees", "differs", "undecided", "not checked"];
+const FINDING_LABELS: [&str; 4] = ["agrees", "differs", "undecided", "not checked"];
 
 /// Prints the important numbers (all with `verbose`), and then the totals for each kind.
 pub(super) fn print(comparison: &Comparison, verbose: bool) {
@@ -28,21 +28,21 @@ pub(super) fn print(comparison: &Comparison, verbose: bool) {
         let apart = one.apart_at_most.map_or(String::new(), |factor| format!("{factor:.2}×"));
         let finding = match one.finding {
             Finding::Undecided(why) => format!("undecided: {why}"),
-            finding => word(finding).into(),
+            finding => finding_label(finding).into(),
         };
-        let cells = [one.row.clone(), name, shown(one.claimed), shown(one.found), apart, finding];
+        let cells = [one.row.clone(), name, format_value(one.claimed), format_value(one.found), apart, finding];
         numbers.add_row(cells.map(|cell| printable(&cell)));
     }
     if !numbers.is_empty() {
         say!("\n{}", numbers.terminal());
     }
-    let mut sums = Table::new(&[&["numbers"][..], &FINDINGS].concat());
+    let mut sums = Table::new(&[&["numbers"][..], &FINDING_LABELS].concat());
     let mut notes = Vec::new();
-    for (kind, name) in KINDS {
+    for (kind, name) in KIND_LABELS {
         let all = Vec::from_iter(comparison.numbers.iter().filter(|one| one.kind == kind));
-        let sum = |finding| all.iter().filter(|one| word(one.finding) == finding).count().to_string();
-        sums.add_row([name.to_string()].into_iter().chain(FINDINGS.map(sum)));
-        notes.extend(noticed(kind).filter(|_| !all.is_empty()).map(|what| format!("  {name}: {what}")));
+        let sum = |finding| all.iter().filter(|one| finding_label(one.finding) == finding).count().to_string();
+        sums.add_row([name.to_string()].into_iter().chain(FINDING_LABELS.map(sum)));
+        notes.extend(detectable_difference(kind).filter(|_| !all.is_empty()).map(|what| format!("  {name}: {what}")));
     }
     say!("\n{}", sums.terminal());
     if !notes.is_empty() {
@@ -55,7 +55,7 @@ pub(super) fn print(comparison: &Comparison, verbose: bool) {
     }
 }
 
-fn noticed(kind: Kind) -> Option<String> {
+fn detectable_difference(kind: Kind) -> Option<String> {
     match kind {
         Kind::Count => Some("any difference in 12 digits".into()),
         Kind::Ratio => Some(format!(
@@ -69,8 +69,8 @@ fn noticed(kind: Kind) -> Option<String> {
     }
 }
 
-fn word(finding: Finding) -> &'static str {
-    let [agrees, differs, undecided, not_checked] = FINDINGS;
+fn finding_label(finding: Finding) -> &'static str {
+    let [agrees, differs, undecided, not_checked] = FINDING_LABELS;
     match finding {
         Finding::Agrees => agrees,
         Finding::Differs => differs,
@@ -79,7 +79,7 @@ fn word(finding: Finding) -> &'static str {
     }
 }
 
-fn shown(value: Option<Value>) -> String {
+fn format_value(value: Option<Value>) -> String {
     match value {
         Some(Value::Bounded(Bounded(value, lower, upper))) if lower == upper => value.to_string(),
         Some(Value::Bounded(Bounded(value, lower, upper))) => {

@@ -10,23 +10,23 @@ use consensus_bench_run::suite::Registration;
 use protocol_core::simulation::Trace;
 use protocol_core::{Descriptor, LaunchError, Settings, check_size};
 
-use super::history::{Linked, linked};
-use super::memory::GROWS;
+use super::history::{LinkedEntry, link_causes};
+use super::memory::MEMORY_GROWTH_PREFIX;
 use super::outcome::{ExploreError, Violation};
-use super::page::page;
-use super::run::{Ran, run_watched};
-use super::running::Named;
-use super::situation::{self, MOST_SITUATIONS, Situation};
+use super::page::render_page;
+use super::run::{RunResult, run_watched};
+use super::running::NamedSchedule;
+use super::situation::{self, MAX_SITUATIONS, Situation};
 use super::story::Story;
 use super::timeline::Timeline;
-use super::watch::{MOST_ENTRIES, Watch};
+use super::watch::{MAX_ENTRIES, Watch};
 
 /// The extension of schedule files.
 pub const EXTENSION: &str = "schedule";
 /// The folder for findings inside the store's home.
 pub const FINDINGS: &str = "findings";
 /// The size limit of a schedule file, enough for a million lines.
-const LARGEST_BYTES: u64 = 32 << 20;
+const MAX_FILE_BYTES: u64 = 32 << 20;
 
 /// A schedule with its protocol and settings, which fully describe one run.
 #[derive(Clone, Debug, PartialEq)]
@@ -49,12 +49,12 @@ pub struct Explained {
     /// The first difference from the case's recorded situations, if the run passed.
     pub other_situation: Option<String>,
     situations: Vec<Situation>,
-    history: Vec<Linked>,
+    history: Vec<LinkedEntry>,
     story: Option<Story>,
 }
 
 /// The files that explain a violation.
-pub struct Written {
+pub struct ExplanationFiles {
     /// The HTML page with the diagram.
     pub diagram: PathBuf,
     /// The text file that lists every step.
@@ -62,7 +62,7 @@ pub struct Written {
 }
 
 impl Case {
-    pub(super) fn of(name: &str, protocol: &Descriptor, given: &Settings, mut timeline: Timeline) -> Case {
+    pub(super) fn new(name: &str, protocol: &Descriptor, given: &Settings, mut timeline: Timeline) -> Case {
         let settings = timeline.settings(protocol, given).values().clone();
         timeline.variation.iter_mut().for_each(|variation| variation.settings.clear());
         Case { protocol: name.into(), settings, timeline, situations: Vec::new() }
@@ -73,14 +73,14 @@ impl Case {
         Case { situations: run.situations.clone(), ..self }
     }
 
-    pub(super) fn into_parts(self) -> Named {
+    pub(super) fn into_parts(self) -> NamedSchedule {
         (self.protocol, self.settings, self.timeline)
     }
 
     /// Reads a schedule file. An error is a single line that names the file.
     pub fn read(path: &Path) -> Result<Case, String> {
-        let read = || match path.metadata().is_ok_and(|file| file.len() > LARGEST_BYTES) {
-            true => Err(format!("it is larger than the limit of {} MiB", LARGEST_BYTES >> 20)),
+        let read = || match path.metadata().is_ok_and(|file| file.len() > MAX_FILE_BYTES) {
+            true => Err(format!("it is larger than the limit of {} MiB", MAX_FILE_BYTES >> 20)),
             false => Case::parse(&text::read(path).map_err(|error| error.to_string())?),
         };
         read().map_err(|why| printable(&format!("{}: {why}", path.display())))
@@ -105,11 +105,11 @@ impl Case {
     /// Writes the schedule file, with the first violation as a comment at the top.
     pub fn write(&self, path: &Path, violations: &[Violation]) -> Result<(), FileError> {
         let comment = violations.iter().take(1).map(|violation| format!("# {violation}\n"));
-        write_in_new_folder(path, &String::from_iter(comment.chain([self.text()])))
+        write_in_new_folder(path, &String::from_iter(comment.chain([self.to_text()])))
     }
 
     /// Returns the cluster size, and the settings that were given or drawn.
-    pub(super) fn cluster(&self) -> (usize, BTreeMap<String, f64>) {
+    pub(super) fn size_and_settings(&self) -> (usize, BTreeMap<String, f64>) {
         (self.timeline.replicas, self.settings.clone())
     }
 
@@ -120,16 +120,16 @@ impl Case {
 
     /// Runs the case once. The settings of the registration override those of the case.
     pub fn run(&self, on: &Registration) -> Result<Explained, ExploreError> {
-        let (ran, watch) = self.run_under(Watch::with_history(), on, None)?;
-        let history = linked(watch.history.unwrap_or_default());
+        let (ran, watch) = self.run_with_watch(Watch::with_history(), on, None)?;
+        let history = link_causes(watch.history.unwrap_or_default());
         // The long run that measures memory records no history, so memory growth has no story.
         let story = ran
             .outcome
             .violations
             .first()
-            .filter(|first| !first.what.starts_with(GROWS))
-            .map(|first| Story::of(&history, first.promise, &watch.blame));
-        let situations = Vec::from_iter(watch.situations.iter().map(|(_, one)| *one).take(MOST_SITUATIONS));
+            .filter(|first| !first.what.starts_with(MEMORY_GROWTH_PREFIX))
+            .map(|first| Story::new(&history, first.promise, &watch.blame));
+        let situations = Vec::from_iter(watch.situations.iter().map(|(_, one)| *one).take(MAX_SITUATIONS));
         let (violations, is_cut_off) = (ran.outcome.violations, ran.is_cut_off);
         // Situations are expected to differ on another protocol.
         let other_situation = situation::first_difference(&self.situations, &situations)
@@ -140,15 +140,15 @@ impl Case {
     /// Runs the case once, and returns all inputs and effects of the replicas.
     pub(super) fn trace(&self, on: &Registration) -> Result<Trace, ExploreError> {
         let trace = Trace::default();
-        self.run_under(Watch::for_violations(), on, Some(&trace)).map(|_| trace.clone())
+        self.run_with_watch(Watch::for_violations(), on, Some(&trace)).map(|_| trace.clone())
     }
 
-    fn run_under(
+    fn run_with_watch(
         &self,
         watch: Watch,
         on: &Registration,
         trace: Option<&Trace>,
-    ) -> Result<(Ran, Watch), ExploreError> {
+    ) -> Result<(RunResult, Watch), ExploreError> {
         let descriptor = on.protocol.descriptor();
         check_size(&descriptor, self.timeline.replicas)?;
         let settings = self.settings.clone().into_iter().chain(on.settings.clone()).collect();
@@ -160,7 +160,7 @@ impl Case {
             0
         })?;
         let mut watch =
-            watch.of_schedule(|| (on.name.clone(), settings.values().clone(), self.timeline.clone()));
+            watch.with_hang_detection(|| (on.name.clone(), settings.values().clone(), self.timeline.clone()));
         let ran = run_watched(&*on.protocol, &settings, &self.timeline, trace, &mut watch)?;
         Ok((ran, watch))
     }
@@ -188,18 +188,18 @@ impl Explained {
 
     /// Writes the diagram and the trace of the first violation to `beside`, each with its own extension. Returns `None`
     /// after a pass.
-    pub fn write(&self, case: &Case, beside: &Path) -> Result<Option<Written>, FileError> {
+    pub fn write(&self, case: &Case, beside: &Path) -> Result<Option<ExplanationFiles>, FileError> {
         let Some((story, violation)) = self.story.as_ref().zip(self.violations.first()) else {
             return Ok(None);
         };
         let title = format!("{}: {violation}", case.protocol);
         let written =
-            Written { diagram: beside.with_extension("html"), trace: beside.with_extension("trace") };
-        let page = page(&title, case.timeline.replicas, &self.history, story, &case.text());
+            ExplanationFiles { diagram: beside.with_extension("html"), trace: beside.with_extension("trace") };
+        let page = render_page(&title, case.timeline.replicas, &self.history, story, &case.to_text());
         write_in_new_folder(&written.diagram, &page)?;
-        let steps = self.history.iter().map(|entry| format!("{} {}\n", entry.head(), entry.words()));
-        let cut = (self.history.len() >= MOST_ENTRIES)
-            .then(|| format!("the trace ends after {MOST_ENTRIES} steps\n"));
+        let steps = self.history.iter().map(|entry| format!("{} {}\n", entry.format_prefix(), entry.describe()));
+        let cut = (self.history.len() >= MAX_ENTRIES)
+            .then(|| format!("the trace ends after {MAX_ENTRIES} steps\n"));
         write_atomically(
             &written.trace,
             String::from_iter(steps.chain(cut).chain([title + "\n"])).as_bytes(),

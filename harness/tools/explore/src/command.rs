@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::PathBuf;
 
-use crate::memory::GROWS;
-use crate::repeat::SCHEDULES;
+use crate::memory::MEMORY_GROWTH_PREFIX;
+use crate::repeat::REPEATED_SCHEDULES;
 use crate::{ExploreError, Plan, Promise, Search, Series, Survey, SweepReport, Violation};
 use crate::{StackOf, with_watchdog};
 use clap::Args;
@@ -26,10 +26,10 @@ use consensus_bench_command::failure::{Failure, NOT_SIMULATED};
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{Format, exit_codes, help, settings};
 
-use self::findings::Files;
+use self::findings::FindingFiles;
 
 /// The number of further failing seeds that are listed without details.
-const NAMED_SEEDS: usize = 10;
+const MAX_LISTED_SEEDS: usize = 10;
 
 /// The arguments of `explore`.
 #[derive(Args)]
@@ -78,7 +78,7 @@ pub struct Explore {
 
 /// One protocol's part of the report.
 #[derive(Default, Serialize)]
-struct Explored {
+struct ProtocolReport {
     protocol: String,
     /// The reason why there is no report.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -99,7 +99,7 @@ struct Explored {
     replay: Vec<String>,
     /// The files that explain the first finding of each kind, by seed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    files: BTreeMap<u64, Files>,
+    files: BTreeMap<u64, FindingFiles>,
     /// The seeds that were cut off at the event limit, and so have no verdict.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     undecided: Vec<u64>,
@@ -150,7 +150,7 @@ impl Explore {
         Ok(if all.iter().all(|explored| explored.undecided.is_empty()) { EXIT_OK } else { EXIT_UNCHECKED })
     }
 
-    fn explore(&self, registration: &Registration) -> Result<Explored, Failure> {
+    fn explore(&self, registration: &Registration) -> Result<ProtocolReport, Failure> {
         let name = registration.name.clone();
         let failed = |error| Failure::of(&registration.name, error);
         let protocol = &*registration.protocol;
@@ -171,39 +171,39 @@ impl Explore {
             Err(ExploreError::Launch(error @ LaunchError::NotSimulated { .. }))
                 if self.protocol.is_empty() =>
             {
-                self.tell(&format!("not explored: {error}"));
-                return Ok(Explored {
+                self.print_text(&format!("not explored: {error}"));
+                return Ok(ProtocolReport {
                     protocol: name,
                     not_simulated: Some(error.to_string()),
-                    ..Explored::default()
+                    ..ProtocolReport::default()
                 });
             }
             swept => swept.map_err(failed)?,
         };
         // The findings must survive Ctrl-C and a failed repetition. A replay checks determinism by itself.
-        let repeated = stoppable(None, || not_repeated(&search, registration, &survey)).unwrap_or(Ok(None));
+        let repeated = stoppable(None, || find_nondeterminism(&search, registration, &survey)).unwrap_or(Ok(None));
         let is_repeatable = matches!(repeated, Ok(None));
-        self.tell(&self.summary(&name, &survey, is_repeatable));
+        self.print_text(&self.summary(&name, &survey, is_repeatable));
         let has_passed = is_repeatable && survey.report.seeds > 0 && survey.report.findings.is_empty();
         let not_covered = if has_passed { search.not_covered(survey.report.seeds) } else { Vec::new() };
         if !not_covered.is_empty() {
-            self.tell(&format!("  not covered: {}", not_covered.join("; ")));
+            self.print_text(&format!("  not covered: {}", not_covered.join("; ")));
         }
         let files = match &repeated {
             Ok(Some(what)) => {
-                self.tell(what);
+                self.print_text(what);
                 BTreeMap::new()
             }
-            _ => findings::explain(&search, registration, &mut survey, &|text| self.tell(text))?,
+            _ => findings::explain(&search, registration, &mut survey, &|text| self.print_text(text))?,
         };
         let not_deterministic = repeated.map_err(failed)?;
         let Survey { report, undecided, shrunk_varied, .. } = survey;
         let repeatable = report.findings.iter().filter(|found| {
             not_deterministic.is_none()
-                && !found.violations.iter().any(|one| one.what.starts_with(crate::repeat::VARIES))
+                && !found.violations.iter().any(|one| one.what.starts_with(crate::repeat::NOT_DETERMINISTIC_PREFIX))
         });
-        Ok(Explored {
-            replay: repeatable.map(|found| self.command_of(&name, &plan, found.seed)).collect(),
+        Ok(ProtocolReport {
+            replay: repeatable.map(|found| self.replay_command(&name, &plan, found.seed)).collect(),
             protocol: name,
             not_simulated: None,
             not_deterministic,
@@ -217,7 +217,7 @@ impl Explore {
         })
     }
 
-    fn tell(&self, text: &str) {
+    fn print_text(&self, text: &str) {
         if self.format == Format::Text {
             say!("{text}");
         }
@@ -225,7 +225,7 @@ impl Explore {
 
     fn plan(&self, protocol: &Descriptor, settings: &Settings) -> Result<Plan, Failure> {
         let replicas = self.replicas.unwrap_or(Plan::default().replicas.max(protocol.cluster_sizes.0));
-        if let Some(why) = too_many(self.byzantine, replicas, protocol, settings) {
+        if let Some(why) = byzantine_refusal(self.byzantine, replicas, protocol, settings) {
             return Err(Failure::usage(format!("`--byzantine {}`: {why}", self.byzantine)));
         }
         Ok(Plan {
@@ -240,7 +240,7 @@ impl Explore {
     }
 
     /// Returns the command that reruns one seed.
-    fn command_of(&self, name: &str, plan: &Plan, seed: u64) -> String {
+    fn replay_command(&self, name: &str, plan: &Plan, seed: u64) -> String {
         let fifo = if self.fifo { " --fifo" } else { "" };
         let byzantine =
             if self.byzantine > 0 { format!(" --byzantine {}", self.byzantine) } else { String::new() };
@@ -272,7 +272,7 @@ impl Explore {
             report.elapsed_s,
             quantity::count(report.events_per_s),
             report.acknowledged,
-            verdict_of(survey, is_repeatable)
+            format_verdict(survey, is_repeatable)
         )];
         let (firsts, mut others) = (survey.first_of_each_kind(), Vec::new());
         for (index, finding) in report.findings.iter().enumerate() {
@@ -284,12 +284,12 @@ impl Explore {
             }
         }
         if !others.is_empty() {
-            lines.push(format!("more seeds with findings of these kinds: {}", first_of(&others)));
+            lines.push(format!("more seeds with findings of these kinds: {}", format_seeds(&others)));
         }
         if !undecided.is_empty() {
             lines.push(format!(
                 "no verdict on seeds {}: {}; try fewer `--commands` or `--replicas`, or longer timers",
-                first_of(undecided),
+                format_seeds(undecided),
                 Survey::why_undecided()
             ));
         }
@@ -299,7 +299,7 @@ impl Explore {
 
 /// Reruns the first finding of each kind and the first seeds that passed. Describes the first event that differs, if
 /// any.
-fn not_repeated(
+fn find_nondeterminism(
     search: &Search<'_>,
     on: &Registration,
     survey: &Survey,
@@ -307,7 +307,7 @@ fn not_repeated(
     let Survey { report, undecided, .. } = survey;
     let broke = |seed: &u64| report.findings.iter().any(|finding| finding.seed == *seed);
     let all = (0..report.seeds).map(|index| report.plan.seed.wrapping_add(index));
-    let passed = all.filter(|seed| !broke(seed) && !undecided.contains(seed)).take(SCHEDULES as usize);
+    let passed = all.filter(|seed| !broke(seed) && !undecided.contains(seed)).take(REPEATED_SCHEDULES as usize);
     for seed in survey.first_of_each_kind().into_iter().map(|index| report.findings[index].seed).chain(passed)
     {
         if let Some(what) = search.case(seed).first_difference(on)? {
@@ -319,13 +319,13 @@ fn not_repeated(
 
 /// Returns a text that says how many seeds were unsafe, crashed, leaked or stalled. A seed counts once, by its worst
 /// violation.
-fn verdict_of(survey: &Survey, is_repeatable: bool) -> String {
+fn format_verdict(survey: &Survey, is_repeatable: bool) -> String {
     let (mut violated, mut crashed, mut leaked, mut stalled) = (0, 0, 0, 0);
     for finding in &survey.report.findings {
         let is_unsafe = finding.violations.iter().any(|violation| violation.promise.is_safety());
         *match finding.violations.iter().find(|violation| violation.promise == Promise::Health) {
             _ if is_unsafe => &mut violated,
-            Some(unhealthy) if unhealthy.what.starts_with(GROWS) => &mut leaked,
+            Some(unhealthy) if unhealthy.what.starts_with(MEMORY_GROWTH_PREFIX) => &mut leaked,
             Some(_) => &mut crashed,
             None => &mut stalled,
         } += 1;
@@ -356,7 +356,7 @@ fn exit_code_of<'a>(violations: impl IntoIterator<Item = &'a Violation>) -> Opti
 }
 
 /// Returns the reason why the cluster cannot have this many Byzantine replicas, or `None` if it can.
-fn too_many(byzantine: usize, replicas: usize, protocol: &Descriptor, settings: &Settings) -> Option<String> {
+fn byzantine_refusal(byzantine: usize, replicas: usize, protocol: &Descriptor, settings: &Settings) -> Option<String> {
     let (name, most) = (protocol.name, (protocol.tolerates)(replicas, settings));
     if byzantine == 0 {
         None
@@ -383,9 +383,9 @@ fn progress_bar(name: &str, seeds: u64) -> ProgressBar {
     }
 }
 
-fn first_of(seeds: &[u64]) -> String {
-    let named: Vec<String> = seeds.iter().take(NAMED_SEEDS).map(u64::to_string).collect();
-    named.join(", ") + if seeds.len() > NAMED_SEEDS { ", …" } else { "" }
+fn format_seeds(seeds: &[u64]) -> String {
+    let named: Vec<String> = seeds.iter().take(MAX_LISTED_SEEDS).map(u64::to_string).collect();
+    named.join(", ") + if seeds.len() > MAX_LISTED_SEEDS { ", …" } else { "" }
 }
 
 exit_codes! {

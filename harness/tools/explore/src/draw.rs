@@ -9,20 +9,20 @@ use rand::seq::SliceRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::event::{Disk, Event, Timed};
+use super::event::{DiskCondition, Event, TimedEvent};
 use super::operator::Task;
 use super::timeline::{Conditions, Plan, Timeline};
 
 /// The largest clock skew. Real clocks are off by about 100 ppm, but a larger skew finds bugs sooner.
 const MAX_SKEW_PPM: i64 = 50_000;
 /// The probability that a crash may affect more than a minority, and the longest downtime of those replicas.
-const MAJORITY_CRASH: f64 = 0.15;
-const MAJORITY_AWAY_US: f64 = 200_000.0;
+const MAJORITY_CRASH_PROBABILITY: f64 = 0.15;
+const MAX_MAJORITY_DOWNTIME_US: f64 = 200_000.0;
 
 impl Timeline {
     /// Draws faults of replicas, links and disks.
     pub(super) fn draw(plan: &Plan) -> Timeline {
-        let mut draw = Draw {
+        let mut draw = TimelineBuilder {
             random: ChaCha8Rng::seed_from_u64(plan.seed),
             replicas: plan.replicas as u32,
             horizon_us: plan.horizon_ms * 1_000,
@@ -39,7 +39,7 @@ impl Timeline {
             (0..plan.commands).map(|_| draw.random.random_range(0..=draw.horizon_us)).collect();
         commands_us.sort_unstable();
         draw.faults();
-        let Draw { mut events, horizon_us, .. } = draw;
+        let TimelineBuilder { mut events, horizon_us, .. } = draw;
         events.extend(byzantine_events(plan));
         events.extend(disk_events(plan));
         events.retain(|timed| timed.at_us < horizon_us);
@@ -61,7 +61,7 @@ impl Timeline {
 
     /// Draws a schedule that the protocol tolerates. Crashes, cuts and disk faults are left out if the protocol
     /// guarantees nothing under them.
-    pub(super) fn borne(protocol: &Descriptor, settings: &Settings, plan: &Plan, seed: u64) -> Timeline {
+    pub(super) fn draw_tolerated(protocol: &Descriptor, settings: &Settings, plan: &Plan, seed: u64) -> Timeline {
         let mut schedule = Timeline::draw(&Plan { seed, ..*plan });
         if !bears_faults(protocol, plan.replicas, settings) {
             schedule.events.retain(|timed| {
@@ -74,10 +74,10 @@ impl Timeline {
 
     /// Draws a schedule that the protocol tolerates, and adds the operator tasks that it supports, such as membership
     /// changes and snapshots.
-    pub(super) fn of(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Timeline {
-        let mut schedule = Timeline::borne(&protocol.descriptor(), settings, plan, seed);
+    pub(super) fn for_protocol(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Timeline {
+        let mut schedule = Timeline::draw_tolerated(&protocol.descriptor(), settings, plan, seed);
         let is_supported =
-            |timed: &Timed| matches!(timed.event, Event::Operator(task, _) if task.is_supported(protocol));
+            |timed: &TimedEvent| matches!(timed.event, Event::Operator(task, _) if task.is_supported(protocol));
         schedule.events.extend(operator_events(&Plan { seed, ..*plan }).into_iter().filter(is_supported));
         schedule.events.sort_by_key(|timed| timed.at_us);
         schedule
@@ -85,23 +85,23 @@ impl Timeline {
 }
 
 /// Draws operator tasks for half of the schedules. A separate random stream keeps the faults independent of them.
-fn operator_events(plan: &Plan) -> Vec<Timed> {
-    const OPERATOR: u64 = 3;
+fn operator_events(plan: &Plan) -> Vec<TimedEvent> {
+    const OPERATOR_STREAM: u64 = 3;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
-    random.set_stream(OPERATOR);
+    random.set_stream(OPERATOR_STREAM);
     // Removing members would reduce the number of Byzantine replicas that the cluster tolerates.
     let tasks = if plan.liars == 0 && random.random_bool(0.5) { random.random_range(1..=30) } else { 0 };
     let timed = |_| {
         let task = Task::ALL[random.random_range(0..Task::ALL.len())];
         let event = Event::Operator(task, ReplicaId(random.random_range(0..plan.replicas as u32)));
-        Timed { at_us: random.random_range(0..(plan.horizon_ms * 1_000).max(1)), event }
+        TimedEvent { at_us: random.random_range(0..(plan.horizon_ms * 1_000).max(1)), event }
     };
     (0..tasks).map(timed).collect()
 }
 
 /// Draws the behaviours of Byzantine replicas. Each starts with one behaviour and may change to others. A separate
 /// random stream keeps the rest of a schedule the same with and without Byzantine replicas.
-fn byzantine_events(plan: &Plan) -> Vec<Timed> {
+fn byzantine_events(plan: &Plan) -> Vec<TimedEvent> {
     const BYZANTINE_STREAM: u64 = 1;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
     random.set_stream(BYZANTINE_STREAM);
@@ -111,11 +111,11 @@ fn byzantine_events(plan: &Plan) -> Vec<Timed> {
     for &replica in replicas.iter().take(plan.liars) {
         let turns = random.random_range(1..=4u64);
         for turn in 0..turns {
-            let Some(&behaviour) = pick(plan.behaviours, &mut random) else { continue };
+            let Some(&behaviour) = pick_behaviour(plan.behaviours, &mut random) else { continue };
             // The first behaviour starts early, so that most of the run has a Byzantine replica.
             let latest = if turn == 0 { plan.horizon_ms * 100 } else { plan.horizon_ms * 1_000 };
             let at_us = random.random_range(0..latest.max(1));
-            events.push(Timed { at_us, event: Event::Fault(Fault::Corrupt(ReplicaId(replica), behaviour)) });
+            events.push(TimedEvent { at_us, event: Event::Fault(Fault::Corrupt(ReplicaId(replica), behaviour)) });
         }
     }
     events
@@ -123,10 +123,10 @@ fn byzantine_events(plan: &Plan) -> Vec<Timed> {
 
 /// Draws disk faults for half of the schedules, from a separate random stream. A disk stalls, slows down or fails
 /// flushes. A fault affects one disk or, as with shared storage, all disks at once.
-fn disk_events(plan: &Plan) -> Vec<Timed> {
-    const DISKS: u64 = 2;
+fn disk_events(plan: &Plan) -> Vec<TimedEvent> {
+    const DISK_STREAM: u64 = 2;
     let mut random = ChaCha8Rng::seed_from_u64(plan.seed);
-    random.set_stream(DISKS);
+    random.set_stream(DISK_STREAM);
     let mut events = Vec::new();
     let faults = if random.random_bool(0.5) { random.random_range(1..=6) } else { 0 };
     for _ in 0..faults {
@@ -135,60 +135,60 @@ fn disk_events(plan: &Plan) -> Vec<Timed> {
         let lasts_us = random.random_range(1_000..1_000_000);
         let (kind, extra_us) = (random.random_range(0..4), random.random_range(1_000..200_000));
         let disk = match kind {
-            0 => Disk::Stalled,
-            1 => Disk::Slow(Duration::from_micros(extra_us)),
-            2 => Disk::Failing,
-            _ => Disk::FailingOnce,
+            0 => DiskCondition::Stalled,
+            1 => DiskCondition::Slow(Duration::from_micros(extra_us)),
+            2 => DiskCondition::Failing,
+            _ => DiskCondition::FailingOnce,
         };
         for replica in ReplicaId::all(plan.replicas).filter(|replica| all || replica.0 == one) {
-            events.push(Timed { at_us, event: Event::Disk(replica, disk) });
-            events.push(Timed { at_us: at_us + lasts_us, event: Event::Disk(replica, Disk::Healthy) });
+            events.push(TimedEvent { at_us, event: Event::Disk(replica, disk) });
+            events.push(TimedEvent { at_us: at_us + lasts_us, event: Event::Disk(replica, DiskCondition::Healthy) });
             // The replica may have stopped because of a failed flush.
-            events.push(Timed { at_us: at_us + lasts_us + 1, event: Event::Fault(Fault::Restart(replica)) });
+            events.push(TimedEvent { at_us: at_us + lasts_us + 1, event: Event::Fault(Fault::Restart(replica)) });
         }
     }
     events
 }
 
-fn pick<'a>(behaviours: &'a [Behaviour], random: &mut ChaCha8Rng) -> Option<&'a Behaviour> {
+fn pick_behaviour<'a>(behaviours: &'a [Behaviour], random: &mut ChaCha8Rng) -> Option<&'a Behaviour> {
     let most = behaviours.len().checked_sub(1)?;
     behaviours.get(random.random_range(0..=most))
 }
 
 /// The state of a schedule that is being drawn.
-struct Draw {
+struct TimelineBuilder {
     random: ChaCha8Rng,
     replicas: u32,
     horizon_us: u64,
-    events: Vec<Timed>,
+    events: Vec<TimedEvent>,
     /// The time at which each replica restarts after its latest crash.
     back_at_us: Vec<u64>,
 }
 
-impl Draw {
+impl TimelineBuilder {
     /// Draws a value that is as likely to lie between 1 and 10 as between 10 and 100.
     fn log_uniform(&mut self, low: f64, high: f64) -> f64 {
         low * (high / low).powf(self.random.random_range(0.0..1.0))
     }
 
     /// Draws a value up to `most`, which is zero for one seed in four.
-    fn share(&mut self, most: f64) -> f64 {
+    fn zero_or_up_to(&mut self, most: f64) -> f64 {
         if self.random.random_bool(0.25) { 0.0 } else { self.log_uniform(most / 100.0, most) }
     }
 
     fn conditions(&mut self, fifo: bool) -> Conditions {
         Conditions {
             delay_us: self.log_uniform(100.0, 5_000.0) as u64,
-            jitter_us: self.share(20_000.0) as u64,
-            loss: self.share(0.1),
-            duplication: self.share(0.2),
+            jitter_us: self.zero_or_up_to(20_000.0) as u64,
+            loss: self.zero_or_up_to(0.1),
+            duplication: self.zero_or_up_to(0.2),
             fifo: self.random.random_bool(0.25) || fifo,
         }
     }
 
     fn faults(&mut self) {
         let every_us = self.log_uniform(10_000.0, 1_000_000.0);
-        let weights: [f64; 4] = array::from_fn(|_| self.share(1.0));
+        let weights: [f64; 4] = array::from_fn(|_| self.zero_or_up_to(1.0));
         let away_us = self.log_uniform(5_000.0, 1_000_000.0);
         let total: f64 = weights.iter().sum();
         if total == 0.0 {
@@ -210,21 +210,21 @@ impl Draw {
             match kind.unwrap_or(0) {
                 0 => self.crash(at_us, away_us),
                 1 => self.pause(at_us, away_us),
-                2 => self.split(at_us, away_us),
+                2 => self.partition(at_us, away_us),
                 _ => self.slow_down(at_us, away_us),
             }
         }
     }
 
     fn push(&mut self, at_us: u64, fault: Fault) {
-        self.events.push(Timed { at_us, event: Event::Fault(fault) });
+        self.events.push(TimedEvent { at_us, event: Event::Fault(fault) });
     }
 
     fn replica(&mut self) -> u32 {
         self.random.random_range(0..self.replicas)
     }
 
-    fn until(&mut self, at_us: u64, most_us: f64) -> u64 {
+    fn draw_end_us(&mut self, at_us: u64, most_us: f64) -> u64 {
         at_us + self.random.random_range(0.0..=most_us) as u64
     }
 
@@ -241,11 +241,11 @@ impl Draw {
                 continue;
             }
             let beyond = down >= minority;
-            if beyond && !several && !self.random.random_bool(MAJORITY_CRASH) {
+            if beyond && !several && !self.random.random_bool(MAJORITY_CRASH_PROBABILITY) {
                 continue;
             }
-            let most_us = if beyond { away_us.min(MAJORITY_AWAY_US) } else { away_us };
-            let back_at_us = self.until(at_us, most_us) + 1;
+            let most_us = if beyond { away_us.min(MAX_MAJORITY_DOWNTIME_US) } else { away_us };
+            let back_at_us = self.draw_end_us(at_us, most_us) + 1;
             self.back_at_us[replica as usize] = back_at_us;
             self.push(at_us, Fault::Crash(ReplicaId(replica)));
             self.push(back_at_us, Fault::Restart(ReplicaId(replica)));
@@ -253,13 +253,13 @@ impl Draw {
     }
 
     fn pause(&mut self, at_us: u64, away_us: f64) {
-        let (replica, until_us) = (self.replica(), self.until(at_us, away_us));
+        let (replica, until_us) = (self.replica(), self.draw_end_us(at_us, away_us));
         self.push(at_us, Fault::Pause(ReplicaId(replica)));
         self.push(until_us, Fault::Resume(ReplicaId(replica)));
     }
 
     /// Cuts a link in one or both directions, all links of one replica, or all links between two groups.
-    fn split(&mut self, at_us: u64, away_us: f64) {
+    fn partition(&mut self, at_us: u64, away_us: f64) {
         let (from, to) = (self.replica(), self.replica());
         let halves = self.random.random_range(0..1u64 << self.replicas.min(63));
         let shape = self.random.random_range(0..4);
@@ -277,7 +277,7 @@ impl Draw {
                 }
             }
         }
-        let until_us = self.until(at_us, away_us);
+        let until_us = self.draw_end_us(at_us, away_us);
         self.push(until_us, Fault::Heal);
     }
 
@@ -286,12 +286,12 @@ impl Draw {
     fn slow_down(&mut self, at_us: u64, away_us: f64) {
         let (from, only) = (self.replica(), self.replica());
         let extra_delay = Duration::from_micros(self.log_uniform(1_000.0, 2_000_000.0) as u64);
-        let loss = self.share(0.9);
+        let loss = self.zero_or_up_to(0.9);
         let all = self.random.random_bool(0.5);
         for to in (0..self.replicas).filter(|&to| to != from && (all || to == only)) {
             self.push(at_us, Fault::Degrade { from: ReplicaId(from), to: ReplicaId(to), extra_delay, loss });
         }
-        let until_us = self.until(at_us, away_us);
+        let until_us = self.draw_end_us(at_us, away_us);
         self.push(until_us, Fault::Heal);
     }
 }

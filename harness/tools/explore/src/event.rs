@@ -13,14 +13,14 @@ pub(super) enum Event {
     /// A fault of a replica or a link. [`Fault::Heal`] heals all disks too.
     Fault(Fault),
     /// A replica's disk changes its condition.
-    Disk(ReplicaId, Disk),
+    Disk(ReplicaId, DiskCondition),
     /// The operator begins a task.
     Operator(Task, ReplicaId),
 }
 
 /// The condition of a disk in a schedule.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Disk {
+pub(super) enum DiskCondition {
     Stalled,
     /// Each flush takes this much longer.
     Slow(Duration),
@@ -29,27 +29,27 @@ pub(super) enum Disk {
     Healthy,
 }
 
-impl Disk {
+impl DiskCondition {
     /// Converts the condition to the contract's fault type.
     pub(super) fn fault(self) -> DiskFault {
         match self {
-            Disk::Stalled => DiskFault::Stall,
-            Disk::Slow(by) => DiskFault::Slow(by),
-            Disk::Failing => DiskFault::Fail,
-            Disk::FailingOnce => DiskFault::FailOnce,
-            Disk::Healthy => DiskFault::Heal,
+            DiskCondition::Stalled => DiskFault::Stall,
+            DiskCondition::Slow(by) => DiskFault::Slow(by),
+            DiskCondition::Failing => DiskFault::Fail,
+            DiskCondition::FailingOnce => DiskFault::FailOnce,
+            DiskCondition::Healthy => DiskFault::Heal,
         }
     }
 }
 
 /// An event and its time, in microseconds since the start.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Timed {
+pub(super) struct TimedEvent {
     pub(super) at_us: u64,
     pub(super) event: Event,
 }
 
-impl fmt::Display for Timed {
+impl fmt::Display for TimedEvent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:>12.3} ms  {}", self.at_us as f64 / 1e3, self.event)
     }
@@ -61,14 +61,14 @@ impl fmt::Display for Event {
         match *self {
             Event::Operator(task, ReplicaId(replica)) => write!(f, "{task} {replica}"),
             Event::Disk(ReplicaId(replica), disk) => match disk {
-                Disk::Stalled => write!(f, "the disk of {replica} stalls"),
-                Disk::Slow(by) if f.alternate() => {
+                DiskCondition::Stalled => write!(f, "the disk of {replica} stalls"),
+                DiskCondition::Slow(by) if f.alternate() => {
                     write!(f, "flushes of {replica} take {:.3} ms more", by.as_micros() as f64 / 1e3)
                 }
-                Disk::Slow(by) => write!(f, "flushes of {replica} take {by:?} more"),
-                Disk::Healthy => write!(f, "the disk of {replica} recovers"),
-                Disk::FailingOnce => write!(f, "the next flush of {replica} fails"),
-                Disk::Failing => write!(f, "all flushes of {replica} fail"),
+                DiskCondition::Slow(by) => write!(f, "flushes of {replica} take {by:?} more"),
+                DiskCondition::Healthy => write!(f, "the disk of {replica} recovers"),
+                DiskCondition::FailingOnce => write!(f, "the next flush of {replica} fails"),
+                DiskCondition::Failing => write!(f, "all flushes of {replica} fail"),
             },
             Event::Fault(fault) => match fault {
                 Fault::Crash(id) => write!(f, "crash {}", id.0),

@@ -11,30 +11,30 @@ use consensus_bench_data::output::quoted;
 use protocol_core::{Fault, ReplicaId, View};
 
 use super::case::Case;
-use super::event::{Disk, Event, Timed};
+use super::event::{DiskCondition, Event, TimedEvent};
 use super::operator::Task;
-use super::situation::{MOST_SITUATIONS, Situation, WITH_LEADER, WITHOUT_LEADER};
-use super::strike::{Blow, Moment, Strike};
-use super::timeline::{ASKS_ANY_REPLICA, Conditions, DOUBTS_ANSWERS, Ending, Timeline, Variation};
+use super::situation::{MAX_SITUATIONS, Situation, LEADER_SENTENCE, NO_LEADER_SENTENCE};
+use super::strike::{StrikeFault, Moment, Strike};
+use super::timeline::{ANY_REPLICA_SENTENCE, Conditions, DURABILITY_TEST_SENTENCE, Ending, Timeline, Variation};
 
 /// The latest format. Format 2 adds situations. A file without any is written as format 1, which earlier programs can
 /// read too.
-const FORMAT: u64 = 2;
-const VARIED: &str = "clients are beside the replicas";
-const MOST_REPLICAS: f64 = 1_000.0;
+const LATEST_FORMAT: u64 = 2;
+const VARIED_SENTENCE: &str = "clients are beside the replicas";
+const MAX_REPLICAS: f64 = 1_000.0;
 /// A day, as for `--horizon-ms`.
-const LATEST_MS: f64 = 86_400_000.0;
+const MAX_TIME_MS: f64 = 86_400_000.0;
 /// The shortest link delay. A schedule with strikes inspects the cluster once per link delay.
-const SHORTEST_DELAY_MS: f64 = 0.1;
-const LARGEST_SKEW_PPM: f64 = 500_000.0;
-const SEE: &str = "docs/reference/schedules.md lists the sentences";
+const MIN_DELAY_MS: f64 = 0.1;
+const MAX_FILE_SKEW_PPM: f64 = 500_000.0;
+const DOCS_HINT: &str = "docs/reference/schedules.md lists the sentences";
 
 impl Case {
-    pub(super) fn text(&self) -> String {
+    pub(super) fn to_text(&self) -> String {
         let Timeline { seed, replicas, fsync_us, horizon_us, .. } = self.timeline;
         let Conditions { delay_us, jitter_us, loss, duplication, fifo } = self.timeline.conditions;
         let ms = |us: u64| format!("{:.3} ms", us as f64 / 1e3);
-        let format = if self.situations.is_empty() { 1 } else { FORMAT };
+        let format = if self.situations.is_empty() { 1 } else { LATEST_FORMAT };
         let mut lines = vec![format!("format {format}"), format!("protocol {}", self.protocol)];
         lines.extend(self.settings.iter().map(|(name, value)| format!("setting {name}={value}")));
         lines.extend([
@@ -48,7 +48,7 @@ impl Case {
         let skews = self.timeline.clock_skew_ppm.iter().enumerate().filter(|(_, ppm)| **ppm != 0);
         lines.extend(skews.map(|(replica, ppm)| format!("the clock of {replica} is off by {ppm} ppm")));
         if let Some(variation) = &self.timeline.variation {
-            lines.push(VARIED.into());
+            lines.push(VARIED_SENTENCE.into());
             lines.extend(variation.sentences().map(String::from));
         }
         lines.push(String::new());
@@ -69,22 +69,22 @@ impl Case {
 
     /// Parses a schedule file. An error gives the line number.
     pub(super) fn parse(text: &str) -> Result<Case, String> {
-        let mut reader = Reader::new();
+        let mut parser = Parser::new();
         for (number, line) in (1..).zip(text.lines()) {
             let words =
                 Vec::from_iter(line.split('#').next().unwrap_or_default().split_whitespace()).join(" ");
             if !words.is_empty() {
-                reader
-                    .take(&words)
+                parser
+                    .parse_line(&words)
                     .map_err(|why| format!("line {number} ({}): {why}", quoted(line.trim())))?;
             }
         }
-        reader.finish()
+        parser.finish()
     }
 }
 
 /// Returns the text with each number replaced by `#`, and the numbers.
-pub(super) fn without_numbers(text: &str) -> (String, Vec<f64>) {
+pub(super) fn extract_numbers(text: &str) -> (String, Vec<f64>) {
     let (mut shape, mut numbers, mut rest) = (String::new(), Vec::new(), text);
     while let Some(start) = rest.find(|letter: char| letter.is_ascii_digit()) {
         let length = rest[start..].find(|letter: char| !letter.is_ascii_digit() && letter != '.');
@@ -99,16 +99,16 @@ pub(super) fn without_numbers(text: &str) -> (String, Vec<f64>) {
     (shape + rest, numbers)
 }
 
-struct Reader {
+struct Parser {
     case: Case,
     /// The sentences read so far that may appear only once.
-    said: Vec<String>,
+    seen_sentences: Vec<String>,
 }
 
-impl Reader {
-    const NEEDED: [&str; 4] = ["format #", "protocol", "replicas #", "# ms all faults end"];
+impl Parser {
+    const REQUIRED_SENTENCES: [&str; 4] = ["format #", "protocol", "replicas #", "# ms all faults end"];
 
-    fn new() -> Reader {
+    fn new() -> Parser {
         let timeline = Timeline {
             seed: 0,
             replicas: 0,
@@ -121,35 +121,35 @@ impl Reader {
             strikes: Vec::new(),
             variation: None,
         };
-        Reader {
+        Parser {
             case: Case {
                 protocol: String::new(),
                 settings: BTreeMap::new(),
                 timeline,
                 situations: Vec::new(),
             },
-            said: Vec::new(),
+            seen_sentences: Vec::new(),
         }
     }
 
-    fn once(&mut self, what: &str) -> Result<(), String> {
-        if self.said.iter().any(|said| said == what) {
+    fn mark_seen(&mut self, what: &str) -> Result<(), String> {
+        if self.seen_sentences.iter().any(|said| said == what) {
             return Err("an earlier line says this too: remove one of them".into());
         }
-        self.said.push(what.into());
+        self.seen_sentences.push(what.into());
         Ok(())
     }
 
-    fn take(&mut self, line: &str) -> Result<(), String> {
-        if self.said.is_empty() && !line.starts_with("format ") {
+    fn parse_line(&mut self, line: &str) -> Result<(), String> {
+        if self.seen_sentences.is_empty() && !line.starts_with("format ") {
             return Err(format!(
-                "a schedule begins with `format {FORMAT}`; `explore` writes one for each finding"
+                "a schedule begins with `format {LATEST_FORMAT}`; `explore` writes one for each finding"
             ));
         }
         match line.split_once(' ').unwrap_or((line, "")) {
             ("protocol", name) => {
                 self.case.protocol = name.into();
-                self.once("protocol")
+                self.mark_seen("protocol")
             }
             ("setting", setting) => {
                 let value = setting
@@ -157,96 +157,96 @@ impl Reader {
                     .and_then(|(name, value)| Some((name.trim(), value.trim().parse().ok()?)));
                 let (name, value) = value.ok_or("write a setting as in `setting heartbeat_ms=30`")?;
                 self.case.settings.insert(name.into(), value);
-                self.once(name)
+                self.mark_seen(name)
             }
             ("seed", seed) => {
                 self.case.timeline.seed = seed.parse().map_err(|_| "a seed is a whole number, 0 or more")?;
-                self.once("seed")
+                self.mark_seen("seed")
             }
             ("strike", strike) => {
-                let strike = strike_of(strike)?;
+                let strike = parse_strike(strike)?;
                 self.case.timeline.strikes.push(strike);
-                self.variation();
+                self.variation_mut();
                 Ok(())
             }
-            _ => self.take_sentence(line),
+            _ => self.parse_sentence(line),
         }
     }
 
-    fn variation(&mut self) -> &mut Variation {
+    fn variation_mut(&mut self) -> &mut Variation {
         self.case.timeline.variation.get_or_insert_default()
     }
 
-    fn take_sentence(&mut self, line: &str) -> Result<(), String> {
-        if let Some((ending, _)) = Ending::SAID.into_iter().find(|(_, sentence)| *sentence == line) {
-            self.variation().ending = ending;
-            return self.once("ending");
+    fn parse_sentence(&mut self, line: &str) -> Result<(), String> {
+        if let Some((ending, _)) = Ending::SENTENCES.into_iter().find(|(_, sentence)| *sentence == line) {
+            self.variation_mut().ending = ending;
+            return self.mark_seen("ending");
         }
-        let (shape, numbers) = without_numbers(line);
+        let (shape, numbers) = extract_numbers(line);
         let timeline = &mut self.case.timeline;
         match (shape.as_str(), &numbers[..]) {
-            ("format #", &[version]) if whole(version, 1.0, FORMAT as f64).is_ok() => {}
+            ("format #", &[version]) if check_integer(version, 1.0, LATEST_FORMAT as f64).is_ok() => {}
             ("format #", _) => {
-                return Err(format!("this program reads the formats 1 to {FORMAT}: update it"));
+                return Err(format!("this program reads the formats 1 to {LATEST_FORMAT}: update it"));
             }
             ("replicas #", &[count]) => {
-                timeline.replicas = whole(count, 1.0, MOST_REPLICAS)? as usize;
+                timeline.replicas = check_integer(count, 1.0, MAX_REPLICAS)? as usize;
                 timeline.clock_skew_ppm = vec![0; timeline.replicas];
             }
             ("links take # ms and up to # ms more", &[delay, jitter]) => {
-                timeline.conditions.delay_us = micros(within(delay, SHORTEST_DELAY_MS, LATEST_MS)?)?;
-                timeline.conditions.jitter_us = micros(jitter)?;
+                timeline.conditions.delay_us = ms_to_us(check_range(delay, MIN_DELAY_MS, MAX_TIME_MS)?)?;
+                timeline.conditions.jitter_us = ms_to_us(jitter)?;
             }
             ("links lose # % and repeat # %", &[loss, repeats]) => {
-                (timeline.conditions.loss, timeline.conditions.duplication) = (share(loss)?, share(repeats)?);
+                (timeline.conditions.loss, timeline.conditions.duplication) = (percent_to_share(loss)?, percent_to_share(repeats)?);
             }
             ("links keep their order" | "links reorder", _) => {
                 timeline.conditions.fifo = shape != "links reorder";
-                return self.once("order");
+                return self.mark_seen("order");
             }
-            ("flushes take # ms", &[time]) => timeline.fsync_us = micros(time)?,
+            ("flushes take # ms", &[time]) => timeline.fsync_us = ms_to_us(time)?,
             ("the clock of # is off by # ppm", &[id, ppm]) => {
-                let id = replica(id, timeline.replicas)?;
-                timeline.clock_skew_ppm[id.index()] = whole(ppm, -LARGEST_SKEW_PPM, LARGEST_SKEW_PPM)? as i64;
-                return self.once(&format!("clock {id}"));
+                let id = check_replica_id(id, timeline.replicas)?;
+                timeline.clock_skew_ppm[id.index()] = check_integer(ppm, -MAX_FILE_SKEW_PPM, MAX_FILE_SKEW_PPM)? as i64;
+                return self.mark_seen(&format!("clock {id}"));
             }
-            (VARIED, _) => drop(self.variation()),
-            (DOUBTS_ANSWERS, _) => self.variation().doubts_answers = true,
-            (ASKS_ANY_REPLICA, _) => self.variation().is_wide = true,
-            (WITH_LEADER | WITHOUT_LEADER, [leader @ .., acknowledged]) => {
-                let count = |number| whole(number, 0.0, u64::MAX as f64).map(|number| number as u64);
+            (VARIED_SENTENCE, _) => drop(self.variation_mut()),
+            (DURABILITY_TEST_SENTENCE, _) => self.variation_mut().tests_durability = true,
+            (ANY_REPLICA_SENTENCE, _) => self.variation_mut().is_wide = true,
+            (LEADER_SENTENCE | NO_LEADER_SENTENCE, [leader @ .., acknowledged]) => {
+                let count = |number| check_integer(number, 0.0, u64::MAX as f64).map(|number| number as u64);
                 let leader = match *leader {
-                    [id, term] => Some((replica(id, timeline.replicas)?, View(count(term)?))),
+                    [id, term] => Some((check_replica_id(id, timeline.replicas)?, View(count(term)?))),
                     _ => None,
                 };
                 self.case.situations.push(Situation { leader, acknowledged: count(*acknowledged)? });
                 return match self.case.situations.len() {
-                    ..=MOST_SITUATIONS => Ok(()),
+                    ..=MAX_SITUATIONS => Ok(()),
                     _ => Err(format!(
-                        "a schedule has at most {MOST_SITUATIONS} situations: remove the later ones"
+                        "a schedule has at most {MAX_SITUATIONS} situations: remove the later ones"
                     )),
                 };
             }
-            ("# ms all faults end", &[at]) => timeline.horizon_us = micros(at)?,
+            ("# ms all faults end", &[at]) => timeline.horizon_us = ms_to_us(at)?,
             ("# ms command", &[at]) => {
-                timeline.commands_us.push(micros(at)?);
+                timeline.commands_us.push(ms_to_us(at)?);
                 return Ok(());
             }
             (timed, [at, numbers @ ..]) if timed.starts_with("# ms ") => {
-                let event = event_of(&timed["# ms ".len()..], numbers, timeline.replicas)?;
-                timeline.events.push(Timed { at_us: micros(*at)?, event });
+                let event = parse_event(&timed["# ms ".len()..], numbers, timeline.replicas)?;
+                timeline.events.push(TimedEvent { at_us: ms_to_us(*at)?, event });
                 return Ok(());
             }
-            _ => return Err(format!("unknown sentence; {SEE}")),
+            _ => return Err(format!("unknown sentence; {DOCS_HINT}")),
         }
-        self.once(&shape)
+        self.mark_seen(&shape)
     }
 
     fn finish(mut self) -> Result<Case, String> {
         if let Some(missing) =
-            Reader::NEEDED.iter().find(|needed| !self.said.iter().any(|said| said == *needed))
+            Parser::REQUIRED_SENTENCES.iter().find(|needed| !self.seen_sentences.iter().any(|said| said == *needed))
         {
-            return Err(format!("it lacks the line `{}`; {SEE}", missing.replace('#', "N")));
+            return Err(format!("it lacks the line `{}`; {DOCS_HINT}", missing.replace('#', "N")));
         }
         let timeline = &mut self.case.timeline;
         timeline.commands_us.sort_unstable();
@@ -263,8 +263,8 @@ impl Reader {
     }
 }
 
-fn event_of(shape: &str, numbers: &[f64], replicas: usize) -> Result<Event, String> {
-    let id = |number| replica(number, replicas);
+fn parse_event(shape: &str, numbers: &[f64], replicas: usize) -> Result<Event, String> {
+    let id = |number| check_replica_id(number, replicas);
     let link = |from, to| match (id(from)?, id(to)?) {
         (from, to) if from == to => Err("a link is between two different replicas".to_string()),
         link => Ok(link),
@@ -281,69 +281,69 @@ fn event_of(shape: &str, numbers: &[f64], replicas: usize) -> Result<Event, Stri
             link(from, to).map(|(from, to)| Event::Fault(Fault::Cut { from, to }))?
         }
         ("degrade # to #: # ms later, # % lost", &[from, to, later, loss], _) => {
-            let ((from, to), extra_delay) = (link(from, to)?, Duration::from_micros(micros(later)?));
-            Event::Fault(Fault::Degrade { from, to, extra_delay, loss: share(loss)? })
+            let ((from, to), extra_delay) = (link(from, to)?, Duration::from_micros(ms_to_us(later)?));
+            Event::Fault(Fault::Degrade { from, to, extra_delay, loss: percent_to_share(loss)? })
         }
-        ("the disk of # stalls", &[one], _) => Event::Disk(id(one)?, Disk::Stalled),
-        ("the disk of # recovers", &[one], _) => Event::Disk(id(one)?, Disk::Healthy),
-        ("the next flush of # fails", &[one], _) => Event::Disk(id(one)?, Disk::FailingOnce),
-        ("all flushes of # fail", &[one], _) => Event::Disk(id(one)?, Disk::Failing),
+        ("the disk of # stalls", &[one], _) => Event::Disk(id(one)?, DiskCondition::Stalled),
+        ("the disk of # recovers", &[one], _) => Event::Disk(id(one)?, DiskCondition::Healthy),
+        ("the next flush of # fails", &[one], _) => Event::Disk(id(one)?, DiskCondition::FailingOnce),
+        ("all flushes of # fail", &[one], _) => Event::Disk(id(one)?, DiskCondition::Failing),
         ("flushes of # take # ms more", &[one, more], _) => {
-            Event::Disk(id(one)?, Disk::Slow(Duration::from_micros(micros(more)?)))
+            Event::Disk(id(one)?, DiskCondition::Slow(Duration::from_micros(ms_to_us(more)?)))
         }
         (make, &[one], _) if make.starts_with("make # ") => {
             let behaviour = behaviour::named(&make["make # ".len()..]).map_err(|error| error.to_string())?;
             Event::Fault(Fault::Corrupt(id(one)?, behaviour))
         }
-        _ => return Err(format!("unknown step; {SEE}")),
+        _ => return Err(format!("unknown step; {DOCS_HINT}")),
     })
 }
 
 /// Parses a strike by searching for the strike that is displayed as `words`.
-fn strike_of(words: &str) -> Result<Strike, String> {
-    let (shape, numbers) = without_numbers(words);
-    let simple = [Blow::Isolate, Blow::Crash, Blow::Reboot, Blow::RebootAll, Blow::Pause];
+fn parse_strike(words: &str) -> Result<Strike, String> {
+    let (shape, numbers) = extract_numbers(words);
+    let simple = [StrikeFault::Isolate, StrikeFault::Crash, StrikeFault::Reboot, StrikeFault::RebootAll, StrikeFault::Pause];
     let places = match numbers.get(1).filter(|_| shape.contains("r + #") || shape.contains("the last #")) {
-        Some(&places) => whole(places, 0.0, MOST_REPLICAS)? as u32,
+        Some(&places) => check_integer(places, 0.0, MAX_REPLICAS)? as u32,
         None => 0,
     };
-    let wait_us = micros(numbers.first().copied().unwrap_or_default())?;
+    let wait_us = ms_to_us(numbers.first().copied().unwrap_or_default())?;
     let lasts_us =
-        numbers.last().filter(|_| shape.ends_with(" for # ms")).map(|&time| micros(time)).transpose()?;
-    let blows = simple
+        numbers.last().filter(|_| shape.ends_with(" for # ms")).map(|&time| ms_to_us(time)).transpose()?;
+    let faults = simple
         .into_iter()
-        .chain([Blow::IsolateWith(places), Blow::IsolateWithLast(places)])
-        .chain(Task::ALL.map(|task| Blow::Operator(task, places)));
-    let mut all = blows.flat_map(|blow| Moment::ALL.map(|moment| Strike { wait_us, moment, blow, lasts_us }));
-    all.find(|strike| without_numbers(&strike.to_string()).0 == shape).ok_or(format!("unknown strike; {SEE}"))
+        .chain([StrikeFault::IsolateWith(places), StrikeFault::IsolateWithLast(places)])
+        .chain(Task::ALL.map(|task| StrikeFault::Operator(task, places)));
+    let mut all = faults.flat_map(|fault| Moment::ALL.map(|moment| Strike { wait_us, moment, fault, lasts_us }));
+    all.find(|strike| extract_numbers(&strike.to_string()).0 == shape).ok_or(format!("unknown strike; {DOCS_HINT}"))
 }
 
-fn within(number: f64, least: f64, most: f64) -> Result<f64, String> {
+fn check_range(number: f64, least: f64, most: f64) -> Result<f64, String> {
     (least..=most)
         .contains(&number)
         .then_some(number)
         .ok_or_else(|| format!("write a number from {least} to {most}"))
 }
 
-fn whole(number: f64, least: f64, most: f64) -> Result<f64, String> {
-    let whole = within(number, least, most).ok().filter(|number| number.fract() == 0.0);
+fn check_integer(number: f64, least: f64, most: f64) -> Result<f64, String> {
+    let whole = check_range(number, least, most).ok().filter(|number| number.fract() == 0.0);
     whole.ok_or_else(|| format!("write a whole number from {least} to {most}"))
 }
 
-fn micros(ms: f64) -> Result<u64, String> {
-    Ok((1e3 * within(ms, 0.0, LATEST_MS)?).round() as u64)
+fn ms_to_us(ms: f64) -> Result<u64, String> {
+    Ok((1e3 * check_range(ms, 0.0, MAX_TIME_MS)?).round() as u64)
 }
 
-fn share(percent: f64) -> Result<f64, String> {
-    Ok(within(percent, 0.0, 100.0)? / 100.0)
+fn percent_to_share(percent: f64) -> Result<f64, String> {
+    Ok(check_range(percent, 0.0, 100.0)? / 100.0)
 }
 
-fn replica(number: f64, replicas: usize) -> Result<ReplicaId, String> {
+fn check_replica_id(number: f64, replicas: usize) -> Result<ReplicaId, String> {
     if replicas == 0 {
         return Err("write `replicas N` above the first line that names a replica".into());
     }
     let last = replicas - 1;
-    let id = whole(number, 0.0, last as f64)
+    let id = check_integer(number, 0.0, last as f64)
         .map_err(|_| format!("there is no replica {number}, only 0 to {last}"))?;
     Ok(ReplicaId(id as u32))
 }
@@ -361,17 +361,17 @@ mod tests {
         let plan = Plan { seed, replicas: 7, liars: 2, behaviours: &Behaviour::LIES, ..Plan::default() };
         let mut timeline = Timeline::draw(&plan);
         timeline.events.extend(
-            Task::ALL.map(|task| Timed { at_us: 5_000_000, event: Event::Operator(task, ReplicaId(2)) }),
+            Task::ALL.map(|task| TimedEvent { at_us: 5_000_000, event: Event::Operator(task, ReplicaId(2)) }),
         );
         let lasting =
-            [Blow::Isolate, Blow::IsolateWith(3), Blow::IsolateWithLast(2), Blow::Crash, Blow::Pause];
-        let at_once = [Blow::Reboot, Blow::RebootAll, Blow::Operator(Task::Remove, 4)];
+            [StrikeFault::Isolate, StrikeFault::IsolateWith(3), StrikeFault::IsolateWithLast(2), StrikeFault::Crash, StrikeFault::Pause];
+        let at_once = [StrikeFault::Reboot, StrikeFault::RebootAll, StrikeFault::Operator(Task::Remove, 4)];
         let (moment, lasts_us) = (Moment::ALL[seed as usize % 5], seed.checked_sub(10));
-        timeline.strikes.extend(lasting.map(|blow| Strike { wait_us: seed, moment, blow, lasts_us }));
-        timeline.strikes.extend(at_once.map(|blow| Strike { wait_us: 0, moment, blow, lasts_us: None }));
+        timeline.strikes.extend(lasting.map(|fault| Strike { wait_us: seed, moment, fault, lasts_us }));
+        timeline.strikes.extend(at_once.map(|fault| Strike { wait_us: 0, moment, fault, lasts_us: None }));
         let ending = [Ending::Recovery, Ending::BareMajority, Ending::LongRun][seed as usize % 3];
-        let (doubts_answers, is_wide) = (seed.is_multiple_of(2), seed > 20);
-        timeline.variation = Some(Variation { settings: BTreeMap::new(), doubts_answers, is_wide, ending });
+        let (tests_durability, is_wide) = (seed.is_multiple_of(2), seed > 20);
+        timeline.variation = Some(Variation { settings: BTreeMap::new(), tests_durability, is_wide, ending });
         let leaders = [None, Some((ReplicaId(2), View(seed)))];
         let situations =
             leaders.map(|leader| Situation { leader, acknowledged: seed })[..seed as usize % 3].into();
@@ -388,7 +388,7 @@ mod tests {
         // Converting a share to a percentage and back may change its last bit.
         let rounded = |case: &Case| format!("{case:.12?}");
         for case in (0..40).chain([u64::MAX / 1_000_000_000]).map(drawn) {
-            assert_eq!(rounded(&Case::parse(&case.text()).unwrap()), rounded(&case));
+            assert_eq!(rounded(&Case::parse(&case.to_text()).unwrap()), rounded(&case));
         }
     }
 

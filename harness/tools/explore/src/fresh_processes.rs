@@ -16,13 +16,13 @@ use serde::{Deserialize, Serialize};
 
 use super::case::Case;
 use super::outcome::ExploreError;
-use super::repeat::{SCHEDULES, usual_plan};
+use super::repeat::{REPEATED_SCHEDULES, default_plan};
 use super::timeline::Timeline;
 
 /// The number of new processes that repeat a schedule.
-const PROCESSES: usize = 2;
+const REPEAT_PROCESSES: usize = 2;
 /// The time limit of a repetition. This process has already run the schedule to its end.
-const HANGS: Duration = Duration::from_secs(600);
+const REPEAT_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A request for a child process to run a schedule and write its trace.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -39,16 +39,16 @@ pub struct TraceRequest {
 
 #[derive(Serialize)]
 #[serde(tag = "part", rename_all = "snake_case")]
-enum Part {
+enum ChildRequest {
     Trace(TraceRequest),
 }
 
 impl TraceRequest {
     /// Runs the schedule in this process, and writes its trace.
     pub fn answer(self, known: &Registration) -> Result<(), ExploreError> {
-        let case = Case::parse(&self.schedule).map_err(failed)?;
+        let case = Case::parse(&self.schedule).map_err(repeat_error)?;
         let trace = case.trace(&Registration { settings: self.settings, ..known.clone() })?;
-        std::fs::write(&self.trace, trace.to_text()).map_err(failed)
+        std::fs::write(&self.trace, trace.to_text()).map_err(repeat_error)
     }
 }
 
@@ -60,12 +60,12 @@ impl Case {
         let Some(program) = own_program().filter(|_| !is_program(&*on.protocol)) else {
             return Ok(here.difference(&self.trace(on)?));
         };
-        let folder = tempfile::tempdir().map_err(failed)?;
+        let folder = tempfile::tempdir().map_err(repeat_error)?;
         let traces = std::thread::scope(|scope| {
-            let files = (0..PROCESSES).map(|number| folder.path().join(number.to_string()));
+            let files = (0..REPEAT_PROCESSES).map(|number| folder.path().join(number.to_string()));
             let program = &program;
             let threads =
-                Vec::from_iter(files.map(|file| scope.spawn(move || self.trace_in(program, on, file))));
+                Vec::from_iter(files.map(|file| scope.spawn(move || self.trace_in_child(program, on, file))));
             Vec::from_iter(
                 threads
                     .into_iter()
@@ -79,13 +79,13 @@ impl Case {
         differences.find_map(Result::transpose).transpose()
     }
 
-    fn trace_in(&self, program: &Path, on: &Registration, file: PathBuf) -> Result<Trace, ExploreError> {
+    fn trace_in_child(&self, program: &Path, on: &Registration, file: PathBuf) -> Result<Trace, ExploreError> {
         let (protocol, settings) = (on.name.clone(), on.settings.clone());
         let request =
-            Part::Trace(TraceRequest { protocol, settings, schedule: self.text(), trace: file.clone() });
-        ask::<()>(program, &request, HANGS).map_err(|error: PartError| failed(error.reason()))?;
-        Trace::from_text(&std::fs::read_to_string(file).map_err(failed)?)
-            .ok_or_else(|| failed("its trace is damaged"))
+            ChildRequest::Trace(TraceRequest { protocol, settings, schedule: self.to_text(), trace: file.clone() });
+        ask::<()>(program, &request, REPEAT_TIMEOUT).map_err(|error: PartError| repeat_error(error.reason()))?;
+        Trace::from_text(&std::fs::read_to_string(file).map_err(repeat_error)?)
+            .ok_or_else(|| repeat_error("its trace is damaged"))
     }
 }
 
@@ -95,12 +95,12 @@ pub fn first_difference_of(on: &Registration) -> Result<Option<String>, ExploreE
     let (protocol, descriptor) = (&*on.protocol, on.protocol.descriptor());
     let settings = Settings::checked(on.settings.clone(), &descriptor)?;
     let difference = |seed| {
-        let timeline = Timeline::of(protocol, &settings, &usual_plan(&descriptor), seed);
-        Case::of(&on.name, &descriptor, &settings, timeline).first_difference(on).transpose()
+        let timeline = Timeline::for_protocol(protocol, &settings, &default_plan(&descriptor), seed);
+        Case::new(&on.name, &descriptor, &settings, timeline).first_difference(on).transpose()
     };
-    (0..SCHEDULES).find_map(difference).transpose()
+    (0..REPEATED_SCHEDULES).find_map(difference).transpose()
 }
 
-fn failed(why: impl std::fmt::Display) -> ExploreError {
+fn repeat_error(why: impl std::fmt::Display) -> ExploreError {
     LaunchError::Library(format!("a schedule could not be repeated in a new process: {why}")).into()
 }

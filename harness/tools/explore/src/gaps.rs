@@ -15,7 +15,7 @@ use super::timeline::Plan;
 use super::wide::{FIRST_LONG_RUN, is_long_run};
 
 /// The time after which a new cluster has a leader, and therefore an inner state to show.
-const FIRST_ELECTION: Duration = Duration::from_secs(1);
+const FIRST_ELECTION_TIME: Duration = Duration::from_secs(1);
 
 /// Returns the features that no series of schedules can test with this adapter.
 pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
@@ -29,7 +29,7 @@ pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
         (descriptor.family != Family::Paxos, "two leaders in one term, which only the family Raft forbids"),
     ];
     let lacking = lacking.into_iter().filter(|(has, _)| descriptor.order == Order::Total && !has);
-    let memory = memory::why_unchecked(protocol).map(|why| format!("growth of memory, because {why}"));
+    let memory = memory::skip_reason(protocol).map(|why| format!("growth of memory, because {why}"));
     let has_faults =
         bears_faults(&descriptor, descriptor.size_for(Plan::default().replicas), &Settings::default());
     let faults =
@@ -43,7 +43,7 @@ fn shows_state(protocol: &dyn Protocol) -> bool {
     let shows = || {
         let (witness, replicas) = (Witness::of_decisions(), descriptor.size_for(Plan::default().replicas));
         let spec = SimulationSpec::uniform(replicas, Duration::from_millis(1), 0);
-        let run = || simulate(protocol, &spec).map(|mut cluster| cluster.run_until(Time(0) + FIRST_ELECTION));
+        let run = || simulate(protocol, &spec).map(|mut cluster| cluster.run_until(Time(0) + FIRST_ELECTION_TIME));
         panics::catch(|| witness.during(run)).ok();
         witness.take().iter().any(|seen| matches!(seen.step, Step::Shows(_)))
     };
@@ -55,7 +55,7 @@ impl Search<'_> {
     pub(super) fn not_covered(&self, seeds: u64) -> Vec<String> {
         let (is_plain, is_wide) = (self.series == Series::Plain, matches!(self.series, Series::Wide(_)));
         let has_byzantine_behaviours = !self.plan.behaviours.is_empty();
-        let can_run_long = memory::why_unchecked(self.protocol).is_none();
+        let can_run_long = memory::skip_reason(self.protocol).is_none();
         let ran_long = is_wide && (0..seeds).any(|index| is_long_run(self.plan.seed.wrapping_add(index)));
         let long_run = format!("growth of memory (--wide, seed {FIRST_LONG_RUN})");
         let by_options = [

@@ -10,10 +10,10 @@ use protocol_core::patient;
 
 use super::case::Case;
 use super::outcome::{Promise, Violation};
-use super::running::{self, LOOK_EVERY, Running};
+use super::running::{self, POLL_INTERVAL, RunningSchedule};
 
 /// A replica hangs if one step takes this long on an idle machine. A replica program reaches its own timeout earlier.
-const LONGEST_STEP: Duration = Duration::from_secs(10);
+const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A function that returns the call stack of the thread with the given name, innermost function first.
 pub type StackOf = fn(&str) -> Vec<String>;
@@ -27,7 +27,7 @@ pub struct Hang {
 }
 
 impl Hang {
-    fn of(running: &Running, stack_of: StackOf) -> Hang {
+    fn from_running(running: &RunningSchedule, stack_of: StackOf) -> Hang {
         let (at, replica) = running.witness.latest_round();
         let functions = Vec::from_iter(stack_of(&running.thread).iter().map(|name| format!("`{name}`")));
         let place = match functions.is_empty() {
@@ -61,14 +61,14 @@ pub fn with_watchdog<T>(
         let (_is_working, ended) = channel::<()>();
         scope.spawn(move || {
             // The machine's load is read only now, because it is lower before the schedules begin.
-            let hangs = |one: &Running| {
-                let still = one.look();
-                still >= LONGEST_STEP
-                    && still >= patient(LONGEST_STEP).max(LONGEST_STEP + one.wait_for_core())
+            let hangs = |one: &RunningSchedule| {
+                let still = one.poll();
+                still >= STEP_TIMEOUT
+                    && still >= patient(STEP_TIMEOUT).max(STEP_TIMEOUT + one.wait_for_core())
             };
-            while ended.recv_timeout(LOOK_EVERY) == Err(RecvTimeoutError::Timeout) {
+            while ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 if let Some(stuck) = running::all().iter().find(|one| hangs(one)) {
-                    std::process::exit(report(Hang::of(stuck, stack_of)).into());
+                    std::process::exit(report(Hang::from_running(stuck, stack_of)).into());
                 }
             }
         });
@@ -85,11 +85,11 @@ mod tests {
     #[test]
     fn progress_resets_the_hang_timer() {
         let case = Case::parse("format 1\nprotocol a\nreplicas 3\n1 ms all faults end").unwrap();
-        let running = Running::new(case.into_parts(), &Witness::of_decisions());
-        assert_eq!([(); 3].map(|()| running.look()), [Duration::ZERO, LOOK_EVERY, 2 * LOOK_EVERY]);
-        running.has_returned();
-        assert_eq!(running.look(), Duration::ZERO);
-        let hang = Hang::of(&running, |_| vec!["inner".into(), "outer".into()]);
+        let running = RunningSchedule::new(case.into_parts(), &Witness::of_decisions());
+        assert_eq!([(); 3].map(|()| running.poll()), [Duration::ZERO, POLL_INTERVAL, 2 * POLL_INTERVAL]);
+        running.record_progress();
+        assert_eq!(running.poll(), Duration::ZERO);
+        let hang = Hang::from_running(&running, |_| vec!["inner".into(), "outer".into()]);
         assert_eq!(
             hang.violation.what,
             "replica 0 hangs at 0.000 ms: one step does not end, in `inner`, called by `outer`"

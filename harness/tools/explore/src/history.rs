@@ -12,16 +12,16 @@ use super::event::Event;
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Entry {
     pub(super) at: Time,
-    pub(super) what: Happened,
+    pub(super) what: EntryKind,
 }
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Happened {
+pub(super) enum EntryKind {
     Step(ReplicaId, Step),
     /// The schedule's events at one instant.
     Events(Vec<Event>),
     /// The schedule drops the messages in flight to or from a replica.
-    Silenced(ReplicaId),
+    MessagesDropped(ReplicaId),
     /// The leader has applied this membership.
     Members(Members),
     /// A command is acknowledged.
@@ -30,9 +30,9 @@ pub(super) enum Happened {
 
 /// An entry with the context that is derived from other entries.
 #[derive(Debug)]
-pub(super) struct Linked {
+pub(super) struct LinkedEntry {
     pub(super) at: Time,
-    pub(super) what: Happened,
+    pub(super) what: EntryKind,
     /// The replica that took the step, or `None` for an action of the schedule.
     pub(super) replica: Option<ReplicaId>,
     /// The latest term that this replica had reported.
@@ -47,47 +47,47 @@ pub(super) struct Linked {
 /// The state for linking entries to their causes. Entries are identified by their indices.
 #[derive(Default)]
 struct Linker {
-    all: Vec<Linked>,
+    all: Vec<LinkedEntry>,
     terms: BTreeMap<ReplicaId, View>,
     /// The most informative input of each replica's latest round.
     inputs: BTreeMap<ReplicaId, usize>,
     /// The sent messages, by sender, receiver and digest.
-    sendings: BTreeMap<(ReplicaId, ReplicaId, u64), Vec<usize>>,
+    sends: BTreeMap<(ReplicaId, ReplicaId, u64), Vec<usize>>,
     flushes: BTreeMap<(ReplicaId, u64), usize>,
     /// The latest step that handled or applied each command.
     handled: BTreeMap<u64, usize>,
 }
 
 /// Returns the entries in order of time, each with its cause.
-pub(super) fn linked(mut entries: Vec<Entry>) -> Vec<Linked> {
+pub(super) fn link_causes(mut entries: Vec<Entry>) -> Vec<LinkedEntry> {
     // Answers are recorded out of order, when they reach their clients.
     entries.sort_by_key(|entry| entry.at);
     let (mut linker, end) = (Linker::default(), entries.last().map_or(Time(0), |last| last.at));
     for Entry { at, what } in entries {
         let (replica, cause) = match &what {
-            Happened::Step(replica, step) => (Some(*replica), linker.cause_of(at, *replica, step)),
-            Happened::Answer(answer, _) => {
+            EntryKind::Step(replica, step) => (Some(*replica), linker.find_cause(at, *replica, step)),
+            EntryKind::Answer(answer, _) => {
                 let replica = linker.handled.get(&answer.id.0).and_then(|&index| linker.all[index].replica);
                 (replica, replica.and_then(|replica| linker.inputs.get(&replica).copied()))
             }
-            Happened::Events(_) | Happened::Silenced(_) | Happened::Members(_) => (None, None),
+            EntryKind::Events(_) | EntryKind::MessagesDropped(_) | EntryKind::Members(_) => (None, None),
         };
         let term = replica.and_then(|replica| linker.terms.get(&replica).copied());
         let is_lost =
-            matches!(what, Happened::Step(_, Step::Sent(_, due)) if due.is_none_or(|due| due < end));
-        linker.all.push(Linked { at, what, replica, term, cause, is_lost });
+            matches!(what, EntryKind::Step(_, Step::Sent(_, due)) if due.is_none_or(|due| due < end));
+        linker.all.push(LinkedEntry { at, what, replica, term, cause, is_lost });
     }
     linker.all
 }
 
 impl Linker {
-    fn cause_of(&mut self, at: Time, replica: ReplicaId, step: &Step) -> Option<usize> {
+    fn find_cause(&mut self, at: Time, replica: ReplicaId, step: &Step) -> Option<usize> {
         let (index, input) = (self.all.len(), self.inputs.get(&replica).copied());
         match step {
             Step::Started => drop(self.terms.remove(&replica)),
             Step::Entered(term, _) => drop(self.terms.insert(replica, *term)),
             Step::Sent(sent, _) => {
-                self.sendings.entry((replica, sent.peer, sent.digest)).or_default().push(index)
+                self.sends.entry((replica, sent.peer, sent.digest)).or_default().push(index)
             }
             Step::Flushes(token) => drop(self.flushes.insert((replica, token.0), index)),
             Step::Requested(id) => drop(self.handled.insert(id.0, index)),
@@ -101,7 +101,7 @@ impl Linker {
             self.inputs.insert(replica, index);
         }
         match step {
-            Step::Received(received) => self.sending_of(at, replica, received),
+            Step::Received(received) => self.find_send(at, replica, received),
             Step::Flushed(token) => self.flushes.get(&(replica, token.0)).copied(),
             _ => None,
         }
@@ -109,11 +109,11 @@ impl Linker {
 
     /// Finds the send of a received message. Equal messages are indistinguishable, so this picks the latest one that is
     /// due and has not been received yet.
-    fn sending_of(&mut self, at: Time, receiver: ReplicaId, received: &Passed) -> Option<usize> {
-        const LOOKED_AT: usize = 1_000;
-        let equal = self.sendings.get(&(received.peer, receiver, received.digest))?;
-        let is_due = |&index: &usize| matches!(self.all[index].what, Happened::Step(_, Step::Sent(_, Some(due))) if due <= at);
-        let mut due = equal.iter().rev().take(LOOKED_AT).copied().filter(is_due);
+    fn find_send(&mut self, at: Time, receiver: ReplicaId, received: &Passed) -> Option<usize> {
+        const MAX_CANDIDATES: usize = 1_000;
+        let equal = self.sends.get(&(received.peer, receiver, received.digest))?;
+        let is_due = |&index: &usize| matches!(self.all[index].what, EntryKind::Step(_, Step::Sent(_, Some(due))) if due <= at);
+        let mut due = equal.iter().rev().take(MAX_CANDIDATES).copied().filter(is_due);
         let index = due.clone().find(|&index| self.all[index].is_lost).or_else(|| due.next())?;
         self.all[index].is_lost = false;
         Some(index)
@@ -134,9 +134,9 @@ pub(super) fn is_routine(step: &Step) -> bool {
     }
 }
 
-impl Linked {
+impl LinkedEntry {
     pub(super) fn step(&self) -> Option<&Step> {
-        if let Happened::Step(_, step) = &self.what { Some(step) } else { None }
+        if let EntryKind::Step(_, step) = &self.what { Some(step) } else { None }
     }
 
     /// Returns whether the replica reports in this step that it is the leader.
@@ -145,26 +145,26 @@ impl Linked {
     }
 
     /// Returns the time and the replica, formatted as columns.
-    pub(super) fn head(&self) -> String {
+    pub(super) fn format_prefix(&self) -> String {
         let who = match (self.replica, self.term) {
             (Some(replica), Some(View(term))) => format!("replica {replica}, term {term}"),
             (Some(replica), None) => format!("replica {replica}"),
-            (None, _) if matches!(self.what, Happened::Members(_)) => "cluster".into(),
+            (None, _) if matches!(self.what, EntryKind::Members(_)) => "cluster".into(),
             (None, _) => "schedule".into(),
         };
         format!("{:>10.3} ms  {who:<19}", self.at.0 as f64 / 1e6)
     }
 
     /// Returns a one-line description of the entry.
-    pub(super) fn words(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         printable(&match &self.what {
-            Happened::Step(_, step) => self.words_of(step),
-            Happened::Events(events) => events_in_words(events),
-            Happened::Silenced(replica) => format!("lose the messages on their way to and from {replica}"),
-            Happened::Members(members) => {
+            EntryKind::Step(_, step) => self.describe_step(step),
+            EntryKind::Events(events) => describe_events(events),
+            EntryKind::MessagesDropped(replica) => format!("lose the messages on their way to and from {replica}"),
+            EntryKind::Members(members) => {
                 format!("has the members {:?}", Vec::from_iter(members.iter().map(|id| id.0)))
             }
-            Happened::Answer(Answered { id, output, .. }, operation) => {
+            EntryKind::Answer(Answered { id, output, .. }, operation) => {
                 match (operation, output.checked_sub(1)) {
                     (Operation::Append, _) => format!("acknowledges command {}", id.0),
                     (Operation::Write { key }, _) => {
@@ -180,7 +180,7 @@ impl Linked {
         })
     }
 
-    fn words_of(&self, step: &Step) -> String {
+    fn describe_step(&self, step: &Step) -> String {
         match step {
             Step::Started => "starts".into(),
             Step::Entered(..) if self.is_claim_to_lead() => "leads".into(),
@@ -204,7 +204,7 @@ impl Linked {
 }
 
 /// Describes the events. Consecutive cuts, as in a partition, share one word "cut".
-fn events_in_words(events: &[Event]) -> String {
+fn describe_events(events: &[Event]) -> String {
     let mut words = String::new();
     let mut follows_a_cut = false;
     for event in events {

@@ -13,14 +13,14 @@ use protocol_core::{Family, InnerState};
 pub(super) type Contradiction = (String, Option<Seen>);
 
 #[derive(Clone)]
-struct Shown {
+struct ObservedState {
     seen: Seen,
     state: Arc<InnerState>,
 }
 
 /// The highest values that a replica has ever had, across all restarts.
 #[derive(Clone, Default)]
-struct Held {
+struct HighWaterMarks {
     term: u64,
     commit_index: u64,
     last_index: u64,
@@ -31,14 +31,14 @@ struct Held {
 pub(super) struct InnerInvariants {
     family: Family,
     /// The latest state of each replica since its last restart.
-    latest: Vec<Option<Shown>>,
-    held: Vec<Held>,
+    latest: Vec<Option<ObservedState>>,
+    held: Vec<HighWaterMarks>,
     /// Each state that was the first to commit an index, in ascending order.
-    commits: Vec<Shown>,
+    commits: Vec<ObservedState>,
     /// The position in `commits` of each term's last state.
     last_commit_of: BTreeMap<u64, usize>,
     /// The first state that showed the voters as of each entry, by the entry's index and term.
-    voters: BTreeMap<(u64, u64), Shown>,
+    voters: BTreeMap<(u64, u64), ObservedState>,
 }
 
 impl InnerInvariants {
@@ -46,7 +46,7 @@ impl InnerInvariants {
         InnerInvariants {
             family,
             latest: vec![None; replicas],
-            held: vec![Held::default(); replicas],
+            held: vec![HighWaterMarks::default(); replicas],
             commits: Vec::new(),
             last_commit_of: BTreeMap::new(),
             voters: BTreeMap::new(),
@@ -58,7 +58,7 @@ impl InnerInvariants {
     }
 
     pub(super) fn check(&mut self, seen: &Seen, state: &Arc<InnerState>) -> Result<(), Contradiction> {
-        let (now, replica) = (Shown { seen: seen.clone(), state: state.clone() }, seen.replica.index());
+        let (now, replica) = (ObservedState { seen: seen.clone(), state: state.clone() }, seen.replica.index());
         let before = self.latest[replica].replace(now.clone());
         self.check_commit_index(&now, before.as_ref())?;
         if state.is_leader {
@@ -79,8 +79,8 @@ impl InnerInvariants {
     /// ballot, and quorums need not be majorities.
     fn check_raft(
         &mut self,
-        now: &Shown,
-        before: Option<&Shown>,
+        now: &ObservedState,
+        before: Option<&ObservedState>,
         commits_more: bool,
     ) -> Result<(), Contradiction> {
         let (replica, state) = (now.seen.replica, &now.state);
@@ -107,7 +107,7 @@ impl InnerInvariants {
         self.check_voters(now)
     }
 
-    fn check_commit_index(&self, now: &Shown, before: Option<&Shown>) -> Result<(), Contradiction> {
+    fn check_commit_index(&self, now: &ObservedState, before: Option<&ObservedState>) -> Result<(), Contradiction> {
         let (replica, InnerState { commit_index, last_index, .. }) = (now.seen.replica, &*now.state);
         if commit_index > last_index {
             let what =
@@ -115,7 +115,7 @@ impl InnerInvariants {
             return Err((what, None));
         }
         match before.filter(|before| before.state.commit_index > *commit_index) {
-            Some(before) => before.contradicts(format!(
+            Some(before) => before.contradiction(format!(
                 "the commit index of replica {replica} fell from {} to {commit_index}",
                 before.state.commit_index
             )),
@@ -125,12 +125,12 @@ impl InnerInvariants {
 
     /// Checks only the last entry that two replicas have both committed. By log matching, this covers all earlier
     /// entries.
-    fn check_committed_entry(&self, now: &Shown) -> Result<(), Contradiction> {
+    fn check_committed_entry(&self, now: &ObservedState) -> Result<(), Contradiction> {
         let place = self.commits.partition_point(|first| first.state.commit_index < now.state.commit_index);
         let Some(first) = self.commits.get(place).or(self.commits.last()) else { return Ok(()) };
         let index = now.state.commit_index.min(first.state.commit_index);
         match first.state.term_at(index).zip(now.state.term_at(index)) {
-            Some((theirs, own)) if theirs != own => first.contradicts(format!(
+            Some((theirs, own)) if theirs != own => first.contradiction(format!(
                 "replica {} committed entry {index} of term {theirs}, and replica {} commits one of term {own}",
                 first.seen.replica, now.seen.replica
             )),
@@ -138,7 +138,7 @@ impl InnerInvariants {
         }
     }
 
-    fn check_leader_completeness(&self, leader: &Shown) -> Result<(), Contradiction> {
+    fn check_leader_completeness(&self, leader: &ObservedState) -> Result<(), Contradiction> {
         let Some((_, &place)) = self.last_commit_of.range(..leader.state.term).next_back() else {
             return Ok(());
         };
@@ -152,13 +152,13 @@ impl InnerInvariants {
         if leader.state.last_index >= index && terms.is_none_or(|(theirs, own)| theirs == own) {
             return Ok(());
         }
-        first.contradicts(format!(
+        first.contradiction(format!(
             "replica {} leads term {} without entry {index}, which replica {} committed in term {}",
             leader.seen.replica, leader.state.term, first.seen.replica, first.state.term
         ))
     }
 
-    fn check_matched(&self, leader: &Shown) -> Result<(), Contradiction> {
+    fn check_matched(&self, leader: &ObservedState) -> Result<(), Contradiction> {
         let is_wrong = |&&(follower, index): &&(u32, u64)| !self.has_held(follower, &leader.state, index);
         let Some(&(follower, index)) = leader.state.matched.iter().find(is_wrong) else { return Ok(()) };
         let what = format!(
@@ -170,7 +170,7 @@ impl InnerInvariants {
 
     /// Checks that a majority has had the committed entry. Rounds in which the voters change are skipped, because they
     /// may have committed under either set of voters.
-    fn check_quorum(&self, leader: &Shown, before: &InnerState) -> Result<(), Contradiction> {
+    fn check_quorum(&self, leader: &ObservedState, before: &InnerState) -> Result<(), Contradiction> {
         let InnerState { term, commit_index, voters, is_leader, .. } = &*leader.state;
         if !(*is_leader && before.is_leader && before.term == *term && before.voters == *voters) {
             return Ok(());
@@ -190,7 +190,7 @@ impl InnerInvariants {
         Ok(())
     }
 
-    fn check_voters(&mut self, now: &Shown) -> Result<(), Contradiction> {
+    fn check_voters(&mut self, now: &ObservedState) -> Result<(), Contradiction> {
         let index = now.state.voters_index;
         let Some(term) = now.state.term_at(index).filter(|_| !now.state.voters[0].is_empty()) else {
             return Ok(());
@@ -199,7 +199,7 @@ impl InnerInvariants {
         if first.state.voters == now.state.voters {
             return Ok(());
         }
-        first.contradicts(format!(
+        first.contradiction(format!(
             "replicas {} and {} have different voters as of entry {index} of term {term}",
             first.seen.replica, now.seen.replica
         ))
@@ -217,11 +217,11 @@ impl InnerInvariants {
 
 /// Checks that two logs with the same entry also have the same entry before it. The first violation can only be where a
 /// term begins in one of the logs.
-fn check_log_matching(now: &Shown, other: &Shown) -> Result<(), Contradiction> {
+fn check_log_matching(now: &ObservedState, other: &ObservedState) -> Result<(), Contradiction> {
     let terms = |index| now.state.term_at(index).zip(other.state.term_at(index));
     for &(index, term) in now.state.terms().iter().chain(other.state.terms()) {
         if terms(index) == Some((term, term)) && terms(index - 1).is_some_and(|(own, theirs)| own != theirs) {
-            return other.contradicts(format!(
+            return other.contradiction(format!(
                 "replicas {} and {} both have entry {index} of term {term}, but different entries before it",
                 other.seen.replica, now.seen.replica
             ));
@@ -230,13 +230,13 @@ fn check_log_matching(now: &Shown, other: &Shown) -> Result<(), Contradiction> {
     Ok(())
 }
 
-impl Shown {
-    fn contradicts(&self, what: String) -> Result<(), Contradiction> {
+impl ObservedState {
+    fn contradiction(&self, what: String) -> Result<(), Contradiction> {
         Err((what, Some(self.seen.clone())))
     }
 }
 
-impl Held {
+impl HighWaterMarks {
     fn add(&mut self, state: &InnerState, has_other_terms: bool) {
         self.term = self.term.max(state.term);
         self.commit_index = self.commit_index.max(state.commit_index);

@@ -12,7 +12,7 @@ use super::outcome::{Promise, Violation};
 
 /// A violation with the steps that show it, the earlier one first.
 #[derive(Debug, PartialEq)]
-pub(super) struct Broken {
+pub(super) struct BlamedViolation {
     pub(super) violation: Violation,
     pub(super) culprits: Vec<Seen>,
 }
@@ -23,16 +23,16 @@ pub(super) struct Invariants {
     order: Order,
     workload: Workload,
     /// The first delivery of each slot.
-    slots: BTreeMap<Slot, First>,
+    slots: BTreeMap<Slot, FirstDelivery>,
     /// The first claim to lead each term.
     leaders: BTreeMap<View, Seen>,
-    lives: Vec<Life>,
+    incarnations: Vec<Incarnation>,
     inner: InnerInvariants,
     /// The replicas that were ever Byzantine, which are exempt from all checks.
     byzantine: Vec<ReplicaId>,
 }
 
-struct First {
+struct FirstDelivery {
     seen: Seen,
     command: u64,
     /// The slot that the same replica applied before it, unless it had just started or installed a snapshot.
@@ -41,7 +41,7 @@ struct First {
 
 /// A replica's progress since it last started.
 #[derive(Clone, Default)]
-struct Life {
+struct Incarnation {
     last_slot: Option<Slot>,
     term: Option<(View, Seen)>,
 }
@@ -54,31 +54,31 @@ impl Invariants {
             workload: workload.clone(),
             slots: BTreeMap::new(),
             leaders: BTreeMap::new(),
-            lives: vec![Life::default(); replicas],
+            incarnations: vec![Incarnation::default(); replicas],
             inner: InnerInvariants::new(protocol.family, replicas),
             byzantine: Vec::new(),
         }
     }
 
-    pub(super) fn excuse(&mut self, replica: ReplicaId) {
+    pub(super) fn mark_byzantine(&mut self, replica: ReplicaId) {
         self.byzantine.push(replica);
     }
 
-    pub(super) fn check(&mut self, seen: &Seen) -> Result<(), Broken> {
-        let life = &mut self.lives[seen.replica.index()];
+    pub(super) fn check(&mut self, seen: &Seen) -> Result<(), BlamedViolation> {
+        let incarnation = &mut self.incarnations[seen.replica.index()];
         match &seen.step {
             _ if self.byzantine.contains(&seen.replica) => {}
             // A reported term need not have been durable, so a restart resets it.
             Step::Started => {
-                *life = Life::default();
+                *incarnation = Incarnation::default();
                 self.inner.restart(seen.replica.index());
             }
             // Inner invariants count as integrity, so that a later effect that clients see is reported as well.
-            Step::Shows(state) => self.inner.check(seen, state).map_err(|(what, earlier)| Broken {
+            Step::Shows(state) => self.inner.check(seen, state).map_err(|(what, earlier)| BlamedViolation {
                 violation: Violation { promise: Promise::Integrity, what },
                 culprits: earlier.into_iter().chain([seen.clone()]).collect(),
             })?,
-            Step::Installed => life.last_slot = None,
+            Step::Installed => incarnation.last_slot = None,
             Step::Entered(term, leader) => self.check_term(seen, *term, *leader)?,
             Step::Applied(slot, command) => {
                 if self.order == Order::Total {
@@ -93,13 +93,13 @@ impl Invariants {
 
     /// Checks that a replica's term never falls, and that a Raft term has one leader. Byzantine protocols count views
     /// by their own rules, and Paxos may report the round of a ballot without its owner.
-    fn check_term(&mut self, seen: &Seen, term: View, leader: Option<ReplicaId>) -> Result<(), Broken> {
+    fn check_term(&mut self, seen: &Seen, term: View, leader: Option<ReplicaId>) -> Result<(), BlamedViolation> {
         let replica = seen.replica;
-        let before = self.lives[replica.index()].term.replace((term, seen.clone()));
+        let before = self.incarnations[replica.index()].term.replace((term, seen.clone()));
         let has_terms = matches!(self.family, Family::Raft | Family::Paxos);
         if let Some((View(higher), earlier)) = before.filter(|(before, _)| has_terms && *before > term) {
             let what = format!("the term of replica {replica} fell from {higher} to {}", term.0);
-            return Err(broken(Promise::Integrity, what, [&earlier, seen]));
+            return Err(blamed_violation(Promise::Integrity, what, [&earlier, seen]));
         }
         if self.family != Family::Raft || leader != Some(replica) {
             return Ok(());
@@ -108,14 +108,14 @@ impl Invariants {
             first if first.replica == replica => Ok(()),
             first => {
                 let what = format!("replicas {} and {replica} both lead term {}", first.replica, term.0);
-                Err(broken(Promise::Agreement, what, [&*first, seen]))
+                Err(blamed_violation(Promise::Agreement, what, [&*first, seen]))
             }
         }
     }
 
-    fn check_slot(&mut self, seen: &Seen, slot: Slot, command: u64) -> Result<(), Broken> {
+    fn check_slot(&mut self, seen: &Seen, slot: Slot, command: u64) -> Result<(), BlamedViolation> {
         let replica = seen.replica;
-        let after = self.lives[replica.index()].last_slot.replace(slot);
+        let after = self.incarnations[replica.index()].last_slot.replace(slot);
         let skipped = |skipper: ReplicaId, Slot(slot), first: &Seen, command| {
             format!(
                 "replica {skipper} skipped slot {slot}, in which replica {} applied command {command}",
@@ -124,7 +124,7 @@ impl Invariants {
         };
         if let Some(Slot(last)) = after.filter(|&last| last >= slot) {
             let what = format!("replica {replica} applied slot {} after slot {last}", slot.0);
-            return Err(broken(Promise::Integrity, what, [seen]));
+            return Err(blamed_violation(Promise::Integrity, what, [seen]));
         }
         if let Some(first) = self.slots.get(&slot).filter(|first| first.command != command) {
             let (other, theirs) = (first.seen.replica, first.command);
@@ -132,31 +132,31 @@ impl Invariants {
                 "in slot {} replica {other} applied command {theirs}, and replica {replica} applied command {command}",
                 slot.0
             );
-            return Err(broken(Promise::Agreement, what, [&first.seen, seen]));
+            return Err(blamed_violation(Promise::Agreement, what, [&first.seen, seen]));
         }
         let earlier = self.slots.range(..slot).next_back();
         if let Some((&gap, first)) = earlier.filter(|(known, _)| after.is_some_and(|last| **known > last)) {
             let what = skipped(replica, gap, &first.seen, first.command);
-            return Err(broken(Promise::Agreement, what, [&first.seen, seen]));
+            return Err(blamed_violation(Promise::Agreement, what, [&first.seen, seen]));
         }
         let later = self.slots.range(slot..).next().map(|(_, later)| later);
         if let Some(later) = later.filter(|later| !self.slots.contains_key(&slot) && later.after.is_some()) {
             let what = skipped(later.seen.replica, slot, seen, command);
-            return Err(broken(Promise::Agreement, what, [&later.seen, seen]));
+            return Err(blamed_violation(Promise::Agreement, what, [&later.seen, seen]));
         }
-        self.slots.entry(slot).or_insert_with(|| First { seen: seen.clone(), command, after });
+        self.slots.entry(slot).or_insert_with(|| FirstDelivery { seen: seen.clone(), command, after });
         Ok(())
     }
 
-    fn check_payload(&self, seen: &Seen, applied: &Command) -> Result<(), Broken> {
+    fn check_payload(&self, seen: &Seen, applied: &Command) -> Result<(), BlamedViolation> {
         let Some(what) = self.workload.other_payload_of(applied) else { return Ok(()) };
         let what = format!("replica {} {what}", seen.replica);
-        Err(broken(Promise::Validity, what, [seen]))
+        Err(blamed_violation(Promise::Validity, what, [seen]))
     }
 }
 
-fn broken<const N: usize>(promise: Promise, what: String, culprits: [&Seen; N]) -> Broken {
-    Broken { violation: Violation { promise, what }, culprits: culprits.into_iter().cloned().collect() }
+fn blamed_violation<const N: usize>(promise: Promise, what: String, culprits: [&Seen; N]) -> BlamedViolation {
+    BlamedViolation { violation: Violation { promise, what }, culprits: culprits.into_iter().cloned().collect() }
 }
 
 #[cfg(test)]

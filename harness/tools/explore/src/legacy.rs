@@ -12,12 +12,12 @@ use consensus_bench_data::behaviour;
 use protocol_core::{Behaviour, Descriptor, DiskFault, Fault, Protocol, ReplicaId, Settings, SimulationSpec};
 use serde::{Deserialize, Serialize};
 
-use super::event::{Disk, Event, Timed};
+use super::event::{DiskCondition, Event, TimedEvent};
 use super::operator::Task;
 use super::outcome::{ExploreError, Outcome};
 use super::repeat::first_difference;
-use super::run::{Ran, run_timeline};
-use super::shrink::smallest;
+use super::run::{RunResult, run_timeline};
+use super::shrink::minimize;
 use super::timeline::{Conditions, Plan, Timeline};
 
 /// The replica number that represents the operator in an [`Action`].
@@ -108,12 +108,12 @@ pub fn run(
     settings: &Settings,
     schedule: &Schedule,
 ) -> Result<Outcome, ExploreError> {
-    run_timeline(protocol, settings, &schedule.into(), None).map(Ran::without_open_end)
+    run_timeline(protocol, settings, &schedule.into(), None).map(RunResult::into_outcome)
 }
 
 /// Removes the parts of a schedule that are not needed for `fails` to hold, in at most `budget` runs.
 pub fn shrink(schedule: &Schedule, budget: usize, mut fails: impl FnMut(&Schedule) -> bool) -> Shrunk {
-    let (timeline, runs) = smallest(schedule.into(), budget, |candidate| fails(&candidate.into()));
+    let (timeline, runs) = minimize(schedule.into(), budget, |candidate| fails(&candidate.into()));
     Shrunk { schedule: (&timeline).into(), runs }
 }
 
@@ -137,13 +137,13 @@ impl Schedule {
     /// Draws a schedule that the protocol tolerates. Crashes, cuts and disk faults are left out if the protocol
     /// guarantees nothing under them.
     pub fn borne(protocol: &Descriptor, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
-        (&Timeline::borne(protocol, settings, plan, seed)).into()
+        (&Timeline::draw_tolerated(protocol, settings, plan, seed)).into()
     }
 
     /// Draws a schedule that the protocol tolerates, and adds the operator tasks that it supports, such as membership
     /// changes and snapshots.
     pub fn of(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Schedule {
-        (&Timeline::of(protocol, settings, plan, seed)).into()
+        (&Timeline::for_protocol(protocol, settings, plan, seed)).into()
     }
 
     /// Returns the specification of the simulated cluster.
@@ -194,13 +194,13 @@ impl From<Action> for Event {
             {
                 Event::Operator(Task::ALL[number as usize], ReplicaId(to))
             }
-            Action::Cut { from, to } if from == to => Event::Disk(ReplicaId(to), Disk::Stalled),
+            Action::Cut { from, to } if from == to => Event::Disk(ReplicaId(to), DiskCondition::Stalled),
             Action::Degrade { from, to, extra_delay_us, loss } if from == to => {
                 let disk = match loss {
-                    0.0 if extra_delay_us == 0 => Disk::Healthy,
-                    0.0 => Disk::Slow(Duration::from_micros(extra_delay_us)),
-                    1.0 => Disk::Failing,
-                    _ => Disk::FailingOnce,
+                    0.0 if extra_delay_us == 0 => DiskCondition::Healthy,
+                    0.0 => DiskCondition::Slow(Duration::from_micros(extra_delay_us)),
+                    1.0 => DiskCondition::Failing,
+                    _ => DiskCondition::FailingOnce,
                 };
                 Event::Disk(ReplicaId(to), disk)
             }
@@ -220,11 +220,11 @@ impl From<Event> for Action {
         match event {
             Event::Operator(task, id) => degrade(OPERATOR, id.0, Duration::from_micros(task as u64), 0.0),
             Event::Disk(ReplicaId(id), disk) => match disk {
-                Disk::Stalled => Action::Cut { from: id, to: id },
-                Disk::Slow(by) => degrade(id, id, by, 0.0),
-                Disk::Failing => degrade(id, id, Duration::ZERO, 1.0),
-                Disk::FailingOnce => degrade(id, id, Duration::ZERO, 0.5),
-                Disk::Healthy => degrade(id, id, Duration::ZERO, 0.0),
+                DiskCondition::Stalled => Action::Cut { from: id, to: id },
+                DiskCondition::Slow(by) => degrade(id, id, by, 0.0),
+                DiskCondition::Failing => degrade(id, id, Duration::ZERO, 1.0),
+                DiskCondition::FailingOnce => degrade(id, id, Duration::ZERO, 0.5),
+                DiskCondition::Healthy => degrade(id, id, Duration::ZERO, 0.0),
             },
             Event::Fault(fault) => match fault {
                 Fault::Crash(id) => Action::Crash { replica: id.0 },
@@ -240,9 +240,9 @@ impl From<Event> for Action {
     }
 }
 
-impl From<&Step> for Timed {
-    fn from(step: &Step) -> Timed {
-        Timed { at_us: step.at_us, event: step.action.into() }
+impl From<&Step> for TimedEvent {
+    fn from(step: &Step) -> TimedEvent {
+        TimedEvent { at_us: step.at_us, event: step.action.into() }
     }
 }
 
@@ -250,7 +250,7 @@ impl From<&Schedule> for Timeline {
     fn from(schedule: &Schedule) -> Timeline {
         let &Schedule { seed, replicas, conditions, fsync_us, horizon_us, .. } = schedule;
         let (clock_skew_ppm, commands_us) = (schedule.clock_skew_ppm.clone(), schedule.commands_us.clone());
-        let events = schedule.steps.iter().map(Timed::from).collect();
+        let events = schedule.steps.iter().map(TimedEvent::from).collect();
         Timeline {
             seed,
             replicas,
@@ -270,7 +270,7 @@ impl From<&Timeline> for Schedule {
     fn from(timeline: &Timeline) -> Schedule {
         let &Timeline { seed, replicas, conditions, fsync_us, horizon_us, .. } = timeline;
         let (clock_skew_ppm, commands_us) = (timeline.clock_skew_ppm.clone(), timeline.commands_us.clone());
-        let step = |&Timed { at_us, event }: &Timed| Step { at_us, action: event.into() };
+        let step = |&TimedEvent { at_us, event }: &TimedEvent| Step { at_us, action: event.into() };
         let steps = timeline.events.iter().map(step).collect();
         Schedule { seed, replicas, conditions, fsync_us, clock_skew_ppm, commands_us, steps, horizon_us }
     }
@@ -314,7 +314,7 @@ impl From<WrittenStep> for Step {
 
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Timed::from(self).fmt(f)
+        TimedEvent::from(self).fmt(f)
     }
 }
 
@@ -333,7 +333,7 @@ mod tests {
         for seed in 0..50 {
             let plan = Plan { seed, replicas: 7, liars: 2, behaviours: &Behaviour::LIES, ..Plan::default() };
             let mut timeline = Timeline::draw(&plan);
-            let tasks = Task::ALL.map(|task| Timed { at_us: 7, event: Event::Operator(task, ReplicaId(2)) });
+            let tasks = Task::ALL.map(|task| TimedEvent { at_us: 7, event: Event::Operator(task, ReplicaId(2)) });
             timeline.events.extend(tasks);
             let json = serde_json::to_string(&Schedule::from(&timeline)).unwrap();
             assert!(json.contains(r#"{"at_us":7,"change":"remove","replica":2}"#), "{json}");

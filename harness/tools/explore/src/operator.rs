@@ -7,7 +7,7 @@ use protocol_core::{Change, Members, Observation, Protocol, ReplicaId, Simulatio
 use serde::{Deserialize, Serialize};
 
 /// The interval at which a membership request is repeated.
-const ASK_AGAIN: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The size of the application state in a snapshot, large enough to reveal truncation.
 const STATE_BYTES: u64 = 100;
 
@@ -51,13 +51,13 @@ pub(super) struct Operator {
     all: Members,
     /// The desired members, or `None` until the first removal.
     wanted: Option<Members>,
-    fewest: usize,
-    asks_at: Time,
+    min_members: usize,
+    next_request_at: Time,
 }
 
 impl Operator {
     pub(super) fn new(replicas: usize) -> Self {
-        Operator { all: ReplicaId::all(replicas).collect(), wanted: None, fewest: replicas, asks_at: Time(0) }
+        Operator { all: ReplicaId::all(replicas).collect(), wanted: None, min_members: replicas, next_request_at: Time(0) }
     }
 
     pub(super) fn begin(&mut self, task: Task, id: ReplicaId, simulation: &mut dyn Simulation) {
@@ -67,7 +67,7 @@ impl Operator {
                 let without =
                     |members: &Members| Some(members - &Members::from([id])).filter(|left| left.len() > 1);
                 self.wanted = self.wanted.as_ref().and_then(without).or_else(|| without(&self.all));
-                self.fewest = self.fewest.min(self.wanted.as_ref().unwrap_or(&self.all).len());
+                self.min_members = self.min_members.min(self.wanted.as_ref().unwrap_or(&self.all).len());
             }
             Task::MoveLeader => {
                 let leader = simulation.observe().leader.unwrap_or(id);
@@ -78,13 +78,13 @@ impl Operator {
     }
 
     /// Makes the next follow-up repeat the request, because a new leader does not know the desired members.
-    pub(super) fn hurry(&mut self) {
-        self.asks_at = Time(0);
+    pub(super) fn retry_now(&mut self) {
+        self.next_request_at = Time(0);
     }
 
     /// Returns the smallest number of members that the operator has ever requested.
-    pub(super) fn fewest_members(&self) -> usize {
-        self.fewest
+    pub(super) fn min_members(&self) -> usize {
+        self.min_members
     }
 
     /// Returns whether all replicas have been members so far.
@@ -98,12 +98,12 @@ impl Operator {
     }
 
     /// Requests the desired members from the leader if a request is due. Returns whether the leader has these members.
-    pub(super) fn follow_up(&mut self, now: &Observation, simulation: &mut dyn Simulation) -> bool {
+    pub(super) fn request_members(&mut self, now: &Observation, simulation: &mut dyn Simulation) -> bool {
         let Some(wanted) = &self.wanted else { return true };
         let Some(leader) = now.leader else { return false };
         // Ask even if the leader has these members, because it may still be working on another change.
-        if simulation.now() >= self.asks_at {
-            self.asks_at = simulation.now() + ASK_AGAIN;
+        if simulation.now() >= self.next_request_at {
+            self.next_request_at = simulation.now() + RETRY_INTERVAL;
             simulation.change(leader, Change::Members(wanted.clone())).ok();
         }
         simulation.standing(leader).has_members(wanted, self.all.len())

@@ -8,36 +8,36 @@ use protocol_core::simulation::Step;
 use protocol_core::{Fault, ReplicaId};
 
 use super::event::Event;
-use super::history::{Happened, Linked, is_routine};
-use super::story::{Story, short_words};
+use super::history::{EntryKind, LinkedEntry, is_routine};
+use super::story::{Story, short_description};
 
 /// The number of latest steps that get a row, in addition to the steps of the story.
-const MOST_ROWS: usize = 400;
-const ROW: usize = 20;
-const TOP: usize = 34;
+const MAX_ROWS: usize = 400;
+const ROW_HEIGHT: usize = 20;
+const TOP_MARGIN: usize = 34;
 /// The x position of the first replica's line, and the distance between lines.
-const LEFT: usize = 130;
-const LANE: usize = 64;
-const WORDS_WIDTH: usize = 960;
+const LEFT_MARGIN: usize = 130;
+const LANE_WIDTH: usize = 64;
+const TEXT_WIDTH: usize = 960;
 
 /// The state of a replica at some time.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum State {
-    Runs,
-    Leads,
+enum ReplicaState {
+    Running,
+    Leading,
     Paused,
     Down,
 }
 
 /// Returns the HTML page for a violation, including the text of its schedule.
-pub(super) fn page(
+pub(super) fn render_page(
     title: &str,
     replicas: usize,
-    history: &[Linked],
+    history: &[LinkedEntry],
     story: &Story,
     schedule: &str,
 ) -> String {
-    let diagram = Diagram::of(replicas, history, story);
+    let diagram = Diagram::new(replicas, history, story);
     let content = html! {
         h2 { "What happened" }
         p { "A click on a step shows it in the diagram, with its details. " b { ">" } " marks the steps that show the violation, and · their causes." }
@@ -80,22 +80,22 @@ pub fn page_of_finding(title: &str, content: Markup) -> String {
 
 struct Diagram<'a> {
     replicas: usize,
-    history: &'a [Linked],
+    history: &'a [LinkedEntry],
     story: &'a Story,
     /// The indices of the steps that have a row, ascending.
     rows: Vec<usize>,
 }
 
 impl<'a> Diagram<'a> {
-    fn of(replicas: usize, history: &'a [Linked], story: &'a Story) -> Self {
+    fn new(replicas: usize, history: &'a [LinkedEntry], story: &'a Story) -> Self {
         let is_drawn = |&index: &usize| match history[index].step() {
             Some(step) if is_routine(step) => false,
             Some(Step::Sent(..)) => history[index].is_lost,
             Some(Step::Flushes(_) | Step::Flushed(_) | Step::Logged(_) | Step::Shows(_)) => false,
             _ => true,
         };
-        let mut rows = BTreeSet::from_iter((0..history.len()).rev().filter(is_drawn).take(MOST_ROWS));
-        rows.extend(&story.told);
+        let mut rows = BTreeSet::from_iter((0..history.len()).rev().filter(is_drawn).take(MAX_ROWS));
+        rows.extend(&story.shown);
         rows.extend(
             story.path.iter().filter(|&&index| !matches!(history[index].step(), Some(Step::Sent(..)))),
         );
@@ -104,27 +104,27 @@ impl<'a> Diagram<'a> {
 
     /// Returns the y position of a step. A step without a row is drawn at the preceding row.
     fn y(&self, index: usize) -> usize {
-        TOP + ROW * self.rows.partition_point(|&row| row <= index)
+        TOP_MARGIN + ROW_HEIGHT * self.rows.partition_point(|&row| row <= index)
     }
 
     fn picture(&self) -> Markup {
-        let (width, height) = (self.words_x() + WORDS_WIDTH, TOP + ROW * (self.rows.len() + 2));
+        let (width, height) = (self.text_x() + TEXT_WIDTH, TOP_MARGIN + ROW_HEIGHT * (self.rows.len() + 2));
         html! {
             svg width=(width) height=(height) role="group" aria-label="Space-time diagram" {
                 @for &index in &self.rows { (self.row(index, width)) }
                 @for replica in ReplicaId::all(self.replicas) {
-                    text x=(x(replica)) y=(TOP - 14) text-anchor="middle" { (replica) }
+                    text x=(x(replica)) y=(TOP_MARGIN - 14) text-anchor="middle" { (replica) }
                     text x=(x(replica)) y=(height - 4) text-anchor="middle" { (replica) }
-                    (self.lane(replica, height - ROW))
+                    (self.lane(replica, height - ROW_HEIGHT))
                 }
-                text x="0" y=(TOP - 14) { "ms" }
+                text x="0" y=(TOP_MARGIN - 14) { "ms" }
                 @for &index in &self.rows { (self.marks(index)) }
             }
         }
     }
 
-    fn words_x(&self) -> usize {
-        LEFT + LANE * self.replicas
+    fn text_x(&self) -> usize {
+        LEFT_MARGIN + LANE_WIDTH * self.replicas
     }
 
     fn row(&self, index: usize, width: usize) -> Markup {
@@ -132,11 +132,11 @@ impl<'a> Diagram<'a> {
         let term = entry.term.map(|term| format!(", term {}", term.0)).unwrap_or_default();
         let who = entry.replica.map(|replica| format!("{replica}{term}: ")).unwrap_or_default();
         html! {
-            a.row.fault[entry.replica.is_none() && !matches!(entry.what, Happened::Members(_))].path[self.story.path.contains(&index)]
+            a.row.fault[entry.replica.is_none() && !matches!(entry.what, EntryKind::Members(_))].path[self.story.path.contains(&index)]
                 .culprit[self.story.culprits.contains(&index)] id={ "s" (index) } href={ "#s" (index) } {
-                rect x="0" y=(y - ROW / 2) width=(width) height=(ROW) {}
+                rect x="0" y=(y - ROW_HEIGHT / 2) width=(width) height=(ROW_HEIGHT) {}
                 text x="0" y=(y + 4) { (format!("{:.3}", entry.at.0 as f64 / 1e6)) }
-                text x=(self.words_x()) y=(y + 4) { (who) (short_words(entry)) }
+                text x=(self.text_x()) y=(y + 4) { (who) (short_description(entry)) }
             }
         }
     }
@@ -164,18 +164,18 @@ impl<'a> Diagram<'a> {
     }
 
     fn lane(&self, replica: ReplicaId, height: usize) -> Markup {
-        let (mut state, mut before_pause) = (State::Runs, State::Runs);
-        let mut changes = BTreeMap::from([(TOP - 8, state)]);
+        let (mut state, mut before_pause) = (ReplicaState::Running, ReplicaState::Running);
+        let mut changes = BTreeMap::from([(TOP_MARGIN - 8, state)]);
         for (index, entry) in self.history.iter().enumerate() {
             let before = state;
             match &entry.what {
-                Happened::Step(id, Step::Started | Step::Entered(..)) if *id == replica => {
-                    state = if entry.is_claim_to_lead() { State::Leads } else { State::Runs };
+                EntryKind::Step(id, Step::Started | Step::Entered(..)) if *id == replica => {
+                    state = if entry.is_claim_to_lead() { ReplicaState::Leading } else { ReplicaState::Running };
                 }
-                Happened::Events(events) => events.iter().for_each(|event| match *event {
-                    Event::Fault(Fault::Crash(id)) if id == replica => state = State::Down,
+                EntryKind::Events(events) => events.iter().for_each(|event| match *event {
+                    Event::Fault(Fault::Crash(id)) if id == replica => state = ReplicaState::Down,
                     Event::Fault(Fault::Pause(id)) if id == replica => {
-                        (before_pause, state) = (state, State::Paused)
+                        (before_pause, state) = (state, ReplicaState::Paused)
                     }
                     Event::Fault(Fault::Resume(id)) if id == replica => state = before_pause,
                     _ => {}
@@ -189,7 +189,7 @@ impl<'a> Diagram<'a> {
         let ends = changes.keys().skip(1).copied().chain([height]);
         html! {
             @for ((from, state), to) in changes.iter().zip(ends) {
-                line.lane.leads[*state == State::Leads].paused[*state == State::Paused].down[*state == State::Down]
+                line.lane.leads[*state == ReplicaState::Leading].paused[*state == ReplicaState::Paused].down[*state == ReplicaState::Down]
                     x1=(x(replica)) y1=(from) x2=(x(replica)) y2=(to) {}
             }
         }
@@ -197,12 +197,12 @@ impl<'a> Diagram<'a> {
 
     /// Renders the full text of a step, its cause and its effects.
     fn details(&self, index: usize) -> Markup {
-        const MOST_EFFECTS: usize = 12;
-        const LOOKED_AT: usize = 200;
-        let line = |entry: &Linked| format!("{} {}", entry.head(), entry.words());
+        const MAX_EFFECTS: usize = 12;
+        const MAX_LOOKAHEAD: usize = 200;
+        let line = |entry: &LinkedEntry| format!("{} {}", entry.format_prefix(), entry.describe());
         let entry = &self.history[index];
-        let effects = self.history[index..].iter().take(LOOKED_AT).filter(|later| later.cause == Some(index));
-        let effects = Vec::from_iter(effects.take(MOST_EFFECTS).map(line));
+        let effects = self.history[index..].iter().take(MAX_LOOKAHEAD).filter(|later| later.cause == Some(index));
+        let effects = Vec::from_iter(effects.take(MAX_EFFECTS).map(line));
         html! {
             // The row is the target of the link, so that the page stays where it is.
             style { (PreEscaped(format!("body:has(#s{index}:target) #d{index}{{display:block}}"))) }
@@ -217,5 +217,5 @@ impl<'a> Diagram<'a> {
 }
 
 fn x(replica: ReplicaId) -> usize {
-    LEFT + LANE * replica.index()
+    LEFT_MARGIN + LANE_WIDTH * replica.index()
 }

@@ -9,9 +9,9 @@ use super::run::run_timeline;
 use super::timeline::{Plan, Timeline};
 
 /// The number of schedules that are run twice before counting. They cover a few kinds of faults, and take milliseconds.
-pub(super) const SCHEDULES: u64 = 3;
+pub(super) const REPEATED_SCHEDULES: u64 = 3;
 /// The prefix of the message with which a [`Trace`] reports that two runs differ.
-pub(super) const VARIES: &str = "this replica is not deterministic";
+pub(super) const NOT_DETERMINISTIC_PREFIX: &str = "this replica is not deterministic";
 
 /// Runs a schedule twice. Returns a message with the first event that differs, or `None` if both runs are the same.
 pub(super) fn first_difference(
@@ -43,13 +43,13 @@ pub fn varied_differs_again(
 /// Runs a few schedules twice on a cluster of the default size, and describes the first event that differs. A schedule
 /// that cannot run is ignored here, because counting reports that error.
 pub fn not_deterministic(protocol: &dyn Protocol, settings: &Settings) -> Option<String> {
-    let plan = usual_plan(&protocol.descriptor());
-    (0..SCHEDULES).find_map(|seed| {
-        let schedule = Timeline::of(protocol, settings, &plan, seed);
+    let plan = default_plan(&protocol.descriptor());
+    (0..REPEATED_SCHEDULES).find_map(|seed| {
+        let schedule = Timeline::for_protocol(protocol, settings, &plan, seed);
         first_difference(protocol, settings, &schedule).ok().flatten()
     })
 }
 
-pub(super) fn usual_plan(protocol: &Descriptor) -> Plan {
+pub(super) fn default_plan(protocol: &Descriptor) -> Plan {
     Plan { replicas: protocol.size_for(Plan::default().replicas), ..Plan::default() }
 }

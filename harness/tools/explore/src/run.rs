@@ -15,8 +15,8 @@ use protocol_core::{
     Protocol, ReplicaId, ReplicaStatus, Settings, Simulation, Slot, Time,
 };
 
-use super::event::{Disk, Event, Timed};
-use super::history::Happened;
+use super::event::{DiskCondition, Event, TimedEvent};
+use super::history::EntryKind;
 use super::invariants::Invariants;
 use super::memory;
 use super::operator::Operator;
@@ -29,43 +29,43 @@ use super::watch::{Blame, Watch};
 
 /// The interval at which running replicas are compared. A restart forgets the commands applied before it, so a
 /// comparison at the end alone would miss them.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+const OBSERVE_INTERVAL: Duration = Duration::from_millis(5);
 /// The number of events after which a run is cut off, several times that of a healthy run of the usual length.
-pub(super) const MOST_EVENTS: u64 = 2_000_000;
+pub(super) const MAX_EVENTS: u64 = 2_000_000;
 /// A longer run gets a new event budget after each period of this length.
-const STRETCH: Duration = Duration::from_secs(5);
+const BUDGET_PERIOD: Duration = Duration::from_secs(5);
 /// The default number of registers. It is small, so that operations conflict.
-const REGISTERS: f64 = 2.0;
+const DEFAULT_REGISTERS: f64 = 2.0;
 /// The default percentage of reads among the commands of a log.
-const READS_OF_LOG: f64 = 40.0;
+const DEFAULT_READ_PERCENT: f64 = 40.0;
 /// One in this many reads goes to a replica that need not be the leader. In a wide schedule this applies to all
 /// commands.
-const ASKED_ANYWHERE: u64 = 2;
+const ANY_REPLICA_ONE_IN: u64 = 2;
 /// The most times per run that all replicas are crashed to test an acknowledgement. The limit is needed because a log
 /// that does not store commands as they were sent appears to lack every command.
-const MOST_DOUBTS: usize = 2;
+const MAX_DURABILITY_TESTS: usize = 2;
 
 /// The result of a run.
-pub(super) struct Ran {
+pub(super) struct RunResult {
     pub(super) outcome: Outcome,
     /// Whether the run reached the event limit. Its violations are still real, but without any it has no verdict.
     pub(super) is_cut_off: bool,
 }
 
-impl Ran {
+impl RunResult {
     /// Returns the outcome, with a violation added if the run has no verdict. This is for callers that treat an outcome
     /// without violations as a pass.
-    pub(super) fn without_open_end(mut self) -> Outcome {
+    pub(super) fn into_outcome(mut self) -> Outcome {
         if self.is_cut_off && self.outcome.violations.is_empty() {
-            self.outcome.violations.push(no_end());
+            self.outcome.violations.push(cut_off_violation());
         }
         self.outcome
     }
 }
 
 /// Returns the violation that represents a cut-off run in types that cannot express "no verdict".
-pub(super) fn no_end() -> Violation {
-    let what = format!("{MOST_EVENTS} events without finishing: possible message storm");
+pub(super) fn cut_off_violation() -> Violation {
+    let what = format!("{MAX_EVENTS} events without finishing: possible message storm");
     Violation { promise: Promise::Liveness, what }
 }
 
@@ -75,7 +75,7 @@ pub(super) fn run_timeline(
     settings: &Settings,
     schedule: &Timeline,
     trace: Option<&Trace>,
-) -> Result<Ran, ExploreError> {
+) -> Result<RunResult, ExploreError> {
     run_watched(protocol, settings, schedule, trace, &mut Watch::for_violations())
 }
 
@@ -87,7 +87,7 @@ pub(super) fn run_watched(
     schedule: &Timeline,
     trace: Option<&Trace>,
     watch: &mut Watch,
-) -> Result<Ran, ExploreError> {
+) -> Result<RunResult, ExploreError> {
     isolated(protocol, || run_on_this_thread(protocol, settings, schedule, trace, watch))
 }
 
@@ -97,34 +97,34 @@ fn run_on_this_thread(
     schedule: &Timeline,
     trace: Option<&Trace>,
     watch: &mut Watch,
-) -> Result<Ran, ExploreError> {
+) -> Result<RunResult, ExploreError> {
     watch.running.iter().for_each(|running| running.move_to_this_thread());
     let witness = watch.witness.clone();
-    let whole = || -> Result<Ran, ExploreError> {
+    let whole = || -> Result<RunResult, ExploreError> {
         let settings = with_reads(protocol, &schedule.settings(&protocol.descriptor(), settings));
         let mut run = Run::start(protocol, &settings, schedule, trace, watch)?;
-        run.follow(schedule)?;
+        run.run_events(schedule)?;
         let tolerates = |members| (protocol.descriptor().tolerates)(members, &settings);
         let is_overloaded =
-            schedule.ending() == Ending::BareMajority && !run.keep_bare_majority(schedule, tolerates)?;
+            schedule.ending() == Ending::BareMajority && !run.check_bare_majority(schedule, tolerates)?;
         let is_cut_off = is_overloaded || run.is_at_limit() || !run.recover(schedule)?;
         // Disable the watchdog: the history checks and the long run take a long time without any step.
         run.watch.running = None;
-        Ok(Ran { outcome: run.judge(schedule, is_cut_off), is_cut_off })
+        Ok(RunResult { outcome: run.judge(schedule, is_cut_off), is_cut_off })
     };
     // The long run has no witness, whose records would count as the cluster's memory.
     let long_run = || match schedule.ending() {
-        Ending::LongRun => memory::growth(protocol, settings, schedule),
+        Ending::LongRun => memory::find_growth(protocol, settings, schedule),
         Ending::Recovery | Ending::BareMajority => Ok(None),
     };
     let both = || -> Result<_, ExploreError> { Ok((witness.during(whole)?, long_run()?)) };
     let (mut ran, unhealthy) = match panics::catch(both) {
         Ok(ran) => ran?,
-        Err(crash) => (Ran { outcome: Outcome::default(), is_cut_off: false }, Some(crash.to_string())),
+        Err(crash) => (RunResult { outcome: Outcome::default(), is_cut_off: false }, Some(crash.to_string())),
     };
     if let Some(what) = unhealthy {
-        watch.catch_up();
-        watch.break_promise(Promise::Health, what);
+        watch.check_new_steps();
+        watch.add_violation(Promise::Health, what);
     }
     ran.outcome.violations = watch.violations.clone();
     Ok(ran)
@@ -134,12 +134,12 @@ fn run_on_this_thread(
 fn with_reads(protocol: &dyn Protocol, settings: &Settings) -> Settings {
     let descriptor = protocol.descriptor();
     match descriptor.order {
-        Order::Reads | Order::Eventual => settings.or(&Operation::KEYS, REGISTERS),
+        Order::Reads | Order::Eventual => settings.or(&Operation::KEYS, DEFAULT_REGISTERS),
         Order::Total if descriptor.tunables.contains(&Operation::READ_PERCENT_OF_LOG) => {
-            let settings = settings.or(&Operation::READ_PERCENT_OF_LOG, READS_OF_LOG);
+            let settings = settings.or(&Operation::READ_PERCENT_OF_LOG, DEFAULT_READ_PERCENT);
             // Setting keys would add registers to a log without reads, and change its snapshots.
             let reads = settings.get(&Operation::READ_PERCENT_OF_LOG) > 0.0;
-            if reads { settings.or(&Operation::KEYS, REGISTERS) } else { settings }
+            if reads { settings.or(&Operation::KEYS, DEFAULT_REGISTERS) } else { settings }
         }
         Order::Total | Order::Set => settings.clone(),
     }
@@ -159,12 +159,12 @@ struct Run<'a> {
     members: Members,
     /// The source of strikes. It is `None` for a plain schedule, and once all faults have ended.
     striker: Option<Striker>,
-    look_every: Duration,
+    observe_interval: Duration,
     /// The number of disks that must hold a write when it is acknowledged: one more than the replicas that may fail.
-    fewest_holders: usize,
-    doubts_left: usize,
+    min_holders: usize,
+    durability_tests_left: usize,
     /// The replicas that held the last write that was on too few disks.
-    doubted: Option<Vec<ReplicaId>>,
+    suspect_holders: Option<Vec<ReplicaId>>,
     down: Vec<bool>,
     paused: Vec<bool>,
     /// Whether each replica's disk was ever made to fail a flush.
@@ -178,11 +178,11 @@ struct Run<'a> {
     /// The first digest seen after each number of deliveries, and the replica that had it.
     digests: BTreeMap<u64, (u64, usize)>,
     /// The trace that records observations of the replicas, if the simulation cannot be traced itself.
-    looks: Option<Trace>,
+    observation_trace: Option<Trace>,
     /// The count of events at which the run is cut off.
-    most_events: u64,
+    max_events: u64,
     /// The time at which the event budget is renewed. It is `None` for a traced run, whose events all stay in memory.
-    next_stretch: Option<Time>,
+    next_budget_at: Option<Time>,
 }
 
 impl<'a> Run<'a> {
@@ -196,7 +196,7 @@ impl<'a> Run<'a> {
         let descriptor = protocol.descriptor();
         let promised = descriptor.order != Order::Eventual;
         let mut simulation = simulate(protocol, &schedule.spec(settings))?;
-        let looks = trace.filter(|trace| !simulation.trace(trace)).cloned();
+        let observation_trace = trace.filter(|trace| !simulation.trace(trace)).cloned();
         let variation = schedule.variation.as_ref();
         let delay = Duration::from_micros(schedule.conditions.delay_us);
         // Each schedule uses different payloads.
@@ -212,10 +212,10 @@ impl<'a> Run<'a> {
             },
             asks_any_replica: schedule.is_wide(),
             striker: variation.map(|_| Striker::new(&schedule.strikes)),
-            look_every: if schedule.strikes.is_empty() { LOOK_EVERY } else { delay },
-            fewest_holders: (descriptor.tolerates)(schedule.replicas, settings) + 1,
-            doubts_left: if variation.is_some_and(|one| one.doubts_answers) { MOST_DOUBTS } else { 0 },
-            doubted: None,
+            observe_interval: if schedule.strikes.is_empty() { OBSERVE_INTERVAL } else { delay },
+            min_holders: (descriptor.tolerates)(schedule.replicas, settings) + 1,
+            durability_tests_left: if variation.is_some_and(|one| one.tests_durability) { MAX_DURABILITY_TESTS } else { 0 },
+            suspect_holders: None,
             simulation,
             operator: Operator::new(schedule.replicas),
             members: ReplicaId::all(schedule.replicas).collect(),
@@ -228,12 +228,12 @@ impl<'a> Run<'a> {
             workload,
             answered: BTreeMap::new(),
             digests: BTreeMap::new(),
-            looks,
-            most_events: MOST_EVENTS,
-            next_stretch: trace.is_none().then_some(Time(0) + STRETCH),
+            observation_trace,
+            max_events: MAX_EVENTS,
+            next_budget_at: trace.is_none().then_some(Time(0) + BUDGET_PERIOD),
         };
-        run.simulation.limit_events(MOST_EVENTS);
-        schedule.commands_us.iter().for_each(|&at_us| run.submit(micros(at_us)));
+        run.simulation.limit_events(MAX_EVENTS);
+        schedule.commands_us.iter().for_each(|&at_us| run.submit(time_from_us(at_us)));
         Ok(run)
     }
 
@@ -242,8 +242,8 @@ impl<'a> Run<'a> {
         // Model clients that do not know the latest leader, and may read from an outdated replica.
         let may_stray =
             self.asks_any_replica || self.registers.as_ref().is_some_and(|registers| registers.is_read(id));
-        let asked = ReplicaId((id.0 / ASKED_ANYWHERE % self.down.len() as u64) as u32);
-        self.submit_to((may_stray && id.0.is_multiple_of(ASKED_ANYWHERE)).then_some(asked), at);
+        let asked = ReplicaId((id.0 / ANY_REPLICA_ONE_IN % self.down.len() as u64) as u32);
+        self.submit_to((may_stray && id.0.is_multiple_of(ANY_REPLICA_ONE_IN)).then_some(asked), at);
     }
 
     /// Submits the next command, first to `asked` if the simulation lets clients choose a replica.
@@ -261,31 +261,31 @@ impl<'a> Run<'a> {
     }
 
     fn is_at_limit(&self) -> bool {
-        self.simulation.events() >= self.most_events
+        self.simulation.events() >= self.max_events
     }
 
-    /// Renews the event budget after each `STRETCH`.
+    /// Renews the event budget after each `BUDGET_PERIOD`.
     fn renew_limit(&mut self) {
         let now = self.simulation.now();
-        if self.next_stretch.is_some_and(|next| now > next) && !self.is_at_limit() {
-            self.next_stretch = Some(now + STRETCH);
-            self.most_events = self.simulation.events() + MOST_EVENTS;
-            self.simulation.limit_events(self.most_events);
+        if self.next_budget_at.is_some_and(|next| now > next) && !self.is_at_limit() {
+            self.next_budget_at = Some(now + BUDGET_PERIOD);
+            self.max_events = self.simulation.events() + MAX_EVENTS;
+            self.simulation.limit_events(self.max_events);
         }
     }
 
-    fn follow(&mut self, schedule: &Timeline) -> Result<(), ExploreError> {
-        for &Timed { at_us, event } in &schedule.events {
-            self.run_until(micros(at_us))?;
+    fn run_events(&mut self, schedule: &Timeline) -> Result<(), ExploreError> {
+        for &TimedEvent { at_us, event } in &schedule.events {
+            self.run_until(time_from_us(at_us))?;
             if self.is_at_limit() {
                 return Ok(());
             }
-            self.act(event)?;
+            self.apply_event(event)?;
         }
-        self.run_until(micros(schedule.horizon_us))?;
-        (self.striker, self.doubts_left, self.look_every) = (None, 0, LOOK_EVERY);
+        self.run_until(time_from_us(schedule.horizon_us))?;
+        (self.striker, self.durability_tests_left, self.observe_interval) = (None, 0, OBSERVE_INTERVAL);
         // Recovery uses the last event budget.
-        self.next_stretch = None;
+        self.next_budget_at = None;
         Ok(())
     }
 
@@ -294,17 +294,17 @@ impl<'a> Run<'a> {
         let mut leader = None;
         while self.simulation.now() < until && !self.is_at_limit() {
             self.renew_limit();
-            let look_at = (self.simulation.now() + self.look_every).min(until);
-            if self.doubts_left > 0 {
-                self.simulation.run_until_answer(look_at);
+            let observe_at = (self.simulation.now() + self.observe_interval).min(until);
+            if self.durability_tests_left > 0 {
+                self.simulation.run_until_answer(observe_at);
             } else {
-                self.simulation.run_until(look_at);
+                self.simulation.run_until(observe_at);
             }
-            let now = self.look();
+            let now = self.observe();
             if self.striker.is_some() && std::mem::replace(&mut leader, now.leader) != now.leader {
-                self.operator.hurry();
+                self.operator.retry_now();
             }
-            self.operator.follow_up(&now, &mut *self.simulation);
+            self.operator.request_members(&now, &mut *self.simulation);
             self.strike(now)?;
         }
         Ok(())
@@ -312,44 +312,44 @@ impl<'a> Run<'a> {
 
     fn strike(&mut self, now: Observation) -> Result<(), ExploreError> {
         let (Some(striker), at) = (&mut self.striker, self.simulation.now()) else { return Ok(()) };
-        if let Some(holders) = self.doubted.take().filter(|_| self.doubts_left > 0) {
-            self.doubts_left -= 1;
+        if let Some(holders) = self.suspect_holders.take().filter(|_| self.durability_tests_left > 0) {
+            self.durability_tests_left -= 1;
             return striker
-                .doubt(at, &holders, self.down.len())
+                .test_durability(at, &holders, self.down.len())
                 .into_iter()
-                .try_for_each(|event| self.act(event));
+                .try_for_each(|event| self.apply_event(event));
         }
-        let due = striker.look(at, now);
+        let due = striker.poll(at, now);
         // If the simulation cannot drop messages, the rest of the strike still applies.
         if let Some(id) = due.silenced.filter(|&id| self.simulation.act(Action::LoseMessages(id)).is_ok()) {
-            self.watch.note(at, || Happened::Silenced(id));
+            self.watch.record(at, || EntryKind::MessagesDropped(id));
         }
-        due.events.into_iter().try_for_each(|event| self.act(event))
+        due.events.into_iter().try_for_each(|event| self.apply_event(event))
     }
 
     /// Records an acknowledged write if all replicas that hold it are allowed to fail together. This is not yet a
     /// violation: the crash that follows shows whether the write is lost.
     fn count_holders(&mut self, id: CommandId) {
-        if self.doubts_left == 0 || self.doubted.is_some() || !self.operator.has_kept_all() {
+        if self.durability_tests_left == 0 || self.suspect_holders.is_some() || !self.operator.has_kept_all() {
             return;
         }
         let command = self.workload.command(id);
         let holds = |id: &ReplicaId| self.simulation.has_flushed(*id, command.encoded()) != Some(false);
-        let holders = Vec::from_iter(ReplicaId::all(self.down.len()).filter(holds).take(self.fewest_holders));
-        self.doubted = (holders.len() < self.fewest_holders).then_some(holders);
+        let holders = Vec::from_iter(ReplicaId::all(self.down.len()).filter(holds).take(self.min_holders));
+        self.suspect_holders = (holders.len() < self.min_holders).then_some(holders);
     }
 
-    fn act(&mut self, event: Event) -> Result<(), ExploreError> {
-        let before = Situation::of(&self.look(), self.acknowledged.len());
+    fn apply_event(&mut self, event: Event) -> Result<(), ExploreError> {
+        let before = Situation::from_observation(&self.observe(), self.acknowledged.len());
         if matches!(event, Event::Fault(fault) if !self.applies(fault)) {
             return Ok(());
         }
-        self.watch.note_event(self.simulation.now(), event, before);
+        self.watch.record_event(self.simulation.now(), event, before);
         match event {
             Event::Fault(fault) => self.inject(fault)?,
             Event::Operator(task, replica) => self.operator.begin(task, replica, &mut *self.simulation),
             Event::Disk(replica, disk) => {
-                self.may_stop[replica.index()] |= matches!(disk, Disk::Failing | Disk::FailingOnce);
+                self.may_stop[replica.index()] |= matches!(disk, DiskCondition::Failing | DiskCondition::FailingOnce);
                 // If the simulation has no disk faults, the rest of the schedule still applies.
                 self.simulation.break_disk(replica, disk.fault()).ok();
             }
@@ -376,8 +376,8 @@ impl<'a> Run<'a> {
         }
         match (fault, self.simulation.inject(fault)) {
             (Fault::Restart(id), Err(FaultError::NotApplicable { why, .. })) => {
-                self.watch.catch_up();
-                self.watch.blame(
+                self.watch.check_new_steps();
+                self.watch.add_blamed_violation(
                     Promise::Health,
                     format!("replica {id} can't restart: {why}"),
                     Blame::Replica(id),
@@ -392,7 +392,7 @@ impl<'a> Run<'a> {
             Fault::Pause(id) => self.paused[id.index()] = true,
             Fault::Resume(id) => self.paused[id.index()] = false,
             Fault::Corrupt(id, _) => {
-                self.watch.invariants.iter_mut().for_each(|invariants| invariants.excuse(id))
+                self.watch.invariants.iter_mut().for_each(|invariants| invariants.mark_byzantine(id))
             }
             Fault::Cut { .. } | Fault::Degrade { .. } | Fault::Heal => {}
         }
@@ -400,8 +400,8 @@ impl<'a> Run<'a> {
     }
 
     /// Collects the answers, and compares replicas that have applied the same number of commands, also across restarts.
-    fn look(&mut self) -> Observation {
-        self.watch.catch_up();
+    fn observe(&mut self) -> Observation {
+        self.watch.check_new_steps();
         for answer in self.simulation.take_answers() {
             if let Some(registers) = &mut self.registers {
                 let output = answer.outcome.is_ok().then_some(answer.output);
@@ -410,7 +410,7 @@ impl<'a> Run<'a> {
             let Ok(slot) = answer.outcome else { continue };
             self.acknowledged.insert(answer.id);
             let operation = self.mix.map_or(Operation::Append, |mix| mix.operation(answer.id));
-            self.watch.note(answer.decided, || Happened::Answer(answer, operation));
+            self.watch.record(answer.decided, || EntryKind::Answer(answer, operation));
             // Reads need no slot of their own.
             let is_read = self.registers.as_ref().is_some_and(|registers| registers.is_read(answer.id));
             if !is_read {
@@ -423,16 +423,16 @@ impl<'a> Run<'a> {
             if first != answer.id {
                 let (slot, first, second) = (slot.0, first.0, answer.id.0);
                 let what = format!("slot {slot} was acknowledged for commands {first} and {second}");
-                self.watch.break_promise(Promise::Agreement, what);
+                self.watch.add_violation(Promise::Agreement, what);
             }
         }
         let observation = self.simulation.observe();
-        if let Some(looks) = &self.looks {
-            looks.look(self.simulation.now(), &observation);
+        if let Some(observation_trace) = &self.observation_trace {
+            observation_trace.look(self.simulation.now(), &observation);
         }
-        self.note_stopped(&observation);
+        self.record_stopped(&observation);
         if self.watch.history.is_some() {
-            self.note_members(&observation);
+            self.record_members(&observation);
         }
         let is_ordered = self.order == Order::Total;
         let comparable = |status: &ReplicaStatus| status.live && !status.corrupted && is_ordered;
@@ -443,25 +443,25 @@ impl<'a> Run<'a> {
                 let what = format!(
                     "replicas {other} and {replica} diverge within their first {delivered} deliveries"
                 );
-                self.watch.blame(Promise::Agreement, what, Blame::Replica(ReplicaId(replica as u32)));
+                self.watch.add_blamed_violation(Promise::Agreement, what, Blame::Replica(ReplicaId(replica as u32)));
             }
         }
         observation
     }
 
     /// Records in the history that the leader has applied a new membership.
-    fn note_members(&mut self, now: &Observation) {
+    fn record_members(&mut self, now: &Observation) {
         let Some(members) = now.leader.and_then(|leader| self.simulation.standing(leader).members) else {
             return;
         };
         if members != self.members {
             self.members = members.clone();
-            self.watch.note(self.simulation.now(), || Happened::Members(members));
+            self.watch.record(self.simulation.now(), || EntryKind::Members(members));
         }
     }
 
     /// Marks replicas that stopped by themselves as down. That is a violation, unless their disk failed a flush.
-    fn note_stopped(&mut self, observation: &Observation) {
+    fn record_stopped(&mut self, observation: &Observation) {
         for (replica, status) in observation.replicas.iter().enumerate() {
             if status.live || self.down[replica] {
                 continue;
@@ -473,12 +473,12 @@ impl<'a> Run<'a> {
                     .unwrap_or("cause unknown".into());
                 let (what, id) =
                     (format!("replica {replica} stopped by itself: {why}"), ReplicaId(replica as u32));
-                self.watch.blame(Promise::Health, what, Blame::Replica(id));
+                self.watch.add_blamed_violation(Promise::Health, what, Blame::Replica(id));
             }
         }
     }
 }
 
-fn micros(at_us: u64) -> Time {
+fn time_from_us(at_us: u64) -> Time {
     Time(at_us.saturating_mul(1_000))
 }

@@ -13,22 +13,22 @@ use protocol_core::{ReplicaId, Time, locked};
 use super::timeline::Timeline;
 
 /// The watchdog's polling interval.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(500);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The running schedules, or `None` until a watchdog has asked for them.
-static RUNNING: Mutex<Option<Vec<Weak<Running>>>> = Mutex::new(None);
+static RUNNING: Mutex<Option<Vec<Weak<RunningSchedule>>>> = Mutex::new(None);
 
 /// A schedule with the name and the settings of its protocol.
-pub(super) type Named = (String, BTreeMap<String, f64>, Timeline);
+pub(super) type NamedSchedule = (String, BTreeMap<String, f64>, Timeline);
 
 /// Returns the running schedules. Only schedules that begin after the first call are included.
-pub(super) fn all() -> Vec<Arc<Running>> {
+pub(super) fn all() -> Vec<Arc<RunningSchedule>> {
     locked(&RUNNING).get_or_insert_default().iter().filter_map(Weak::upgrade).collect()
 }
 
 /// A running schedule. The watchdog polls it until it is dropped.
-pub(super) struct Running {
-    pub(super) schedule: Named,
+pub(super) struct RunningSchedule {
+    pub(super) schedule: NamedSchedule,
     pub(super) witness: Witness,
     /// The name of the thread that started the schedule. A new thread inherits its parent's name.
     pub(super) thread: String,
@@ -37,7 +37,7 @@ pub(super) struct Running {
     returns: AtomicU64,
     /// The file in which Linux counts how long the thread has waited for a core.
     schedstat: OnceLock<PathBuf>,
-    seen: Mutex<Option<Standstill>>,
+    standstill: Mutex<Option<Standstill>>,
 }
 
 /// The progress at the watchdog's last poll, and the time for which it has not changed.
@@ -51,24 +51,24 @@ struct Standstill {
 
 type Progress = (u64, (Time, ReplicaId));
 
-impl Running {
-    pub(super) fn new(schedule: Named, witness: &Witness) -> Running {
+impl RunningSchedule {
+    pub(super) fn new(schedule: NamedSchedule, witness: &Witness) -> RunningSchedule {
         let thread = std::thread::current().name().unwrap_or_default().into();
-        Running {
+        RunningSchedule {
             schedule,
             witness: witness.clone(),
             thread,
             returns: AtomicU64::new(0),
             schedstat: OnceLock::new(),
-            seen: Mutex::default(),
+            standstill: Mutex::default(),
         }
     }
 
     /// Registers this thread's schedule with the watchdog, if there is one.
-    pub(super) fn begin(schedule: impl FnOnce() -> Named, witness: &Witness) -> Option<Arc<Running>> {
+    pub(super) fn register(schedule: impl FnOnce() -> NamedSchedule, witness: &Witness) -> Option<Arc<RunningSchedule>> {
         let mut all = locked(&RUNNING);
         let all = all.as_mut()?;
-        let running = Arc::new(Running::new(schedule(), witness));
+        let running = Arc::new(RunningSchedule::new(schedule(), witness));
         all.retain(|one| one.strong_count() > 0);
         all.push(Arc::downgrade(&running));
         Some(running)
@@ -81,28 +81,28 @@ impl Running {
         }
     }
 
-    pub(super) fn has_returned(&self) {
+    pub(super) fn record_progress(&self) {
         self.returns.fetch_add(1, Relaxed);
     }
 
     /// Returns the time for which the schedule has made no progress. It counts polls instead of reading a clock, so a
     /// suspended process does not appear to hang.
-    pub(super) fn look(&self) -> Duration {
+    pub(super) fn poll(&self) -> Duration {
         let progress = (self.returns.load(Relaxed), self.witness.latest_round());
-        let mut seen = locked(&self.seen);
-        let now = match seen.filter(|before| before.progress == progress) {
-            Some(before) => Standstill { length: before.length + LOOK_EVERY, ..before },
+        let mut standstill = locked(&self.standstill);
+        let now = match standstill.filter(|before| before.progress == progress) {
+            Some(before) => Standstill { length: before.length + POLL_INTERVAL, ..before },
             None => {
                 Standstill { progress, length: Duration::ZERO, waited_before: self.total_wait_for_core() }
             }
         };
-        seen.insert(now).length
+        standstill.insert(now).length
     }
 
     /// Returns the part of the standstill in which the thread had no core, as happens at a low priority.
     pub(super) fn wait_for_core(&self) -> Duration {
-        locked(&self.seen)
-            .map_or(Duration::ZERO, |seen| self.total_wait_for_core().saturating_sub(seen.waited_before))
+        locked(&self.standstill)
+            .map_or(Duration::ZERO, |standstill| self.total_wait_for_core().saturating_sub(standstill.waited_before))
     }
 
     fn total_wait_for_core(&self) -> Duration {

@@ -1,7 +1,7 @@
 //! Shrinks a failing schedule by delta debugging (Zeller and Hildebrandt, 2002): first its faults, then its commands,
 //! then its conditions.
 
-use super::file::without_numbers;
+use super::file::extract_numbers;
 use super::outcome::{Promise, Violation};
 use super::timeline::{Ending, Timeline};
 
@@ -10,7 +10,7 @@ pub fn are_alike(one: &Violation, other: &Violation) -> bool {
     let kind = |violation: &Violation| {
         // The first clause of a panic is only its file.
         let ends: &[char] = if violation.promise == Promise::Health { &[';'] } else { &[';', ':'] };
-        let (shape, _) = without_numbers(violation.what.split(ends).next().unwrap_or_default());
+        let (shape, _) = extract_numbers(violation.what.split(ends).next().unwrap_or_default());
         let words = shape.split(|letter: char| !letter.is_alphabetic());
         (violation.promise, String::from_iter(words.filter(|word| !["and", "more"].contains(word))))
     };
@@ -19,34 +19,34 @@ pub fn are_alike(one: &Violation, other: &Violation) -> bool {
 
 /// Removes the parts of a schedule that are not needed for `fails` to hold, in at most `budget` runs. Returns the
 /// smallest failing schedule found, and the number of runs.
-pub(super) fn smallest(
+pub(super) fn minimize(
     timeline: Timeline,
     budget: usize,
     fails: impl FnMut(&Timeline) -> bool,
 ) -> (Timeline, usize) {
-    let mut search = Search { best: timeline, runs: 0, budget, fails };
+    let mut shrinker = Shrinker { best: timeline, runs: 0, budget, fails };
     loop {
-        let size = search.best.size();
-        search.thin_out(|schedule| &mut schedule.strikes);
-        search.thin_out(|schedule| &mut schedule.events);
-        search.thin_out(|schedule| &mut schedule.commands_us);
+        let size = shrinker.best.size();
+        shrinker.remove_chunks(|schedule| &mut schedule.strikes);
+        shrinker.remove_chunks(|schedule| &mut schedule.events);
+        shrinker.remove_chunks(|schedule| &mut schedule.commands_us);
         // With fewer commands some faults may have become needless.
-        if search.best.size() == size || search.runs >= budget {
+        if shrinker.best.size() == size || shrinker.runs >= budget {
             break;
         }
     }
-    search.calm_down();
-    (search.best, search.runs)
+    shrinker.simplify_conditions();
+    (shrinker.best, shrinker.runs)
 }
 
-struct Search<F> {
+struct Shrinker<F> {
     best: Timeline,
     runs: usize,
     budget: usize,
     fails: F,
 }
 
-impl<F: FnMut(&Timeline) -> bool> Search<F> {
+impl<F: FnMut(&Timeline) -> bool> Shrinker<F> {
     /// Keeps the candidate if it fails too, and returns whether it was kept.
     fn attempt(&mut self, candidate: Timeline) -> bool {
         if self.runs >= self.budget || candidate == self.best {
@@ -62,7 +62,7 @@ impl<F: FnMut(&Timeline) -> bool> Search<F> {
 
     /// Tries to remove halves of a list, then quarters, down to single items. Starts at the end, because items after a
     /// failure are never needed.
-    fn thin_out<T>(&mut self, list: impl Fn(&mut Timeline) -> &mut Vec<T>) {
+    fn remove_chunks<T>(&mut self, list: impl Fn(&mut Timeline) -> &mut Vec<T>) {
         let mut chunk = list(&mut self.best).len().div_ceil(2);
         while chunk > 0 {
             let mut end = list(&mut self.best).len();
@@ -78,7 +78,7 @@ impl<F: FnMut(&Timeline) -> bool> Search<F> {
     }
 
     /// Tries default settings, perfect links and accurate clocks, one after the other.
-    fn calm_down(&mut self) {
+    fn simplify_conditions(&mut self) {
         for name in self.best.variation.clone().iter().flat_map(|variation| variation.settings.keys()) {
             let mut candidate = self.best.clone();
             candidate.variation.as_mut().map(|variation| variation.settings.remove(name));
@@ -88,7 +88,7 @@ impl<F: FnMut(&Timeline) -> bool> Search<F> {
             |schedule| {
                 schedule.variation.iter_mut().for_each(|variation| variation.ending = Ending::Recovery)
             },
-            |schedule| schedule.variation.iter_mut().for_each(|variation| variation.doubts_answers = false),
+            |schedule| schedule.variation.iter_mut().for_each(|variation| variation.tests_durability = false),
             |schedule| schedule.conditions.loss = 0.0,
             |schedule| schedule.conditions.duplication = 0.0,
             |schedule| schedule.conditions.jitter_us = 0,

@@ -6,9 +6,9 @@ use std::fmt;
 use protocol_core::{Observation, ReplicaId, View};
 
 /// A file records the situations of at most this many moments.
-pub(super) const MOST_SITUATIONS: usize = 50;
-pub(super) const WITH_LEADER: &str = "situation: replica # leads term #, acknowledged commands #";
-pub(super) const WITHOUT_LEADER: &str = "situation: no replica leads, acknowledged commands #";
+pub(super) const MAX_SITUATIONS: usize = 50;
+pub(super) const LEADER_SENTENCE: &str = "situation: replica # leads term #, acknowledged commands #";
+pub(super) const NO_LEADER_SENTENCE: &str = "situation: no replica leads, acknowledged commands #";
 
 /// The state of a cluster just before the faults of one moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub(super) struct Situation {
 }
 
 impl Situation {
-    pub(super) fn of(now: &Observation, acknowledged: u64) -> Situation {
+    pub(super) fn from_observation(now: &Observation, acknowledged: u64) -> Situation {
         Situation { leader: now.leader.zip(now.view), acknowledged }
     }
 

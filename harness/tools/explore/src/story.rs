@@ -6,19 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use protocol_core::simulation::Step;
 use protocol_core::{Operation, ReplicaId};
 
-use super::history::{Happened, Linked, is_input, is_routine};
+use super::history::{EntryKind, LinkedEntry, is_input, is_routine};
 use super::outcome::Promise;
 use super::watch::Blame;
 
 /// The most steps in a story. With its heading, a story then fits on a screen of 40 lines.
-const MOST_STEPS: usize = 36;
+const MAX_STEPS: usize = 36;
 /// The most causes that are shown for one step.
-const MOST_CAUSES: usize = 7;
-const MOST_FAULTS: usize = 12;
+const MAX_CAUSES: usize = 7;
+const MAX_FAULTS: usize = 12;
 /// The most leaders, answers or repeating messages that are shown.
-const MOST_OF_A_KIND: usize = 8;
+const MAX_PER_KIND: usize = 8;
 /// The number of characters of a step that fit on a line.
-const LONGEST_WORDS: usize = 110;
+const MAX_DESCRIPTION_CHARS: usize = 110;
 
 /// The steps that explain a violation, as indices into a history.
 pub(super) struct Story {
@@ -27,18 +27,18 @@ pub(super) struct Story {
     /// The culprits and their causes, including sends and flushes.
     pub(super) path: BTreeSet<usize>,
     /// The steps that are shown.
-    pub(super) told: BTreeSet<usize>,
+    pub(super) shown: BTreeSet<usize>,
 }
 
 impl Story {
-    pub(super) fn of(history: &[Linked], promise: Promise, blame: &Blame) -> Story {
+    pub(super) fn new(history: &[LinkedEntry], promise: Promise, blame: &Blame) -> Story {
         let culprits = culprits(history, promise, blame);
-        let told_causes = |&index: &usize| {
-            let is_told = |cause: &usize| {
+        let shown_causes = |&index: &usize| {
+            let is_shown = |cause: &usize| {
                 !matches!(history[*cause].step(), Some(Step::Sent(..) | Step::Flushes(_) | Step::Flushed(_)))
             };
             let with_round = |cause| std::iter::once(cause).chain(earlier_in_round(history, cause));
-            causes(history, index).flat_map(with_round).filter(is_told).take(MOST_CAUSES)
+            causes(history, index).flat_map(with_round).filter(is_shown).take(MAX_CAUSES)
         };
         // In a stall nothing new happens, so the causes of the latest steps are only more steps of the same kind.
         let followed = culprits.iter().take(if promise == Promise::Liveness { 0 } else { 2 });
@@ -46,17 +46,17 @@ impl Story {
             Vec::from_iter(followed.clone().take(1).flat_map(|&culprit| inputs_of_round(history, culprit)));
         let mut path = BTreeSet::from_iter(culprits.iter().chain(&round).copied());
         for culprit in followed.clone() {
-            let oldest = told_causes(culprit).last().unwrap_or(*culprit);
-            path.extend(told_causes(culprit));
+            let oldest = shown_causes(culprit).last().unwrap_or(*culprit);
+            path.extend(shown_causes(culprit));
             path.extend(causes(history, *culprit).take_while(|&cause| cause >= oldest));
         }
-        let faults = latest(history, |one| matches!(one.what, Happened::Events(_) | Happened::Silenced(_)));
-        let members = latest(history, |one| matches!(one.what, Happened::Members(_)));
-        let leaders = first_claims(history);
-        let votes = leaders.iter().flat_map(|claim| told_causes(claim).take(2));
+        let faults = latest(history, |one| matches!(one.what, EntryKind::Events(_) | EntryKind::MessagesDropped(_)));
+        let members = latest(history, |one| matches!(one.what, EntryKind::Members(_)));
+        let leaders = leader_changes(history);
+        let votes = leaders.iter().flat_map(|claim| shown_causes(claim).take(2));
         // A snapshot replaces everything that its replica had applied.
         let snapshots = culprits.iter().take(2).filter_map(|&culprit| {
-            let is_its = |one: &Linked| {
+            let is_its = |one: &LinkedEntry| {
                 one.replica == history[culprit].replica && one.step() == Some(&Step::Installed)
             };
             latest(&history[..culprit], is_its).next()
@@ -64,25 +64,25 @@ impl Story {
         let snapshots = snapshots.flat_map(|step| history[step].cause.into_iter().chain([step]));
         let by_importance = (culprits.iter().copied())
             .chain(round)
-            .chain(followed.flat_map(told_causes))
+            .chain(followed.flat_map(shown_causes))
             .chain(snapshots)
-            .chain(members.take(MOST_OF_A_KIND / 2))
-            .chain(faults.clone().take(MOST_FAULTS))
+            .chain(members.take(MAX_PER_KIND / 2))
+            .chain(faults.clone().take(MAX_FAULTS))
             .chain(leaders.iter().copied())
-            .chain(latest(history, is_answer).take(MOST_OF_A_KIND))
+            .chain(latest(history, is_answer).take(MAX_PER_KIND))
             .chain(faults)
             .chain(votes);
-        let mut told = BTreeSet::new();
+        let mut shown = BTreeSet::new();
         for index in by_importance {
-            if told.len() < MOST_STEPS {
-                told.insert(index);
+            if shown.len() < MAX_STEPS {
+                shown.insert(index);
             }
         }
-        Story { culprits, path, told }
+        Story { culprits, path, shown }
     }
 
     /// Returns each line with the index of its step. `>` marks the steps that show the violation, and `·` their causes.
-    pub(super) fn lines(&self, history: &[Linked]) -> Vec<(usize, String)> {
+    pub(super) fn lines(&self, history: &[LinkedEntry]) -> Vec<(usize, String)> {
         let line = |alike: &[usize]| {
             let index = alike[alike.len() - 1];
             let mark = match (self.culprits.contains(&index), self.path.contains(&index)) {
@@ -92,25 +92,25 @@ impl Story {
             };
             let words = match (history[index].replica, alike.len() - 1) {
                 (Some(_), folded @ 1..) => {
-                    format!("{} (after {folded} like it)", short_words(&history[index]))
+                    format!("{} (after {folded} like it)", short_description(&history[index]))
                 }
-                _ => Vec::from_iter(alike.iter().map(|&one| short_words(&history[one]))).join(", "),
+                _ => Vec::from_iter(alike.iter().map(|&one| short_description(&history[one]))).join(", "),
             };
-            (index, format!("{mark} {} {words}", history[index].head()))
+            (index, format!("{mark} {} {words}", history[index].format_prefix()))
         };
-        let told = Vec::from_iter(self.told.iter().copied());
-        told.chunk_by(|&one, &next| self.share_a_line(history, [one, next])).map(line).collect()
+        let shown = Vec::from_iter(self.shown.iter().copied());
+        shown.chunk_by(|&one, &next| self.share_a_line(history, [one, next])).map(line).collect()
     }
 
     /// Returns whether two consecutive steps are merged into one line. This applies to answers of one replica, to its
     /// other steps that differ only in their numbers, and to such faults of one instant. Steps that show the violation
     /// are never merged.
-    fn share_a_line(&self, history: &[Linked], steps: [usize; 2]) -> bool {
+    fn share_a_line(&self, history: &[LinkedEntry], steps: [usize; 2]) -> bool {
         let [one, next] = steps.map(|index| {
             let (entry, is_cause) = (&history[index], self.path.contains(&index));
             let peer =
                 if let Some(Step::Received(received)) = entry.step() { Some(received.peer) } else { None };
-            let words = (is_cause || !is_answer(entry)).then(|| entry.words().replace(char::is_numeric, ""));
+            let words = (is_cause || !is_answer(entry)).then(|| entry.describe().replace(char::is_numeric, ""));
             (entry.replica.ok_or(entry.at), is_cause, peer, words)
         });
         one == next && !steps.iter().any(|index| self.culprits.contains(index))
@@ -118,25 +118,25 @@ impl Story {
 }
 
 /// Returns the description of a step, truncated to fit on a line.
-pub(super) fn short_words(entry: &Linked) -> String {
-    let mut words = entry.words();
-    if let Some((end, _)) = words.char_indices().nth(LONGEST_WORDS) {
+pub(super) fn short_description(entry: &LinkedEntry) -> String {
+    let mut words = entry.describe();
+    if let Some((end, _)) = words.char_indices().nth(MAX_DESCRIPTION_CHARS) {
         words.replace_range(end.., "…");
     }
     words
 }
 
 /// Returns the steps that show the violation, latest first.
-fn culprits(history: &[Linked], promise: Promise, blame: &Blame) -> Vec<usize> {
+fn culprits(history: &[LinkedEntry], promise: Promise, blame: &Blame) -> Vec<usize> {
     let last_input = |of: Option<ReplicaId>| {
         let is_it =
-            |one: &Linked| one.step().is_some_and(is_input) && of.is_none_or(|id| one.replica == Some(id));
+            |one: &LinkedEntry| one.step().is_some_and(is_input) && of.is_none_or(|id| one.replica == Some(id));
         latest(history, is_it).take(1).collect()
     };
     match (blame, promise) {
         (Blame::Steps(steps), _) => {
             let place = |seen: &protocol_core::simulation::Seen| {
-                let is_it = |one: &Linked| {
+                let is_it = |one: &LinkedEntry| {
                     (one.at, one.replica, one.step()) == (seen.at, Some(seen.replica), Some(&seen.step))
                 };
                 history.iter().rposition(is_it)
@@ -145,7 +145,7 @@ fn culprits(history: &[Linked], promise: Promise, blame: &Blame) -> Vec<usize> {
         }
         (Blame::Replica(replica), _) => last_input(Some(*replica)),
         (Blame::Nobody, Promise::Health) => last_input(None),
-        (Blame::Nobody, Promise::Liveness) => stall(history),
+        (Blame::Nobody, Promise::Liveness) => stall_steps(history),
         (Blame::Nobody, Promise::Linearizability) => {
             stale_read(history).unwrap_or_else(|| answers_under_faults(history))
         }
@@ -155,11 +155,11 @@ fn culprits(history: &[Linked], promise: Promise, blame: &Blame) -> Vec<usize> {
 
 /// Returns each replica's latest change of term or leader, and one receipt for each kind of message that still
 /// circulates.
-fn stall(history: &[Linked]) -> Vec<usize> {
+fn stall_steps(history: &[LinkedEntry]) -> Vec<usize> {
     let (mut standing, mut repeating) = (BTreeSet::new(), BTreeSet::new());
     let views = latest(history, |one| matches!(one.step(), Some(Step::Entered(..))));
     let mut found =
-        Vec::from_iter(views.filter(|&index| standing.insert(history[index].replica)).take(MOST_OF_A_KIND));
+        Vec::from_iter(views.filter(|&index| standing.insert(history[index].replica)).take(MAX_PER_KIND));
     let recent = history.iter().enumerate().rev().take(history.len() / 10);
     let mut receipts = Vec::from_iter(recent.filter_map(|(index, one)| {
         let step @ Step::Received(received) = one.step()? else { return None };
@@ -167,25 +167,25 @@ fn stall(history: &[Linked]) -> Vec<usize> {
         repeating.insert((one.replica, received.peer, kind)).then_some((is_routine(step), index))
     }));
     receipts.sort_by_key(|(is_routine, _)| *is_routine);
-    found.extend(receipts.into_iter().map(|(_, index)| index).take(MOST_OF_A_KIND));
+    found.extend(receipts.into_iter().map(|(_, index)| index).take(MAX_PER_KIND));
     found
 }
 
 /// Returns the first read of an overwritten value, the answer that had shown a later value, and the write of the
 /// overwritten value.
-fn stale_read(history: &[Linked]) -> Option<Vec<usize>> {
+fn stale_read(history: &[LinkedEntry]) -> Option<Vec<usize>> {
     // The step at which a replica first received each command.
     let mut requested = BTreeMap::new();
     // The answers so far for each key: the step of the answer, the step of its request, and the value written or read.
     let mut answers: BTreeMap<u64, Vec<(usize, usize, u64)>> = BTreeMap::new();
     for (index, entry) in history.iter().enumerate() {
         let (answer, key, value) = match entry.what {
-            Happened::Step(_, Step::Requested(id)) => {
+            EntryKind::Step(_, Step::Requested(id)) => {
                 requested.entry(id).or_insert(index);
                 continue;
             }
-            Happened::Answer(ref answer, Operation::Write { key }) => (answer, key, answer.id.0 + 1),
-            Happened::Answer(ref answer, Operation::Read { key }) => (answer, key, answer.output),
+            EntryKind::Answer(ref answer, Operation::Write { key }) => (answer, key, answer.id.0 + 1),
+            EntryKind::Answer(ref answer, Operation::Read { key }) => (answer, key, answer.output),
             _ => continue,
         };
         let (began, earlier) =
@@ -203,50 +203,50 @@ fn stale_read(history: &[Linked]) -> Option<Vec<usize>> {
 }
 
 /// Returns the inputs that a replica received at the same instant as `step`. Any of them may have caused that step.
-fn inputs_of_round(history: &[Linked], step: usize) -> impl Iterator<Item = usize> {
+fn inputs_of_round(history: &[LinkedEntry], step: usize) -> impl Iterator<Item = usize> {
     let of = &history[step];
     let instant = (0..step).rev().take_while(move |&index| history[index].at == of.at);
     let is_given = move |&index: &usize| {
         history[index].replica == of.replica
             && matches!(history[index].step(), Some(Step::Received(_) | Step::Requested(_)))
     };
-    instant.filter(is_given).take(MOST_OF_A_KIND)
+    instant.filter(is_given).take(MAX_PER_KIND)
 }
 
 /// Returns the last answers before the schedule ended all faults. In a shrunk schedule, every command is relevant.
-fn answers_under_faults(history: &[Linked]) -> Vec<usize> {
+fn answers_under_faults(history: &[LinkedEntry]) -> Vec<usize> {
     let end =
-        history.iter().rposition(|one| matches!(one.what, Happened::Events(_))).unwrap_or(history.len());
-    latest(&history[..end], is_answer).take(MOST_OF_A_KIND).collect()
+        history.iter().rposition(|one| matches!(one.what, EntryKind::Events(_))).unwrap_or(history.len());
+    latest(&history[..end], is_answer).take(MAX_PER_KIND).collect()
 }
 
 /// Returns the latest leader changes.
-fn first_claims(history: &[Linked]) -> Vec<usize> {
+fn leader_changes(history: &[LinkedEntry]) -> Vec<usize> {
     let mut claims = Vec::from_iter((0..history.len()).filter(|&index| history[index].is_claim_to_lead()));
     // If proposers take turns within one view, only the first turn is kept.
     claims.dedup_by_key(|index| history[*index].term);
-    claims.into_iter().rev().take(MOST_OF_A_KIND).collect()
+    claims.into_iter().rev().take(MAX_PER_KIND).collect()
 }
 
-fn is_answer(entry: &Linked) -> bool {
-    matches!(entry.what, Happened::Answer(..))
+fn is_answer(entry: &LinkedEntry) -> bool {
+    matches!(entry.what, EntryKind::Answer(..))
 }
 
 fn latest(
-    history: &[Linked],
-    is_it: impl Fn(&Linked) -> bool + Clone,
+    history: &[LinkedEntry],
+    is_it: impl Fn(&LinkedEntry) -> bool + Clone,
 ) -> impl Iterator<Item = usize> + Clone {
     (0..history.len()).rev().filter(move |&index| is_it(&history[index]))
 }
 
 /// Returns the chain of a step's causes, nearest first.
-fn causes(history: &[Linked], index: usize) -> impl Iterator<Item = usize> {
+fn causes(history: &[LinkedEntry], index: usize) -> impl Iterator<Item = usize> {
     std::iter::successors(history[index].cause, |&cause| history[cause].cause)
 }
 
 /// Returns the message that a replica handled just before `input` in the same round. The replica's next action may be a
 /// response to either.
-fn earlier_in_round(history: &[Linked], input: usize) -> Option<usize> {
+fn earlier_in_round(history: &[LinkedEntry], input: usize) -> Option<usize> {
     let (earlier, later) = (&history[input.checked_sub(1)?], &history[input]);
     let is_message =
         earlier.step().is_some_and(|step| matches!(step, Step::Received(_)) && !is_routine(step));

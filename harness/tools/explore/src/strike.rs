@@ -9,7 +9,7 @@ use super::event::Event;
 use super::operator::Task;
 
 /// If a strike's moment has not come after this long, the strike hits the leader, so that elections keep happening.
-const PATIENCE: Duration = Duration::from_millis(600);
+const MOMENT_TIMEOUT: Duration = Duration::from_millis(600);
 
 /// The moment that a strike waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub(super) enum Moment {
 
 /// The fault that a strike applies to the replica involved in its moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Blow {
+pub(super) enum StrikeFault {
     /// The replica is cut off, and the messages that it has just sent are lost.
     Isolate,
     /// The replica is cut off together with the replica whose number is this much higher, wrapping around.
@@ -50,7 +50,7 @@ pub(super) struct Strike {
     /// The delay after the previous strike before this one starts to wait for its moment.
     pub(super) wait_us: u64,
     pub(super) moment: Moment,
-    pub(super) blow: Blow,
+    pub(super) fault: StrikeFault,
     /// The duration of the fault, or `None` if the next strike ends it.
     pub(super) lasts_us: Option<u64>,
 }
@@ -82,7 +82,7 @@ impl Moment {
     }
 }
 
-impl Blow {
+impl StrikeFault {
     /// Returns the events that begin the fault, and the events that end it.
     fn events(self, id: ReplicaId, replicas: usize) -> (Vec<Event>, Vec<Event>) {
         let behind = |places: u32| ReplicaId((id.0 + places) % replicas as u32);
@@ -92,31 +92,31 @@ impl Blow {
             let cut = links.filter(|(from, to)| side.contains(from) != side.contains(to));
             (
                 Vec::from_iter(cut.map(|(from, to)| Event::Fault(Fault::Cut { from, to }))),
-                faults([Fault::Heal]),
+                fault_events([Fault::Heal]),
             )
         };
         match self {
-            Blow::Isolate => cut_off(&[id]),
-            Blow::IsolateWith(places) => cut_off(&[id, behind(places)]),
-            Blow::IsolateWithLast(count) => {
+            StrikeFault::Isolate => cut_off(&[id]),
+            StrikeFault::IsolateWith(places) => cut_off(&[id, behind(places)]),
+            StrikeFault::IsolateWithLast(count) => {
                 cut_off(&Vec::from_iter(all().skip(replicas.saturating_sub(count as usize)).chain([id])))
             }
-            Blow::Crash => (faults([Fault::Crash(id)]), faults([Fault::Restart(id)])),
-            Blow::Reboot => (faults([Fault::Crash(id), Fault::Restart(id)]), Vec::new()),
-            Blow::RebootAll => (faults(all().map(Fault::Crash).chain(all().map(Fault::Restart))), Vec::new()),
-            Blow::Pause => (faults([Fault::Pause(id)]), faults([Fault::Resume(id)])),
-            Blow::Operator(task, places) => (vec![Event::Operator(task, behind(places))], Vec::new()),
+            StrikeFault::Crash => (fault_events([Fault::Crash(id)]), fault_events([Fault::Restart(id)])),
+            StrikeFault::Reboot => (fault_events([Fault::Crash(id), Fault::Restart(id)]), Vec::new()),
+            StrikeFault::RebootAll => (fault_events(all().map(Fault::Crash).chain(all().map(Fault::Restart))), Vec::new()),
+            StrikeFault::Pause => (fault_events([Fault::Pause(id)]), fault_events([Fault::Resume(id)])),
+            StrikeFault::Operator(task, places) => (vec![Event::Operator(task, behind(places))], Vec::new()),
         }
     }
 }
 
-fn faults(faults: impl IntoIterator<Item = Fault>) -> Vec<Event> {
+fn fault_events(faults: impl IntoIterator<Item = Fault>) -> Vec<Event> {
     faults.into_iter().map(Event::Fault).collect()
 }
 
 /// The actions that are due now.
 #[derive(Debug, Default, PartialEq)]
-pub(super) struct Due {
+pub(super) struct DueActions {
     /// The replica whose messages in flight are dropped.
     pub(super) silenced: Option<ReplicaId>,
     pub(super) events: Vec<Event>,
@@ -139,17 +139,17 @@ impl Striker {
     }
 
     /// Processes an observation of the cluster, and returns the actions that are due.
-    pub(super) fn look(&mut self, at: Time, now: Observation) -> Due {
-        let mut due = Due::default();
+    pub(super) fn poll(&mut self, at: Time, now: Observation) -> DueActions {
+        let mut due = DueActions::default();
         let hit = self.next_target(at, &now);
         let is_over = |(end, _): &mut (Option<Time>, Event)| end.map_or(hit.is_some(), |end| end <= at);
         due.events.extend(self.ends.extract_if(.., is_over).map(|(_, event)| event));
         if let Some((id, strike)) = hit.and_then(|id| Some((id, self.strikes.pop()?))) {
-            let (begin, end) = strike.blow.events(id, now.replicas.len());
+            let (begin, end) = strike.fault.events(id, now.replicas.len());
             let until = strike.lasts_us.map(|lasts_us| at + Duration::from_micros(lasts_us));
             self.ends.extend(end.into_iter().map(|event| (until, event)));
             self.struck_at = at;
-            due.silenced = matches!(strike.blow, Blow::Isolate | Blow::Crash).then_some(id);
+            due.silenced = matches!(strike.fault, StrikeFault::Isolate | StrikeFault::Crash).then_some(id);
             due.events.extend(begin);
         }
         self.before = Some(now);
@@ -160,21 +160,21 @@ impl Striker {
         let strike = self.strikes.last()?;
         let from = self.struck_at + Duration::from_micros(strike.wait_us);
         let had_it = strike.moment.replica(self.before.as_ref().filter(|_| at >= from)?, now);
-        had_it.or_else(|| (at >= from + PATIENCE).then(|| now.leader.unwrap_or(ReplicaId(0))))
+        had_it.or_else(|| (at >= from + MOMENT_TIMEOUT).then(|| now.leader.unwrap_or(ReplicaId(0))))
     }
 
     /// Returns the faults that test whether an acknowledged command survives without `holders`, the replicas that had
     /// it on disk. All replicas crash, and the holders stay down while the others elect a leader.
-    pub(super) fn doubt(&mut self, at: Time, holders: &[ReplicaId], replicas: usize) -> Vec<Event> {
-        const OTHERS_BACK: Duration = Duration::from_millis(30);
-        const HOLDERS_BACK: Duration = Duration::from_millis(1_000);
+    pub(super) fn test_durability(&mut self, at: Time, holders: &[ReplicaId], replicas: usize) -> Vec<Event> {
+        const OTHERS_DOWNTIME: Duration = Duration::from_millis(30);
+        const HOLDERS_DOWNTIME: Duration = Duration::from_millis(1_000);
         self.ends.clear();
         for id in ReplicaId::all(replicas) {
-            let back = at + if holders.contains(&id) { HOLDERS_BACK } else { OTHERS_BACK };
+            let back = at + if holders.contains(&id) { HOLDERS_DOWNTIME } else { OTHERS_DOWNTIME };
             self.ends.push((Some(back), Event::Fault(Fault::Restart(id))));
         }
-        self.struck_at = at + HOLDERS_BACK;
-        faults([Fault::Heal].into_iter().chain(ReplicaId::all(replicas).map(Fault::Crash)))
+        self.struck_at = at + HOLDERS_DOWNTIME;
+        fault_events([Fault::Heal].into_iter().chain(ReplicaId::all(replicas).map(Fault::Crash)))
     }
 }
 
@@ -188,15 +188,15 @@ impl fmt::Display for Strike {
             Moment::Commit => "commits",
         };
         write!(f, "after {:.3} ms, when replica r {moment}: ", self.wait_us as f64 / 1e3)?;
-        match self.blow {
-            Blow::Isolate => write!(f, "cut r off and lose its messages"),
-            Blow::IsolateWith(places) => write!(f, "cut r and r + {places} off"),
-            Blow::IsolateWithLast(count) => write!(f, "cut r and the last {count} off"),
-            Blow::Crash => write!(f, "crash r and lose its messages"),
-            Blow::Pause => write!(f, "pause r"),
-            Blow::Reboot => return write!(f, "crash and restart r"),
-            Blow::RebootAll => return write!(f, "crash and restart all"),
-            Blow::Operator(task, places) => return write!(f, "{task} r + {places}"),
+        match self.fault {
+            StrikeFault::Isolate => write!(f, "cut r off and lose its messages"),
+            StrikeFault::IsolateWith(places) => write!(f, "cut r and r + {places} off"),
+            StrikeFault::IsolateWithLast(count) => write!(f, "cut r and the last {count} off"),
+            StrikeFault::Crash => write!(f, "crash r and lose its messages"),
+            StrikeFault::Pause => write!(f, "pause r"),
+            StrikeFault::Reboot => return write!(f, "crash and restart r"),
+            StrikeFault::RebootAll => return write!(f, "crash and restart all"),
+            StrikeFault::Operator(task, places) => return write!(f, "{task} r + {places}"),
         }?;
         match self.lasts_us {
             Some(lasts_us) => write!(f, " for {:.3} ms", lasts_us as f64 / 1e3),
@@ -219,25 +219,25 @@ mod tests {
 
     #[test]
     fn strike_hits_the_new_leader_and_ends_the_previous_fault() {
-        let strike = Strike { wait_us: 0, moment: Moment::Election, blow: Blow::Crash, lasts_us: None };
+        let strike = Strike { wait_us: 0, moment: Moment::Election, fault: StrikeFault::Crash, lasts_us: None };
         let mut striker = Striker::new(&[strike; 2]);
-        let mut look = |at_ms, leader| striker.look(Time(0) + Duration::from_millis(at_ms), led_by(leader));
-        assert_eq!((look(1, 0), look(2, 0)), (Due::default(), Due::default()));
+        let mut poll = |at_ms, leader| striker.poll(Time(0) + Duration::from_millis(at_ms), led_by(leader));
+        assert_eq!((poll(1, 0), poll(2, 0)), (DueActions::default(), DueActions::default()));
         let [one, two] = [1, 2].map(ReplicaId);
-        assert_eq!(look(3, 1), Due { silenced: Some(one), events: faults([Fault::Crash(one)]) });
-        assert_eq!(look(4, 1), Due::default());
-        assert_eq!(look(5, 2).events, faults([Fault::Restart(one), Fault::Crash(two)]));
-        assert_eq!(look(5_000, 0), Due::default(), "no strike is left");
+        assert_eq!(poll(3, 1), DueActions { silenced: Some(one), events: fault_events([Fault::Crash(one)]) });
+        assert_eq!(poll(4, 1), DueActions::default());
+        assert_eq!(poll(5, 2).events, fault_events([Fault::Restart(one), Fault::Crash(two)]));
+        assert_eq!(poll(5_000, 0), DueActions::default(), "no strike is left");
     }
 
     #[test]
     fn strike_fires_after_a_timeout_and_ends_on_time() {
         let strike =
-            Strike { wait_us: 1_000, moment: Moment::Flush, blow: Blow::Pause, lasts_us: Some(7_000) };
+            Strike { wait_us: 1_000, moment: Moment::Flush, fault: StrikeFault::Pause, lasts_us: Some(7_000) };
         let mut striker = Striker::new(&[strike]);
-        let mut look = |at_ms| striker.look(Time(0) + Duration::from_millis(at_ms), led_by(2)).events;
-        assert_eq!([look(1), look(600)].concat(), []);
-        assert_eq!((look(601), look(607)), (faults([Fault::Pause(ReplicaId(2))]), Vec::new()));
-        assert_eq!(look(608), faults([Fault::Resume(ReplicaId(2))]));
+        let mut poll = |at_ms| striker.poll(Time(0) + Duration::from_millis(at_ms), led_by(2)).events;
+        assert_eq!([poll(1), poll(600)].concat(), []);
+        assert_eq!((poll(601), poll(607)), (fault_events([Fault::Pause(ReplicaId(2))]), Vec::new()));
+        assert_eq!(poll(608), fault_events([Fault::Resume(ReplicaId(2))]));
     }
 }

@@ -15,19 +15,19 @@ use serde::{Deserialize, Serialize};
 use super::case::Case;
 use super::legacy::Schedule;
 use super::outcome::{ExploreError, Outcome, Promise, Violation};
-use super::repeat::{VARIES, first_difference};
-use super::run::{MOST_EVENTS, Ran, no_end, run_watched};
-use super::shrink::{are_alike, smallest};
+use super::repeat::{NOT_DETERMINISTIC_PREFIX, first_difference};
+use super::run::{MAX_EVENTS, RunResult, cut_off_violation, run_watched};
+use super::shrink::{are_alike, minimize};
 use super::timeline::{Plan, Timeline};
 use super::watch::Watch;
 
 /// A crash that took this long counts as a hang. Each hanging program costs seconds, so a sweep stops after a few.
-const HANG: Duration = Duration::from_secs(7);
-const MOST_HANGS: usize = 6;
+const HANG_THRESHOLD: Duration = Duration::from_secs(7);
+const MAX_HANGS: usize = 6;
 /// An event of a replica program takes about this many times as long as one of a library.
-const SLOWER_THROUGH_PIPE: u64 = 30;
+const PIPE_SLOWDOWN: u64 = 30;
 /// The least number of events charged for a run during shrinking, because a run that crashes reports none.
-const FEWEST_EVENTS: u64 = 2_000;
+const MIN_EVENTS_PER_RUN: u64 = 2_000;
 
 /// The seeds to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ impl Finding {
     /// Returns whether this is the first finding for its first violated guarantee. Such a finding was shrunk, or says
     /// why it could not be.
     pub fn is_first_of_its_kind(&self) -> bool {
-        self.shrunk.is_some() || self.violations.iter().any(|found| found.what.starts_with(VARIES))
+        self.shrunk.is_some() || self.violations.iter().any(|found| found.what.starts_with(NOT_DETERMINISTIC_PREFIX))
     }
 }
 
@@ -96,19 +96,19 @@ pub struct Survey {
 impl Survey {
     /// Returns the reason why a seed is [undecided](Survey::undecided).
     pub fn why_undecided() -> String {
-        format!("cut off after at most {MOST_EVENTS} events, by a message storm or too much work")
+        format!("cut off after at most {MAX_EVENTS} events, by a message storm or too much work")
     }
 
     /// Returns the index of the first finding of each kind. The kind is the first guarantee that a finding violates.
     pub(crate) fn first_of_each_kind(&self) -> Vec<usize> {
-        const MOST_CRASHES: usize = 4;
+        const MAX_CRASHES: usize = 4;
         let mut firsts: Vec<(usize, &Violation)> = Vec::new();
         for (index, finding) in self.report.findings.iter().enumerate() {
             let Some(new) = finding.violations.first() else { continue };
             let known = Vec::from_iter(firsts.iter().filter(|(_, known)| known.promise == new.promise));
             // Crashes with different messages are different bugs.
             let is_another_crash = new.promise == Promise::Health
-                && known.len() < MOST_CRASHES
+                && known.len() < MAX_CRASHES
                 && !known.iter().any(|(_, known)| are_alike(known, new));
             if known.is_empty() || is_another_crash {
                 firsts.push((index, new));
@@ -120,7 +120,7 @@ impl Survey {
 
 /// The totals of all threads.
 #[derive(Default)]
-struct Tally {
+struct Totals {
     seeds: u64,
     events: u64,
     acknowledged: u64,
@@ -141,7 +141,7 @@ pub fn sweep(
     progress: impl Fn() + Sync,
 ) -> Result<SweepReport, ExploreError> {
     let Survey { mut report, undecided, .. } = survey(protocol, settings, sweep, progress)?;
-    let not_live = |seed| Finding { seed, violations: vec![no_end()], shrunk: None };
+    let not_live = |seed| Finding { seed, violations: vec![cut_off_violation()], shrunk: None };
     report.findings.extend(undecided.into_iter().map(not_live));
     report.findings.sort_by_key(|finding| finding.seed);
     Ok(report)
@@ -217,7 +217,7 @@ impl Search<'_> {
         };
         size.map_or(Ok(()), |size| check_size(&self.protocol.descriptor(), size))?;
         let begin = Instant::now();
-        let (next, tally, limit) = (AtomicU64::new(0), Mutex::new(Tally::default()), time_limit());
+        let (next, totals, limit) = (AtomicU64::new(0), Mutex::new(Totals::default()), time_limit());
         let work = || {
             for index in
                 std::iter::repeat_with(|| next.fetch_add(1, Relaxed)).take_while(|&index| index < seeds)
@@ -226,7 +226,7 @@ impl Search<'_> {
                 let Ok(ran) = stoppable(limit, || self.run_one(&self.draw(seed))) else {
                     return next.store(seeds, Relaxed);
                 };
-                if !locked(&tally).add((index, seed), ran, started.elapsed()) {
+                if !locked(&totals).add((index, seed), ran, started.elapsed()) {
                     next.store(seeds, Relaxed);
                 }
                 progress();
@@ -244,12 +244,12 @@ impl Search<'_> {
             }
             work();
         });
-        tally.into_inner().unwrap_or_else(PoisonError::into_inner).into_survey(self.plan, begin.elapsed())
+        totals.into_inner().unwrap_or_else(PoisonError::into_inner).into_survey(self.plan, begin.elapsed())
     }
 
     /// Returns the case of a seed, before shrinking.
     pub fn case(&self, seed: u64) -> Case {
-        self.case_of(self.draw(seed))
+        self.make_case(self.draw(seed))
     }
 
     /// Shrinks the schedule of a finding while preserving its first violation, and stores the result in the survey.
@@ -268,25 +268,25 @@ impl Search<'_> {
             finding.violations.push(Violation { promise: Promise::Health, what });
             return Ok(None);
         }
-        let is_kept = |ran: &Ran| {
+        let is_kept = |ran: &RunResult| {
             let firsts = ran.outcome.violations.first().zip(finding.violations.first());
             firsts.is_some_and(|(now, found)| are_alike(now, found))
         };
-        let mut events_left = effort.events / if is_program(self.protocol) { SLOWER_THROUGH_PIPE } else { 1 };
+        let mut events_left = effort.events / if is_program(self.protocol) { PIPE_SLOWDOWN } else { 1 };
         let fails = |candidate: &Timeline| {
             let started = Instant::now();
             let Some(Ok(ran)) = (events_left > 0).then(|| self.run_one(candidate)) else { return false };
             let spent = if has_hung(&ran.outcome, started.elapsed()) { u64::MAX } else { ran.outcome.events };
-            events_left = events_left.saturating_sub(spent.max(FEWEST_EVENTS));
+            events_left = events_left.saturating_sub(spent.max(MIN_EVENTS_PER_RUN));
             is_kept(&ran).then(|| progress(candidate.size())).is_some()
         };
-        let (timeline, _) = smallest(schedule, effort.runs, fails);
+        let (timeline, _) = minimize(schedule, effort.runs, fails);
         let violations = self.run_one(&timeline)?.outcome.violations;
         match timeline.variation {
             None => finding.shrunk = Some((Schedule::from(&timeline), violations)),
             Some(_) => drop(survey.shrunk_varied.insert(finding.seed, (timeline.to_string(), violations))),
         }
-        Ok(Some(self.case_of(timeline)))
+        Ok(Some(self.make_case(timeline)))
     }
 
     /// Runs the sweep's seeds, and shrinks the first finding of each kind.
@@ -306,7 +306,7 @@ impl Search<'_> {
 
     fn draw(&self, seed: u64) -> Timeline {
         match self.series {
-            Series::Plain => Timeline::of(self.protocol, self.settings, &self.plan, seed),
+            Series::Plain => Timeline::for_protocol(self.protocol, self.settings, &self.plan, seed),
             Series::Varied(size) => {
                 Timeline::varied(self.protocol, self.settings, (size, self.plan.fifo), seed)
             }
@@ -314,25 +314,25 @@ impl Search<'_> {
         }
     }
 
-    fn run_one(&self, schedule: &Timeline) -> Result<Ran, ExploreError> {
-        let mut watch = Watch::for_violations().of_schedule(|| self.case_of(schedule.clone()).into_parts());
+    fn run_one(&self, schedule: &Timeline) -> Result<RunResult, ExploreError> {
+        let mut watch = Watch::for_violations().with_hang_detection(|| self.make_case(schedule.clone()).into_parts());
         run_watched(self.protocol, self.settings, schedule, None, &mut watch)
     }
 
-    fn case_of(&self, timeline: Timeline) -> Case {
-        Case::of(self.name, &self.protocol.descriptor(), self.settings, timeline)
+    fn make_case(&self, timeline: Timeline) -> Case {
+        Case::new(self.name, &self.protocol.descriptor(), self.settings, timeline)
     }
 }
 
 /// Returns whether a replica's program was ended because it did not answer.
 fn has_hung(outcome: &Outcome, took: Duration) -> bool {
-    outcome.breaks(Promise::Health) && outcome.events == 0 && took > HANG
+    outcome.breaks(Promise::Health) && outcome.events == 0 && took > HANG_THRESHOLD
 }
 
-impl Tally {
+impl Totals {
     /// Adds the result of a seed, and returns whether to run more seeds.
-    fn add(&mut self, (index, seed): (u64, u64), ran: Result<Ran, ExploreError>, took: Duration) -> bool {
-        let Ran { outcome, is_cut_off } = match ran {
+    fn add(&mut self, (index, seed): (u64, u64), ran: Result<RunResult, ExploreError>, took: Duration) -> bool {
+        let RunResult { outcome, is_cut_off } = match ran {
             Ok(ran) => ran,
             Err(error) => {
                 // A lower seed may still be running on another thread, and its error takes precedence.
@@ -351,11 +351,11 @@ impl Tally {
         } else if is_cut_off {
             self.undecided.push(seed);
         }
-        self.hangs < MOST_HANGS
+        self.hangs < MAX_HANGS
     }
 
     fn into_survey(self, plan: Plan, elapsed: Duration) -> Result<Survey, ExploreError> {
-        let Tally { seeds, events, acknowledged, mut findings, mut undecided, error, .. } = self;
+        let Totals { seeds, events, acknowledged, mut findings, mut undecided, error, .. } = self;
         if let Some((_, error)) = error {
             return Err(error);
         }

@@ -10,7 +10,7 @@ use protocol_core::{
 };
 use serde::{Deserialize, Serialize};
 
-use super::event::{Event, Timed};
+use super::event::{Event, TimedEvent};
 use super::strike::Strike;
 
 /// The timers of schedules. They are short compared with the horizon, so that leaders change often, and long compared
@@ -21,10 +21,10 @@ pub(super) const TIMING: Timing = Timing {
     election_max: Duration::from_millis(300),
 };
 
-/// The sentence for [`Variation::doubts_answers`] in a schedule file.
-pub(super) const DOUBTS_ANSWERS: &str = "when an acknowledged write is on too few disks: crash all replicas, and restart the ones that have it last";
+/// The sentence for [`Variation::tests_durability`] in a schedule file.
+pub(super) const DURABILITY_TEST_SENTENCE: &str = "when an acknowledged write is on too few disks: crash all replicas, and restart the ones that have it last";
 /// The sentence for [`Variation::is_wide`] in a schedule file.
-pub(super) const ASKS_ANY_REPLICA: &str = "clients ask any replica";
+pub(super) const ANY_REPLICA_SENTENCE: &str = "clients ask any replica";
 
 /// The parameters from which a schedule is drawn.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -90,7 +90,7 @@ pub(super) struct Timeline {
     /// Times at which clients send a command, ascending; the first is command 0.
     pub(super) commands_us: Vec<u64>,
     /// The events, in order of time.
-    pub(super) events: Vec<Timed>,
+    pub(super) events: Vec<TimedEvent>,
     /// The time at which all faults end.
     pub(super) horizon_us: u64,
     /// The faults that wait for decisive moments, in order.
@@ -105,7 +105,7 @@ pub(super) struct Variation {
     /// Drawn values of tunables.
     pub(super) settings: BTreeMap<String, f64>,
     /// Whether all replicas crash when an acknowledged write appears to be on too few disks.
-    pub(super) doubts_answers: bool,
+    pub(super) tests_durability: bool,
     /// Whether the schedule is a wide one, whose clients also send writes to followers.
     pub(super) is_wide: bool,
     pub(super) ending: Ending,
@@ -124,7 +124,7 @@ pub(super) enum Ending {
 
 impl Ending {
     /// The endings that a schedule file states explicitly, with their sentences.
-    pub(super) const SAID: [(Ending, &str); 2] = [
+    pub(super) const SENTENCES: [(Ending, &str); 2] = [
         (Ending::BareMajority, "at the end, only a bare majority runs at first"),
         (Ending::LongRun, "at the end, a long run shows whether memory stays bounded"),
     ];
@@ -133,8 +133,8 @@ impl Ending {
 impl Variation {
     /// Returns the sentences that describe the variation, apart from its settings.
     pub(super) fn sentences(&self) -> impl Iterator<Item = &'static str> {
-        let endings = Ending::SAID.map(|(ending, sentence)| (ending == self.ending, sentence));
-        let all = [(self.doubts_answers, DOUBTS_ANSWERS), (self.is_wide, ASKS_ANY_REPLICA)]
+        let endings = Ending::SENTENCES.map(|(ending, sentence)| (ending == self.ending, sentence));
+        let all = [(self.tests_durability, DURABILITY_TEST_SENTENCE), (self.is_wide, ANY_REPLICA_SENTENCE)]
             .into_iter()
             .chain(endings);
         all.filter_map(|(holds, sentence)| holds.then_some(sentence))
@@ -152,7 +152,7 @@ impl Timeline {
 
     /// Returns the replicas that become Byzantine at some time.
     pub(super) fn byzantine(&self) -> BTreeSet<ReplicaId> {
-        let corrupted = |timed: &Timed| match timed.event {
+        let corrupted = |timed: &TimedEvent| match timed.event {
             Event::Fault(Fault::Corrupt(replica, _)) => Some(replica),
             _ => None,
         };

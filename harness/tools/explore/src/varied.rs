@@ -18,16 +18,16 @@ use rand_chacha::ChaCha8Rng;
 use super::event::Event;
 use super::operator::Task;
 use super::panics;
-use super::strike::{Blow, Moment, Strike};
+use super::strike::{StrikeFault, Moment, Strike};
 use super::timeline::{Plan, TIMING, Timeline, Variation};
 
 /// The cluster sizes to draw from. Common sizes are repeated to make them more likely.
-const SIZES: [usize; 12] = [1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
+const CLUSTER_SIZES: [usize; 12] = [1, 2, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
 const HORIZON_MS: u64 = 3_000;
 /// The number of strikes, which is more than fit into the horizon of most schedules.
 const STRIKES: usize = 40;
 /// The stream of random numbers that plain schedules do not use.
-const STREAM: u64 = 4;
+const VARIED_STREAM: u64 = 4;
 
 impl Timeline {
     /// Draws a varied schedule. Given settings and a given cluster size are kept.
@@ -39,9 +39,9 @@ impl Timeline {
     ) -> Timeline {
         let descriptor = protocol.descriptor();
         let mut random = ChaCha8Rng::seed_from_u64(seed);
-        random.set_stream(STREAM);
+        random.set_stream(VARIED_STREAM);
         // Draw a size even if one is given, so that passing the drawn size explicitly gives the same schedule.
-        let drawn_size = size(&descriptor, settings, &mut random);
+        let drawn_size = draw_size(&descriptor, settings, &mut random);
         let replicas = replicas.unwrap_or(drawn_size);
         let behaviours = descriptor.particulars.behaviours;
         let most_byzantine =
@@ -51,7 +51,7 @@ impl Timeline {
         let plan =
             Plan { seed, replicas, commands, horizon_ms: HORIZON_MS, fifo, liars: byzantine, behaviours };
 
-        let mut timeline = Timeline::of(protocol, settings, &plan, seed);
+        let mut timeline = Timeline::for_protocol(protocol, settings, &plan, seed);
         // A strike must happen before the messages of its moment arrive, so the cluster is inspected once per link
         // delay.
         timeline.conditions.delay_us = random.random_range(1_000..=4_000);
@@ -69,16 +69,16 @@ impl Timeline {
             timeline.events.retain(|timed| stays(timed.event));
         }
         if has_strikes {
-            timeline.strikes = strikes(protocol, &plan, &mut random);
+            timeline.strikes = draw_strikes(protocol, &plan, &mut random);
         }
-        let doubts_answers = can_fail && byzantine == 0 && random.random_bool(0.5);
-        let mut drawn = tunables(&descriptor, settings, replicas, &mut random);
+        let tests_durability = can_fail && byzantine == 0 && random.random_bool(0.5);
+        let mut drawn = draw_tunables(&descriptor, settings, replicas, &mut random);
         if byzantine > 0 {
             // Protocols that trust a snapshot only if several replicas have it stall when a single honest replica is
             // ahead of the others.
             drawn.remove(StorageSpec::COMPACTION.name);
         }
-        timeline.variation = Some(Variation { doubts_answers, ..Variation::default() });
+        timeline.variation = Some(Variation { tests_durability, ..Variation::default() });
         timeline.try_settings(protocol, settings, drawn);
         timeline
     }
@@ -101,12 +101,12 @@ impl Timeline {
     }
 }
 
-fn size(protocol: &Descriptor, settings: &Settings, random: &mut ChaCha8Rng) -> usize {
-    let sizes = Vec::from_iter(SIZES.into_iter().filter(|&size| allows(protocol, settings, size)));
+fn draw_size(protocol: &Descriptor, settings: &Settings, random: &mut ChaCha8Rng) -> usize {
+    let sizes = Vec::from_iter(CLUSTER_SIZES.into_iter().filter(|&size| is_valid_config(protocol, settings, size)));
     sizes.choose(random).copied().unwrap_or(protocol.size_for(Plan::default().replicas))
 }
 
-fn allows(protocol: &Descriptor, settings: &Settings, replicas: usize) -> bool {
+fn is_valid_config(protocol: &Descriptor, settings: &Settings, replicas: usize) -> bool {
     let situation = Situation { replicas, timing: TIMING.set_by(settings), settings };
     protocol.fits(replicas)
         && situation.check(protocol).is_ok()
@@ -114,7 +114,7 @@ fn allows(protocol: &Descriptor, settings: &Settings, replicas: usize) -> bool {
 }
 
 /// Draws values for some of the tunables that are not given.
-fn tunables(
+fn draw_tunables(
     protocol: &Descriptor,
     given: &Settings,
     replicas: usize,
@@ -125,7 +125,7 @@ fn tunables(
         let (is_drawn, value) = (random.random_bool(0.5), unusual_value(tunable, random));
         let Some(value) = value.filter(|_| is_drawn && !all.contains_key(tunable.name)) else { continue };
         all.insert(tunable.name.into(), value);
-        if !Settings::checked(all.clone(), protocol).is_ok_and(|all| allows(protocol, &all, replicas)) {
+        if !Settings::checked(all.clone(), protocol).is_ok_and(|all| is_valid_config(protocol, &all, replicas)) {
             all.remove(tunable.name);
         }
     }
@@ -156,28 +156,28 @@ fn unusual_value(tunable: &Tunable, random: &mut ChaCha8Rng) -> Option<f64> {
 }
 
 /// Draws strikes from a few kinds of faults and a few kinds of moments.
-fn strikes(protocol: &dyn Protocol, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<Strike> {
-    use Blow::{Crash, Isolate, IsolateWith, Operator, Pause, Reboot, RebootAll};
-    let mut blows = vec![Isolate, Isolate, Crash, Crash, IsolateWith(0), Reboot, RebootAll, Pause];
+fn draw_strikes(protocol: &dyn Protocol, plan: &Plan, random: &mut ChaCha8Rng) -> Vec<Strike> {
+    use StrikeFault::{Crash, Isolate, IsolateWith, Operator, Pause, Reboot, RebootAll};
+    let mut faults = vec![Isolate, Isolate, Crash, Crash, IsolateWith(0), Reboot, RebootAll, Pause];
     // Removing members would reduce the number of Byzantine replicas that the cluster tolerates.
     let tasks = Task::ALL.into_iter().filter(|task| plan.liars == 0 && task.is_supported(protocol));
-    blows.extend(tasks.map(|task| Operator(task, 0)));
-    let (kinds_of_blows, kinds_of_moments) = (random.random_range(1..=4), random.random_range(1..=3));
-    let blows = Vec::from_iter(blows.choose_multiple(random, kinds_of_blows).copied());
+    faults.extend(tasks.map(|task| Operator(task, 0)));
+    let (kinds_of_faults, kinds_of_moments) = (random.random_range(1..=4), random.random_range(1..=3));
+    let faults = Vec::from_iter(faults.choose_multiple(random, kinds_of_faults).copied());
     let moments = Vec::from_iter(Moment::ALL.choose_multiple(random, kinds_of_moments).copied());
     let longest_wait_us = *[0, 0, 20_000, 300_000].choose(random).unwrap_or(&0);
     let longest_us = *[None, None, Some(20_000), Some(800_000)].choose(random).unwrap_or(&None);
     let strike = |_| {
         let places = random.random_range(0..plan.replicas as u32);
-        let blow = match *blows.choose(random)? {
+        let fault = match *faults.choose(random)? {
             IsolateWith(_) => IsolateWith(places),
             Operator(task, _) => Operator(task, places),
-            blow => blow,
+            fault => fault,
         };
         Some(Strike {
             wait_us: random.random_range(0..=longest_wait_us),
             moment: *moments.choose(random)?,
-            blow,
+            fault,
             lasts_us: longest_us.map(|longest_us| random.random_range(0..longest_us)),
         })
     };

@@ -7,14 +7,14 @@ use protocol_core::simulation::{Seen, Witness};
 use protocol_core::{ReplicaId, Time};
 
 use super::event::Event;
-use super::history::{Entry, Happened};
-use super::invariants::{Broken, Invariants};
+use super::history::{Entry, EntryKind};
+use super::invariants::{BlamedViolation, Invariants};
 use super::outcome::{Promise, Violation};
-use super::running::{Named, Running};
+use super::running::{NamedSchedule, RunningSchedule};
 use super::situation::Situation;
 
 /// A history ends after this many entries, which take some tens of megabytes.
-pub(super) const MOST_ENTRIES: usize = 300_000;
+pub(super) const MAX_ENTRIES: usize = 300_000;
 
 /// The part of a run that is responsible for a violation.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -41,7 +41,7 @@ pub(super) struct Watch {
     /// The situation at each moment with faults, up to the first violation.
     pub(super) situations: Vec<(Time, Situation)>,
     /// The schedule's registration with the watchdog, while replicas run.
-    pub(super) running: Option<Arc<Running>>,
+    pub(super) running: Option<Arc<RunningSchedule>>,
 }
 
 impl Watch {
@@ -63,58 +63,58 @@ impl Watch {
     }
 
     /// Lets a watchdog see whether the replicas hang under this schedule.
-    pub(super) fn of_schedule(self, schedule: impl FnOnce() -> Named) -> Watch {
-        Watch { running: Running::begin(schedule, &self.witness), ..self }
+    pub(super) fn with_hang_detection(self, schedule: impl FnOnce() -> NamedSchedule) -> Watch {
+        Watch { running: RunningSchedule::register(schedule, &self.witness), ..self }
     }
 
     /// Checks the steps that replicas took since the last call.
-    pub(super) fn catch_up(&mut self) {
-        self.running.iter().for_each(|running| running.has_returned());
+    pub(super) fn check_new_steps(&mut self) {
+        self.running.iter().for_each(|running| running.record_progress());
         for seen in self.witness.take() {
             let broken = self.invariants.as_mut().and_then(|invariants| invariants.check(&seen).err());
-            self.note(seen.at, || Happened::Step(seen.replica, seen.step));
-            if let Some(Broken { violation, culprits }) = broken {
-                self.blame(violation.promise, violation.what, Blame::Steps(culprits));
+            self.record(seen.at, || EntryKind::Step(seen.replica, seen.step));
+            if let Some(BlamedViolation { violation, culprits }) = broken {
+                self.add_blamed_violation(violation.promise, violation.what, Blame::Steps(culprits));
             }
         }
     }
 
     /// Adds an entry to the history, if one is kept.
-    pub(super) fn note(&mut self, at: Time, what: impl FnOnce() -> Happened) {
-        let is_open = |history: &&mut Vec<Entry>| self.violations.is_empty() && history.len() < MOST_ENTRIES;
+    pub(super) fn record(&mut self, at: Time, what: impl FnOnce() -> EntryKind) {
+        let is_open = |history: &&mut Vec<Entry>| self.violations.is_empty() && history.len() < MAX_ENTRIES;
         if let Some(history) = self.history.as_mut().filter(is_open) {
             history.push(Entry { at, what: what() });
         }
     }
 
     /// Records an event and the situation before it. Events of one instant share an entry.
-    pub(super) fn note_event(&mut self, at: Time, event: Event, before: Situation) {
+    pub(super) fn record_event(&mut self, at: Time, event: Event, before: Situation) {
         if self.violations.is_empty() && self.situations.last().is_none_or(|(then, _)| *then != at) {
             self.situations.push((at, before));
         }
         match self.history.as_mut().and_then(|history| history.last_mut()) {
-            Some(Entry { at: then, what: Happened::Events(events) })
+            Some(Entry { at: then, what: EntryKind::Events(events) })
                 if *then == at && self.violations.is_empty() =>
             {
                 events.push(event);
             }
-            _ => self.note(at, || Happened::Events(vec![event])),
+            _ => self.record(at, || EntryKind::Events(vec![event])),
         }
     }
 
-    pub(super) fn breaks(&self, promise: Promise) -> bool {
+    pub(super) fn is_violated(&self, promise: Promise) -> bool {
         self.violations.iter().any(|violation| violation.promise == promise)
     }
 
-    pub(super) fn break_promise(&mut self, promise: Promise, what: String) {
-        self.blame(promise, what, Blame::Nobody);
+    pub(super) fn add_violation(&mut self, promise: Promise, what: String) {
+        self.add_blamed_violation(promise, what, Blame::Nobody);
     }
 
-    pub(super) fn blame(&mut self, promise: Promise, what: String, blame: Blame) {
+    pub(super) fn add_blamed_violation(&mut self, promise: Promise, what: String, blame: Blame) {
         if self.violations.is_empty() {
             self.blame = blame;
         }
-        if !self.breaks(promise) {
+        if !self.is_violated(promise) {
             self.violations.push(Violation { promise, what });
         }
     }

@@ -9,20 +9,20 @@ use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-use super::event::{Event, Timed};
+use super::event::{Event, TimedEvent};
 use super::memory;
 use super::operator::Task;
-use super::strike::{Blow, Moment};
+use super::strike::{StrikeFault, Moment};
 use super::timeline::{Ending, Plan, Timeline, Variation};
 
 /// The stream of random numbers that other schedules do not use.
-const STREAM: u64 = 5;
+const WIDE_STREAM: u64 = 5;
 /// One seed in this many is a long run. A long run takes as long as hundreds of other schedules, and is nearly the same
 /// for every seed.
 const ONE_LONG_RUN_IN: u64 = 1_000;
 pub(super) const FIRST_LONG_RUN: u64 = 99;
 /// The fewest voters that remain beside permanent learners. With fewer, the other voters could not elect a leader.
-const FEWEST_VOTERS: usize = 3;
+const MIN_VOTERS: usize = 3;
 /// The time at which replicas become learners, after the first election.
 const LEARNERS_FROM_US: u64 = 100_000;
 /// Long enough for the other voters to elect a leader and to commit, while reads still reach the old one.
@@ -41,14 +41,14 @@ impl Timeline {
         seed: u64,
     ) -> Timeline {
         let descriptor = protocol.descriptor();
-        if is_long_run(seed) && memory::why_unchecked(protocol).is_none() {
+        if is_long_run(seed) && memory::skip_reason(protocol).is_none() {
             let replicas = replicas.unwrap_or(descriptor.size_for(Plan::default().replicas));
             let nothing = Plan { seed, replicas, commands: 0, horizon_ms: 0, fifo, ..Plan::default() };
             let variation = Variation { is_wide: true, ending: Ending::LongRun, ..Variation::default() };
             return Timeline { variation: Some(variation), ..Timeline::draw(&nothing) };
         }
         let mut random = ChaCha8Rng::seed_from_u64(seed);
-        random.set_stream(STREAM);
+        random.set_stream(WIDE_STREAM);
         let mut timeline =
             Timeline { seed, ..Timeline::varied(protocol, settings, (replicas, fifo), random.random()) };
         let variation = timeline.variation.get_or_insert_default();
@@ -64,10 +64,10 @@ impl Timeline {
             drawn.extend(value.map(|&value| (tunable.name.into(), value)));
         }
         let can_keep_learners =
-            descriptor.lists(&Change::LASTING_LEARNERS) && timeline.replicas > FEWEST_VOTERS;
+            descriptor.lists(&Change::LASTING_LEARNERS) && timeline.replicas > MIN_VOTERS;
         if can_keep_learners && random.random_bool(0.4) {
             drawn.insert(Change::LASTING_LEARNERS.name.into(), 1.0);
-            let learners = random.random_range(1..=timeline.replicas - FEWEST_VOTERS);
+            let learners = random.random_range(1..=timeline.replicas - MIN_VOTERS);
             timeline.keep_learners(learners as u32);
             if descriptor.lists(&Operation::READ_PERCENT_OF_LOG) && random.random_bool(0.5) {
                 drawn.insert(Operation::READ_PERCENT_OF_LOG.name.into(), 50.0);
@@ -87,22 +87,22 @@ impl Timeline {
         self.events.retain(|timed| !matches!(timed.event, Event::Operator(task, _) if changes_members(task)));
         let last = ReplicaId::all(self.replicas).skip(self.replicas - learners as usize);
         self.events.extend(
-            last.map(|id| Timed { at_us: LEARNERS_FROM_US, event: Event::Operator(Task::Remove, id) }),
+            last.map(|id| TimedEvent { at_us: LEARNERS_FROM_US, event: Event::Operator(Task::Remove, id) }),
         );
         self.events.sort_by_key(|timed| timed.at_us);
         self.strikes
-            .retain(|strike| !matches!(strike.blow, Blow::Operator(task, _) if changes_members(task)));
+            .retain(|strike| !matches!(strike.fault, StrikeFault::Operator(task, _) if changes_members(task)));
         self.strikes
             .iter_mut()
             .skip(1)
             .step_by(2)
-            .for_each(|strike| strike.blow = Blow::IsolateWithLast(learners));
+            .for_each(|strike| strike.fault = StrikeFault::IsolateWithLast(learners));
     }
 
     /// Keeps only the strikes that cut a replica off with the learners, aims them at the leader, and makes each outlast
     /// an election.
     fn outlast_elections(&mut self) {
-        self.strikes.retain(|strike| matches!(strike.blow, Blow::IsolateWithLast(_)));
+        self.strikes.retain(|strike| matches!(strike.fault, StrikeFault::IsolateWithLast(_)));
         for (index, strike) in self.strikes.iter_mut().enumerate() {
             let after_us = if index == 0 { 2 * LEARNERS_FROM_US } else { LONG_CUT_US };
             (strike.wait_us, strike.moment, strike.lasts_us) = (after_us, Moment::Commit, Some(LONG_CUT_US));

@@ -14,14 +14,14 @@ use consensus_bench_table::quantity::counted;
 use serde::Serialize;
 
 use super::exit_code_of;
-use crate::repeat::VARIES;
+use crate::repeat::NOT_DETERMINISTIC_PREFIX;
 use crate::{Case, EXTENSION, Effort, Explained, ExploreError, FINDINGS, Hang, Search, Survey, Violation};
 
-const EFFORT: Effort = Effort { runs: 1_500, events: 20_000_000 };
+const SHRINK_EFFORT: Effort = Effort { runs: 1_500, events: 20_000_000 };
 
 /// The files and the story that explain a finding.
 #[derive(Serialize)]
-pub(super) struct Files {
+pub(super) struct FindingFiles {
     schedule: PathBuf,
     /// The cluster size of the schedule.
     replicas: usize,
@@ -32,7 +32,7 @@ pub(super) struct Files {
 }
 
 #[derive(Serialize)]
-struct Replayed<'a> {
+struct ReplayReport<'a> {
     protocol: &'a str,
     violations: Vec<Violation>,
     /// Whether the run was cut off at the event limit.
@@ -40,7 +40,7 @@ struct Replayed<'a> {
     /// The first difference from the situations that the file records.
     other_situation: Option<String>,
     #[serde(flatten)]
-    files: Files,
+    files: FindingFiles,
 }
 
 /// Explains the first finding of each kind. All schedules are written before shrinking starts, so that Ctrl-C loses
@@ -49,14 +49,14 @@ pub(super) fn explain(
     search: &Search<'_>,
     registration: &Registration,
     survey: &mut Survey,
-    tell: &dyn Fn(&str),
-) -> Result<BTreeMap<u64, Files>, Failure> {
+    print_text: &dyn Fn(&str),
+) -> Result<BTreeMap<u64, FindingFiles>, Failure> {
     let (firsts, mut all) = (survey.first_of_each_kind(), BTreeMap::new());
     for finding in firsts.iter().map(|&index| &survey.report.findings[index]) {
         let Ok(case) = stoppable(None, || search.case(finding.seed)) else { continue };
         let schedule = case.path_in(&store().home.join(FINDINGS));
         case.write(&schedule, &finding.violations)?;
-        all.insert(finding.seed, Files::unexplained(&case, schedule));
+        all.insert(finding.seed, FindingFiles::schedule_only(&case, schedule));
     }
     for index in firsts {
         let seed = survey.report.findings[index].seed;
@@ -65,40 +65,40 @@ pub(super) fn explain(
         let progress =
             |size| line.set_message(format!("shrinking seed {seed}: {size} faults and commands are left"));
         let work = || {
-            let Some(case) = search.shrink((&mut *survey, index), EFFORT, progress)? else { return Ok(None) };
+            let Some(case) = search.shrink((&mut *survey, index), SHRINK_EFFORT, progress)? else { return Ok(None) };
             case.run(registration).map(|explained| Some((case.with_situations_of(&explained), explained)))
         };
         let shrunk = stoppable(None, work).unwrap_or(Ok(None));
         line.finish_and_clear();
         match shrunk.map_err(|error| Failure::of(search.name, error))? {
-            Some((_, explained)) if explained.violations.is_empty() => tell(&format!(
+            Some((_, explained)) if explained.violations.is_empty() => print_text(&format!(
                 "\nseed {seed}, not shrunk: the smaller schedule passes in a new process, so the program keeps state between its \
                  replicas or has damaged its memory. The file has the whole schedule, which may pass for the same reason"
             )),
             Some((case, explained)) => {
                 case.write(&files.schedule, &explained.violations)?;
-                *files = Files::of(&case, &explained, &files.schedule, &files.schedule)?;
+                *files = FindingFiles::write(&case, &explained, &files.schedule, &files.schedule)?;
                 let (faults, commands) = case.counts();
-                tell(&format!(
+                print_text(&format!(
                     "\nseed {seed}, shrunk to {} and {}:",
                     counted(faults, "fault"),
                     counted(commands, "command")
                 ));
-                tell(&files.in_words(&explained));
+                print_text(&files.describe(&explained));
             }
             None => {
                 let last = survey.report.findings[index].violations.last();
-                tell(&format!(
+                print_text(&format!(
                     "\nseed {seed}, not shrunk: {}",
                     last.map(Violation::to_string).unwrap_or_default()
                 ));
-                if last.is_some_and(|last| last.what.starts_with(VARIES)) {
+                if last.is_some_and(|last| last.what.starts_with(NOT_DETERMINISTIC_PREFIX)) {
                     continue;
                 }
             }
         }
         let (name, path) = (search.name, as_typed(&files.schedule.to_string_lossy()));
-        tell(&with_own_command(format!(
+        print_text(&with_own_command(format!(
             "replay: cargo consensus-bench explore --protocol {name} --replay {path}"
         )));
     }
@@ -152,7 +152,7 @@ pub(super) fn replay(
             stem += &format!("-on-{}", name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"));
         }
         let beside = store().home.join(FINDINGS).join(format!("{stem}.{EXTENSION}"));
-        let files = Files::of(&Case { protocol: name.clone(), ..case.clone() }, &explained, path, &beside)?;
+        let files = FindingFiles::write(&Case { protocol: name.clone(), ..case.clone() }, &explained, path, &beside)?;
         match (format, explained.violations.is_empty(), explained.is_cut_off) {
             (Format::Json, ..) => {}
             (_, true, false) => match &explained.other_situation {
@@ -164,11 +164,11 @@ pub(super) fn replay(
                 ),
             },
             (_, true, true) => say!("{name}: no verdict: {}", Survey::why_undecided()),
-            (_, false, _) => say!("{name}:\n{}", files.in_words(&explained)),
+            (_, false, _) => say!("{name}:\n{}", files.describe(&explained)),
         }
         let undecided = explained.is_cut_off && explained.violations.is_empty();
         let Explained { violations, other_situation, .. } = explained;
-        all.push(Replayed { protocol: name, violations, undecided, other_situation, files });
+        all.push(ReplayReport { protocol: name, violations, undecided, other_situation, files });
     }
     if format == Format::Json {
         say!("{}", serde_json::to_string_pretty(&all)?);
@@ -177,20 +177,20 @@ pub(super) fn replay(
     Ok(exit_code_of(all.iter().flat_map(|one| &one.violations)).or(undecided).unwrap_or(EXIT_OK))
 }
 
-impl Files {
-    fn unexplained(case: &Case, schedule: PathBuf) -> Files {
-        let (replicas, settings) = case.cluster();
-        Files { schedule, replicas, settings, diagram: None, trace: None, story: Vec::new() }
+impl FindingFiles {
+    fn schedule_only(case: &Case, schedule: PathBuf) -> FindingFiles {
+        let (replicas, settings) = case.size_and_settings();
+        FindingFiles { schedule, replicas, settings, diagram: None, trace: None, story: Vec::new() }
     }
 
     /// Writes the diagram and the trace under the name `beside`, which is independent of the path `schedule`.
-    fn of(case: &Case, explained: &Explained, schedule: &Path, beside: &Path) -> Result<Files, Failure> {
+    fn write(case: &Case, explained: &Explained, schedule: &Path, beside: &Path) -> Result<FindingFiles, Failure> {
         let written = explained.write(case, beside)?;
         let (diagram, trace) = written.map(|written| (written.diagram, written.trace)).unzip();
-        Ok(Files { diagram, trace, story: explained.story(), ..Files::unexplained(case, schedule.into()) })
+        Ok(FindingFiles { diagram, trace, story: explained.story(), ..FindingFiles::schedule_only(case, schedule.into()) })
     }
 
-    fn in_words(&self, explained: &Explained) -> String {
+    fn describe(&self, explained: &Explained) -> String {
         let violation = explained.violations.iter().take(1).map(|violation| format!("  {violation}"));
         let paths = [("diagram", &self.diagram), ("trace", &self.trace)].into_iter();
         let paths = paths

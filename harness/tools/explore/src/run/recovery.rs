@@ -4,34 +4,34 @@ use std::time::Duration;
 
 use protocol_core::{CommandId, Fault, Order, ReplicaId};
 
-use super::{LOOK_EVERY, Run, STRETCH};
+use super::{OBSERVE_INTERVAL, Run, BUDGET_PERIOD};
 use crate::event::Event;
 use crate::outcome::{ExploreError, Promise};
 use crate::timeline::Timeline;
 
 /// Virtual time after the last fault within which every replica must have caught up and answer.
-const RECOVERY: Duration = Duration::from_secs(60);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of probes, which are commands sent after the last fault.
 const PROBES: u64 = 3;
 /// The pause before the first probe, which gives the cluster time to elect a leader.
-const CALM: Duration = Duration::from_secs(1);
+const PROBE_DELAY: Duration = Duration::from_secs(1);
 /// The number of probes for registers, where only a read shows the final value of a key.
 const REGISTER_PROBES: u64 = 16;
 
 impl Run<'_> {
     /// Crashes as many replicas as may fail, the leader first, and ends all other faults. The remaining replicas must
     /// answer new commands. Returns whether the check reached a verdict.
-    pub(super) fn keep_bare_majority(
+    pub(super) fn check_bare_majority(
         &mut self,
         schedule: &Timeline,
         tolerates: impl Fn(usize) -> usize,
     ) -> Result<bool, ExploreError> {
         let byzantine = schedule.byzantine();
         // It is unknown which of the operator's membership changes have taken effect by now.
-        let may_fail = tolerates(schedule.replicas).min(tolerates(self.operator.fewest_members()));
+        let may_fail = tolerates(schedule.replicas).min(tolerates(self.operator.min_members()));
         let mut up = Vec::from_iter(ReplicaId::all(schedule.replicas));
         up.rotate_left((schedule.seed % schedule.replicas as u64) as usize);
-        let leader = self.look().leader;
+        let leader = self.observe().leader;
         // Until a cluster has committed something, its first replica may be the only one that knows the members.
         let founder = self.acknowledged.is_empty().then_some(ReplicaId(0));
         up.sort_by_key(|id| (byzantine.contains(id), Some(*id) == founder, Some(*id) != leader));
@@ -39,17 +39,17 @@ impl Run<'_> {
         if away.is_empty() || self.order == Order::Set {
             return Ok(true);
         }
-        away.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Crash(id))))?;
-        self.act(Event::Fault(Fault::Heal))?;
-        up.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Resume(id))))?;
-        let mut end = self.simulation.now() + RECOVERY;
-        let (mut probe_at, mut pause) = (self.simulation.now() + CALM, CALM);
+        away.iter().try_for_each(|&id| self.apply_event(Event::Fault(Fault::Crash(id))))?;
+        self.apply_event(Event::Fault(Fault::Heal))?;
+        up.iter().try_for_each(|&id| self.apply_event(Event::Fault(Fault::Resume(id))))?;
+        let mut end = self.simulation.now() + RECOVERY_TIMEOUT;
+        let (mut probe_at, mut pause) = (self.simulation.now() + PROBE_DELAY, PROBE_DELAY);
         let (mut rounds, mut progress, mut extensions) = (Vec::new(), self.progress(), 0);
         while !self.is_at_limit() && self.watch.violations.is_empty() {
             // Restart replicas that learn only now that a flush had failed.
-            up.iter().try_for_each(|&id| self.act(Event::Fault(Fault::Restart(id))))?;
-            self.simulation.run_until(self.simulation.now() + 10 * LOOK_EVERY);
-            let (leader, now) = (self.look().leader.filter(|id| up.contains(id)), self.simulation.now());
+            up.iter().try_for_each(|&id| self.apply_event(Event::Fault(Fault::Restart(id))))?;
+            self.simulation.run_until(self.simulation.now() + 10 * OBSERVE_INTERVAL);
+            let (leader, now) = (self.observe().leader.filter(|id| up.contains(id)), self.simulation.now());
             let is_answered =
                 |first: &u64| (*first..first + PROBES).all(|id| self.acknowledged.contains(CommandId(id)));
             if rounds.iter().any(is_answered) {
@@ -64,7 +64,7 @@ impl Run<'_> {
             // With tiny batches on bad links, earlier commands can take longer, and clients repeat them faster than
             // they commit.
             if now >= end && std::mem::replace(&mut progress, self.progress()) != progress {
-                (end, extensions) = (now + RECOVERY, extensions + 1);
+                (end, extensions) = (now + RECOVERY_TIMEOUT, extensions + 1);
             } else if now >= end && extensions > 1 {
                 // The cluster was still making progress after the first period. A new leader commits nothing until it
                 // has replicated that backlog.
@@ -72,9 +72,9 @@ impl Run<'_> {
             } else if now >= end {
                 let down = Vec::from_iter(away.iter().map(ReplicaId::to_string)).join(", ");
                 let what = format!(
-                    "a bare majority answered no new commands in {RECOVERY:?}; down: {down}, and all other faults have ended"
+                    "a bare majority answered no new commands in {RECOVERY_TIMEOUT:?}; down: {down}, and all other faults have ended"
                 );
-                self.watch.break_promise(Promise::Liveness, what);
+                self.watch.add_violation(Promise::Liveness, what);
             }
         }
         Ok(true)
@@ -82,39 +82,39 @@ impl Run<'_> {
 
     /// Returns the number of acknowledged commands, and the most commands that any replica has applied.
     fn progress(&mut self) -> (u64, Option<u64>) {
-        let applied = self.look().replicas.iter().map(|replica| replica.delivered).max();
+        let applied = self.observe().replicas.iter().map(|replica| replica.delivered).max();
         (self.acknowledged.len(), applied)
     }
 
     /// Ends all faults, and waits until commands are answered and all replicas have caught up. Returns whether the
     /// check reached a verdict within the event limit.
     pub(super) fn recover(&mut self, schedule: &Timeline) -> Result<bool, ExploreError> {
-        self.act(Event::Fault(Fault::Heal))?;
+        self.apply_event(Event::Fault(Fault::Heal))?;
         self.operator.add_all();
         for replica in ReplicaId::all(schedule.replicas) {
-            self.act(Event::Fault(Fault::Resume(replica)))?;
-            self.act(Event::Fault(Fault::Restart(replica)))?;
+            self.apply_event(Event::Fault(Fault::Resume(replica)))?;
+            self.apply_event(Event::Fault(Fault::Restart(replica)))?;
         }
-        let (mut end, mut progress) = (self.simulation.now() + RECOVERY, None);
-        self.run_until(self.simulation.now() + CALM)?;
+        let (mut end, mut progress) = (self.simulation.now() + RECOVERY_TIMEOUT, None);
+        self.run_until(self.simulation.now() + PROBE_DELAY)?;
         let mut first_probe = self.submitted;
         let probes = if self.order.shows_in_logs() { PROBES } else { REGISTER_PROBES };
         (0..probes).for_each(|_| self.submit(self.simulation.now()));
-        let mut probe_again = self.simulation.now() + CALM;
+        let mut probe_again = self.simulation.now() + PROBE_DELAY;
         loop {
             // Restart replicas that learn only now that a flush had failed. Stop after a health violation, because a
             // replica that can't restart would be retried for ever.
             let all = ReplicaId::all(schedule.replicas);
-            for replica in all.filter(|_| !self.watch.breaks(Promise::Health)).collect::<Vec<_>>() {
-                self.act(Event::Fault(Fault::Restart(replica)))?;
+            for replica in all.filter(|_| !self.watch.is_violated(Promise::Health)).collect::<Vec<_>>() {
+                self.apply_event(Event::Fault(Fault::Restart(replica)))?;
             }
-            let observation = self.look();
+            let observation = self.observe();
             let mut replicas = observation.replicas.iter().filter(|replica| !replica.corrupted);
             let delivered = replicas.clone().next().map_or(0, |replica| replica.delivered);
             let probes = first_probe..self.submitted;
             let missing = probes.clone().filter(|&id| !self.acknowledged.contains(CommandId(id))).count();
             let level = self.order != Order::Total || replicas.all(|replica| replica.delivered == delivered);
-            let are_members = self.operator.follow_up(&observation, &mut *self.simulation);
+            let are_members = self.operator.request_members(&observation, &mut *self.simulation);
             if missing == 0 && level && are_members {
                 return Ok(true);
             }
@@ -126,7 +126,7 @@ impl Run<'_> {
                 // With tiny batches on bad links, catching up can take longer.
                 if schedule.variation.is_some() && progress.replace(counts.clone()).as_ref() != Some(&counts)
                 {
-                    end = end + STRETCH;
+                    end = end + BUDGET_PERIOD;
                     continue;
                 }
                 let unanswered = match missing {
@@ -137,18 +137,18 @@ impl Run<'_> {
                     ),
                 };
                 let what = format!(
-                    "{RECOVERY:?} after all faults ended {unanswered} replicas applied {counts:?} commands{}",
+                    "{RECOVERY_TIMEOUT:?} after all faults ended {unanswered} replicas applied {counts:?} commands{}",
                     if are_members { "" } else { "; not all replicas have rejoined" }
                 );
-                self.watch.break_promise(Promise::Liveness, what);
+                self.watch.add_violation(Promise::Liveness, what);
                 return Ok(true);
             }
             if self.order == Order::Set && self.simulation.now() >= probe_again {
                 first_probe = self.submitted;
                 (0..PROBES).for_each(|_| self.submit(self.simulation.now()));
-                probe_again = self.simulation.now() + CALM;
+                probe_again = self.simulation.now() + PROBE_DELAY;
             }
-            self.simulation.run_until(self.simulation.now() + LOOK_EVERY);
+            self.simulation.run_until(self.simulation.now() + OBSERVE_INTERVAL);
         }
     }
 }

@@ -10,12 +10,12 @@ use crate::timeline::Timeline;
 impl Run<'_> {
     /// Runs the final checks and returns the outcome. The violations are collected in the watch, not in the outcome.
     pub(super) fn judge(&mut self, schedule: &Timeline, is_cut_off: bool) -> Outcome {
-        self.watch.catch_up();
+        self.watch.check_new_steps();
         let (mut logs, observation) = (self.simulation.audit(), self.simulation.observe());
         // A restart makes a Byzantine replica honest, and its library may then complain about messages that the replica
         // itself had sent.
         let byzantine = schedule.byzantine();
-        logs.retain(|(id, log)| !(byzantine.contains(id) && breaks_rules(log)));
+        logs.retain(|(id, log)| !(byzantine.contains(id) && has_violations(log)));
         self.check_end(&logs, &observation, is_cut_off);
         let digest =
             |digest: u64, replica: &ReplicaStatus| digest.rotate_left(7) ^ replica.digest ^ replica.delivered;
@@ -30,11 +30,11 @@ impl Run<'_> {
     fn check_end(&mut self, logs: &[(ReplicaId, AppliedLog)], observation: &Observation, is_cut_off: bool) {
         // In a run that was cut off, replicas may be down or behind because of a fault that had not ended.
         if let Some(what) = safety::stopped(observation).filter(|_| !is_cut_off) {
-            self.watch.break_promise(Promise::Health, what);
+            self.watch.add_violation(Promise::Health, what);
         }
         if let Some(mut registers) = self.registers.take() {
             for what in registers.broken() {
-                self.watch.break_promise(Promise::Linearizability, what);
+                self.watch.add_violation(Promise::Linearizability, what);
             }
         }
         let acknowledged = if is_cut_off { IdSet::default() } else { self.acknowledged.clone() };
@@ -42,7 +42,7 @@ impl Run<'_> {
         // Replicas that only lack the end of the log have lost nothing. That is a stall, which is already reported.
         let safety = match safety::check_unless_behind(logs, observation, &claims) {
             Ok(safety) => safety,
-            Err(_) if self.watch.breaks(Promise::Liveness) || self.watch.breaks(Promise::Health) => return,
+            Err(_) if self.watch.is_violated(Promise::Liveness) || self.watch.is_violated(Promise::Health) => return,
             Err(_) => safety::check(logs, observation, &claims),
         };
         if safety.violations.is_empty() {
@@ -51,30 +51,30 @@ impl Run<'_> {
         let what = safety.violations.join("; ");
         let mut known = false;
         for (promise, broken) in [
-            (Promise::Agreement, parted(logs)),
-            (Promise::Validity, logs.iter().any(|(_, log)| invents(log, self.submitted))),
-            (Promise::Integrity, safety.applied_twice > 0 || logs.iter().any(|(_, log)| breaks_rules(log))),
+            (Promise::Agreement, have_diverged(logs)),
+            (Promise::Validity, logs.iter().any(|(_, log)| has_unsent_command(log, self.submitted))),
+            (Promise::Integrity, safety.applied_twice > 0 || logs.iter().any(|(_, log)| has_violations(log))),
             (Promise::Durability, safety.lost > 0),
         ] {
             if broken {
                 known = true;
-                self.watch.break_promise(promise, what.clone());
+                self.watch.add_violation(promise, what.clone());
             }
         }
         if !known {
-            self.watch.break_promise(Promise::Integrity, what);
+            self.watch.add_violation(Promise::Integrity, what);
         }
     }
 }
 
-fn parted(logs: &[(ReplicaId, AppliedLog)]) -> bool {
+fn have_diverged(logs: &[(ReplicaId, AppliedLog)]) -> bool {
     logs.iter().any(|(_, log)| logs.iter().any(|(_, other)| log.agrees_with(other).is_err()))
 }
 
-fn invents(log: &AppliedLog, submitted: u64) -> bool {
+fn has_unsent_command(log: &AppliedLog, submitted: u64) -> bool {
     log.ids().difference(&IdSet::default()).any(|id| id.0 >= submitted)
 }
 
-fn breaks_rules(log: &AppliedLog) -> bool {
+fn has_violations(log: &AppliedLog) -> bool {
     !log.violations().is_empty()
 }
