@@ -21,8 +21,9 @@ pub struct Call {
 /// otherwise only the newest run.
 pub(crate) fn newest_runs(store: &Store) -> Vec<String> {
     let newest = store.latest().map(|run| run.run_id).ok();
-    let of_call =
-        read_last_record(store).map(|record| record.runs).filter(|runs| newest.is_some_and(|one| runs.contains(&one)));
+    let of_call = read_last_record(store)
+        .map(|record| record.runs)
+        .filter(|runs| newest.is_some_and(|one| runs.contains(&one)));
     let mut runs = of_call.unwrap_or_default();
     runs.retain(|run| store.home.join(run).join(RESULTS_FILE).is_file());
     if runs.is_empty() { vec!["latest".into()] } else { runs }

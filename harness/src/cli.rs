@@ -243,7 +243,8 @@ pub fn main_with_flags<Flags: clap::Args>(
     suite: impl FnOnce(Vec<Flags>) -> Result<Suite, String>,
 ) -> ExitCode {
     if std::env::var_os(child::VARIABLE).is_some() {
-        return suite(Vec::new()).map_or_else(|error| report_failure(Failure::usage(error)), |suite| main(&suite));
+        return suite(Vec::new())
+            .map_or_else(|error| report_failure(Failure::usage(error)), |suite| main(&suite));
     }
     let definition = with_flags::<Flags>(definition(has_server_preset()));
     let matches = definition.clone().get_matches();

@@ -162,7 +162,8 @@ impl Document {
         version_in: impl Fn(V) -> u64,
     ) -> Result<T, FileError> {
         let text = &*to_utf_8(text).map_err(|reason| FileError::NotJson { path: path.into(), reason })?;
-        let unread = |error| self.wrong_kind(path, text).unwrap_or_else(|| self.parse_error(path, text, &error));
+        let unread =
+            |error| self.wrong_kind(path, text).unwrap_or_else(|| self.parse_error(path, text, &error));
         let found = version_in(serde_json::from_slice(text).map_err(unread)?);
         if found > u64::from(self.version) {
             // Each kind of file has its own version numbers, so check the kind first.

@@ -108,8 +108,7 @@ pub fn short_digest(identity: &str) -> String {
 pub fn calibrate_fsync(folder: &Path) -> std::io::Result<FsyncCalibration> {
     let path = folder.join("fsync-calibration");
     let mut file = OpenOptions::new().create(true).append(true).open(&path)?;
-    let mut times =
-        Histogram::<u64>::new_with_bounds(1, MAX_FLUSH_NS, 3).map_err(std::io::Error::other)?;
+    let mut times = Histogram::<u64>::new_with_bounds(1, MAX_FLUSH_NS, 3).map_err(std::io::Error::other)?;
     for _ in 0..CALIBRATION_FLUSHES {
         let started = Instant::now();
         file.write_all(&[0; 256])?;

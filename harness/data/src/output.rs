@@ -163,8 +163,9 @@ mod tests {
     #[test]
     fn hints_have_the_command_that_was_called() {
         let usual = "cargo consensus-bench";
-        let hint =
-            |called, own, known| substitute_command(called, own, known, "`cargo consensus-bench run` makes one".into());
+        let hint = |called, own, known| {
+            substitute_command(called, own, known, "`cargo consensus-bench run` makes one".into())
+        };
         assert_eq!(
             hint("target/release/consensus-bench", usual, true),
             "`cargo consensus-bench run` makes one"

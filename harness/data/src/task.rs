@@ -286,7 +286,10 @@ pub(crate) mod tests {
             assert!(found.ends_with(expected), "{found}");
         }
         let groups = |count| Row { work: Work::Groups { counts: vec![count] }, ..usual.clone() };
-        assert_eq!(task_difference(&groups(1), &groups(2)).unwrap(), "its events or sizes differ: groups[0] 1 ≠ 2");
+        assert_eq!(
+            task_difference(&groups(1), &groups(2)).unwrap(),
+            "its events or sizes differ: groups[0] 1 ≠ 2"
+        );
     }
 
     #[test]
@@ -298,7 +301,10 @@ pub(crate) mod tests {
             row
         };
         assert_eq!(task_difference(&reading(Family::Raft, None), &reading(Family::Raft, Some(0.0))), None);
-        assert_eq!(task_difference(&reading(Family::Quorum, None), &reading(Family::Quorum, Some(50.0))), None);
+        assert_eq!(
+            task_difference(&reading(Family::Quorum, None), &reading(Family::Quorum, Some(50.0))),
+            None
+        );
         let found = task_difference(&reading(Family::Raft, None), &reading(Family::Raft, Some(50.0)));
         assert_eq!(found.unwrap(), "its share of reads differs: read_percent 0 ≠ 50");
     }

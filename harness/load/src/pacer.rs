@@ -19,7 +19,8 @@ impl Pacer {
         minimise_timer_slack();
         #[cfg(target_os = "linux")]
         {
-            let (epoch, epoch_on_monotonic) = synchronise_clocks(|| (monotonic(), Instant::now(), monotonic()));
+            let (epoch, epoch_on_monotonic) =
+                synchronise_clocks(|| (monotonic(), Instant::now(), monotonic()));
             Pacer { epoch, epoch_on_monotonic }
         }
         #[cfg(not(target_os = "linux"))]

@@ -45,7 +45,8 @@ impl Workload {
     /// Creates the workload that `settings` define for a protocol.
     pub fn of(protocol: &Descriptor, settings: &Settings, payload_bytes: usize) -> Workload {
         // The clients of servers truncate payloads by the same rule, even for programs that submit commands themselves.
-        let applied_sizes = if settings.get(&Operation::SIZES) != 0.0 { PayloadSizes::Varied } else { PayloadSizes::Equal };
+        let applied_sizes =
+            if settings.get(&Operation::SIZES) != 0.0 { PayloadSizes::Varied } else { PayloadSizes::Equal };
         Workload {
             sizes: if protocol.lists(&Operation::SIZES) { PayloadSizes::Equal } else { applied_sizes },
             applied_sizes,
@@ -100,7 +101,8 @@ impl Workload {
         let (id, bytes, digest) = log.sample()?;
         let sent = self.applied_sizes.payload_of(id, &self.payload);
         let is_sealed = self.may_be_sealed && bytes > sent.len();
-        (!is_sealed && Command::new(id, sent).digest() != digest).then(|| describe_payload_mismatch(id, bytes, sent.len()))
+        (!is_sealed && Command::new(id, sent).digest() != digest)
+            .then(|| describe_payload_mismatch(id, bytes, sent.len()))
     }
 
     /// Describes the violation if the payload of `applied` differs from the payload that the client sent.

@@ -51,6 +51,10 @@ impl Program {
             }
         };
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        Ok(CommandOutput { output: text(&ended.stdout), errors: text(&ended.stderr), code: ended.status.code() })
+        Ok(CommandOutput {
+            output: text(&ended.stdout),
+            errors: text(&ended.stderr),
+            code: ended.status.code(),
+        })
     }
 }

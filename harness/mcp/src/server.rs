@@ -15,7 +15,7 @@ use serde_json::Value;
 use tokio::sync::Mutex;
 use tokio::sync::watch::Receiver;
 
-use crate::program::{Program, CommandOutput};
+use crate::program::{CommandOutput, Program};
 use crate::tools::{COMMANDS, Command};
 
 /// The URI prefix of a run, which is followed by the run's id.

@@ -74,7 +74,11 @@ pub(crate) const COMMANDS: [Command; 9] = [
                 same load.",
         leading_arguments: &["run", "--quiet"],
         arguments: &[
-            required("scenarios", ArgumentKind::ListFlag("--scenario"), "Names of scenarios, as shown by `list`"),
+            required(
+                "scenarios",
+                ArgumentKind::ListFlag("--scenario"),
+                "Names of scenarios, as shown by `list`",
+            ),
             optional("protocols", ArgumentKind::ListFlag("--protocol"), PROTOCOLS_HELP),
             optional("save", ArgumentKind::Flag("--save"), "Keeps the results as a baseline with this name"),
             optional("settings", ArgumentKind::Settings, "Values for tunables, by name"),
@@ -164,7 +168,11 @@ pub(crate) const COMMANDS: [Command; 9] = [
         arguments: &[
             optional("protocol", ArgumentKind::Flag("--protocol"), "Only results of this protocol"),
             optional("scenario", ArgumentKind::Flag("--scenario"), "Only results of this scenario"),
-            optional("since", ArgumentKind::Flag("--since"), "Only results from this recent period, as in 7d"),
+            optional(
+                "since",
+                ArgumentKind::Flag("--since"),
+                "Only results from this recent period, as in 7d",
+            ),
         ],
         measures: false,
         effect: DataEffect::ReadOnly,
@@ -192,9 +200,13 @@ impl Command {
     pub(crate) fn to_tool(&self) -> Tool {
         let schema = |argument: &Argument| {
             let mut schema = match argument.kind {
-                ArgumentKind::Positional | ArgumentKind::Flag(_) | ArgumentKind::TextFlag(_) => json!({ "type": "string" }),
+                ArgumentKind::Positional | ArgumentKind::Flag(_) | ArgumentKind::TextFlag(_) => {
+                    json!({ "type": "string" })
+                }
                 ArgumentKind::ListFlag(_) => json!({ "type": "array", "items": { "type": "string" } }),
-                ArgumentKind::Settings => json!({ "type": "object", "additionalProperties": { "type": "number" } }),
+                ArgumentKind::Settings => {
+                    json!({ "type": "object", "additionalProperties": { "type": "number" } })
+                }
             };
             schema["description"] = argument.about.into();
             (argument.name.to_string(), schema)
@@ -253,7 +265,9 @@ impl Argument {
         };
         match self.kind {
             ArgumentKind::Positional => line.push(word(value)?),
-            ArgumentKind::Flag(flag) | ArgumentKind::TextFlag(flag) => line.extend([flag.to_string(), word(value)?]),
+            ArgumentKind::Flag(flag) | ArgumentKind::TextFlag(flag) => {
+                line.extend([flag.to_string(), word(value)?])
+            }
             ArgumentKind::ListFlag(flag) => {
                 // Some assistants send a single name as a string instead of an array.
                 let names = match value {

@@ -31,7 +31,10 @@ pub enum HookError {
         output: String,
     },
     /// The hook timed out and was killed.
-    #[error("{when} hook `{command}` did not end within {limit:?} (hooks.timeout_s){}", format_output(output))]
+    #[error(
+        "{when} hook `{command}` did not end within {limit:?} (hooks.timeout_s){}",
+        format_output(output)
+    )]
     TimedOut {
         when: &'static str,
         command: String,

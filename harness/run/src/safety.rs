@@ -228,7 +228,12 @@ fn must_have_all_commands(log: &AppliedLog, id: ReplicaId, observation: &Observa
     }
 }
 
-fn describe_divergence(id: ReplicaId, log: &AppliedLog, other: ReplicaId, reference: &AppliedLog) -> Option<String> {
+fn describe_divergence(
+    id: ReplicaId,
+    log: &AppliedLog,
+    other: ReplicaId,
+    reference: &AppliedLog,
+) -> Option<String> {
     let range = log.agrees_with(reference).err()?;
     let mine = format_ids(log.ids().difference(reference.ids()));
     let theirs = format_ids(reference.ids().difference(log.ids()));

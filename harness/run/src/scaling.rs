@@ -33,7 +33,9 @@ impl Job {
         let capacity = |enough_per_s| estimate_capacity(pair, enough_per_s, folder).ok();
         if matches!(plan.work, Work::Throughput(_)) {
             let is_gossip = pair.protocol.descriptor().order == Order::Set;
-            if is_gossip && capacity(MIN_EAGER_GOSSIP_PER_S).is_some_and(|capacity| capacity >= MIN_EAGER_GOSSIP_PER_S) {
+            if is_gossip
+                && capacity(MIN_EAGER_GOSSIP_PER_S).is_some_and(|capacity| capacity >= MIN_EAGER_GOSSIP_PER_S)
+            {
                 let Scenario { replicas, network, .. } = pair.scenario.clone();
                 self.pair.scenario = Scenario { replicas, network, ..written.clone() };
                 self.change_work(|work| work.clone_from(&plan.work));

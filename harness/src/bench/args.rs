@@ -222,7 +222,8 @@ mod tests {
     fn a_baseline_is_hidden_only_where_another_is_saved() {
         let split_baseline_flag = |line: &str| split_baseline_flag(line.split_whitespace().map(String::from));
         assert_eq!(split_baseline_flag("--bench --baseline old raft"), None);
-        let (hidden, others) = split_baseline_flag("--bench --save-baseline new --baseline old raft").unwrap();
+        let (hidden, others) =
+            split_baseline_flag("--bench --save-baseline new --baseline old raft").unwrap();
         assert_eq!(
             (hidden.as_str(), others.join(" ").as_str()),
             ("--baseline=old", "--bench --save-baseline=new raft")
@@ -243,7 +244,12 @@ mod tests {
         let parse = |line: &str| CriterionFlags::parse(line.split_whitespace().map(String::from));
         assert_eq!(parse("--bench --colour never openraft"), CriterionFlags::default());
         let all = parse("-v --output-format=bencher --discard-baseline --load-baseline old --baseline x");
-        let expected = CriterionFlags { verbose: true, has_format: true, discards_samples: true, load_baseline: Some("old".into()) };
+        let expected = CriterionFlags {
+            verbose: true,
+            has_format: true,
+            discards_samples: true,
+            load_baseline: Some("old".into()),
+        };
         assert_eq!(all, expected);
     }
 

@@ -83,8 +83,9 @@ impl ClosedLoops<'_> {
         for protocol in suite.all() {
             // Skip gossip: a closed loop waits for every response, and an update may miss a replica permanently.
             if protocol.protocol.descriptor().order == Order::Set {
-                let id =
-                    |clients: &usize| format!("{}/{}/{}", scenario.name, protocol.name, clients_parameter(*clients));
+                let id = |clients: &usize| {
+                    format!("{}/{}/{}", scenario.name, protocol.name, clients_parameter(*clients))
+                };
                 if clients.iter().any(|clients| self.args.wants(&id(clients))) {
                     without.push(protocol.name.as_str());
                 }
@@ -121,7 +122,8 @@ impl ClosedLoops<'_> {
                         protocol.name
                     ));
                 }
-                let stored = self.samples.shown_baseline.as_ref().and_then(|name| self.samples.stored_time(id, name));
+                let stored =
+                    self.samples.shown_baseline.as_ref().and_then(|name| self.samples.stored_time(id, name));
                 times.push(LoopTiming { protocol: protocol.name.clone(), clients, time, stored });
             }
             disturbed.extend(
@@ -242,7 +244,11 @@ pub(super) fn time_rounds(
             bencher.iter_custom(|commands| {
                 // For a slow protocol, Criterion asks for only a few commands. That would measure the latency of a
                 // single command rather than the time per command under concurrency.
-                let sent = if clients > 1 { commands.max(MIN_COMMANDS_PER_CLIENT * clients as u64) } else { commands };
+                let sent = if clients > 1 {
+                    commands.max(MIN_COMMANDS_PER_CLIENT * clients as u64)
+                } else {
+                    commands
+                };
                 let mut work = || {
                     if interrupt::requested() {
                         exit(i32::from(interrupt::EXIT_INTERRUPTED));

@@ -107,15 +107,22 @@ mod tests {
             describe_no_match("raft_rs"),
             "no benchmark matches `raft_rs`, so nothing ran; did you mean `raft-rs`? `-- --list` lists all benchmarks"
         );
-        assert!(describe_no_match("paxos").contains("SCENARIO/PROTOCOL/…, with the protocols openraft, raft-rs: "));
+        assert!(
+            describe_no_match("paxos")
+                .contains("SCENARIO/PROTOCOL/…, with the protocols openraft, raft-rs: ")
+        );
     }
 
     #[test]
     fn matching_scenario_runs_once_across_bench_targets() {
         let suite = Suite::default().select(&["no-op".into()]).unwrap();
         let run = |target: &str, filter: &str, earlier: Option<&[String]>| {
-            let own = Piece::new(configured_plans().unwrap().take(target).unwrap(), &suite, ClosedLoopMode::Scenario)
-                .unwrap();
+            let own = Piece::new(
+                configured_plans().unwrap().take(target).unwrap(),
+                &suite,
+                ClosedLoopMode::Scenario,
+            )
+            .unwrap();
             let args = BenchArgs::parse(["--bench", filter].map(String::from)).unwrap();
             let (pieces, stood_in) = select_pieces(vec![own], &suite, &args, earlier);
             (Vec::from_iter(pieces.into_iter().map(|piece| piece.plan.scenario.name)).join(" "), stood_in)

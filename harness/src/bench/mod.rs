@@ -50,7 +50,9 @@ pub fn commit(suite: &Suite) -> ExitCode {
 
 /// Runs [`commit`] for the given protocols only, unless a filter or [`PROTOCOLS_VARIABLE`] selects others.
 pub fn commit_of(protocols: &[&str], suite: &Suite) -> ExitCode {
-    run(suite, || Ok(BenchTarget::new("commit", vec![Piece::commit(&select_protocols("commit", protocols, suite)?)?])))
+    run(suite, || {
+        Ok(BenchTarget::new("commit", vec![Piece::commit(&select_protocols("commit", protocols, suite)?)?]))
+    })
 }
 
 /// Runs one benchmark of the target `commit` in another target's `group`, whose name is `name`.
@@ -110,7 +112,10 @@ fn run(suite: &Suite, target: impl FnOnce() -> Result<BenchTarget, SetupError>) 
 fn scenarios_target(names: &[&str], suite: &Suite) -> Result<BenchTarget, SetupError> {
     let file = configured_plans()?;
     let plans = names.iter().map(|name| file.take(name)).collect::<Result<_, _>>()?;
-    Ok(BenchTarget::new(names.first().unwrap_or(&"scenarios"), Piece::from_plans(plans, suite, ClosedLoopMode::Scenario)?))
+    Ok(BenchTarget::new(
+        names.first().unwrap_or(&"scenarios"),
+        Piece::from_plans(plans, suite, ClosedLoopMode::Scenario)?,
+    ))
 }
 
 /// Returns the protocols that a target measures, and prints how to select the others.

@@ -22,7 +22,10 @@ use criterion::{BenchmarkGroup, SamplingMode, Throughput};
 
 use super::args::{BenchArgs, CriterionFlags};
 use super::closed::configured_criterion;
-use super::closed::{SAMPLE_TIMEOUT, checked_round, launch_checked, is_measuring, clients_parameter, run_quietly, shows_output, time_rounds};
+use super::closed::{
+    SAMPLE_TIMEOUT, checked_round, clients_parameter, is_measuring, launch_checked, run_quietly,
+    shows_output, time_rounds,
+};
 use super::piece::commit_scenario;
 use super::samples::{SampleStore, TimeEstimate};
 use super::target::{report_error, usage_error};
@@ -71,8 +74,11 @@ pub fn overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> ExitCode {
     let (mut rows, mut code) = (Vec::new(), ExitCode::SUCCESS);
     for bare in bare {
         let row = suite.get(bare.protocol).map_err(|error| error.to_string()).and_then(|protocol| {
-            OverheadBench { protocol, clients, bare, scenario: &scenario, args: &args }
-                .run(&mut group, &samples, shows_output)
+            OverheadBench { protocol, clients, bare, scenario: &scenario, args: &args }.run(
+                &mut group,
+                &samples,
+                shows_output,
+            )
         });
         match row {
             // The filter may exclude both benchmarks of a library.
@@ -127,10 +133,13 @@ impl OverheadBench<'_> {
             let started = SystemTime::now();
             let sides = [in_turns || side == 0, in_turns || side == 1].map(|runs| runs && wanted[side]);
             pairs.extend(self.benchmark(group, (&pair, &names[side]), side, sides, shows_output)?);
-            let Some(time) = samples.measured_time(*id, started).filter(|_| is_measuring(self.args)) else { continue };
+            let Some(time) = samples.measured_time(*id, started).filter(|_| is_measuring(self.args)) else {
+                continue;
+            };
             samples.save(*id)?;
             let stored = samples.shown_baseline.as_ref().and_then(|name| samples.stored_time(*id, name));
-            times[side] = Some(LoopTiming { protocol: pair.name.clone(), clients: self.clients, time, stored });
+            times[side] =
+                Some(LoopTiming { protocol: pair.name.clone(), clients: self.clients, time, stored });
         }
         let [mut bare, mut adapter] = times;
         // Criterion measured one side after the other, so its times would contradict the ratio.

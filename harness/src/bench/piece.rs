@@ -45,7 +45,11 @@ impl Piece {
         Ok(Piece { suite: suite_for(suite, &plan)?, plan, closed })
     }
 
-    pub(super) fn from_plans(plans: Vec<Plan>, suite: &Suite, closed: ClosedLoopMode) -> Result<Vec<Piece>, SetupError> {
+    pub(super) fn from_plans(
+        plans: Vec<Plan>,
+        suite: &Suite,
+        closed: ClosedLoopMode,
+    ) -> Result<Vec<Piece>, SetupError> {
         plans.into_iter().map(|plan| Piece::new(plan, suite, closed)).collect()
     }
 

@@ -22,7 +22,8 @@ const LATEST_FOLDER: &str = "new";
 /// The default name of Criterion's baseline.
 const DEFAULT_BASELINE: &str = "base";
 /// The files of a baseline.
-const BASELINE_FILES: [&str; 5] = ["benchmark.json", "estimates.json", "raw.csv", "sample.json", "tukey.json"];
+const BASELINE_FILES: [&str; 5] =
+    ["benchmark.json", "estimates.json", "raw.csv", "sample.json", "tukey.json"];
 /// The length in bytes to which Criterion truncates folder names.
 const MAX_NAME_BYTES: usize = 64;
 
@@ -68,10 +69,12 @@ struct Interval {
 impl SampleStore {
     /// Creates the configuration from the command line.
     pub(super) fn new(args: &BenchArgs, criterion_flags: &CriterionFlags) -> SampleStore {
-        let save = args.save_baseline.clone().or_else(|| args.baseline.is_none().then(|| DEFAULT_BASELINE.into()));
+        let save =
+            args.save_baseline.clone().or_else(|| args.baseline.is_none().then(|| DEFAULT_BASELINE.into()));
         SampleStore {
             home: criterion_home(),
-            save: save.filter(|_| !criterion_flags.discards_samples && criterion_flags.load_baseline.is_none()),
+            save: save
+                .filter(|_| !criterion_flags.discards_samples && criterion_flags.load_baseline.is_none()),
             shown_baseline: args.baseline.clone(),
             load_baseline: criterion_flags.load_baseline.clone(),
         }
@@ -87,7 +90,8 @@ impl SampleStore {
         match &self.load_baseline {
             Some(name) => self.stored_time(id, name),
             None => {
-                let written = self.folder(id).join(LATEST_FOLDER).join("estimates.json").metadata().ok()?.modified();
+                let written =
+                    self.folder(id).join(LATEST_FOLDER).join("estimates.json").metadata().ok()?.modified();
                 written.is_ok_and(|written| written >= since).then(|| self.stored_time(id, LATEST_FOLDER))?
             }
         }

@@ -79,7 +79,8 @@ impl BenchTarget {
         if let Some(missing) = samples.missing_baseline_error(&args, "commit").filter(|_| !has_rows) {
             return report_error(&missing, EXIT_BASELINE);
         }
-        let mut loops = ClosedLoops { criterion: samples.configure(criterion), samples, args: &args, criterion_flags };
+        let mut loops =
+            ClosedLoops { criterion: samples.configure(criterion), samples, args: &args, criterion_flags };
         for piece in &pieces {
             let clients = piece.clients();
             if !clients.is_empty() && !session.is_over() {
@@ -94,8 +95,9 @@ impl BenchTarget {
         if has_loops {
             loops.finish();
         }
-        let is_relied_on =
-            matching::required_filter(&args).is_some() || args.baseline.is_some() || args.save_baseline.is_some();
+        let is_relied_on = matching::required_filter(&args).is_some()
+            || args.baseline.is_some()
+            || args.save_baseline.is_some();
         let ran_nothing =
             !(has_loops || session.only_compares() || args.list) && session.results().results.is_empty();
         match session.finish() {
@@ -166,7 +168,8 @@ mod tests {
     #[test]
     fn test_mode_is_left_out_of_reports() {
         let options = |test| {
-            session_options(&BenchArgs { test, ..BenchArgs::default() }, &CriterionFlags::default(), true).unwrap()
+            session_options(&BenchArgs { test, ..BenchArgs::default() }, &CriterionFlags::default(), true)
+                .unwrap()
         };
         assert_eq!((options(true).is_test, options(true).call), (true, None));
         assert!(!options(false).is_test);

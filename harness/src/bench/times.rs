@@ -36,10 +36,12 @@ pub(super) fn times_table(scenario: &str, times: &[LoopTiming], shown_baseline: 
         timed.map_or_else(|| NOTHING.into(), format_timing)
     };
     // Stored times were measured at another time, so they are shown without a verdict.
-    let note = shown_baseline.map(|name| format!("; the times of `{name}` are in brackets, without a verdict"));
+    let note =
+        shown_baseline.map(|name| format!("; the times of `{name}` are in brackets, without a verdict"));
     let note = note.filter(|_| times.iter().any(|one| one.stored.is_some())).unwrap_or_default();
     if clients.len() == 1 {
-        let about = format!("{scenario}: time per commit in a closed loop, {}{note}:", format_clients(*first));
+        let about =
+            format!("{scenario}: time per commit in a closed loop, {}{note}:", format_clients(*first));
         let all: Vec<String> = protocols
             .iter()
             .map(|name| format!("{name} {}", of(name, *first)).replace(' ', NO_BREAK))
@@ -87,7 +89,8 @@ mod tests {
         ];
         insta::assert_snapshot!(times_table("commit", &all, None));
         let names = ["raft-rs", "openraft", "omnipaxos", "pbft", "tendermint-mac"];
-        let one: Vec<LoopTiming> = names.iter().map(|name| timed(name, 1, 18_200.0, Some(17_000.0))).collect();
+        let one: Vec<LoopTiming> =
+            names.iter().map(|name| timed(name, 1, 18_200.0, Some(17_000.0))).collect();
         insta::assert_snapshot!(times_table("low_load", &one, Some("before")));
         assert_eq!(times_table("commit", &[], None), "");
     }

@@ -118,19 +118,28 @@ impl Compare {
                 let programs = Programs { base: self.a.clone().into(), head: self.b.clone().into() };
                 judging.of_programs(&suite.select(&judging.protocol)?, &programs, self.cluster)
             }
-            OperandKind::Protocol => judging.of_named([suite.get(&self.a)?, suite.get(&self.b)?], self.cluster),
+            OperandKind::Protocol => {
+                judging.of_named([suite.get(&self.a)?, suite.get(&self.b)?], self.cluster)
+            }
         }
     }
 
     /// Returns the kind of both operands. Fails if their kinds differ, or if a flag does not apply to that kind.
-    pub(super) fn kind(&self, store: &Store, is_protocol: impl Fn(&str) -> bool) -> Result<OperandKind, Failure> {
+    pub(super) fn kind(
+        &self,
+        store: &Store,
+        is_protocol: impl Fn(&str) -> bool,
+    ) -> Result<OperandKind, Failure> {
         let (a, b) = (&self.a, &self.b);
         let mixed = |one: &str, is: &str, other: &str| {
             format!(
                 "`{one}` is {is}, but `{other}` is not: compare two runs or baselines, two programs, or two protocols"
             )
         };
-        let kind = match (OperandKind::classify(a, store, &is_protocol), OperandKind::classify(b, store, &is_protocol)) {
+        let kind = match (
+            OperandKind::classify(a, store, &is_protocol),
+            OperandKind::classify(b, store, &is_protocol),
+        ) {
             (first, second) if first == second => first,
             (OperandKind::Program, _) => return Err(Failure::usage(mixed(a, "an executable program", b))),
             (_, OperandKind::Program) => return Err(Failure::usage(mixed(b, "an executable program", a))),
@@ -221,8 +230,9 @@ impl Compare {
     fn compare_with_exact(&self, suite: &Suite, store: &Store) -> Result<u8, Failure> {
         let (recorded, _) = store.rows(&self.b)?;
         let (committed, built_in) = (store.exact_baseline()?, Plans::of_profile("quick")?);
-        let rows =
-            recorded.rows().map(|one| (one.row, difference_from_committed(one, &committed, &built_in, suite)));
+        let rows = recorded
+            .rows()
+            .map(|one| (one.row, difference_from_committed(one, &committed, &built_in, suite)));
         let comparison = compare_rows_exact(&committed, rows);
         match self.format() {
             Format::Text => say!("{comparison}"),

@@ -50,7 +50,10 @@ pub(super) fn extend_suite(suite: &Suite) -> Result<Suite, Failure> {
 
 /// Rejects a name that is not a protocol but a folder with a manifest, and suggests writing it as a path.
 pub(super) fn refuse_folders(protocols: Vec<&mut String>, suite: &Suite) -> Result<(), Failure> {
-    match protocols.iter().find(|name| suite.get(name).is_err() && Path::new(name).join(MANIFEST_FILE).is_file()) {
+    match protocols
+        .iter()
+        .find(|name| suite.get(name).is_err() && Path::new(name).join(MANIFEST_FILE).is_file())
+    {
         Some(name) => Err(Failure::usage(format!(
             "`{name}` is not a protocol but a folder with a manifest: write `./{name}`"
         ))),

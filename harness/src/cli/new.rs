@@ -95,7 +95,10 @@ impl New {
             (Some(name), _) => {
                 add_protocol(Path::new(""), name, template)?;
                 // Format only the new file.
-                run_best_effort(Path::new("."), &["rustfmt", "--edition=2024", &format!("src/{}", file_name_for(name))]);
+                run_best_effort(
+                    Path::new("."),
+                    &["rustfmt", "--edition=2024", &format!("src/{}", file_name_for(name))],
+                );
             }
             (None, Some(folder)) => {
                 make_package(folder, self.source.as_deref(), template)?;
@@ -265,7 +268,8 @@ fn check_name(what: &str, name: &str) -> Result<(), Failure> {
         )));
     }
     let is_taken = what == "package" && RESERVED_PACKAGE_NAMES.contains(&name);
-    match is_taken || SHADOWED_CRATES.contains(&name) || KEYWORDS.split_whitespace().any(|word| word == name) {
+    match is_taken || SHADOWED_CRATES.contains(&name) || KEYWORDS.split_whitespace().any(|word| word == name)
+    {
         true => Err(Failure::usage(format!(
             "`{name}` is reserved in Rust, or is the name of a dependency of this package; choose another"
         ))),

@@ -194,9 +194,11 @@ mod tests {
             again.ends_with("--file load.toml --protocol etcd-registers --set read_percent=75 --set keys=8 --set keys_skew=0"),
             "{again}"
         );
-        let scenarios =
-            scenario::parse("load.toml", &format_scenario(&all, &(summary(&all) + &describe_skipped(&unknown)), &again))
-                .unwrap();
+        let scenarios = scenario::parse(
+            "load.toml",
+            &format_scenario(&all, &(summary(&all) + &describe_skipped(&unknown)), &again),
+        )
+        .unwrap();
         assert!(
             format_scenario(&all, &describe_skipped(&unknown), "")
                 .contains("3 more could not be parsed and were skipped: 3 EVALSHA")
@@ -205,7 +207,8 @@ mod tests {
         assert_eq!((rates, scenarios[0].payload_bytes), (vec![100.0, 100.0, 1.0, 400.0], 101));
         let long = Overheard { per_second: vec![7; 100_000], ..Overheard::default() };
         assert!(
-            scenario::parse("load.toml", &format_scenario(&long, "", "")).unwrap()[0].phases.len() <= MAX_PHASES
+            scenario::parse("load.toml", &format_scenario(&long, "", "")).unwrap()[0].phases.len()
+                <= MAX_PHASES
         );
     }
 }

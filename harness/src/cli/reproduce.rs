@@ -132,7 +132,13 @@ impl Reproduce {
 
     /// Rebuilds the job of a row. A receipt is untrusted, so it may neither run a command nor name a file on this
     /// machine.
-    fn rebuild_job(&self, receipt: &Receipt, row: &ReceiptRow, suite: &Suite, folder: &Path) -> Result<Job, Failure> {
+    fn rebuild_job(
+        &self,
+        receipt: &Receipt,
+        row: &ReceiptRow,
+        suite: &Suite,
+        folder: &Path,
+    ) -> Result<Job, Failure> {
         if !row.scenario.hooks.is_empty() {
             return Err(self.refusal("it has hooks, which `receipt` never writes; ask for the original"));
         }

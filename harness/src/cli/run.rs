@@ -116,7 +116,8 @@ impl Run {
         let session = Session::start("run", options)?.with_details(self.verbose);
         let knobs = self.double.as_deref().map(|knobs| if knobs.is_empty() { &Knob::ALL } else { knobs });
         let knobs = Knob::ALL.into_iter().filter(|knob| knobs.is_some_and(|knobs| knobs.contains(knob)));
-        let mut session = session.with_fail_on_regression(self.fail_on_regression).with_doubled_knobs(knobs.collect());
+        let mut session =
+            session.with_fail_on_regression(self.fail_on_regression).with_doubled_knobs(knobs.collect());
         for plan in
             plans.iter().filter(|plan| plan.placement.generators.is_some() && plan.scenario.phases.is_empty())
         {

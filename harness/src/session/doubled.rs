@@ -21,7 +21,13 @@ impl Session {
 
     /// Marks the numbers of a result that change when a knob is doubled. If a doubled run fails, the whole run fails,
     /// because the row's numbers would otherwise appear to have been checked.
-    pub(super) fn run_doubled(&mut self, id: &str, job: &Job, folder: &RunFolder, result: &mut ScenarioResult) {
+    pub(super) fn run_doubled(
+        &mut self,
+        id: &str,
+        job: &Job,
+        folder: &RunFolder,
+        result: &mut ScenarioResult,
+    ) {
         if self.knobs.is_empty() || !(shows_numbers(result) || result.commands_lost().is_some()) {
             return;
         }

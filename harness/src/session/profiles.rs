@@ -29,7 +29,8 @@ impl Session {
     /// Profiles the protocol that represents each family in the material.
     pub(super) fn profile(&self, suite: &Suite, material: &Material) {
         for family in families(material) {
-            let Some((run, result)) = row_to_profile(material, family.protocol).filter(|_| !self.is_over()) else {
+            let Some((run, result)) = row_to_profile(material, family.protocol).filter(|_| !self.is_over())
+            else {
                 continue;
             };
             if let Err(error) = self.profile_one(suite, material, run, result) {

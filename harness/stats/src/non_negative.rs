@@ -101,7 +101,12 @@ fn steepest_column(normal: &[Vec<f64>], target: &[f64], solution: &[f64], active
 }
 
 /// Solves for the active columns, and deactivates those whose coefficients would become negative.
-fn solve_active_columns(normal: &[Vec<f64>], target: &[f64], solution: &mut [f64], active: &mut [bool]) -> Option<()> {
+fn solve_active_columns(
+    normal: &[Vec<f64>],
+    target: &[f64],
+    solution: &mut [f64],
+    active: &mut [bool],
+) -> Option<()> {
     loop {
         let chosen: Vec<usize> = (0..solution.len()).filter(|&column| active[column]).collect();
         if chosen.is_empty() {

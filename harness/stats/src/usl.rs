@@ -160,8 +160,10 @@ pub fn fit_usl(points: &[LoadPoint], resamples: usize, seed: u64) -> Result<UslF
     if loads.len() < MIN_LOADS {
         return Err(UslError::TooFewLoads { distinct: loads.len() });
     }
-    let starts: Vec<StartingPoint> = STARTING_POINTS.map(|(sigma, kappa)| StartingPoint::new(sigma, kappa)).into();
-    let data = Measurements { clients: points.iter().map(|point| point.clients).collect(), throughput: measured };
+    let starts: Vec<StartingPoint> =
+        STARTING_POINTS.map(|(sigma, kappa)| StartingPoint::new(sigma, kappa)).into();
+    let data =
+        Measurements { clients: points.iter().map(|point| point.clients).collect(), throughput: measured };
     let law = data.fit(&starts).ok_or(UslError::NoFit)?;
     Ok(UslFit {
         law,
@@ -247,7 +249,8 @@ impl Measurements {
     /// Returns the best fit over all starts, or `None` if no start gives a finite result.
     fn fit(&self, starts: &[StartingPoint]) -> Option<Usl> {
         let ends = starts.iter().map(|start| {
-            let (parameters, cost) = minimise(self.parameters(start), |at| self.residuals(law_from_parameters(at)));
+            let (parameters, cost) =
+                minimise(self.parameters(start), |at| self.residuals(law_from_parameters(at)));
             (cost, law_from_parameters(parameters))
         });
         let usable =

@@ -4,9 +4,9 @@ use consensus_bench_data::plan::Topic;
 use consensus_bench_data::results::{FaultResult, Metric, Number};
 use consensus_bench_data::row::Row;
 
-use super::numbers::{with_cycle_count, fault_number};
+use super::numbers::{fault_number, with_cycle_count};
 use super::quantity;
-use super::sheet::{Sheet, fault_lines, describe_violation};
+use super::sheet::{Sheet, describe_violation, fault_lines};
 
 const HEADS: [&str; 8] = [
     "fault",
@@ -76,7 +76,8 @@ impl DiskSights {
 
     fn from_numbers(fault: &FaultResult, number: impl Fn(&str) -> Option<Number>) -> Self {
         let metric = |name: &str| fault.metrics.iter().find(|metric| metric.name == name);
-        let time = |name: &str| number(name).map(|number| with_cycle_count(number.to_string(), &number, fault));
+        let time =
+            |name: &str| number(name).map(|number| with_cycle_count(number.to_string(), &number, fault));
         let witness = ["flushes_held", "flushes_failed"].into_iter().filter_map(metric);
         let witness = witness.map(|metric| metric.value).fold(0.0, f64::max);
         DiskSights {

@@ -75,7 +75,10 @@ pub fn exact_table(rows: &[&Row]) -> String {
 }
 
 /// Renders a table with the columns for which at least one row has a value.
-fn render_columns<'a>(cells: impl Iterator<Item = (&'a Row, &'a ExactCell)>, columns: &[ExactColumn]) -> String {
+fn render_columns<'a>(
+    cells: impl Iterator<Item = (&'a Row, &'a ExactCell)>,
+    columns: &[ExactColumn],
+) -> String {
     let cells: Vec<_> = cells.collect();
     let columns: Vec<&ExactColumn> =
         columns.iter().filter(|(_, show)| cells.iter().any(|(_, cell)| show(cell).is_some())).collect();

@@ -5,7 +5,7 @@ use consensus_bench_data::results::{FaultResult, ScenarioResult};
 use consensus_bench_data::row::Row;
 
 use super::Table;
-use super::numbers::{with_cycle_count, fault_number, format_with_bounds, format_value};
+use super::numbers::{fault_number, format_value, format_with_bounds, with_cycle_count};
 use super::quantity::{self, NOTHING};
 
 const HEADS: [&str; 11] = [

@@ -7,9 +7,9 @@ use consensus_bench_data::scenario::Scenario;
 use crate::column::Column;
 use crate::grouping::{OTHER_WORK, by_table, share_a_table};
 use crate::layout::Layout;
-use crate::omission_reason;
 use crate::notes::notes;
 use crate::numbers::{QUEUEING_MARK, render_wide_table};
+use crate::omission_reason;
 use crate::quantity::{self, NOTHING};
 
 /// The length above which a column heading is split into several lines.

@@ -61,7 +61,9 @@ mod tests {
         let later = row_with_events("event", &[CUT, &PAUSE.replace("0.2", "0.4")]);
         assert!(share_a_table(&usual, &swapped));
         assert!(!share_a_table(&usual, &later) && !share_a_table(&usual, &row_with_events("event", &[CUT])));
-        let loss = |keys: &str| row_with_events("fault", &[&format!("{{ kind = 'loss', target = 'leader', {keys} }}")]);
+        let loss = |keys: &str| {
+            row_with_events("fault", &[&format!("{{ kind = 'loss', target = 'leader', {keys} }}")])
+        };
         assert!(share_a_table(&loss("loss = 0.2"), &loss("loss = 0.2, replicas = 4")));
         assert!(!share_a_table(&loss("loss = 0.2"), &loss("loss = 0.6")));
 

@@ -4,7 +4,7 @@ use consensus_bench_data::results::head_of;
 use consensus_bench_data::row::Row;
 use consensus_bench_load::load::Part;
 
-use super::numbers::{render_wide_table, format_with_bounds};
+use super::numbers::{format_with_bounds, render_wide_table};
 use super::quantity::{self, NOTHING};
 use super::{Table, shown_rows};
 
@@ -41,7 +41,8 @@ pub fn latency_table(rows: &[&Row]) -> String {
     let mut percentiles = Vec::new();
     let mut parts = Table::new(&PART_HEADS);
     for result in &rows {
-        let shown = |name: &str| format_with_bounds(result.metric(name).map(|metric| result.number_of(metric)));
+        let shown =
+            |name: &str| format_with_bounds(result.metric(name).map(|metric| result.number_of(metric)));
         let cells = PERCENTILES.map(shown);
         percentiles.push(Vec::from_iter(std::iter::once(result.row_name()).chain(cells)));
         parts.add_row(part_row(result));

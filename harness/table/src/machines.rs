@@ -16,7 +16,8 @@ pub fn machines_note(row: &Row) -> Option<String> {
     let has_card = row.deployment.as_ref().is_some_and(|deployment| deployment.card().is_some());
     let has_limit =
         |name: &&str| topology::resolve(name).is_ok_and(|known| known.bandwidth_bytes_per_s.is_some());
-    let warning = (!has_card && row.work.topologies().iter().any(has_limit)).then(|| UNSHARED_LINKS_NOTE.to_string());
+    let warning =
+        (!has_card && row.work.topologies().iter().any(has_limit)).then(|| UNSHARED_LINKS_NOTE.to_string());
     // State the timeouts, because they may have been raised to allow for the network card's backlog.
     let is_stated = has_card && row.scenario.timing.is_some() && row.work.event_load().is_none();
     let time_outs =

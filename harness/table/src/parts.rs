@@ -26,7 +26,8 @@ pub(super) fn split_table(table: &Table, columns: usize) -> Vec<Table> {
     };
     let rows: Vec<Vec<String>> = table.row_iter().map(texts).collect();
     let cells = |at: usize| rows.iter().filter_map(move |row| row.get(at));
-    let mut ranges: Vec<WidthRange> = heads.iter().enumerate().map(|(at, head)| column_width_range(head, cells(at))).collect();
+    let mut ranges: Vec<WidthRange> =
+        heads.iter().enumerate().map(|(at, head)| column_width_range(head, cells(at))).collect();
 
     // Key columns get at most half of the width. Any other column must fit beside them, with broken words if necessary.
     let mut keys = Vec::from_iter(0..count_key_columns(&rows, heads.len()));
@@ -40,11 +41,20 @@ pub(super) fn split_table(table: &Table, columns: usize) -> Vec<Table> {
     let mut parts = vec![keys.clone()];
     for (at, range) in ranges.iter().enumerate().skip(keys.len()) {
         match parts.last_mut() {
-            Some(part) if *part == keys || min_table_width(part, &ranges) + GAP + range.min_width <= columns => part.push(at),
+            Some(part)
+                if *part == keys || min_table_width(part, &ranges) + GAP + range.min_width <= columns =>
+            {
+                part.push(at)
+            }
             _ => parts.push([&keys[..], &[at]].concat()),
         }
     }
-    parts.iter().map(|part| select_columns(table, part, &ranges, columns.saturating_sub(min_table_width(part, &ranges)))).collect()
+    parts
+        .iter()
+        .map(|part| {
+            select_columns(table, part, &ranges, columns.saturating_sub(min_table_width(part, &ranges)))
+        })
+        .collect()
 }
 
 /// Returns the minimum width of a table with these columns.
@@ -58,7 +68,11 @@ fn column_width_range<'a>(head: &'a str, cells: impl Iterator<Item = &'a String>
     let mut range = WidthRange { min_width: longest_word(head).max(1), max_width };
     for line in cells.flat_map(|cell| cell.lines()) {
         let width = display_width(line);
-        range.min_width = range.min_width.max(if width <= MAX_UNBROKEN_WIDTH { width } else { longest_word(line).max(MAX_UNBROKEN_WIDTH) });
+        range.min_width = range.min_width.max(if width <= MAX_UNBROKEN_WIDTH {
+            width
+        } else {
+            longest_word(line).max(MAX_UNBROKEN_WIDTH)
+        });
         range.max_width = range.max_width.max(width);
     }
     range

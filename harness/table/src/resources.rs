@@ -3,7 +3,7 @@
 use consensus_bench_data::results::{Bottleneck, MemoryLevel, ScenarioResult};
 use consensus_bench_data::summary::{MEMORY_COMMANDS, OWN_MEMORY};
 
-use super::numbers::{render_wide_table, format_with_bounds};
+use super::numbers::{format_with_bounds, render_wide_table};
 use super::{omission_reason, quantity};
 
 /// The headings of the first table, which shows usage over time.
@@ -30,7 +30,9 @@ pub fn resources_table(rows: &[&ScenarioResult]) -> String {
     if rows.is_empty() {
         return String::new();
     }
-    let mut text = render_table(&PER_SECOND_HEADS, rows, per_second_cells) + "\n\n" + &render_table(&PER_COMMIT_HEADS, rows, per_commit_cells);
+    let mut text = render_table(&PER_SECOND_HEADS, rows, per_second_cells)
+        + "\n\n"
+        + &render_table(&PER_COMMIT_HEADS, rows, per_commit_cells);
     let mut note = |line: &str| text += &format!("\n{line}");
     if rows.iter().any(|result| omission_reason(result).is_none()) {
         note("Means of the measured phase; - is not measured.");
@@ -51,7 +53,11 @@ pub fn resources_table(rows: &[&ScenarioResult]) -> String {
     text
 }
 
-fn render_table(heads: &[&str], rows: &[&ScenarioResult], cells: fn(&ScenarioResult) -> Vec<String>) -> String {
+fn render_table(
+    heads: &[&str],
+    rows: &[&ScenarioResult],
+    cells: fn(&ScenarioResult) -> Vec<String>,
+) -> String {
     let mut table = Vec::new();
     for result in rows {
         let mut row = vec![result.row_name()];

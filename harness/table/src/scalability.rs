@@ -94,7 +94,9 @@ fn fit_row(fit: &UslFit) -> Vec<String> {
 fn format_estimate(estimate: Estimate) -> String {
     let value = format_number(estimate.value);
     match (estimate.lower, estimate.upper) {
-        (Some(lower), Some(upper)) => format!("{value}\n[{}, {}]", format_number(lower), format_number(upper)),
+        (Some(lower), Some(upper)) => {
+            format!("{value}\n[{}, {}]", format_number(lower), format_number(upper))
+        }
         (Some(lower), None) => format!("{value}\n[{}, …]", format_number(lower)),
         (None, _) => value,
     }

@@ -10,7 +10,7 @@ use super::disks::DISKS;
 use super::faults::{faults_not_measured, safety_summary};
 use super::numbers::fault_number;
 use super::quantity::in_unit;
-use super::sheet::{Line, Sheet, fault_lines, filled, describe_violation};
+use super::sheet::{Line, Sheet, describe_violation, fault_lines, filled};
 
 const MEMBERS: Sheet = Sheet {
     title: "When members change",

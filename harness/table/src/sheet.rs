@@ -33,7 +33,8 @@ pub struct FilledLine {
 /// Returns a sheet's column headings, and the lines of all rows grouped by name. Columns without any value are left
 /// out.
 pub fn filled(sheet: &Sheet, rows: &[&Row]) -> (Vec<&'static str>, Vec<FilledLine>) {
-    let lines_of_row = |(index, row): (usize, &&Row)| (sheet.lines)(row).into_iter().map(move |line| (line, index));
+    let lines_of_row =
+        |(index, row): (usize, &&Row)| (sheet.lines)(row).into_iter().map(move |line| (line, index));
     let mut lines: Vec<(Line, usize)> = rows.iter().enumerate().flat_map(lines_of_row).collect();
     let names: Vec<String> = lines.iter().map(|((name, _), _)| name.clone()).collect();
     lines.sort_by_cached_key(|((name, _), _)| names.iter().position(|first| first == name));

@@ -18,9 +18,11 @@ pub(crate) fn describe_timeline(row: &Row) -> Vec<String> {
     };
     let which = cycle.seed.map_or(format!("in cycle {}", index + 1), |seed| format!("under seed {seed}"));
     let mut lines = vec![format!("{TIMELINE}, {}, as it ran {which}:", row.protocol)];
-    lines.extend(truncate_list(describe_events(record).collect()).into_iter().map(|line| format!("  {line}")));
+    lines
+        .extend(truncate_list(describe_events(record).collect()).into_iter().map(|line| format!("  {line}")));
     let beyond = record.stretches(Demand::MayStop).into_iter();
-    let beyond = beyond.map(|time| format!("{}: more than is tolerated", format_time_span(time.start, time.end)));
+    let beyond =
+        beyond.map(|time| format!("{}: more than is tolerated", format_time_span(time.start, time.end)));
     lines.extend(truncate_list(beyond.collect()).into_iter().map(|line| format!("  {line}")));
     lines
 }
@@ -28,8 +30,9 @@ pub(crate) fn describe_timeline(row: &Row) -> Vec<String> {
 /// Returns a line for each event that did not run as planned in some cycle. The line describes the event's worst cycle.
 pub fn timeline_departures(row: &Row) -> Vec<String> {
     let cycles = row.record.cycles_of(TIMELINE);
-    let mut strikes =
-        Vec::from_iter(cycles.iter().flat_map(numbered_strikes).filter(|(_, one)| describe_deviation(one).is_some()));
+    let mut strikes = Vec::from_iter(
+        cycles.iter().flat_map(numbered_strikes).filter(|(_, one)| describe_deviation(one).is_some()),
+    );
     strikes.sort_by(|(a, one), (b, other)| {
         one.event.order(&other.event).then(a.cmp(b)).then(other.began_ns.cmp(&one.began_ns))
     });
@@ -59,7 +62,8 @@ fn describe_strike(strike: &Strike) -> String {
         several if several.len() > MAX_LISTED => format!("{} replicas", several.len()),
         several => format!("replicas {}", several.join(", ")),
     };
-    let (when, remark) = (format_time_span(strike.began_ns, strike.lifted_ns), describe_deviation(strike).unwrap_or_default());
+    let (when, remark) =
+        (format_time_span(strike.began_ns, strike.lifted_ns), describe_deviation(strike).unwrap_or_default());
     format!("{when}: {}, {whom}{remark}", strike.event.name())
 }
 

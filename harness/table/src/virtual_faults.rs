@@ -4,8 +4,8 @@ use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
 
 use super::Table;
-use super::faults::{fault_lengths, faults_not_measured, fault_names, tolerance_note, safety_summary};
-use super::numbers::{with_cycle_count, fault_number};
+use super::faults::{fault_lengths, fault_names, faults_not_measured, safety_summary, tolerance_note};
+use super::numbers::{fault_number, with_cycle_count};
 use super::quantity::NOTHING;
 
 const HEADS: [&str; 10] = [

@@ -115,7 +115,10 @@ mod tests {
 
     #[test]
     fn wrapped_text_aligns_after_its_label() {
-        assert_eq!(wrap_with_indents("one two three", ("  a  ", "     "), 12), ["  a  one two", "     three"]);
+        assert_eq!(
+            wrap_with_indents("one two three", ("  a  ", "     "), 12),
+            ["  a  one two", "     three"]
+        );
         assert_eq!(labelled("  a  ", "one two three"), "  a  one two three", "in a pipe it stays whole");
     }
 

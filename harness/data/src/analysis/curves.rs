@@ -28,7 +28,8 @@ pub(super) fn comparisons(group: &Group) -> Vec<CurveComparison> {
         for (b, curve_b) in &rows[index + 1..] {
             for (metric, latency) in LATENCIES {
                 let (name_a, name_b) = (a.row_name(), b.row_name());
-                let (curve_a, curve_b) = (Curve::from_probes(curve_a, latency), Curve::from_probes(curve_b, latency));
+                let (curve_a, curve_b) =
+                    (Curve::from_probes(curve_a, latency), Curve::from_probes(curve_b, latency));
                 let (from_per_s, to_per_s, outcome) = compare(&curve_a, &curve_b, [&name_a, &name_b]);
                 comparisons.push(CurveComparison {
                     scenario: group.scenario().name.clone(),
@@ -99,7 +100,8 @@ fn compare(a: &Curve, b: &Curve, names: [&str; 2]) -> (f64, f64, CurveOutcome) {
     let mut rates: Vec<f64> = a.points.iter().chain(&b.points).filter_map(within).chain([from, to]).collect();
     rates.sort_by(f64::total_cmp);
     rates.dedup();
-    let difference: Vec<(f64, f64)> = rates.iter().map(|&rate| (rate, a.ln_latency_at(rate) - b.ln_latency_at(rate))).collect();
+    let difference: Vec<(f64, f64)> =
+        rates.iter().map(|&rate| (rate, a.ln_latency_at(rate) - b.ln_latency_at(rate))).collect();
     (from, to, outcome(&difference, names))
 }
 

@@ -47,7 +47,9 @@ pub fn rankings_of<'a>(rows: impl IntoIterator<Item = &'a Row>) -> Vec<Ranking> 
 /// Returns whether two rows are comparable: they have the same work, latency target, guarantee, client authentication
 /// and log compaction.
 pub fn are_peer_rows(a: &Row, b: &Row) -> bool {
-    have_same_requirements(a, b) && ExtraWork::from_result(a) == ExtraWork::from_result(b) && a.task() == b.task()
+    have_same_requirements(a, b)
+        && ExtraWork::from_result(a) == ExtraWork::from_result(b)
+        && a.task() == b.task()
 }
 
 fn have_same_requirements(a: &Row, b: &Row) -> bool {
@@ -116,7 +118,9 @@ fn report_unequal_work(groups: &mut [Group]) {
         let Some(largest) = alike.rev().max_by_key(|&other| rows[other]) else { continue };
         let ranked = groups[largest].first;
         let other_task = task.difference(&ranked.task()).map(|difference| difference.to_string());
-        if let Some(unequal) = other_task.or_else(|| ExtraWork::from_result(row).describe_difference(ExtraWork::from_result(ranked))) {
+        if let Some(unequal) = other_task
+            .or_else(|| ExtraWork::from_result(row).describe_difference(ExtraWork::from_result(ranked)))
+        {
             let reason = reason_not_to_compare(row).unwrap_or(unequal);
             groups[largest].not_ranked.push(NotRanked { protocol: row.row_name(), reason });
         }

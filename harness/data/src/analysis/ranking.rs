@@ -192,16 +192,18 @@ struct Comparison {
 }
 
 fn compare(better: &Entry, other: &Entry, seed: u64) -> Comparison {
-    compare_by_blocks(better, other, seed).or_else(|| compare_by_intervals(better, other)).unwrap_or_else(|| Comparison {
-        tied: better.metric.value == other.metric.value,
-        ratio: stats::ratio(better.metric.value, other.metric.value).map(|value| Ratio {
-            value,
-            lower: None,
-            upper: None,
-            p: None,
-        }),
-        basis: Basis::Values,
-    })
+    compare_by_blocks(better, other, seed).or_else(|| compare_by_intervals(better, other)).unwrap_or_else(
+        || Comparison {
+            tied: better.metric.value == other.metric.value,
+            ratio: stats::ratio(better.metric.value, other.metric.value).map(|value| Ratio {
+                value,
+                lower: None,
+                upper: None,
+                p: None,
+            }),
+            basis: Basis::Values,
+        },
+    )
 }
 
 fn compare_by_blocks(better: &Entry, other: &Entry, seed: u64) -> Option<Comparison> {

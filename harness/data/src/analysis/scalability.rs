@@ -163,7 +163,11 @@ mod tests {
             for clients in [1usize, 4, 16, 64] {
                 let c = clients as f64;
                 let rate = share * 1_000.0 * c / (1.0 + 0.05 * (c - 1.0) + 0.001 * c * (c - 1.0));
-                cells.push(cell_rounds(replicas, clients, &[0.98, 0.99, 1.0, 1.01, 1.02].map(|by| by * rate)));
+                cells.push(cell_rounds(
+                    replicas,
+                    clients,
+                    &[0.98, 0.99, 1.0, 1.01, 1.02].map(|by| by * rate),
+                ));
             }
         }
         cells

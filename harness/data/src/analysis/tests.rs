@@ -16,7 +16,12 @@ fn row(protocol: &str) -> ScenarioResult {
     result
 }
 
-fn with_metric(mut result: ScenarioResult, name: &str, value: f64, ends: Option<(f64, f64)>) -> ScenarioResult {
+fn with_metric(
+    mut result: ScenarioResult,
+    name: &str,
+    value: f64,
+    ends: Option<(f64, f64)>,
+) -> ScenarioResult {
     let better =
         if name.ends_with("per_s") || name == "success_ratio" { Better::Higher } else { Better::Lower };
     result.metrics.push(Metric {

@@ -66,7 +66,8 @@ enum Destination {
 impl Writing {
     /// Starts writing to `path`.
     pub fn start(path: &Path) -> Result<Writing, FileError> {
-        let to = Destination::open(path).map_err(|source| FileError::Unwritable { path: path.into(), source })?;
+        let to =
+            Destination::open(path).map_err(|source| FileError::Unwritable { path: path.into(), source })?;
         Ok(Writing { path: path.into(), to })
     }
 

@@ -143,7 +143,11 @@ impl Facts {
         Facts::from_row(&result.clone().into(), descriptor, background)
     }
 
-    pub(super) fn from_row(row: &Row, descriptor: Option<&Descriptor>, background: &Background) -> Vec<Facts> {
+    pub(super) fn from_row(
+        row: &Row,
+        descriptor: Option<&Descriptor>,
+        background: &Background,
+    ) -> Vec<Facts> {
         let key = (row.protocol.clone(), row.scenario.name.clone());
         let known = Facts {
             work_shares: background.work_shares.get(&key).cloned().unwrap_or_default(),
@@ -153,7 +157,11 @@ impl Facts {
         let usual = background.usual.get(&key);
         if let Outcome::Failed { reason } = &row.outcome {
             let not_served = row.served_nothing.then(|| reason.clone());
-            return vec![Facts { not_served, cell: slowest_cell(&row.work), ..known.with_planned_links(row) }];
+            return vec![Facts {
+                not_served,
+                cell: slowest_cell(&row.work),
+                ..known.with_planned_links(row)
+            }];
         }
         match row.exact.as_ref().filter(|_| row.work.event_load().is_none()) {
             Some(exact) => exact

@@ -23,7 +23,9 @@ pub use rules::{
 };
 pub use tunables::Knob;
 
-use rules::{idle_after_failure, is_affordable_linger, long_life, quota_exhausted, stalled_leader, unbatched};
+use rules::{
+    idle_after_failure, is_affordable_linger, long_life, quota_exhausted, stalled_leader, unbatched,
+};
 
 use crate::results::{Bottleneck, Change, Confidence, ScenarioResult};
 use crate::row::Row;

@@ -34,7 +34,8 @@ pub fn free_bytes(folder: &Path) -> Option<u64> {
 pub fn folder_in_memory() -> Option<TempDir> {
     const MIN_FREE_BYTES: u64 = 512 << 20;
     let shared = Path::new("/dev/shm");
-    (in_memory(shared).is_some() && free_bytes(shared)? >= MIN_FREE_BYTES).then(|| tempfile::tempdir_in(shared).ok())?
+    (in_memory(shared).is_some() && free_bytes(shared)? >= MIN_FREE_BYTES)
+        .then(|| tempfile::tempdir_in(shared).ok())?
 }
 
 /// Creates a temporary folder for logs. If the default temporary folder is in memory, it is created next to this

@@ -37,7 +37,8 @@ impl Knob {
 fn parse_key(name: &str) -> Option<Key> {
     let (name, doubled) = Knob::in_name(name).map_or((name, None), |(name, knob)| (name, Some(knob)));
     let (name, whose) = name.split_once(OF).map_or((name, None), |(name, whose)| (name, Some(whose)));
-    let of_variant = |variant: Variant| Some(parse_declared(name.strip_suffix(variant.suffix())?)?.with(variant));
+    let of_variant =
+        |variant: Variant| Some(parse_declared(name.strip_suffix(variant.suffix())?)?.with(variant));
     let key = VARIANTS.into_iter().find_map(of_variant).unwrap_or_else(|| undeclared_key(name));
     let part = match whose {
         Some(rate) if key.quantity.name == RUNG_CPU => Part::Rung(rate.parse().ok()?),

@@ -241,7 +241,8 @@ impl ScenarioResult {
         let timed_out =
             key.quantity.kind == Kind::Response && is_percentile && metric.value >= 0.999 * timeout_ns;
         if timed_out && number.kind.is_value() && !matches!(Work::from(&self.scenario), Work::Exact(_)) {
-            number = number.into_bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
+            number =
+                number.into_bound(NumberKind::AtLeast, timeout_ns, "requests ran into the client's time-out");
         }
         if let Some(load) = Work::from(&self.scenario).event_load().filter(|load| load.clock == Clock::Real) {
             let samples = load.rate_per_s * load.before_s * metric.n as f64;

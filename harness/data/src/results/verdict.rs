@@ -90,13 +90,14 @@ pub fn verdict_of(result: &ScenarioResult) -> Verdict {
         lost: safety.lost,
         timeout: Duration::try_from_secs_f64(result.scenario.timeout_ms / 1e3).unwrap_or_default(),
     };
-    let documented =
-        ONE_NODE_GUARANTEES.contains(&result.promise.as_str()).then(|| match product_name(&result.implementation) {
+    let documented = ONE_NODE_GUARANTEES.contains(&result.promise.as_str()).then(|| {
+        match product_name(&result.implementation) {
             // Valkey uses the Redis adapter, under a name that the user chooses.
             "redis" if result.protocol.to_lowercase().contains("valkey") => VALKEY_DOCS,
             "redis" => REDIS_DOCS,
             _ => MANIFEST_SOURCE,
-        });
+        }
+    });
     let is_flagged = result.outcome == Outcome::Unsafe || !safety.violations.is_empty();
     if let Some(source) = documented.filter(|_| is_allowed_loss(result)) {
         return Verdict::LostAsDocumented { writes, source };
@@ -190,7 +191,11 @@ impl fmt::Display for Verdict {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let page = self.source().map(|source| format!(": {source}")).unwrap_or_default();
         let of = |writes: &Writes| {
-            format!("{} of {} acknowledged writes", format_count(writes.lost), format_count(writes.acknowledged))
+            format!(
+                "{} of {} acknowledged writes",
+                format_count(writes.lost),
+                format_count(writes.acknowledged)
+            )
         };
         let sent = |writes: &Writes| format!("{} submitted", format_count(writes.submitted));
         match self {
@@ -277,7 +282,10 @@ mod tests {
                  depends on the clients' time-out of 20 s)"
             )
         );
-        let new = ScenarioResult { outcome: Outcome::Completed, ..row_with_loss("redis 7.0.15", "pause_leader", &[]) };
+        let new = ScenarioResult {
+            outcome: Outcome::Completed,
+            ..row_with_loss("redis 7.0.15", "pause_leader", &[])
+        };
         assert_eq!(verdict_of(&new), verdict_of(&old));
         let valkey = ScenarioResult { protocol: "redis-valkey".into(), ..old };
         assert_eq!(verdict_of(&valkey).source(), Some(VALKEY_DOCS));
@@ -320,8 +328,10 @@ mod tests {
 
     #[test]
     fn a_row_without_findings_is_kept_only_if_it_was_checked() {
-        let mut row =
-            ScenarioResult { outcome: Outcome::Completed, ..row_with_loss("redis 7.0.15", "cut_leader", &[]) };
+        let mut row = ScenarioResult {
+            outcome: Outcome::Completed,
+            ..row_with_loss("redis 7.0.15", "cut_leader", &[])
+        };
         (row.safety.lost, row.faults[0].lost) = (0, 0);
         assert_eq!(
             verdict_of(&row).to_string(),

@@ -6,7 +6,7 @@ use super::{
     TimingConfig,
 };
 
-use crate::output::{printable, escape_value};
+use crate::output::{escape_value, printable};
 use crate::topology::{self, Topology};
 
 /// The maximum number of intervals in one phase.
@@ -38,7 +38,13 @@ impl Checker<'_> {
             && scenario.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_' || c == '-');
         self.require(safe_name, "name", &scenario.name, "letters, digits, `_` and `-`")?;
         self.check_range("replicas", whole(scenario.replicas), 1.0, 1_000.0, "1 to 1000")?;
-        self.check_range("payload_bytes", whole(scenario.payload_bytes), 0.0, 16.0 * 1048576.0, "0 to 16 MiB")?;
+        self.check_range(
+            "payload_bytes",
+            whole(scenario.payload_bytes),
+            0.0,
+            16.0 * 1048576.0,
+            "0 to 16 MiB",
+        )?;
         self.check_range("clients", whole(scenario.clients), 1.0, 1e6, "1 to 1000000")?;
         self.check_range("timeout_ms", scenario.timeout_ms, 1.0, 3.6e6, "1 to 3600000")?;
         self.check_range("max_in_flight", whole(scenario.max_in_flight), 1.0, 1e8, "1 to 100000000")?;
@@ -144,7 +150,13 @@ impl Checker<'_> {
         self.check_no_network(scenario)?;
         self.check_sizes(&plan.replicas, &plan.clients)?;
         self.check_range("measure.commits", plan.commits as f64, 1.0, 1e9, "1 to 1000000000")?;
-        self.check_range("measure.warm_up_commits", plan.warm_up_commits as f64, 0.0, 1e9, "0 to 1000000000")?;
+        self.check_range(
+            "measure.warm_up_commits",
+            plan.warm_up_commits as f64,
+            0.0,
+            1e9,
+            "0 to 1000000000",
+        )?;
         self.check_memory(scenario, plan)?;
         // Requests that are in flight when counting begins have already sent their messages. If there were more of them
         // than counted commits, a commit would appear to cost nothing.
@@ -218,7 +230,9 @@ impl Checker<'_> {
     fn check_event_load(&self, scenario: &Scenario, load: &EventLoad) -> Result<(), ScenarioError> {
         let EventLoad { rate_per_s, before_s, for_s, after_s, repeats, .. } = *load;
         match load.clock {
-            Clock::Real => self.check_range("measure.cycles", repeats as f64, 1.0, 100_000.0, "1 to 100000")?,
+            Clock::Real => {
+                self.check_range("measure.cycles", repeats as f64, 1.0, 100_000.0, "1 to 100000")?
+            }
             Clock::Virtual { clients, .. } => {
                 self.check_no_network(scenario)?;
                 self.check_range("measure.clients", clients as f64, 1.0, 100_000.0, "1 to 100000")?;
@@ -241,7 +255,13 @@ impl Checker<'_> {
         self.check_range(&key("rate_per_s"), phase.rate_per_s, 1.0, 1e7, "1 to 10000000")?;
         match &phase.ramp {
             Some(ramp) => {
-                self.check_range(&key("ramp.increment_per_s"), ramp.increment_per_s, 0.0, 1e7, "0 to 10000000")?;
+                self.check_range(
+                    &key("ramp.increment_per_s"),
+                    ramp.increment_per_s,
+                    0.0,
+                    1e7,
+                    "0 to 10000000",
+                )?;
                 // Every interval keeps its histograms (about half a mebibyte) until the phase ends.
                 let interval = ramp.interval_s;
                 let fits = interval <= phase.duration_s && phase.duration_s / interval <= MAX_INTERVALS;

@@ -139,7 +139,10 @@ pub fn read_with_place(path: &Path) -> Result<(Vec<Scenario>, Where), ScenarioEr
 
 /// Returns the scenario with this name.
 pub fn find<'a>(scenarios: &'a [Scenario], name: &str) -> Result<&'a Scenario, ScenarioError> {
-    scenarios.iter().find(|scenario| scenario.name == name).ok_or_else(|| unknown_scenario(name, scenarios.iter()))
+    scenarios
+        .iter()
+        .find(|scenario| scenario.name == name)
+        .ok_or_else(|| unknown_scenario(name, scenarios.iter()))
 }
 
 fn unknown_scenario<'a>(name: &str, scenarios: impl Iterator<Item = &'a Scenario>) -> ScenarioError {
@@ -161,7 +164,9 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
     let lines = EventLines::parse(text);
     let ScenarioFile { scenario: tables, place, hosts, generators } =
         text::parse(text).map_err(|reason| {
-            refused(lines.first_error().map_or(reason, |error| text::explain_error::<ScenarioFile>(&error, text)))
+            refused(
+                lines.first_error().map_or(reason, |error| text::explain_error::<ScenarioFile>(&error, text)),
+            )
         })?;
     if let Some(count) = generators.filter(|count| !(1..=MOST_GENERATORS).contains(count)) {
         return Err(refused(format!("generators = {count}; expected 1 to {MOST_GENERATORS}")));
@@ -220,7 +225,9 @@ mod tests {
         assert_eq!(parse_in(None, "s.toml", MINIMAL_FILE).unwrap().all[0].placement, Where::default());
         let error = error_of(&format!("generators = 0\n{MINIMAL_FILE}"));
         assert_eq!(error, "s.toml: generators = 0; expected 1 to 256");
-        assert!(error_of(&format!("place = \"moon\"\n{MINIMAL_FILE}")).contains("expected one of `processes`"));
+        assert!(
+            error_of(&format!("place = \"moon\"\n{MINIMAL_FILE}")).contains("expected one of `processes`")
+        );
     }
 
     #[test]

@@ -37,6 +37,10 @@ impl Place {
     /// Returns the name of `protocol` when it runs at this place.
     pub fn name_of(self, protocol: &str) -> String {
         // A name that already includes a place keeps it.
-        if protocol.contains(PLACE_SEPARATOR) { protocol.into() } else { format!("{protocol}{PLACE_SEPARATOR}{}", self.name()) }
+        if protocol.contains(PLACE_SEPARATOR) {
+            protocol.into()
+        } else {
+            format!("{protocol}{PLACE_SEPARATOR}{}", self.name())
+        }
     }
 }

@@ -73,7 +73,9 @@ fn check_deployment(checker: &Checker, deployment: &Deployment, work: &Work) -> 
 }
 
 fn check_groups(checker: &Checker, counts: &[u64]) -> CheckResult {
-    counts.iter().try_for_each(|&count| checker.check_range("groups", count as f64, 1.0, 1e6, "1 to 1000000"))?;
+    counts
+        .iter()
+        .try_for_each(|&count| checker.check_range("groups", count as f64, 1.0, 1e6, "1 to 1000000"))?;
     let ascending = !counts.is_empty() && counts.windows(2).all(|pair| pair[0] < pair[1]);
     checker.require(ascending, "measure.groups", format!("{counts:?}"), "ascending numbers from 1")
 }

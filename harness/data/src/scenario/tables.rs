@@ -14,7 +14,7 @@ use super::{
     Arrivals, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, Scenario, StorageConfig, Sweep, Target,
     TimingConfig,
 };
-use crate::output::{read_printable, escape_value};
+use crate::output::{escape_value, read_printable};
 use crate::scenario::released::series::implied_series_hint;
 use crate::scenario::released::work::without_redundant_keys;
 
@@ -110,7 +110,10 @@ impl ScenarioTable {
     /// without the file's name.
     pub(super) fn into_plan(self, placement: Where) -> Result<(Plan, Option<String>), String> {
         let lists_sizes = matches!(self.measure, MeasureTable::Joining(_) | MeasureTable::VirtualJoining(_));
-        let work = self.measure.into_work().map_err(|reason| format!("scenario `{}`: {reason}", escape_value(&self.name)))?;
+        let work = self
+            .measure
+            .into_work()
+            .map_err(|reason| format!("scenario `{}`: {reason}", escape_value(&self.name)))?;
         let usual = Scenario::named(&self.name);
         let mut scenario = Scenario {
             about: if self.about.is_empty() { work.description() } else { self.about },
@@ -223,7 +226,9 @@ impl EventsTable {
             BuiltInEvents::Nothing => Work::apart(load, []),
             BuiltInEvents::Disks => Work::apart(load, disk_faults()),
             BuiltInEvents::Members => Work::apart(load, member_changes()),
-            BuiltInEvents::Joining => Work::apart(load, joining_events(&self.state_mb.unwrap_or(Work::DEFAULT_STATES_MB.into()))),
+            BuiltInEvents::Joining => {
+                Work::apart(load, joining_events(&self.state_mb.unwrap_or(Work::DEFAULT_STATES_MB.into())))
+            }
         })
     }
 }
@@ -270,7 +275,11 @@ mod tests {
     fn an_old_file_keeps_its_meaning_and_gets_a_hint() {
         for (name, expected, keys) in [
             ("crashes", disk_faults(), "`kind = \"virtual_disks\"`"),
-            ("joining_5MiB", joining_events(&[10, 100]), "`kind = \"virtual_joining\", state_mb = [10, 100]`"),
+            (
+                "joining_5MiB",
+                joining_events(&[10, 100]),
+                "`kind = \"virtual_joining\", state_mb = [10, 100]`",
+            ),
         ] {
             let plans = plans(name, "kind = 'virtual_fault_tolerance'").unwrap();
             assert_eq!(events(&plans), expected);

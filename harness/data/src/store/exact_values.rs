@@ -110,7 +110,8 @@ impl ExactValues {
     pub fn with_tasks(mut self, tasks: impl IntoIterator<Item = (String, String)>) -> Self {
         self.tasks.extend(tasks);
         self.tasks.retain(|row, _| self.rows.contains_key(row));
-        self.schema_version = if self.tasks.is_empty() { VERSION_WITHOUT_TASKS } else { EXACT_SCHEMA_VERSION };
+        self.schema_version =
+            if self.tasks.is_empty() { VERSION_WITHOUT_TASKS } else { EXACT_SCHEMA_VERSION };
         self
     }
 

@@ -41,7 +41,8 @@ impl Store {
     /// Returns the path of the program that produced a run, if the program is unchanged.
     pub fn program_of_run(&self, run: &RunResults) -> Result<PathBuf, ProgramError> {
         let folder = self.folder_of(run).ok_or(ProgramError::NoNote)?;
-        let note: ProgramNote = NOTE_DOCUMENT.read(&folder.join(NOTE_FILE)).map_err(|_| ProgramError::NoNote)?;
+        let note: ProgramNote =
+            NOTE_DOCUMENT.read(&folder.join(NOTE_FILE)).map_err(|_| ProgramError::NoNote)?;
         let unchanged = |there: std::fs::Metadata| {
             there.len() == note.size_bytes && there.modified().is_ok_and(|time| time == note.modified)
         };

@@ -133,7 +133,8 @@ impl Store {
     pub fn from_environment(fingerprint: &str) -> Store {
         let executable = std::env::current_exe().ok();
         let here = folder_of_caller();
-        let store = Store::from_inputs(|name| std::env::var_os(name), executable.as_deref(), &here, fingerprint);
+        let store =
+            Store::from_inputs(|name| std::env::var_os(name), executable.as_deref(), &here, fingerprint);
         hold_until_the_end(&store.home);
         store
     }

@@ -336,7 +336,8 @@ impl<'a> SchemaIndex<'a> {
                 None => (line.strip_prefix('[')?.split_once(']')?.0, false),
             };
             let path: Vec<&str> = path.split('.').map(str::trim).collect();
-            let (_, table) = self.keys.iter().find(|(_, table)| table.path == path && table.is_array != is_array)?;
+            let (_, table) =
+                self.keys.iter().find(|(_, table)| table.path == path && table.is_array != is_array)?;
             let reason = if is_array { "there is only one" } else { "there can be several" };
             Some(format!("write {} instead of `{line}`: {reason}", table.header()))
         })

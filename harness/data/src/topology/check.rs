@@ -31,7 +31,9 @@ impl TopologyChecker<'_> {
             let some = !placement.is_empty();
             self.require(some, "placement", "[]", "one region for each replica, or no such key")?;
             let mut places = placement.iter().enumerate();
-            places.try_for_each(|(replica, region)| self.check_region_exists(&format!("placement[{replica}]"), region))?;
+            places.try_for_each(|(replica, region)| {
+                self.check_region_exists(&format!("placement[{replica}]"), region)
+            })?;
         }
         topology.client.as_ref().map_or(Ok(()), |region| self.check_region_exists("client", region))
     }
@@ -39,7 +41,12 @@ impl TopologyChecker<'_> {
     fn check_regions(&self) -> Result<(), TopologyError> {
         self.require(!self.regions.is_empty(), "regions", "[]", "at least one region")?;
         for (index, region) in self.regions.iter().enumerate() {
-            self.require(is_valid_name(region), &format!("regions[{index}]"), &escape_value(region), NAME_CHARACTERS)?;
+            self.require(
+                is_valid_name(region),
+                &format!("regions[{index}]"),
+                &escape_value(region),
+                NAME_CHARACTERS,
+            )?;
             if self.regions[..index].contains(region) {
                 return Err(TopologyError::RepeatedRegion { file: self.file.into(), region: region.clone() });
             }
@@ -77,12 +84,7 @@ impl TopologyChecker<'_> {
         Ok(())
     }
 
-    fn check_length(
-        &self,
-        key: &str,
-        found: usize,
-        entries: &'static str,
-    ) -> Result<(), TopologyError> {
+    fn check_length(&self, key: &str, found: usize, entries: &'static str) -> Result<(), TopologyError> {
         let regions = self.regions.len();
         if found == regions {
             return Ok(());

@@ -135,7 +135,12 @@ impl ClosedLoop {
         deadline: Duration,
         registers: Option<Registers>,
     ) -> Self {
-        Self::of_workload(cluster, runtime, Workload::plain(payload_bytes).with_registers(registers), deadline)
+        Self::of_workload(
+            cluster,
+            runtime,
+            Workload::plain(payload_bytes).with_registers(registers),
+            deadline,
+        )
     }
 
     /// Creates clients that send the commands of `workload` and check the values that they read.

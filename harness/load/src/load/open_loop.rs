@@ -201,7 +201,8 @@ fn run(
         if sender.should_stop() {
             break;
         }
-        let adapts = phase.ramp.filter(|ramp| ramp.increment_per_s != 0.0 && records.len() < intervals.max_count);
+        let adapts =
+            phase.ramp.filter(|ramp| ramp.increment_per_s != 0.0 && records.len() < intervals.max_count);
         let mut succeeded = success_ratio(asked);
         if let (Some(others), Some(_)) = (&mut others, adapts) {
             succeeded = success_ratio(others.sum(asked));
@@ -330,8 +331,17 @@ impl Sender<'_> {
     /// length, so that a rate beyond the generator's capacity cannot make the run endless. Returns the time span of the
     /// schedule that was sent, in nanoseconds.
     fn send(&mut self, from_ns: u64, to_ns: u64) -> u64 {
-        let Sender { pacer, load, commands, schedule, origin_ns, due, refusal_check_ns, is_refused, lateness } =
-            self;
+        let Sender {
+            pacer,
+            load,
+            commands,
+            schedule,
+            origin_ns,
+            due,
+            refusal_check_ns,
+            is_refused,
+            lateness,
+        } = self;
         let answers: Arc<dyn Answers> = load.book.clone();
         // Read these once, not for every command, because the book is in the cache of the answering core.
         let (spin, sizes) = (load.book.spin(), load.book.sizes());

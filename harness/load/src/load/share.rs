@@ -148,8 +148,11 @@ mod tests {
     fn every_request_is_sent_once_with_a_unique_id() {
         let shares: Vec<Share> = (0..5).map(|generator| Share { generator, of: 4 }).collect();
         for number in 0..20 {
-            let senders: Vec<u64> =
-                shares.iter().filter(|share| share.owns_request(number)).map(|share| share.generator).collect();
+            let senders: Vec<u64> = shares
+                .iter()
+                .filter(|share| share.owns_request(number))
+                .map(|share| share.generator)
+                .collect();
             assert_eq!(senders, [number % 4]);
         }
         let mut ids: Vec<u64> =

@@ -68,7 +68,8 @@ fn cgroup_folders(of_process: &str, mounts: &str) -> Vec<PathBuf> {
         if !is_for_cpu && !kinds.is_empty() {
             continue;
         }
-        let Some((root, mounted_on)) = mounts.lines().find_map(|mount| parse_cgroup_mount(mount, is_for_cpu)) else {
+        let Some((root, mounted_on)) = mounts.lines().find_map(|mount| parse_cgroup_mount(mount, is_for_cpu))
+        else {
             continue;
         };
         // A container sees its own group as the root, whatever prefix the path has.

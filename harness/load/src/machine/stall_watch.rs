@@ -57,11 +57,19 @@ impl StallWatch {
             threads: Vec::with_capacity(sides.len()),
         };
         for (index, (side, thread)) in sides.into_iter().enumerate() {
-            let (stalls, should_stop, pacer) = (watch.stalls.clone(), watch.should_stop.clone(), pacer.clone());
+            let (stalls, should_stop, pacer) =
+                (watch.stalls.clone(), watch.should_stop.clone(), pacer.clone());
             let started = std::thread::Builder::new().name(WATCH_THREAD.into()).spawn(move || {
                 keep_to_cores_of(side);
                 let mut watched = thread.and_then(WatchedThread::new);
-                run_control_thread(index, side, watched.as_mut(), &pacer.on_this_thread(), &stalls, &should_stop);
+                run_control_thread(
+                    index,
+                    side,
+                    watched.as_mut(),
+                    &pacer.on_this_thread(),
+                    &stalls,
+                    &should_stop,
+                );
             });
             watch.threads.push(started.ok()?);
         }

@@ -240,7 +240,10 @@ mod tests {
         let found = Stall { from_ns: 51 * MS, to_ns: 52 * MS + 20_000, duration_ns: 900_000 };
         assert_eq!(stalls.ending_after(0), [found]);
         stalls.record_wake_up(0, WakeUp { waited_ns: 3 * MS, ..late(60 * MS, 60 * MS) });
-        assert_eq!(stalls.ending_after(53 * MS), [Stall { from_ns: 57 * MS, to_ns: 60 * MS, duration_ns: 3 * MS }]);
+        assert_eq!(
+            stalls.ending_after(53 * MS),
+            [Stall { from_ns: 57 * MS, to_ns: 60 * MS, duration_ns: 3 * MS }]
+        );
     }
 
     #[test]
@@ -270,7 +273,10 @@ mod tests {
         assert!(is_mostly_stalled(&stalls, 1_500, 1_600), "it may have been just then");
         assert!(is_mostly_stalled(&stalls, 1_500, 2_050) && !is_mostly_stalled(&stalls, 1_500, 2_150));
         assert!(!is_mostly_stalled(&stalls, 2_000, 2_100) && !is_mostly_stalled(&stalls, 900, 1_000));
-        assert!(is_mostly_stalled(&stalls, 900, 1_200) && !is_mostly_stalled(&stalls, 900, 1_050), "what it can have been of it");
+        assert!(
+            is_mostly_stalled(&stalls, 900, 1_200) && !is_mostly_stalled(&stalls, 900, 1_050),
+            "what it can have been of it"
+        );
     }
 
     #[test]

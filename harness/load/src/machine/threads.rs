@@ -81,7 +81,13 @@ impl Threads {
 impl SampledThread {
     fn open(tid: i32) -> Option<Self> {
         let file = |name| ProcFile::open(format!("/proc/self/task/{tid}/{name}"));
-        Some(SampledThread { tid, schedstat: file("schedstat")?, comm: file("comm")?, cpu_ns: 0, run_delay_ns: 0 })
+        Some(SampledThread {
+            tid,
+            schedstat: file("schedstat")?,
+            comm: file("comm")?,
+            cpu_ns: 0,
+            run_delay_ns: 0,
+        })
     }
 
     /// Adds the thread's times since the last sample to the totals of its name, or returns `None` if it has ended. The

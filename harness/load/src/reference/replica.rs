@@ -75,7 +75,11 @@ pub(super) struct ReferenceReplica {
 }
 
 impl ReferenceReplica {
-    pub(super) fn new(boot: &Boot<Command>, planted: PlantedProperties, shared: Arc<Mutex<SharedLog>>) -> Self {
+    pub(super) fn new(
+        boot: &Boot<Command>,
+        planted: PlantedProperties,
+        shared: Arc<Mutex<SharedLog>>,
+    ) -> Self {
         ReferenceReplica {
             id: boot.id,
             replicas: boot.replicas as u64,

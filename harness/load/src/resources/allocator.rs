@@ -75,7 +75,8 @@ impl ThreadCounters {
 
     #[cold]
     fn take_lane(&self) -> usize {
-        let vacant = VACANT_LANES.iter().map(|slot| slot.swap(NO_LANE, Acquire)).find(|&index| index != NO_LANE);
+        let vacant =
+            VACANT_LANES.iter().map(|slot| slot.swap(NO_LANE, Acquire)).find(|&index| index != NO_LANE);
         if let Some(index) = vacant {
             self.freed_bytes_offset.set(LANES[index].freed_bytes.load(Relaxed).wrapping_neg());
         }

@@ -169,7 +169,13 @@ fn search_with_limit(effects: &[Effect], moments: &[Moment], max_states: usize) 
 impl OpenOperations<'_> {
     /// Returns up to about `max_states` states in which the operation `bit` has taken effect, with that bit cleared. Returns
     /// `None` if there are too many states to explore.
-    fn states_after_answer(&self, states: StateSet, bit: OperationSet, max_states: usize, compared: &mut u64) -> Option<StateSet> {
+    fn states_after_answer(
+        &self,
+        states: StateSet,
+        bit: OperationSet,
+        max_states: usize,
+        compared: &mut u64,
+    ) -> Option<StateSet> {
         let mut after = StateSet::default();
         // Breadth-first order visits the states with the fewest effects first, and they subsume most of the others.
         let mut to_try: VecDeque<State> = states.iter().collect();

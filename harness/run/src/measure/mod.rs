@@ -27,7 +27,8 @@ pub(crate) use exact::{closed_loop_metrics, message_variant_metrics};
 pub(crate) use generators::{GeneratorRecord, names as generator_names};
 pub use latency::latency_metrics;
 pub(crate) use outage::{
-    CyclePeriods, count_acknowledged, fault_cycle_with_periods, longest_gap_before, longest_outage, response_ns_p99, restart_metric,
+    CyclePeriods, count_acknowledged, fault_cycle_with_periods, longest_gap_before, longest_outage,
+    response_ns_p99, restart_metric,
 };
 pub use outage::{
     FaultMarks, Succession, fault_cycle, fault_metrics, fault_metrics_of_scenario, keep_one_timeline,
@@ -174,8 +175,12 @@ impl PhaseTotals<'_> {
         }
         // Servers report no counters, so only externally visible costs are known. For servers that run elsewhere, even
         // those are unknown.
-        const EXTERNALLY_VISIBLE: [&str; 3] = ["bytes_per_commit", "cpu_ns_per_commit", "generator_cpu_ns_per_request"];
-        costs.into_iter().filter(|cost| EXTERNALLY_VISIBLE.contains(&cost.name.as_str()) && cost.value > 0.0).collect()
+        const EXTERNALLY_VISIBLE: [&str; 3] =
+            ["bytes_per_commit", "cpu_ns_per_commit", "generator_cpu_ns_per_request"];
+        costs
+            .into_iter()
+            .filter(|cost| EXTERNALLY_VISIBLE.contains(&cost.name.as_str()) && cost.value > 0.0)
+            .collect()
     }
 
     fn counted_costs(&self, floors: Floors) -> Vec<Metric> {

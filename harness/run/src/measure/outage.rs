@@ -65,7 +65,11 @@ pub fn fault_cycle(trace: &[Ended], marks: &FaultMarks) -> FaultCycle {
 }
 
 /// Computes the numbers of a cycle with any number of events.
-pub(crate) fn fault_cycle_with_periods(trace: &[Ended], marks: &FaultMarks, periods: &CyclePeriods) -> FaultCycle {
+pub(crate) fn fault_cycle_with_periods(
+    trace: &[Ended],
+    marks: &FaultMarks,
+    periods: &CyclePeriods,
+) -> FaultCycle {
     let (cycle, since) = (CycleTrace::new(trace, marks), periods.since_ns);
     let outage = cycle.longest_gap();
     let rate_before_per_s = cycle.acks_in(marks.calm_ns, marks.fault_ns) as f64 * 1e9
@@ -81,9 +85,14 @@ pub(crate) fn fault_cycle_with_periods(trace: &[Ended], marks: &FaultMarks, peri
         recovered_ns: recovered.map(|at| at - since),
         backlog_drain_ns: first_ack.and_then(|first| cycle.backlog_drain_ns(first)),
         p99_before_ns: response_ns_p99(cycle.requests_due_in(marks.calm_ns, marks.fault_ns)).unwrap_or(0),
-        p99_during_ns: response_ns_p99(periods.during.iter().flat_map(|time| cycle.requests_due_in(time.start, time.end)))
-            .unwrap_or(0),
-        failed: cycle.requests_due_in(marks.fault_ns, marks.watched_ns).filter(|one| !one.acknowledged).count() as u64,
+        p99_during_ns: response_ns_p99(
+            periods.during.iter().flat_map(|time| cycle.requests_due_in(time.start, time.end)),
+        )
+        .unwrap_or(0),
+        failed: cycle
+            .requests_due_in(marks.fault_ns, marks.watched_ns)
+            .filter(|one| !one.acknowledged)
+            .count() as u64,
         acknowledged_during: periods
             .in_force
             .iter()
@@ -97,7 +106,10 @@ pub(crate) fn fault_cycle_with_periods(trace: &[Ended], marks: &FaultMarks, peri
 }
 
 /// Returns the number of requests that were both due and acknowledged within `time`.
-pub(crate) fn count_acknowledged<'a>(requests: impl IntoIterator<Item = &'a Ended>, time: &Range<u64>) -> u64 {
+pub(crate) fn count_acknowledged<'a>(
+    requests: impl IntoIterator<Item = &'a Ended>,
+    time: &Range<u64>,
+) -> u64 {
     let counts = |one: &&Ended| one.acknowledged && one.intended_ns >= time.start && one.ended_ns < time.end;
     requests.into_iter().filter(counts).count() as u64
 }

@@ -35,7 +35,8 @@ pub(crate) fn metrics_outside_stalls(
     let responses: Vec<&Histogram<u64>> = windows.iter().map(|window| &window.response).collect();
     let remaining: u64 = responses.iter().map(|response| response.len()).sum();
     let throttled = periods.throttled_share();
-    let leaves_out = throttled.is_none() && may_leave_out(stalled.value) && remaining >= MIN_REMAINING_REQUESTS;
+    let leaves_out =
+        throttled.is_none() && may_leave_out(stalled.value) && remaining >= MIN_REMAINING_REQUESTS;
     let percentiles = [("p50", 0.5), ("p95", 0.95), ("p99", 0.99), ("p999", 0.999)];
     let percentile = |(suffix, quantile)| {
         let of_all = format!("response_ns_{suffix}");

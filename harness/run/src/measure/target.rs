@@ -98,7 +98,8 @@ fn meets_target(interval: &Interval, target: &Target) -> bool {
 /// backlog.
 pub fn overloaded_ns(result: &ScenarioResult) -> Option<f64> {
     let intervals = &result.phases.iter().find(|phase| phase.phase == PhaseKind::Stress)?.intervals;
-    let missed = intervals.iter().rev().take_while(|interval| !meets_target(interval, &result.scenario.target));
+    let missed =
+        intervals.iter().rev().take_while(|interval| !meets_target(interval, &result.scenario.target));
     missed.map(|interval| interval.duration_s * 1e9).reduce(|sum, ns| sum + ns)
 }
 
@@ -174,7 +175,10 @@ fn steady_p99<'a>(phases: impl Iterator<Item = &'a PhaseResult>) -> Option<f64> 
     let whole = steady.metrics.iter().find(|metric| metric.name == "response_ns_p99")?.value;
     let mut of_intervals = Vec::from_iter(steady.intervals.iter().map(|interval| interval.p99_ns));
     of_intervals.sort_unstable();
-    Some(whole.max(consensus_bench_stats::nearest_rank(&of_intervals, STEADY_P99_QUANTILE).unwrap_or(0) as f64))
+    Some(
+        whole
+            .max(consensus_bench_stats::nearest_rank(&of_intervals, STEADY_P99_QUANTILE).unwrap_or(0) as f64),
+    )
 }
 
 /// Returns the time from the start of the recovery phase to the first of several intervals whose p99 is within 10 % of
@@ -188,8 +192,8 @@ fn recovery(phase: &PhaseResult, steady_p99: Option<f64>, target: &Target) -> Op
         interval.succeeded == 0 || interval.failed > 0 || !target.holds(interval.p99_ns, 1.0)
     };
     let for_good = phase.intervals.iter().rposition(misses).map(|last_miss| last_miss + 1);
-    let back = back
-        .or(for_good.filter(|first| SETTLED_TAIL_DIVISOR * (phase.intervals.len() - first) >= phase.intervals.len()))?;
+    let back = back.or(for_good
+        .filter(|first| SETTLED_TAIL_DIVISOR * (phase.intervals.len() - first) >= phase.intervals.len()))?;
     // Requests count in the interval in which they end, so the backlog was gone when the first recovered interval
     // began.
     let start_ns = |index: usize| phase.intervals[index].start_s * 1e9;

@@ -97,7 +97,9 @@ fn resolve_address(place: Place, name: &str) -> io::Result<IpAddr> {
             let node = command_output("scontrol", &["show", "node", name])?;
             find_value("NodeAddr=", &node.replace(' ', "\n"))
         }
-        Place::Kubernetes => command_output("kubectl", &["get", "pod", name, "-o", "jsonpath={.status.podIP}"])?,
+        Place::Kubernetes => {
+            command_output("kubectl", &["get", "pod", name, "-o", "jsonpath={.status.podIP}"])?
+        }
     };
     let mut found = (asked.trim(), 0).to_socket_addrs()?;
     found.next().map(|found| found.ip()).ok_or_else(|| io::Error::other("no address"))

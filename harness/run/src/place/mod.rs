@@ -146,7 +146,12 @@ pub(crate) fn host_agent(question: String) -> Agent {
 /// or this machine if there are none.
 pub(crate) fn start_on_hosts(placement: &Where, questions: Vec<String>) -> io::Result<Vec<Talk>> {
     let hosts = hosts::resolve(placement.place.unwrap_or(Place::Processes), placement.hosts.as_deref())?;
-    hosts.iter().cycle().zip(questions).map(|(host, question)| Talk::start(host, &host_agent(question))).collect()
+    hosts
+        .iter()
+        .cycle()
+        .zip(questions)
+        .map(|(host, question)| Talk::start(host, &host_agent(question)))
+        .collect()
 }
 
 pub(crate) fn replica_starter(protocol: String) -> Arc<Start> {

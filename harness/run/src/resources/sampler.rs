@@ -62,7 +62,8 @@ impl Sampler {
         ask: impl Fn() -> ClusterUsage + Send + 'static,
     ) -> std::io::Result<Sampler> {
         let (stop, stopping) = sync_channel(1);
-        let mut reader = ResourceReader { epoch, ask, system: SystemReader::new(), servers: ProcessTracker::default() };
+        let mut reader =
+            ResourceReader { epoch, ask, system: SystemReader::new(), servers: ProcessTracker::default() };
         let mut readings = ResourceReadings::new(MAX_READINGS);
         // Take the first reading on this thread, so that nothing after this call is missed.
         readings.push(reader.read());

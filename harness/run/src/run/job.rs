@@ -26,7 +26,7 @@ use crate::deployed::hint_after_failure;
 use crate::host::HostError;
 use crate::measure::fault_metrics_of_scenario;
 use crate::pair::Job;
-use crate::place::{is_program, is_server, is_external};
+use crate::place::{is_external, is_program, is_server};
 
 impl Job {
     /// Runs the job, writing histograms and logs to `folder`. Every failure, including a panic of the adapter, is
@@ -65,7 +65,9 @@ impl Job {
 
     /// Runs the job's load phases, taking turns with other loads.
     pub fn run_in_turns(&self, folder: &Path, turns: Box<dyn Turns + Send>, progress: &Progress) -> Row {
-        self.run_guarded(folder, |result, _| PhaseRunner { job: self, folder, progress }.run(Some(turns), result))
+        self.run_guarded(folder, |result, _| {
+            PhaseRunner { job: self, folder, progress }.run(Some(turns), result)
+        })
     }
 
     /// Runs the job, using `live` to run the simulated lives of a long life. The second argument of `live` is the slice
@@ -77,7 +79,9 @@ impl Job {
         live: impl FnMut(Lifespan, Option<usize>) -> Result<Life, RunError>,
     ) -> Row {
         let Work::LongLife(span) = self.work else { return self.run(folder, progress) };
-        self.run_guarded(folder, |result, record| life::run(self, span, folder, progress, live, (result, record)))
+        self.run_guarded(folder, |result, record| {
+            life::run(self, span, folder, progress, live, (result, record))
+        })
     }
 
     /// Returns whether the job is a long life that runs in virtual time, as it does for a library in this process.

@@ -80,8 +80,9 @@ impl Job {
             }
             Work::Exact(plan) => {
                 let commits = (plan.warm_up_commits + plan.commits) as f64 * plan.topologies.len() as f64;
-                let of_cell =
-                    |cell: (f64, f64)| Needs::new(commits * cell.0 * SIMULATED_COMMIT_S, in_flight_bytes(scenario, cell));
+                let of_cell = |cell: (f64, f64)| {
+                    Needs::new(commits * cell.0 * SIMULATED_COMMIT_S, in_flight_bytes(scenario, cell))
+                };
                 cells(&plan.replicas, &plan.clients).map(of_cell).collect()
             }
             _ => scenario.phases.iter().map(|phase| phase_needs(scenario, phase)).collect(),
@@ -131,7 +132,10 @@ fn episode_needs(scenario: &Scenario, episode: &Episode) -> Needs {
         Clock::Virtual { .. } => {
             let requests = in_flight_bytes(scenario, (1.0, rate_per_s * episode.load.before_s));
             let traced = rate_per_s * episode.cycle_s() * BYTES_PER_SIMULATED_REQUEST;
-            Needs::new(rate_per_s * seconds * replicas * SIMULATED_EVENT_REQUEST_S, copies + requests + traced)
+            Needs::new(
+                rate_per_s * seconds * replicas * SIMULATED_EVENT_REQUEST_S,
+                copies + requests + traced,
+            )
         }
     }
 }

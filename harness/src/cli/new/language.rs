@@ -7,7 +7,10 @@ use consensus_bench_data::output::say;
 use protocol_program::templates::{C, GO, MANIFEST, PYTHON};
 
 use super::source::PackageSource;
-use super::{Failure, README, WORKFLOWS, check_name, fill_workflow_folder, repository_root, canonical_path, shell_quote, write_files};
+use super::{
+    Failure, README, WORKFLOWS, canonical_path, check_name, fill_workflow_folder, repository_root,
+    shell_quote, write_files,
+};
 
 const WORKFLOW: &str = include_str!("../../../new/program.yml");
 
@@ -40,7 +43,10 @@ pub(super) fn make_example(asked: &Path, language: Language, source: Option<&str
     let mut files: Vec<(PathBuf, String)> = example.into_iter().chain(others).map(named).collect();
     let place = folder.strip_prefix(top).unwrap_or(Path::new("")).display().to_string();
     let [(gate, _), (comment, comment_text)] = WORKFLOWS;
-    files.push((top.join(gate), fill_workflow_folder(WORKFLOW, &place).replace("SOURCE", &arguments_to_install(&source))));
+    files.push((
+        top.join(gate),
+        fill_workflow_folder(WORKFLOW, &place).replace("SOURCE", &arguments_to_install(&source)),
+    ));
     files.push((top.join(comment), comment_text.into()));
     write_files(files, (&folder, top), &["target", "replica.bin"], &name)?;
     if matches!(&source, PackageSource::Folder(clone) if clone.is_absolute()) {

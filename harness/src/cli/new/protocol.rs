@@ -4,7 +4,7 @@ use std::path::Path;
 
 use consensus_bench_data::output::say;
 
-use super::{FIRST_PROTOCOL, Failure, MANIFEST, POLICY, TESTS, check_name, already_exists_error, write};
+use super::{FIRST_PROTOCOL, Failure, MANIFEST, POLICY, TESTS, already_exists_error, check_name, write};
 
 /// The line before which a new protocol is inserted into the list.
 const LIST_END_MARKER: &str = "// `consensus-bench new --protocol NAME` adds";
@@ -150,12 +150,14 @@ impl Template {
     pub(super) fn add_dependencies(self, manifest: &str) -> Option<String> {
         let parsed = manifest.parse::<toml::Table>().ok()?;
         let dependencies = parsed.get("dependencies")?.as_table()?;
-        let is_contract = |line: &&str| line.split_once('=').is_some_and(|(key, _)| key.trim() == CONTRACT_CRATE);
+        let is_contract =
+            |line: &&str| line.split_once('=').is_some_and(|(key, _)| key.trim() == CONTRACT_CRATE);
         let mut lines = manifest.lines().skip_while(|line| !line.trim_start().starts_with("[dependencies]"));
         let contract = lines.find(is_contract).filter(|line| !line.contains("workspace = "))?;
         // The host crate is beside the contract, whether the source is a clone, a git repository or a registry.
         let (source, _) = contract.split_once('=')?.1.rsplit_once('}')?;
-        let source = source.replace(&format!("protocols/{CONTRACT_CRATE}"), &format!("protocols/{HOST_CRATE}"));
+        let source =
+            source.replace(&format!("protocols/{CONTRACT_CRATE}"), &format!("protocols/{HOST_CRATE}"));
         let host = format!("{HOST_CRATE} ={source}}} # runs a library's tasks in real and in virtual time");
         let needed = [(HOST_CRATE, host.as_str()), ("tokio", TOKIO_DEPENDENCY)];
         let missing = needed

@@ -137,7 +137,8 @@ fn recorded_git_source(commit: &str) -> Option<PackageSource> {
 /// Finds `git+ADDRESS#COMMIT` in `text`, for a hash that starts with `commit`. A query such as `?branch=main` is
 /// removed from the address.
 fn find_git_source(text: &str, commit: &str) -> Option<PackageSource> {
-    let sources = text.split(['"', '(', ')']).filter_map(|part| part.strip_prefix(GIT_PREFIX)?.split_once('#'));
+    let sources =
+        text.split(['"', '(', ')']).filter_map(|part| part.strip_prefix(GIT_PREFIX)?.split_once('#'));
     let (address, revision) = sources.into_iter().find(|(_, revision)| revision.starts_with(commit))?;
     let address = address.split_once('?').map_or(address, |(address, _)| address);
     Some(PackageSource::Git { address: address.into(), revision: Some(revision.into()) })

@@ -30,7 +30,8 @@ pub(super) fn print(comparison: &Comparison, verbose: bool) {
             Finding::Undecided(why) => format!("undecided: {why}"),
             finding => finding_label(finding).into(),
         };
-        let cells = [one.row.clone(), name, format_value(one.claimed), format_value(one.found), apart, finding];
+        let cells =
+            [one.row.clone(), name, format_value(one.claimed), format_value(one.found), apart, finding];
         numbers.add_row(cells.map(|cell| printable(&cell)));
     }
     if !numbers.is_empty() {
@@ -40,9 +41,12 @@ pub(super) fn print(comparison: &Comparison, verbose: bool) {
     let mut notes = Vec::new();
     for (kind, name) in KIND_LABELS {
         let all = Vec::from_iter(comparison.numbers.iter().filter(|one| one.kind == kind));
-        let sum = |finding| all.iter().filter(|one| finding_label(one.finding) == finding).count().to_string();
+        let sum =
+            |finding| all.iter().filter(|one| finding_label(one.finding) == finding).count().to_string();
         sums.add_row([name.to_string()].into_iter().chain(FINDING_LABELS.map(sum)));
-        notes.extend(detectable_difference(kind).filter(|_| !all.is_empty()).map(|what| format!("  {name}: {what}")));
+        notes.extend(
+            detectable_difference(kind).filter(|_| !all.is_empty()).map(|what| format!("  {name}: {what}")),
+        );
     }
     say!("\n{}", sums.terminal());
     if !notes.is_empty() {

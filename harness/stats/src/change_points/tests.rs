@@ -97,7 +97,8 @@ fn p_matches_the_exhaustive_permutation_test() {
         .map(|bits| (0..12).map(|bit| f64::from(bits >> bit & 1)).collect())
         .collect();
     assert_eq!(orders.len(), 924);
-    let largest = |values: &[f64]| statistics_by_definition(values).iter().map(|found| found.1).fold(0.0, f64::max);
+    let largest =
+        |values: &[f64]| statistics_by_definition(values).iter().map(|found| found.1).fold(0.0, f64::max);
     let statistics: Vec<f64> = orders.iter().map(|order| largest(order)).collect();
     let observed = steps(&[(0.0, 5), (1.0, 6), (0.0, 1)], 0.0, 1);
     let statistic = largest(&observed);

@@ -10,7 +10,7 @@ use consensus_bench_data::scenario::ExactPlan;
 use consensus_bench_data::summary::FLUSHES;
 use consensus_bench_data::topology;
 
-use super::{Headline, Layout, description_or, describe_closed_loop};
+use super::{Headline, Layout, describe_closed_loop, description_or};
 use crate::column::Column;
 use crate::dissemination::dissemination_table;
 use crate::exact::exact_table;
@@ -40,12 +40,16 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
         let about = format!(
             "median time from accepting a command to its commit, with {load} (and the number of replicas)"
         );
-        (about, plan.topologies.iter().take(MAX_TOPOLOGY_COLUMNS).map(|place| latency_column(place)).collect())
+        (
+            about,
+            plan.topologies.iter().take(MAX_TOPOLOGY_COLUMNS).map(|place| latency_column(place)).collect(),
+        )
     } else if plan.costs.is_none() {
-        let sizes = Column::text("replicas", |row| format_size_range(row, |cell| Some(cell.replicas.to_string())));
+        let sizes =
+            Column::text("replicas", |row| format_size_range(row, |cell| Some(cell.replicas.to_string())));
         let costs = [MESSAGES, "bytes_per_commit", "allocations_per_commit"].map(cost_range_column);
-        let flushes =
-            Some(cost_range_column(FLUSHES)).filter(|column| shown.iter().any(|row| column.of(row).is_some()));
+        let flushes = Some(cost_range_column(FLUSHES))
+            .filter(|column| shown.iter().any(|row| column.of(row).is_some()));
         (
             format!("what a commit costs with {load}, counted"),
             [sizes].into_iter().chain(costs).chain(flushes).collect(),
@@ -68,7 +72,15 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
     };
     let notes =
         Vec::from_iter((!reading.is_empty() && plan.costs.is_none()).then(|| format!("{reading}: {note}")));
-    Layout { about, short, notes, headline, conditions: describe_closed_loop(first), details, ..Layout::default() }
+    Layout {
+        about,
+        short,
+        notes,
+        headline,
+        conditions: describe_closed_loop(first),
+        details,
+        ..Layout::default()
+    }
 }
 
 fn headline(shown: &[&Row], has_places: bool) -> Option<Headline> {

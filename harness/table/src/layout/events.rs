@@ -9,13 +9,13 @@ use consensus_bench_data::results::FaultResult;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::FaultKind;
 
-use super::{Headline, Layout, description_or, describe_open_loop};
+use super::{Headline, Layout, describe_open_loop, description_or};
 use crate::column::{Column, Shown};
 use crate::disks::DiskSights;
 use crate::faults::faults_table;
 use crate::notes::election_time_out;
 use crate::quantity;
-use crate::series::{series_table, sheet_for_topic, extra_sheet_tables};
+use crate::series::{extra_sheet_tables, series_table, sheet_for_topic};
 use crate::virtual_faults::virtual_faults_table;
 
 /// The maximum number of faults that get a column.
@@ -64,7 +64,14 @@ pub(super) fn layout(load: &EventLoad, rows: &[&Row], shown: &[&Row]) -> Layout 
         Column::text("lost", |row| Some(row.commands_lost()?.to_string())),
     ];
     let short = episodes.iter().flat_map(|name| outage_columns(name)).chain(others).collect();
-    Layout { about, short, notes: timer_notes(shown, &episodes), episodes, sheet: sheet_for_topic(topic), ..layout }
+    Layout {
+        about,
+        short,
+        notes: timer_notes(shown, &episodes),
+        episodes,
+        sheet: sheet_for_topic(topic),
+        ..layout
+    }
 }
 
 /// Returns notes on the timers that cause outages which the column of election timeouts does not explain.

@@ -10,7 +10,7 @@ use consensus_bench_data::summary::{
 };
 use consensus_bench_run::measure::overloaded_ns;
 
-use super::{Headline, Layout, description_or, describe_open_loop};
+use super::{Headline, Layout, describe_open_loop, description_or};
 use crate::column::{Column, Shown};
 use crate::latency::latency_table;
 use crate::phases::phases_table;
@@ -84,7 +84,8 @@ pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
 }
 
 pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
-    let mut short = vec![Column::metric(HIGHEST_RATE).with_heading("highest rate"), Column::metric(SATURATED_CPU)];
+    let mut short =
+        vec![Column::metric(HIGHEST_RATE).with_heading("highest rate"), Column::metric(SATURATED_CPU)];
     let mut notes = Vec::from_iter(lowered_by_age(shown.iter().copied()));
     let measured = first.scenario.measured_phase().map(|index| &first.scenario.phases[index]);
     if measured.is_some_and(|phase| phase.ramp.is_none()) {
@@ -130,8 +131,7 @@ pub fn is_rising(row: &Row) -> bool {
 fn measured_phase_layout(first: &Row) -> Layout {
     let served =
         ["throughput_per_s", "response_ns_p50", "response_ns_p95", P99, "response_ns_p999", "success_ratio"];
-    let costs =
-        [messages_column(), Column::metric("bytes_per_commit"), Column::metric("cpu_ns_per_commit")];
+    let costs = [messages_column(), Column::metric("bytes_per_commit"), Column::metric("cpu_ns_per_commit")];
     let full = served.map(Column::metric).into_iter().chain(costs).collect();
     Layout { conditions: describe_open_loop(first), full, ..Layout::default() }
 }

@@ -113,12 +113,14 @@ pub fn of_newest(
             continue;
         }
         seen.push(profiled.protocol.clone());
-        let is_of_this_build =
-            profiled.commit.as_deref() == commit && (profiled.machine.is_empty() || profiled.machine == machine);
+        let is_of_this_build = profiled.commit.as_deref() == commit
+            && (profiled.machine.is_empty() || profiled.machine == machine);
         let reason = match files.places() {
             _ if !is_of_this_build => {
-                let other =
-                    profiled.commit.as_deref().map_or("another build".into(), |commit| format!("commit {commit}"));
+                let other = profiled
+                    .commit
+                    .as_deref()
+                    .map_or("another build".into(), |commit| format!("commit {commit}"));
                 Some(format!(
                     "its newest profile is of {other}: {} makes one of this scenario",
                     profile_command(&profile)
@@ -128,9 +130,10 @@ pub fn of_newest(
                 advice.recommendations.extend(of_profile(&profile, &places, &source(&files, &profile)));
                 None
             }
-            Ok(None) => {
-                Some(format!("its profile has no per-function costs: {} makes one", profile_command(&profile)))
-            }
+            Ok(None) => Some(format!(
+                "its profile has no per-function costs: {} makes one",
+                profile_command(&profile)
+            )),
             Err(ProfileError::File(FileError::Missing { .. })) => None,
             Err(error) => Some(error.to_string()),
         };

@@ -196,7 +196,8 @@ pub fn cpu_share(one: &Recommendation) -> Option<f64> {
 /// `raft/src/raft.rs:7 (step) takes 16 % of the CPU time, 80 % of that for copies`.
 pub fn hotspot_in_words(one: &Recommendation) -> Option<String> {
     let Change::Code { place, .. } = &one.change else { return None };
-    let work = one.evidence.iter().find_map(|seen| Some((seen.value, seen.what.strip_prefix(WORK_SHARE_PREFIX)?)));
+    let work =
+        one.evidence.iter().find_map(|seen| Some((seen.value, seen.what.strip_prefix(WORK_SHARE_PREFIX)?)));
     let work =
         work.map_or_else(String::new, |(share, on)| format!(", {:.0} % of that for {on}", 100.0 * share));
     Some(format!("{place} takes {:.0} % of the CPU time{work}", 100.0 * cpu_share(one)?))

@@ -29,7 +29,12 @@ pub fn text(advice: &Advice) -> String {
         if let Some(outcome) = gain_and_price(one) {
             let _ = writeln!(text, "   effect:   {outcome}");
         }
-        let _ = writeln!(text, "   sure:     {}; {}", describe_confidence(one.confidence), describe_status(&one.status));
+        let _ = writeln!(
+            text,
+            "   sure:     {}; {}",
+            describe_confidence(one.confidence),
+            describe_status(&one.status)
+        );
     }
     if advice.recommendations.is_empty() {
         let _ = writeln!(text, "{}", no_advice_message(advice));
@@ -76,7 +81,8 @@ pub fn markdown(advice: &Advice) -> String {
         let _ = writeln!(text, "- {}", markdown_text(&defect));
     }
     for withheld in &advice.withheld {
-        let reason = format!("no advice on {}, {}: {}", withheld.protocol, withheld.scenario, withheld.reason);
+        let reason =
+            format!("no advice on {}, {}: {}", withheld.protocol, withheld.scenario, withheld.reason);
         let _ = writeln!(text, "- {}", markdown_text(&reason));
     }
     text.trim_end().into()

@@ -112,7 +112,9 @@ impl Cell {
             (Basis::Blocks { unit, before, change, .. }, _) if *change > MAX_RELATIVE_CHANGE => {
                 format!("+{} {}", quantity::in_unit(before * change, unit), self.verdict_label())
             }
-            (Basis::Blocks { change, .. }, _) => format!("{} {}", quantity::change(*change), self.verdict_label()),
+            (Basis::Blocks { change, .. }, _) => {
+                format!("{} {}", quantity::change(*change), self.verdict_label())
+            }
             (Basis::Simulated { before, after, .. }, _) if *before > 0.0 => {
                 format!("{} {}", quantity::change(after / before - 1.0), self.verdict_label())
             }

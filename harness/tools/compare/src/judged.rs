@@ -87,7 +87,9 @@ impl JudgedComparison {
             return ran.is_fully_judged();
         }
         let is_counted = row.metrics.iter().all(|metric| metric.class == Class::Exact);
-        is_counted && !row.metrics.is_empty() && !row.notes.iter().any(|note| note.ends_with(ONLY_IN_BASE_NOTE))
+        is_counted
+            && !row.metrics.is_empty()
+            && !row.notes.iter().any(|note| note.ends_with(ONLY_IN_BASE_NOTE))
     }
 
     /// Returns one line that names the head's rows in which a regression could have been missed, or `None` if there are

@@ -62,7 +62,8 @@ fn check_same_networks(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
 pub(super) fn target_and_hook_notes(a: &Scenario, b: &Scenario) -> Vec<String> {
     let target = |scenario: &Scenario| json!({ "target": scenario.target });
     let hooks = |scenario: &Scenario| json!({ "hooks": scenario.hooks });
-    let differences = [check_equal("scenario", &target(a), &target(b)), check_equal("scenario", &hooks(a), &hooks(b))];
+    let differences =
+        [check_equal("scenario", &target(a), &target(b)), check_equal("scenario", &hooks(a), &hooks(b))];
     differences.into_iter().filter_map(Result::err).collect()
 }
 

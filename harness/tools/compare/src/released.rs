@@ -8,8 +8,8 @@ use consensus_bench_data::scenario::Scenario;
 use consensus_bench_data::store::{ExactValues, Recorded};
 
 use super::refusal::check_equal;
-use super::{Comparison, ExactComparison, group_by_name, compare_rows, compare_rows_exact};
-use super::{name_of, unique_pairs, other_settings};
+use super::{Comparison, ExactComparison, compare_rows, compare_rows_exact, group_by_name};
+use super::{name_of, other_settings, unique_pairs};
 
 /// A result with the run it is from.
 #[derive(Clone, Copy)]

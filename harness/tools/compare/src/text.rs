@@ -7,8 +7,8 @@ use consensus_bench_data::results::{Better, Class, shown_as};
 
 use super::judged::{RanMetric, RanRow};
 use super::{
-    Change, ComparedMetric, ComparedRow, Comparison, JudgedComparison, ONLY_IN_BASE_NOTE, Reading, SettingDifference,
-    Verdict,
+    Change, ComparedMetric, ComparedRow, Comparison, JudgedComparison, ONLY_IN_BASE_NOTE, Reading,
+    SettingDifference, Verdict,
 };
 use consensus_bench_table::Table;
 use consensus_bench_table::quantity::{self, NOTHING};
@@ -96,7 +96,9 @@ impl ComparisonDisplay<'_> {
                     Verdict::Differs => (2, "differs"),
                     Verdict::Same | Verdict::Unknown => {
                         judged += usize::from(metric.verdict == Verdict::Same);
-                        if metric.verdict == Verdict::Unknown && self.interleaved_metric(&row.name, &metric.name).is_some() {
+                        if metric.verdict == Verdict::Unknown
+                            && self.interleaved_metric(&row.name, &metric.name).is_some()
+                        {
                             open.push(format!("{}: {}", row.name, metric.name));
                         }
                         continue;
@@ -109,7 +111,8 @@ impl ComparisonDisplay<'_> {
         // The sort is stable, so changes of one kind stay in the order of their rows.
         changed.sort_by_key(|(order, _)| *order);
         let more = changed.len().saturating_sub(MAX_CHANGES_LISTED);
-        let mut lines: Vec<String> = changed.into_iter().map(|(_, line)| line).take(MAX_CHANGES_LISTED).collect();
+        let mut lines: Vec<String> =
+            changed.into_iter().map(|(_, line)| line).take(MAX_CHANGES_LISTED).collect();
         match (lines.is_empty(), judged) {
             (true, 0) if open.is_empty() => lines.push("No verdict: no metric could be judged.".into()),
             (true, 0) => {}
@@ -155,7 +158,8 @@ impl ComparisonDisplay<'_> {
         let metrics: Vec<&ComparedMetric> = row.metrics.iter().filter(is_shown).collect();
         if !metrics.is_empty() {
             // The change comes from the interleaved runs rather than from the stored numbers, so the headings say so.
-            let has_run = metrics.iter().any(|metric| self.interleaved_metric(&row.name, &metric.name).is_some());
+            let has_run =
+                metrics.iter().any(|metric| self.interleaved_metric(&row.name, &metric.name).is_some());
             let heads = match has_run {
                 true => [
                     "metric",

@@ -130,9 +130,9 @@ impl ReceiptRow {
             .iter()
             .filter(|other| other.scenario.name == row.scenario.name && other.promise == row.promise);
         let peers = alike.filter(|other| other.task() == task).map(|other| &other.result);
-        let base = peers
-            .take(1)
-            .filter(|base| base.protocol != result.protocol && is_interleaved(base) && is_interleaved(result));
+        let base = peers.take(1).filter(|base| {
+            base.protocol != result.protocol && is_interleaved(base) && is_interleaved(result)
+        });
         let ratios_to = |base: &ScenarioResult| {
             let ratio = |name: &&str| {
                 let headline = |row: &ScenarioResult| {

@@ -193,11 +193,14 @@ impl Explained {
             return Ok(None);
         };
         let title = format!("{}: {violation}", case.protocol);
-        let written =
-            ExplanationFiles { diagram: beside.with_extension("html"), trace: beside.with_extension("trace") };
+        let written = ExplanationFiles {
+            diagram: beside.with_extension("html"),
+            trace: beside.with_extension("trace"),
+        };
         let page = render_page(&title, case.timeline.replicas, &self.history, story, &case.to_text());
         write_in_new_folder(&written.diagram, &page)?;
-        let steps = self.history.iter().map(|entry| format!("{} {}\n", entry.format_prefix(), entry.describe()));
+        let steps =
+            self.history.iter().map(|entry| format!("{} {}\n", entry.format_prefix(), entry.describe()));
         let cut = (self.history.len() >= MAX_ENTRIES)
             .then(|| format!("the trace ends after {MAX_ENTRIES} steps\n"));
         write_atomically(

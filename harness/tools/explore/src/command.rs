@@ -181,7 +181,8 @@ impl Explore {
             swept => swept.map_err(failed)?,
         };
         // The findings must survive Ctrl-C and a failed repetition. A replay checks determinism by itself.
-        let repeated = stoppable(None, || find_nondeterminism(&search, registration, &survey)).unwrap_or(Ok(None));
+        let repeated =
+            stoppable(None, || find_nondeterminism(&search, registration, &survey)).unwrap_or(Ok(None));
         let is_repeatable = matches!(repeated, Ok(None));
         self.print_text(&self.summary(&name, &survey, is_repeatable));
         let has_passed = is_repeatable && survey.report.seeds > 0 && survey.report.findings.is_empty();
@@ -200,7 +201,10 @@ impl Explore {
         let Survey { report, undecided, shrunk_varied, .. } = survey;
         let repeatable = report.findings.iter().filter(|found| {
             not_deterministic.is_none()
-                && !found.violations.iter().any(|one| one.what.starts_with(crate::repeat::NOT_DETERMINISTIC_PREFIX))
+                && !found
+                    .violations
+                    .iter()
+                    .any(|one| one.what.starts_with(crate::repeat::NOT_DETERMINISTIC_PREFIX))
         });
         Ok(ProtocolReport {
             replay: repeatable.map(|found| self.replay_command(&name, &plan, found.seed)).collect(),
@@ -307,7 +311,8 @@ fn find_nondeterminism(
     let Survey { report, undecided, .. } = survey;
     let broke = |seed: &u64| report.findings.iter().any(|finding| finding.seed == *seed);
     let all = (0..report.seeds).map(|index| report.plan.seed.wrapping_add(index));
-    let passed = all.filter(|seed| !broke(seed) && !undecided.contains(seed)).take(REPEATED_SCHEDULES as usize);
+    let passed =
+        all.filter(|seed| !broke(seed) && !undecided.contains(seed)).take(REPEATED_SCHEDULES as usize);
     for seed in survey.first_of_each_kind().into_iter().map(|index| report.findings[index].seed).chain(passed)
     {
         if let Some(what) = search.case(seed).first_difference(on)? {
@@ -356,7 +361,12 @@ fn exit_code_of<'a>(violations: impl IntoIterator<Item = &'a Violation>) -> Opti
 }
 
 /// Returns the reason why the cluster cannot have this many Byzantine replicas, or `None` if it can.
-fn byzantine_refusal(byzantine: usize, replicas: usize, protocol: &Descriptor, settings: &Settings) -> Option<String> {
+fn byzantine_refusal(
+    byzantine: usize,
+    replicas: usize,
+    protocol: &Descriptor,
+    settings: &Settings,
+) -> Option<String> {
     let (name, most) = (protocol.name, (protocol.tolerates)(replicas, settings));
     if byzantine == 0 {
         None

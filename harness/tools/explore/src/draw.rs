@@ -61,7 +61,12 @@ impl Timeline {
 
     /// Draws a schedule that the protocol tolerates. Crashes, cuts and disk faults are left out if the protocol
     /// guarantees nothing under them.
-    pub(super) fn draw_tolerated(protocol: &Descriptor, settings: &Settings, plan: &Plan, seed: u64) -> Timeline {
+    pub(super) fn draw_tolerated(
+        protocol: &Descriptor,
+        settings: &Settings,
+        plan: &Plan,
+        seed: u64,
+    ) -> Timeline {
         let mut schedule = Timeline::draw(&Plan { seed, ..*plan });
         if !bears_faults(protocol, plan.replicas, settings) {
             schedule.events.retain(|timed| {
@@ -74,10 +79,14 @@ impl Timeline {
 
     /// Draws a schedule that the protocol tolerates, and adds the operator tasks that it supports, such as membership
     /// changes and snapshots.
-    pub(super) fn for_protocol(protocol: &dyn Protocol, settings: &Settings, plan: &Plan, seed: u64) -> Timeline {
+    pub(super) fn for_protocol(
+        protocol: &dyn Protocol,
+        settings: &Settings,
+        plan: &Plan,
+        seed: u64,
+    ) -> Timeline {
         let mut schedule = Timeline::draw_tolerated(&protocol.descriptor(), settings, plan, seed);
-        let is_supported =
-            |timed: &TimedEvent| matches!(timed.event, Event::Operator(task, _) if task.is_supported(protocol));
+        let is_supported = |timed: &TimedEvent| matches!(timed.event, Event::Operator(task, _) if task.is_supported(protocol));
         schedule.events.extend(operator_events(&Plan { seed, ..*plan }).into_iter().filter(is_supported));
         schedule.events.sort_by_key(|timed| timed.at_us);
         schedule
@@ -115,7 +124,10 @@ fn byzantine_events(plan: &Plan) -> Vec<TimedEvent> {
             // The first behaviour starts early, so that most of the run has a Byzantine replica.
             let latest = if turn == 0 { plan.horizon_ms * 100 } else { plan.horizon_ms * 1_000 };
             let at_us = random.random_range(0..latest.max(1));
-            events.push(TimedEvent { at_us, event: Event::Fault(Fault::Corrupt(ReplicaId(replica), behaviour)) });
+            events.push(TimedEvent {
+                at_us,
+                event: Event::Fault(Fault::Corrupt(ReplicaId(replica), behaviour)),
+            });
         }
     }
     events
@@ -142,9 +154,15 @@ fn disk_events(plan: &Plan) -> Vec<TimedEvent> {
         };
         for replica in ReplicaId::all(plan.replicas).filter(|replica| all || replica.0 == one) {
             events.push(TimedEvent { at_us, event: Event::Disk(replica, disk) });
-            events.push(TimedEvent { at_us: at_us + lasts_us, event: Event::Disk(replica, DiskCondition::Healthy) });
+            events.push(TimedEvent {
+                at_us: at_us + lasts_us,
+                event: Event::Disk(replica, DiskCondition::Healthy),
+            });
             // The replica may have stopped because of a failed flush.
-            events.push(TimedEvent { at_us: at_us + lasts_us + 1, event: Event::Fault(Fault::Restart(replica)) });
+            events.push(TimedEvent {
+                at_us: at_us + lasts_us + 1,
+                event: Event::Fault(Fault::Restart(replica)),
+            });
         }
     }
     events

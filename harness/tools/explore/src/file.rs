@@ -13,9 +13,11 @@ use protocol_core::{Fault, ReplicaId, View};
 use super::case::Case;
 use super::event::{DiskCondition, Event, TimedEvent};
 use super::operator::Task;
-use super::situation::{MAX_SITUATIONS, Situation, LEADER_SENTENCE, NO_LEADER_SENTENCE};
-use super::strike::{StrikeFault, Moment, Strike};
-use super::timeline::{ANY_REPLICA_SENTENCE, Conditions, DURABILITY_TEST_SENTENCE, Ending, Timeline, Variation};
+use super::situation::{LEADER_SENTENCE, MAX_SITUATIONS, NO_LEADER_SENTENCE, Situation};
+use super::strike::{Moment, Strike, StrikeFault};
+use super::timeline::{
+    ANY_REPLICA_SENTENCE, Conditions, DURABILITY_TEST_SENTENCE, Ending, Timeline, Variation,
+};
 
 /// The latest format. Format 2 adds situations. A file without any is written as format 1, which earlier programs can
 /// read too.
@@ -198,7 +200,8 @@ impl Parser {
                 timeline.conditions.jitter_us = ms_to_us(jitter)?;
             }
             ("links lose # % and repeat # %", &[loss, repeats]) => {
-                (timeline.conditions.loss, timeline.conditions.duplication) = (percent_to_share(loss)?, percent_to_share(repeats)?);
+                (timeline.conditions.loss, timeline.conditions.duplication) =
+                    (percent_to_share(loss)?, percent_to_share(repeats)?);
             }
             ("links keep their order" | "links reorder", _) => {
                 timeline.conditions.fifo = shape != "links reorder";
@@ -207,7 +210,8 @@ impl Parser {
             ("flushes take # ms", &[time]) => timeline.fsync_us = ms_to_us(time)?,
             ("the clock of # is off by # ppm", &[id, ppm]) => {
                 let id = check_replica_id(id, timeline.replicas)?;
-                timeline.clock_skew_ppm[id.index()] = check_integer(ppm, -MAX_FILE_SKEW_PPM, MAX_FILE_SKEW_PPM)? as i64;
+                timeline.clock_skew_ppm[id.index()] =
+                    check_integer(ppm, -MAX_FILE_SKEW_PPM, MAX_FILE_SKEW_PPM)? as i64;
                 return self.mark_seen(&format!("clock {id}"));
             }
             (VARIED_SENTENCE, _) => drop(self.variation_mut()),
@@ -243,8 +247,9 @@ impl Parser {
     }
 
     fn finish(mut self) -> Result<Case, String> {
-        if let Some(missing) =
-            Parser::REQUIRED_SENTENCES.iter().find(|needed| !self.seen_sentences.iter().any(|said| said == *needed))
+        if let Some(missing) = Parser::REQUIRED_SENTENCES
+            .iter()
+            .find(|needed| !self.seen_sentences.iter().any(|said| said == *needed))
         {
             return Err(format!("it lacks the line `{}`; {DOCS_HINT}", missing.replace('#', "N")));
         }
@@ -302,7 +307,13 @@ fn parse_event(shape: &str, numbers: &[f64], replicas: usize) -> Result<Event, S
 /// Parses a strike by searching for the strike that is displayed as `words`.
 fn parse_strike(words: &str) -> Result<Strike, String> {
     let (shape, numbers) = extract_numbers(words);
-    let simple = [StrikeFault::Isolate, StrikeFault::Crash, StrikeFault::Reboot, StrikeFault::RebootAll, StrikeFault::Pause];
+    let simple = [
+        StrikeFault::Isolate,
+        StrikeFault::Crash,
+        StrikeFault::Reboot,
+        StrikeFault::RebootAll,
+        StrikeFault::Pause,
+    ];
     let places = match numbers.get(1).filter(|_| shape.contains("r + #") || shape.contains("the last #")) {
         Some(&places) => check_integer(places, 0.0, MAX_REPLICAS)? as u32,
         None => 0,
@@ -314,8 +325,10 @@ fn parse_strike(words: &str) -> Result<Strike, String> {
         .into_iter()
         .chain([StrikeFault::IsolateWith(places), StrikeFault::IsolateWithLast(places)])
         .chain(Task::ALL.map(|task| StrikeFault::Operator(task, places)));
-    let mut all = faults.flat_map(|fault| Moment::ALL.map(|moment| Strike { wait_us, moment, fault, lasts_us }));
-    all.find(|strike| extract_numbers(&strike.to_string()).0 == shape).ok_or(format!("unknown strike; {DOCS_HINT}"))
+    let mut all =
+        faults.flat_map(|fault| Moment::ALL.map(|moment| Strike { wait_us, moment, fault, lasts_us }));
+    all.find(|strike| extract_numbers(&strike.to_string()).0 == shape)
+        .ok_or(format!("unknown strike; {DOCS_HINT}"))
 }
 
 fn check_range(number: f64, least: f64, most: f64) -> Result<f64, String> {
@@ -363,8 +376,13 @@ mod tests {
         timeline.events.extend(
             Task::ALL.map(|task| TimedEvent { at_us: 5_000_000, event: Event::Operator(task, ReplicaId(2)) }),
         );
-        let lasting =
-            [StrikeFault::Isolate, StrikeFault::IsolateWith(3), StrikeFault::IsolateWithLast(2), StrikeFault::Crash, StrikeFault::Pause];
+        let lasting = [
+            StrikeFault::Isolate,
+            StrikeFault::IsolateWith(3),
+            StrikeFault::IsolateWithLast(2),
+            StrikeFault::Crash,
+            StrikeFault::Pause,
+        ];
         let at_once = [StrikeFault::Reboot, StrikeFault::RebootAll, StrikeFault::Operator(Task::Remove, 4)];
         let (moment, lasts_us) = (Moment::ALL[seed as usize % 5], seed.checked_sub(10));
         timeline.strikes.extend(lasting.map(|fault| Strike { wait_us: seed, moment, fault, lasts_us }));

@@ -79,11 +79,21 @@ impl Case {
         differences.find_map(Result::transpose).transpose()
     }
 
-    fn trace_in_child(&self, program: &Path, on: &Registration, file: PathBuf) -> Result<Trace, ExploreError> {
+    fn trace_in_child(
+        &self,
+        program: &Path,
+        on: &Registration,
+        file: PathBuf,
+    ) -> Result<Trace, ExploreError> {
         let (protocol, settings) = (on.name.clone(), on.settings.clone());
-        let request =
-            ChildRequest::Trace(TraceRequest { protocol, settings, schedule: self.to_text(), trace: file.clone() });
-        ask::<()>(program, &request, REPEAT_TIMEOUT).map_err(|error: PartError| repeat_error(error.reason()))?;
+        let request = ChildRequest::Trace(TraceRequest {
+            protocol,
+            settings,
+            schedule: self.to_text(),
+            trace: file.clone(),
+        });
+        ask::<()>(program, &request, REPEAT_TIMEOUT)
+            .map_err(|error: PartError| repeat_error(error.reason()))?;
         Trace::from_text(&std::fs::read_to_string(file).map_err(repeat_error)?)
             .ok_or_else(|| repeat_error("its trace is damaged"))
     }

@@ -43,7 +43,8 @@ fn shows_state(protocol: &dyn Protocol) -> bool {
     let shows = || {
         let (witness, replicas) = (Witness::of_decisions(), descriptor.size_for(Plan::default().replicas));
         let spec = SimulationSpec::uniform(replicas, Duration::from_millis(1), 0);
-        let run = || simulate(protocol, &spec).map(|mut cluster| cluster.run_until(Time(0) + FIRST_ELECTION_TIME));
+        let run =
+            || simulate(protocol, &spec).map(|mut cluster| cluster.run_until(Time(0) + FIRST_ELECTION_TIME));
         panics::catch(|| witness.during(run)).ok();
         witness.take().iter().any(|seen| matches!(seen.step, Step::Shows(_)))
     };

@@ -160,7 +160,9 @@ impl LinkedEntry {
         printable(&match &self.what {
             EntryKind::Step(_, step) => self.describe_step(step),
             EntryKind::Events(events) => describe_events(events),
-            EntryKind::MessagesDropped(replica) => format!("lose the messages on their way to and from {replica}"),
+            EntryKind::MessagesDropped(replica) => {
+                format!("lose the messages on their way to and from {replica}")
+            }
             EntryKind::Members(members) => {
                 format!("has the members {:?}", Vec::from_iter(members.iter().map(|id| id.0)))
             }

@@ -58,7 +58,8 @@ impl InnerInvariants {
     }
 
     pub(super) fn check(&mut self, seen: &Seen, state: &Arc<InnerState>) -> Result<(), Contradiction> {
-        let (now, replica) = (ObservedState { seen: seen.clone(), state: state.clone() }, seen.replica.index());
+        let (now, replica) =
+            (ObservedState { seen: seen.clone(), state: state.clone() }, seen.replica.index());
         let before = self.latest[replica].replace(now.clone());
         self.check_commit_index(&now, before.as_ref())?;
         if state.is_leader {
@@ -107,7 +108,11 @@ impl InnerInvariants {
         self.check_voters(now)
     }
 
-    fn check_commit_index(&self, now: &ObservedState, before: Option<&ObservedState>) -> Result<(), Contradiction> {
+    fn check_commit_index(
+        &self,
+        now: &ObservedState,
+        before: Option<&ObservedState>,
+    ) -> Result<(), Contradiction> {
         let (replica, InnerState { commit_index, last_index, .. }) = (now.seen.replica, &*now.state);
         if commit_index > last_index {
             let what =

@@ -74,10 +74,12 @@ impl Invariants {
                 self.inner.restart(seen.replica.index());
             }
             // Inner invariants count as integrity, so that a later effect that clients see is reported as well.
-            Step::Shows(state) => self.inner.check(seen, state).map_err(|(what, earlier)| BlamedViolation {
-                violation: Violation { promise: Promise::Integrity, what },
-                culprits: earlier.into_iter().chain([seen.clone()]).collect(),
-            })?,
+            Step::Shows(state) => {
+                self.inner.check(seen, state).map_err(|(what, earlier)| BlamedViolation {
+                    violation: Violation { promise: Promise::Integrity, what },
+                    culprits: earlier.into_iter().chain([seen.clone()]).collect(),
+                })?
+            }
             Step::Installed => incarnation.last_slot = None,
             Step::Entered(term, leader) => self.check_term(seen, *term, *leader)?,
             Step::Applied(slot, command) => {
@@ -93,7 +95,12 @@ impl Invariants {
 
     /// Checks that a replica's term never falls, and that a Raft term has one leader. Byzantine protocols count views
     /// by their own rules, and Paxos may report the round of a ballot without its owner.
-    fn check_term(&mut self, seen: &Seen, term: View, leader: Option<ReplicaId>) -> Result<(), BlamedViolation> {
+    fn check_term(
+        &mut self,
+        seen: &Seen,
+        term: View,
+        leader: Option<ReplicaId>,
+    ) -> Result<(), BlamedViolation> {
         let replica = seen.replica;
         let before = self.incarnations[replica.index()].term.replace((term, seen.clone()));
         let has_terms = matches!(self.family, Family::Raft | Family::Paxos);
@@ -156,7 +163,10 @@ impl Invariants {
 }
 
 fn blamed_violation<const N: usize>(promise: Promise, what: String, culprits: [&Seen; N]) -> BlamedViolation {
-    BlamedViolation { violation: Violation { promise, what }, culprits: culprits.into_iter().cloned().collect() }
+    BlamedViolation {
+        violation: Violation { promise, what },
+        culprits: culprits.into_iter().cloned().collect(),
+    }
 }
 
 #[cfg(test)]

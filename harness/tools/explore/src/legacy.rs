@@ -333,7 +333,8 @@ mod tests {
         for seed in 0..50 {
             let plan = Plan { seed, replicas: 7, liars: 2, behaviours: &Behaviour::LIES, ..Plan::default() };
             let mut timeline = Timeline::draw(&plan);
-            let tasks = Task::ALL.map(|task| TimedEvent { at_us: 7, event: Event::Operator(task, ReplicaId(2)) });
+            let tasks =
+                Task::ALL.map(|task| TimedEvent { at_us: 7, event: Event::Operator(task, ReplicaId(2)) });
             timeline.events.extend(tasks);
             let json = serde_json::to_string(&Schedule::from(&timeline)).unwrap();
             assert!(json.contains(r#"{"at_us":7,"change":"remove","replica":2}"#), "{json}");

@@ -33,7 +33,7 @@ mod varied;
 mod watch;
 mod wide;
 
-pub use case::{Case, EXTENSION, Explained, FINDINGS, ExplanationFiles};
+pub use case::{Case, EXTENSION, Explained, ExplanationFiles, FINDINGS};
 pub use fresh_processes::{TraceRequest, first_difference_of};
 pub use gaps::out_of_reach;
 pub use hang::{Hang, StackOf, with_watchdog};

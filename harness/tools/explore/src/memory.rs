@@ -66,8 +66,10 @@ pub(super) fn find_growth(
         ![Operation::KEYS.name, Operation::READ_PERCENT_OF_LOG.name].contains(&name.as_str())
     });
     for interval in descriptor.tunables.iter().filter(|tunable| is_snapshot_interval(tunable)) {
-        values
-            .insert(interval.name.into(), settings.get(interval).min(MAX_SNAPSHOT_INTERVAL).max(interval.range.0));
+        values.insert(
+            interval.name.into(),
+            settings.get(interval).min(MAX_SNAPSHOT_INTERVAL).max(interval.range.0),
+        );
     }
     let settings = Settings::checked(values, &descriptor)?;
     // The cluster has no durable logs, because simulated disks use memory too.
@@ -113,7 +115,8 @@ fn is_snapshot_interval(tunable: &Tunable) -> bool {
 
 /// Returns the smallest rise of the peak from one part to the next, in bytes per command and replica.
 fn min_rise(peaks: &[i64], replicas: usize) -> f64 {
-    let rise = |part: usize| (peaks[part] - peaks[part - 1]) as f64 / (PART_ENDS[part] - PART_ENDS[part - 1]) as f64;
+    let rise =
+        |part: usize| (peaks[part] - peaks[part - 1]) as f64 / (PART_ENDS[part] - PART_ENDS[part - 1]) as f64;
     (1..peaks.len()).map(rise).fold(f64::INFINITY, f64::min) / replicas as f64
 }
 

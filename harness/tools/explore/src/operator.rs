@@ -57,7 +57,12 @@ pub(super) struct Operator {
 
 impl Operator {
     pub(super) fn new(replicas: usize) -> Self {
-        Operator { all: ReplicaId::all(replicas).collect(), wanted: None, min_members: replicas, next_request_at: Time(0) }
+        Operator {
+            all: ReplicaId::all(replicas).collect(),
+            wanted: None,
+            min_members: replicas,
+            next_request_at: Time(0),
+        }
     }
 
     pub(super) fn begin(&mut self, task: Task, id: ReplicaId, simulation: &mut dyn Simulation) {

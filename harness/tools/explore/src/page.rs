@@ -170,7 +170,8 @@ impl<'a> Diagram<'a> {
             let before = state;
             match &entry.what {
                 EntryKind::Step(id, Step::Started | Step::Entered(..)) if *id == replica => {
-                    state = if entry.is_claim_to_lead() { ReplicaState::Leading } else { ReplicaState::Running };
+                    state =
+                        if entry.is_claim_to_lead() { ReplicaState::Leading } else { ReplicaState::Running };
                 }
                 EntryKind::Events(events) => events.iter().for_each(|event| match *event {
                     Event::Fault(Fault::Crash(id)) if id == replica => state = ReplicaState::Down,
@@ -201,7 +202,8 @@ impl<'a> Diagram<'a> {
         const MAX_LOOKAHEAD: usize = 200;
         let line = |entry: &LinkedEntry| format!("{} {}", entry.format_prefix(), entry.describe());
         let entry = &self.history[index];
-        let effects = self.history[index..].iter().take(MAX_LOOKAHEAD).filter(|later| later.cause == Some(index));
+        let effects =
+            self.history[index..].iter().take(MAX_LOOKAHEAD).filter(|later| later.cause == Some(index));
         let effects = Vec::from_iter(effects.take(MAX_EFFECTS).map(line));
         html! {
             // The row is the target of the link, so that the page stays where it is.

@@ -214,7 +214,11 @@ impl<'a> Run<'a> {
             striker: variation.map(|_| Striker::new(&schedule.strikes)),
             observe_interval: if schedule.strikes.is_empty() { OBSERVE_INTERVAL } else { delay },
             min_holders: (descriptor.tolerates)(schedule.replicas, settings) + 1,
-            durability_tests_left: if variation.is_some_and(|one| one.tests_durability) { MAX_DURABILITY_TESTS } else { 0 },
+            durability_tests_left: if variation.is_some_and(|one| one.tests_durability) {
+                MAX_DURABILITY_TESTS
+            } else {
+                0
+            },
             suspect_holders: None,
             simulation,
             operator: Operator::new(schedule.replicas),
@@ -330,7 +334,8 @@ impl<'a> Run<'a> {
     /// Records an acknowledged write if all replicas that hold it are allowed to fail together. This is not yet a
     /// violation: the crash that follows shows whether the write is lost.
     fn count_holders(&mut self, id: CommandId) {
-        if self.durability_tests_left == 0 || self.suspect_holders.is_some() || !self.operator.has_kept_all() {
+        if self.durability_tests_left == 0 || self.suspect_holders.is_some() || !self.operator.has_kept_all()
+        {
             return;
         }
         let command = self.workload.command(id);
@@ -349,7 +354,8 @@ impl<'a> Run<'a> {
             Event::Fault(fault) => self.inject(fault)?,
             Event::Operator(task, replica) => self.operator.begin(task, replica, &mut *self.simulation),
             Event::Disk(replica, disk) => {
-                self.may_stop[replica.index()] |= matches!(disk, DiskCondition::Failing | DiskCondition::FailingOnce);
+                self.may_stop[replica.index()] |=
+                    matches!(disk, DiskCondition::Failing | DiskCondition::FailingOnce);
                 // If the simulation has no disk faults, the rest of the schedule still applies.
                 self.simulation.break_disk(replica, disk.fault()).ok();
             }
@@ -443,7 +449,11 @@ impl<'a> Run<'a> {
                 let what = format!(
                     "replicas {other} and {replica} diverge within their first {delivered} deliveries"
                 );
-                self.watch.add_blamed_violation(Promise::Agreement, what, Blame::Replica(ReplicaId(replica as u32)));
+                self.watch.add_blamed_violation(
+                    Promise::Agreement,
+                    what,
+                    Blame::Replica(ReplicaId(replica as u32)),
+                );
             }
         }
         observation

@@ -65,7 +65,10 @@ impl RunningSchedule {
     }
 
     /// Registers this thread's schedule with the watchdog, if there is one.
-    pub(super) fn register(schedule: impl FnOnce() -> NamedSchedule, witness: &Witness) -> Option<Arc<RunningSchedule>> {
+    pub(super) fn register(
+        schedule: impl FnOnce() -> NamedSchedule,
+        witness: &Witness,
+    ) -> Option<Arc<RunningSchedule>> {
         let mut all = locked(&RUNNING);
         let all = all.as_mut()?;
         let running = Arc::new(RunningSchedule::new(schedule(), witness));
@@ -101,8 +104,9 @@ impl RunningSchedule {
 
     /// Returns the part of the standstill in which the thread had no core, as happens at a low priority.
     pub(super) fn wait_for_core(&self) -> Duration {
-        locked(&self.standstill)
-            .map_or(Duration::ZERO, |standstill| self.total_wait_for_core().saturating_sub(standstill.waited_before))
+        locked(&self.standstill).map_or(Duration::ZERO, |standstill| {
+            self.total_wait_for_core().saturating_sub(standstill.waited_before)
+        })
     }
 
     fn total_wait_for_core(&self) -> Duration {

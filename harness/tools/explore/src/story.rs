@@ -50,7 +50,8 @@ impl Story {
             path.extend(shown_causes(culprit));
             path.extend(causes(history, *culprit).take_while(|&cause| cause >= oldest));
         }
-        let faults = latest(history, |one| matches!(one.what, EntryKind::Events(_) | EntryKind::MessagesDropped(_)));
+        let faults =
+            latest(history, |one| matches!(one.what, EntryKind::Events(_) | EntryKind::MessagesDropped(_)));
         let members = latest(history, |one| matches!(one.what, EntryKind::Members(_)));
         let leaders = leader_changes(history);
         let votes = leaders.iter().flat_map(|claim| shown_causes(claim).take(2));
@@ -110,7 +111,8 @@ impl Story {
             let (entry, is_cause) = (&history[index], self.path.contains(&index));
             let peer =
                 if let Some(Step::Received(received)) = entry.step() { Some(received.peer) } else { None };
-            let words = (is_cause || !is_answer(entry)).then(|| entry.describe().replace(char::is_numeric, ""));
+            let words =
+                (is_cause || !is_answer(entry)).then(|| entry.describe().replace(char::is_numeric, ""));
             (entry.replica.ok_or(entry.at), is_cause, peer, words)
         });
         one == next && !steps.iter().any(|index| self.culprits.contains(index))
@@ -129,8 +131,9 @@ pub(super) fn short_description(entry: &LinkedEntry) -> String {
 /// Returns the steps that show the violation, latest first.
 fn culprits(history: &[LinkedEntry], promise: Promise, blame: &Blame) -> Vec<usize> {
     let last_input = |of: Option<ReplicaId>| {
-        let is_it =
-            |one: &LinkedEntry| one.step().is_some_and(is_input) && of.is_none_or(|id| one.replica == Some(id));
+        let is_it = |one: &LinkedEntry| {
+            one.step().is_some_and(is_input) && of.is_none_or(|id| one.replica == Some(id))
+        };
         latest(history, is_it).take(1).collect()
     };
     match (blame, promise) {

@@ -103,7 +103,9 @@ impl StrikeFault {
             }
             StrikeFault::Crash => (fault_events([Fault::Crash(id)]), fault_events([Fault::Restart(id)])),
             StrikeFault::Reboot => (fault_events([Fault::Crash(id), Fault::Restart(id)]), Vec::new()),
-            StrikeFault::RebootAll => (fault_events(all().map(Fault::Crash).chain(all().map(Fault::Restart))), Vec::new()),
+            StrikeFault::RebootAll => {
+                (fault_events(all().map(Fault::Crash).chain(all().map(Fault::Restart))), Vec::new())
+            }
             StrikeFault::Pause => (fault_events([Fault::Pause(id)]), fault_events([Fault::Resume(id)])),
             StrikeFault::Operator(task, places) => (vec![Event::Operator(task, behind(places))], Vec::new()),
         }
@@ -219,7 +221,8 @@ mod tests {
 
     #[test]
     fn strike_hits_the_new_leader_and_ends_the_previous_fault() {
-        let strike = Strike { wait_us: 0, moment: Moment::Election, fault: StrikeFault::Crash, lasts_us: None };
+        let strike =
+            Strike { wait_us: 0, moment: Moment::Election, fault: StrikeFault::Crash, lasts_us: None };
         let mut striker = Striker::new(&[strike; 2]);
         let mut poll = |at_ms, leader| striker.poll(Time(0) + Duration::from_millis(at_ms), led_by(leader));
         assert_eq!((poll(1, 0), poll(2, 0)), (DueActions::default(), DueActions::default()));
@@ -232,8 +235,12 @@ mod tests {
 
     #[test]
     fn strike_fires_after_a_timeout_and_ends_on_time() {
-        let strike =
-            Strike { wait_us: 1_000, moment: Moment::Flush, fault: StrikeFault::Pause, lasts_us: Some(7_000) };
+        let strike = Strike {
+            wait_us: 1_000,
+            moment: Moment::Flush,
+            fault: StrikeFault::Pause,
+            lasts_us: Some(7_000),
+        };
         let mut striker = Striker::new(&[strike]);
         let mut poll = |at_ms| striker.poll(Time(0) + Duration::from_millis(at_ms), led_by(2)).events;
         assert_eq!([poll(1), poll(600)].concat(), []);

@@ -56,7 +56,8 @@ impl Finding {
     /// Returns whether this is the first finding for its first violated guarantee. Such a finding was shrunk, or says
     /// why it could not be.
     pub fn is_first_of_its_kind(&self) -> bool {
-        self.shrunk.is_some() || self.violations.iter().any(|found| found.what.starts_with(NOT_DETERMINISTIC_PREFIX))
+        self.shrunk.is_some()
+            || self.violations.iter().any(|found| found.what.starts_with(NOT_DETERMINISTIC_PREFIX))
     }
 }
 
@@ -315,7 +316,8 @@ impl Search<'_> {
     }
 
     fn run_one(&self, schedule: &Timeline) -> Result<RunResult, ExploreError> {
-        let mut watch = Watch::for_violations().with_hang_detection(|| self.make_case(schedule.clone()).into_parts());
+        let mut watch =
+            Watch::for_violations().with_hang_detection(|| self.make_case(schedule.clone()).into_parts());
         run_watched(self.protocol, self.settings, schedule, None, &mut watch)
     }
 
@@ -331,7 +333,12 @@ fn has_hung(outcome: &Outcome, took: Duration) -> bool {
 
 impl Totals {
     /// Adds the result of a seed, and returns whether to run more seeds.
-    fn add(&mut self, (index, seed): (u64, u64), ran: Result<RunResult, ExploreError>, took: Duration) -> bool {
+    fn add(
+        &mut self,
+        (index, seed): (u64, u64),
+        ran: Result<RunResult, ExploreError>,
+        took: Duration,
+    ) -> bool {
         let RunResult { outcome, is_cut_off } = match ran {
             Ok(ran) => ran,
             Err(error) => {

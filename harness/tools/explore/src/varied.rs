@@ -18,7 +18,7 @@ use rand_chacha::ChaCha8Rng;
 use super::event::Event;
 use super::operator::Task;
 use super::panics;
-use super::strike::{StrikeFault, Moment, Strike};
+use super::strike::{Moment, Strike, StrikeFault};
 use super::timeline::{Plan, TIMING, Timeline, Variation};
 
 /// The cluster sizes to draw from. Common sizes are repeated to make them more likely.
@@ -102,7 +102,8 @@ impl Timeline {
 }
 
 fn draw_size(protocol: &Descriptor, settings: &Settings, random: &mut ChaCha8Rng) -> usize {
-    let sizes = Vec::from_iter(CLUSTER_SIZES.into_iter().filter(|&size| is_valid_config(protocol, settings, size)));
+    let sizes =
+        Vec::from_iter(CLUSTER_SIZES.into_iter().filter(|&size| is_valid_config(protocol, settings, size)));
     sizes.choose(random).copied().unwrap_or(protocol.size_for(Plan::default().replicas))
 }
 
@@ -125,7 +126,9 @@ fn draw_tunables(
         let (is_drawn, value) = (random.random_bool(0.5), unusual_value(tunable, random));
         let Some(value) = value.filter(|_| is_drawn && !all.contains_key(tunable.name)) else { continue };
         all.insert(tunable.name.into(), value);
-        if !Settings::checked(all.clone(), protocol).is_ok_and(|all| is_valid_config(protocol, &all, replicas)) {
+        if !Settings::checked(all.clone(), protocol)
+            .is_ok_and(|all| is_valid_config(protocol, &all, replicas))
+        {
             all.remove(tunable.name);
         }
     }

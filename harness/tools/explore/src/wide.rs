@@ -12,7 +12,7 @@ use rand_chacha::ChaCha8Rng;
 use super::event::{Event, TimedEvent};
 use super::memory;
 use super::operator::Task;
-use super::strike::{StrikeFault, Moment};
+use super::strike::{Moment, StrikeFault};
 use super::timeline::{Ending, Plan, Timeline, Variation};
 
 /// The stream of random numbers that other schedules do not use.
@@ -63,8 +63,7 @@ impl Timeline {
             let value = values.choose(&mut random).filter(|_| random.random_bool(0.5));
             drawn.extend(value.map(|&value| (tunable.name.into(), value)));
         }
-        let can_keep_learners =
-            descriptor.lists(&Change::LASTING_LEARNERS) && timeline.replicas > MIN_VOTERS;
+        let can_keep_learners = descriptor.lists(&Change::LASTING_LEARNERS) && timeline.replicas > MIN_VOTERS;
         if can_keep_learners && random.random_bool(0.4) {
             drawn.insert(Change::LASTING_LEARNERS.name.into(), 1.0);
             let learners = random.random_range(1..=timeline.replicas - MIN_VOTERS);
@@ -90,8 +89,9 @@ impl Timeline {
             last.map(|id| TimedEvent { at_us: LEARNERS_FROM_US, event: Event::Operator(Task::Remove, id) }),
         );
         self.events.sort_by_key(|timed| timed.at_us);
-        self.strikes
-            .retain(|strike| !matches!(strike.fault, StrikeFault::Operator(task, _) if changes_members(task)));
+        self.strikes.retain(
+            |strike| !matches!(strike.fault, StrikeFault::Operator(task, _) if changes_members(task)),
+        );
         self.strikes
             .iter_mut()
             .skip(1)

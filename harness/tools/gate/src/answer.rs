@@ -13,8 +13,8 @@ use consensus_bench_run::run::{Limits, RunError};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use thiserror::Error;
 
-use crate::gate::run_schedules;
 use crate::gate::instructions::count_work;
+use crate::gate::run_schedules;
 use crate::life::run_life_here;
 use crate::pair::{measure_row_block, sample_block};
 use crate::part::Part;
@@ -40,9 +40,14 @@ enum AnswerError {
 impl AnswerError {
     fn exit_code(&self) -> u8 {
         match self {
-            AnswerError::Request(_) | AnswerError::Suite(_) | AnswerError::Run(RunError::Settings(_)) => EXIT_USAGE,
+            AnswerError::Request(_) | AnswerError::Suite(_) | AnswerError::Run(RunError::Settings(_)) => {
+                EXIT_USAGE
+            }
             AnswerError::Run(RunError::Unsafe(_)) => EXIT_UNSAFE,
-            AnswerError::Input(_) | AnswerError::Run(_) | AnswerError::Explore(_) | AnswerError::Replica(_) => EXIT_TOOL,
+            AnswerError::Input(_)
+            | AnswerError::Run(_)
+            | AnswerError::Explore(_)
+            | AnswerError::Replica(_) => EXIT_TOOL,
         }
     }
 }

@@ -478,7 +478,9 @@ impl Rule {
     }
 
     fn matches(&self, tier: Tier, row: &str, metric: &str) -> bool {
-        self.tier.is_none_or(|own| own == tier) && self.matches_row(row) && matches_pattern(&self.metric, metric)
+        self.tier.is_none_or(|own| own == tier)
+            && self.matches_row(row)
+            && matches_pattern(&self.metric, metric)
     }
 
     /// Returns whether the rule matches a row. Rows are named `scenario/protocol`, with a further part if there are

@@ -28,7 +28,7 @@ use consensus_bench_stats::order;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::part::{TurnsRequest, Part};
+use crate::part::{Part, TurnsRequest};
 
 /// The line that a child prints when it waits for its turn, and the parent's reply.
 const WAITING_LINE: &str = "waits for its turn";
@@ -53,7 +53,8 @@ pub fn can_take_turns(pairs: &[(String, Job)]) -> bool {
 /// Runs the pairs of one scenario interleaved, and returns each row with the index of its pair. A child's failure is
 /// recorded in its row.
 pub fn run_in_turns(pairs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
-    let mut participants: Vec<Participant<'_>> = pairs.iter().map(|(_, job)| Participant::start(job, folder)).collect();
+    let mut participants: Vec<Participant<'_>> =
+        pairs.iter().map(|(_, job)| Participant::start(job, folder)).collect();
     progress.step("all clusters start");
     participants.iter_mut().for_each(Participant::wait_for_child);
     let seed = participants.first().map_or(0, |participant| participant.job.pair.scenario.seed);
@@ -71,7 +72,11 @@ pub fn run_in_turns(pairs: &[(String, Job)], folder: &Path, progress: &Progress)
             }
         }
     }
-    participants.into_iter().enumerate().filter_map(|(place, participant)| Some((place, participant.result?))).collect()
+    participants
+        .into_iter()
+        .enumerate()
+        .filter_map(|(place, participant)| Some((place, participant.result?)))
+        .collect()
 }
 
 /// The parent's handle for a child.

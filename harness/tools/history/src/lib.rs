@@ -145,7 +145,8 @@ impl History {
     }
 
     fn from_connection(path: &Path, connection: Connection) -> Result<History, HistoryError> {
-        let has_plans = schema::has_plans(&connection).map_err(|source| HistoryError::from_sqlite(path, source))?;
+        let has_plans =
+            schema::has_plans(&connection).map_err(|source| HistoryError::from_sqlite(path, source))?;
         Ok(History { path: path.into(), connection, has_plans })
     }
 

@@ -150,7 +150,8 @@ impl History {
         mut take: impl FnMut(Entry) -> Result<(), E>,
     ) -> Result<(), E> {
         // Read from a snapshot, so that entries that another process removes meanwhile stay visible.
-        let _snapshot = self.connection.unchecked_transaction().map_err(|source| self.sqlite_error(source))?;
+        let _snapshot =
+            self.connection.unchecked_transaction().map_err(|source| self.sqlite_error(source))?;
         let ids = format!("SELECT entries.id FROM entries WHERE {}", filter_sql(filter));
         let ids: Vec<i64> = self.select(&ids, filter, &[], |row| row.get(0))?;
         for id in ids.into_iter().rev() {
@@ -314,6 +315,8 @@ mod tests {
         assert_eq!(most_similar_names("response_ms_p99", &names), ["response_ns_p99"]);
         assert_eq!(most_similar_names("response", &names), ["response_ns_p50", "response_ns_p99"]);
         assert_eq!(most_similar_names("lost", &names), ["crash_leader/lost"]);
-        assert!(most_similar_names("throughput", &names).is_empty() && most_similar_names("", &names).is_empty());
+        assert!(
+            most_similar_names("throughput", &names).is_empty() && most_similar_names("", &names).is_empty()
+        );
     }
 }

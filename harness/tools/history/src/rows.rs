@@ -37,7 +37,8 @@ impl History {
             return Ok(plans.row(result));
         }
         let row = Row::from(result.clone());
-        let of_run = (!scenario_describes_work(&row)).then(|| self.plans_from_run_folder(&summary.run_id)).flatten();
+        let of_run =
+            (!scenario_describes_work(&row)).then(|| self.plans_from_run_folder(&summary.run_id)).flatten();
         Ok(of_run.map_or(row, |plans| plans.row(result)))
     }
 

@@ -205,7 +205,9 @@ fn use_write_ahead_log(connection: &Connection) -> rusqlite::Result<()> {
         let outcome = connection.pragma_update_and_check(None, "journal_mode", "WAL", |_| Ok(()));
         let is_busy = |error: &rusqlite::Error| error.sqlite_error_code() == Some(ErrorCode::DatabaseBusy);
         match outcome {
-            Err(error) if is_busy(&error) && started.elapsed() < BUSY_TIMEOUT => std::thread::sleep(RETRY_DELAY),
+            Err(error) if is_busy(&error) && started.elapsed() < BUSY_TIMEOUT => {
+                std::thread::sleep(RETRY_DELAY)
+            }
             outcome => return outcome,
         }
     }
@@ -308,7 +310,8 @@ mod tests {
         let connection = connect_existing(&path).unwrap();
         assert_eq!(text_of(&connection, "SELECT key FROM entries").unwrap(), "k");
         let error =
-            HistoryError::from_sqlite(&path, connection.execute("DELETE FROM entries", []).unwrap_err()).to_string();
+            HistoryError::from_sqlite(&path, connection.execute("DELETE FROM entries", []).unwrap_err())
+                .to_string();
         assert!(
             error.ends_with("is read-only for this user: get write permission for it and its folder"),
             "{error}"

@@ -9,7 +9,7 @@ use consensus_bench_data::store::reason_not_to_compare;
 use serde::Serialize;
 use serde_json::json;
 
-use super::query::{Filter, SUMMARY_COLUMNS, Summary, parse_entry, filter_sql, read_raw_entry};
+use super::query::{Filter, SUMMARY_COLUMNS, Summary, filter_sql, parse_entry, read_raw_entry};
 use super::{EntryId, History, HistoryError, metrics_of};
 
 /// Options that select series, in addition to a [`Filter`] of entries.
@@ -115,7 +115,8 @@ impl History {
         options: &SeriesOptions,
     ) -> Result<Vec<Series>, HistoryError> {
         let (protocol, scenario) = (Some(like.protocol.clone()), Some(like.scenario.name.clone()));
-        let (mut builder, conditions) = (SeriesBuilder::new(options, usize::MAX), serialize_conditions(like, None));
+        let (mut builder, conditions) =
+            (SeriesBuilder::new(options, usize::MAX), serialize_conditions(like, None));
         self.each_row(&Filter { protocol, scenario, limit, ..Filter::default() }, |summary, row| {
             if serialize_conditions(row, Some(summary.id)) == conditions {
                 builder.add(summary, row);
@@ -127,7 +128,10 @@ impl History {
     /// Passes the matching rows to `take`, newest first. They are loaded one at a time, because the results of
     /// thousands of runs are large.
     fn each_row(&self, filter: &Filter, mut take: impl FnMut(&Summary, &Row)) -> Result<(), HistoryError> {
-        let sql = format!("SELECT {SUMMARY_COLUMNS}, result_schema, result FROM entries WHERE {}", filter_sql(filter));
+        let sql = format!(
+            "SELECT {SUMMARY_COLUMNS}, result_schema, result FROM entries WHERE {}",
+            filter_sql(filter)
+        );
         let read = |found: &rusqlite::Row<'_>| {
             Ok(parse_entry(read_raw_entry(found)?)
                 .and_then(|entry| self.row_of(&entry).map(|row| take(&entry.summary, &row))))

@@ -137,8 +137,11 @@ impl Trends {
     pub fn of_newest((all, older): (AllSeries, Vec<usize>), significance: f64) -> Trends {
         let lengths: Vec<usize> = all.series.iter().map(|series| series.observations.len()).collect();
         let short = || lengths.iter().copied().filter(|&length| length < FEWEST_VALUES);
-        let trends =
-            all.series.into_iter().zip(older).map(|(series, older)| Trend::from_series(series, older, significance));
+        let trends = all
+            .series
+            .into_iter()
+            .zip(older)
+            .map(|(series, older)| Trend::from_series(series, older, significance));
         // Unchanged series are sorted after improved ones.
         let mut ranked =
             Vec::from_iter(trends.map(|trend| (trend.badness().unwrap_or(f64::NEG_INFINITY), trend)));

@@ -106,26 +106,35 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let planted = planted_values(set)?;
     let value = |tunable: Tunable| planted[tunable.name];
     let plans = Plans::of_profile("quick")?;
-    let experiment = |scenario: &str, tunables: &[Tunable], answers: &[KnownAnswer]| -> Result<_, AccuracyError> {
-        let mut plan = plans.take(scenario)?;
-        plan.scenario.replicas = 1;
-        let settings = tunables.iter().map(|tunable| (tunable.name.to_string(), value(*tunable))).collect();
-        let protocol = if tunables.is_empty() { NO_OP } else { REFERENCE };
-        Ok(Experiment { protocol, settings, plan, answers: answers.to_vec() })
+    let experiment =
+        |scenario: &str, tunables: &[Tunable], answers: &[KnownAnswer]| -> Result<_, AccuracyError> {
+            let mut plan = plans.take(scenario)?;
+            plan.scenario.replicas = 1;
+            let settings =
+                tunables.iter().map(|tunable| (tunable.name.to_string(), value(*tunable))).collect();
+            let protocol = if tunables.is_empty() { NO_OP } else { REFERENCE };
+            Ok(Experiment { protocol, settings, plan, answers: answers.to_vec() })
+        };
+    let known = |quantity, metric, truth, tolerance| KnownAnswer {
+        quantity,
+        metric,
+        truth: Some((truth, tolerance)),
     };
-    let known =
-        |quantity, metric, truth, tolerance| KnownAnswer { quantity, metric, truth: Some((truth, tolerance)) };
     let floor = |quantity, metric| KnownAnswer { quantity, metric, truth: None };
 
     let work_ns = value(WORK) * 1e3;
     let rate = known("highest rate", HIGHEST_RATE, 1e9 / work_ns, TIGHT_TOLERANCE);
-    let cpu =
-        [known("CPU/commit", SATURATED_CPU, work_ns, TIGHT_TOLERANCE), floor("the harness's part of it", HARNESS_CPU)];
+    let cpu = [
+        known("CPU/commit", SATURATED_CPU, work_ns, TIGHT_TOLERANCE),
+        floor("the harness's part of it", HARNESS_CPU),
+    ];
     let work = experiment("throughput", &[WORK], &[rate, cpu[0], cpu[1]])?.without_ramp();
 
     let ageing = 1.0 + value(AGEING) / 100.0;
-    let aged_rate = known("highest rate when aged", HIGHEST_RATE, 1e6 / (ageing * AGEING_WORK_US), LOOSE_TOLERANCE);
-    let aged = experiment("throughput", &[AGEING], &[aged_rate])?.with_setting(WORK, AGEING_WORK_US).without_ramp();
+    let aged_rate =
+        known("highest rate when aged", HIGHEST_RATE, 1e6 / (ageing * AGEING_WORK_US), LOOSE_TOLERANCE);
+    let aged =
+        experiment("throughput", &[AGEING], &[aged_rate])?.with_setting(WORK, AGEING_WORK_US).without_ramp();
     let kept_commands = OLD_AFTER as f64 / 10.0;
     let life_answers = [
         known("longest pause", LONGEST_PAUSE, value(PAUSE) * 1e6, LOOSE_TOLERANCE),
@@ -162,13 +171,15 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
     let p99 = known("p99", "response_ns_p99", value(TAIL) * 1e3, LOOSE_TOLERANCE);
     let delays = experiment("low_load", &[DELAY, TAIL, TAIL_SHARE], &[p50, p99])?;
 
-    let kept = known("memory, less the floor", OWN_MEMORY, value(KEPT) * MEMORY_COMMANDS as f64, LOOSE_TOLERANCE);
+    let kept =
+        known("memory, less the floor", OWN_MEMORY, value(KEPT) * MEMORY_COMMANDS as f64, LOOSE_TOLERANCE);
     let memory = experiment("resources", &[KEPT], &[kept])?;
 
     let (silence_s, period_s) = (value(SILENCE) / 1e3, value(SILENCE_PERIOD) / 1e3);
     let fault_s = MIN_FAULT_S.max(2.0 * silence_s);
     let outage = known("outage", OUTAGE, silence_s * 1e9, LOOSE_TOLERANCE);
-    let available = known("availability", AVAILABILITY, availability(silence_s, period_s, fault_s), LOOSE_TOLERANCE);
+    let available =
+        known("availability", AVAILABILITY, availability(silence_s, period_s, fault_s), LOOSE_TOLERANCE);
     let mut crash = experiment("fault_tolerance", &[SILENCE, SILENCE_PERIOD], &[outage, available])?;
     crash.plan.change_work(|work| {
         if let Work::Events { faults, .. } = work {
@@ -196,7 +207,8 @@ fn planted_values(set: &BTreeMap<String, f64>) -> Result<BTreeMap<&'static str, 
     let refuse = |reason: String| Err(AccuracyError::Planted(reason));
     let mut values = BTreeMap::from(PLANTABLE_SETTINGS.map(|(tunable, usual, _)| (tunable.name, usual)));
     for (name, &value) in set {
-        let Some((tunable, _, (low, high))) = PLANTABLE_SETTINGS.iter().find(|(tunable, ..)| tunable.name == name)
+        let Some((tunable, _, (low, high))) =
+            PLANTABLE_SETTINGS.iter().find(|(tunable, ..)| tunable.name == name)
         else {
             let names = PLANTABLE_SETTINGS.map(|(tunable, ..)| tunable.name).join(", ");
             return refuse(format!("`{name}` can't be planted; available: {names}"));

@@ -12,9 +12,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
-use super::attribution::kind_of_function;
 #[cfg(any(feature = "dhat", test))]
 use super::attribution::attribute_stack;
+use super::attribution::kind_of_function;
 #[cfg(any(feature = "dhat", test))]
 use super::{Frame, Stack};
 use super::{Kind, Profiled};

@@ -257,7 +257,9 @@ pub(super) fn attribute_stack(stack: &Stack) -> StackOwner {
             // two may have been inlined.
             Some(_) if saw_specific && drives_replicas => Some(Kind::ProtocolLogic),
             // A runtime polls arbitrary tasks, so it does not count as the library's caller.
-            Some(Kind::Runtime) if saw_unlisted && !origin.is_local && !drives_replicas => Some(Kind::Unknown),
+            Some(Kind::Runtime) if saw_unlisted && !origin.is_local && !drives_replicas => {
+                Some(Kind::Unknown)
+            }
             known => known,
         });
         if kind.is_some() && owner.is_some() {

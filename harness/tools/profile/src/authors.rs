@@ -86,7 +86,11 @@ impl Authors {
             .collect();
         let is_adapter = CONTRACT_PACKAGES.iter().any(|contract| names.contains_key(*contract));
         if is_adapter && !is_benchmark_package(&with_dashes(&name)) {
-            self.adapters.extend([with_dashes(&name), with_dashes(package)].into_iter().filter(|name| !is_benchmark_package(name)));
+            self.adapters.extend(
+                [with_dashes(&name), with_dashes(package)]
+                    .into_iter()
+                    .filter(|name| !is_benchmark_package(name)),
+            );
             self.folders.insert(folder.into());
             self.libraries.extend(names);
         }
@@ -201,7 +205,10 @@ mod tests {
     #[test]
     fn package_without_the_contract_dependency_is_no_adapter() {
         let mut authors = Authors::default();
-        authors.add_if_adapter(("/c/raft/", "raft"), "[package]\nname = \"raft\"\n[dependencies]\nslog = \"2\"\n");
+        authors.add_if_adapter(
+            ("/c/raft/", "raft"),
+            "[package]\nname = \"raft\"\n[dependencies]\nslog = \"2\"\n",
+        );
         authors.add_if_adapter(
             ("/w/harness/run/", "consensus-bench-run"),
             "[package]\nname = \"consensus-bench-run\"\n[dependencies]\nprotocol-core = \"0.1\"\n",

@@ -224,7 +224,12 @@ impl MakeProfile {
                 "measuring per-function costs of {}, and the effect of saving CPU time",
                 pair.id()
             ));
-            let more = self.measure_causes_and_sensitivity(pair, load, taken.attribution.cpu_ns_per_commit, run_folder)?;
+            let more = self.measure_causes_and_sensitivity(
+                pair,
+                load,
+                taken.attribution.cpu_ns_per_commit,
+                run_folder,
+            )?;
             Ok((taken, more))
         });
         line.finish_and_clear();

@@ -91,8 +91,10 @@ pub fn difference(before: &Attribution, after: &Attribution) -> Difference {
         let names: BTreeSet<&str> =
             before_shares.iter().chain(after_shares).map(|share| share.of.as_str()).collect();
         let change = |name: &&str| {
-            let (a, b) =
-                (value_in_profile(before, before_shares, name, measured), value_in_profile(after, after_shares, name, measured));
+            let (a, b) = (
+                value_in_profile(before, before_shares, name, measured),
+                value_in_profile(after, after_shares, name, measured),
+            );
             Change::new(name, a, b)
         };
         let mut changes: Vec<Change> = names.iter().map(change).collect();
@@ -109,7 +111,12 @@ pub fn difference(before: &Attribution, after: &Attribution) -> Difference {
 }
 
 /// Returns the share or cost of `name` in a profile. A name without samples gets 0 with an interval.
-fn value_in_profile(profile: &Attribution, shares: &[Share<String>], name: &str, measured: Measured) -> Bounded {
+fn value_in_profile(
+    profile: &Attribution,
+    shares: &[Share<String>],
+    name: &str,
+    measured: Measured,
+) -> Bounded {
     let share = match shares.iter().find(|share| share.of == name) {
         Some(share) => Bounded { value: share.share, lower: share.lower, upper: share.upper },
         None => {

@@ -122,7 +122,10 @@ impl ProfileFiles {
         let path = Path::new(reference);
         let in_run = || store.home.join(reference).join(PROFILE_FOLDER);
         let candidates = [
-            path.file_name().filter(|name| *name == ATTRIBUTION_FILE).and(path.parent()).map(Path::to_path_buf),
+            path.file_name()
+                .filter(|name| *name == ATTRIBUTION_FILE)
+                .and(path.parent())
+                .map(Path::to_path_buf),
             Some(path.to_path_buf()),
             Some(path.join(PROFILE_FOLDER)),
             Store::is_run(reference).then(in_run),

@@ -50,7 +50,8 @@ impl SourceCache {
         });
         let is_closure = name.starts_with('{');
         let before = source.get(..line as usize)?.iter().enumerate().rev();
-        let mut functions = before.filter_map(|(index, text)| Some((declared_function(text)?, index as u32 + 1)));
+        let mut functions =
+            before.filter_map(|(index, text)| Some((declared_function(text)?, index as u32 + 1)));
         let (found, at) = functions.find(|(found, _)| is_closure || *found == name)?;
         Some((found.into(), at))
     }
@@ -80,7 +81,9 @@ mod tests {
         std::fs::write(source.path(), "fn other() {}\npub async fn replicate() {\n    send().await\n}\n")
             .unwrap();
         let name = |function: &str, file: &str| {
-            SourceCache::default().name_async_frame(Frame { function: function.into(), file: file.into() }, 3).function
+            SourceCache::default()
+                .name_async_frame(Frame { function: function.into(), file: file.into() }, 3)
+                .function
         };
         let file = source.path().to_str().unwrap();
         assert_eq!([name("{async_fn#0}<a::B>", file), name("send", file)], ["replicate", "send"]);

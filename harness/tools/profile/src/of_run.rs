@@ -46,12 +46,17 @@ fn nearest_matches<F: Clone>(
     found_in: impl Fn(&Path) -> Option<F>,
     profiled: impl Fn(&F) -> &Profiled,
 ) -> Vec<F> {
-    let mut known: Vec<(Duration, F)> =
-        store.run_folders().iter().filter_map(|other| Some((time_between(run, other), found_in(other)?))).collect();
+    let mut known: Vec<(Duration, F)> = store
+        .run_folders()
+        .iter()
+        .filter_map(|other| Some((time_between(run, other), found_in(other)?)))
+        .collect();
     // The sort is stable, so ties keep the order of the folders' names, which sort by time.
     known.sort_by_key(|(apart, _)| *apart);
     let all: Vec<F> = found_in(folder).into_iter().chain(known.into_iter().map(|(_, found)| found)).collect();
-    let of = |result: &ScenarioResult| all.iter().find(|found| matches_result(profiled(found), run, result)).cloned();
+    let of = |result: &ScenarioResult| {
+        all.iter().find(|found| matches_result(profiled(found), run, result)).cloned()
+    };
     run.results.iter().filter_map(of).collect()
 }
 

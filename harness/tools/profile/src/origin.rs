@@ -96,8 +96,10 @@ fn origin_from_path(path: &str) -> Origin<'_> {
         return Origin::default();
     };
     let package = git_checkout_name(&path[..at]).or(path[..at].rsplit('/').next()).unwrap_or_default();
-    let krate =
-        PACKAGES_BY_FOLDER.iter().find(|(folder, _)| path[..at].ends_with(folder)).map_or(package, |(_, name)| name);
+    let krate = PACKAGES_BY_FOLDER
+        .iter()
+        .find(|(folder, _)| path[..at].ends_with(folder))
+        .map_or(package, |(_, name)| name);
     Origin { krate: crate_name(krate), file: &path[at + 1..], is_local: true }
 }
 

@@ -15,7 +15,7 @@ use super::lines::SourceCache;
 use super::names::short_name;
 use super::sampling::{Counted, Sampled, SeenCauses};
 use super::sensitivity::Sensitivity;
-use super::work::{Work, is_encoder, is_derived_method, to_shares, classify_callees};
+use super::work::{Work, classify_callees, is_derived_method, is_encoder, to_shares};
 use super::{Authors, Bounded, Frame, Kind, Lines, Origin, Size, Stack};
 use crate::rules::kind_of;
 
@@ -233,7 +233,11 @@ impl Places {
                 work: to_shares(&counts_of.work),
                 causes: BTreeMap::new(),
                 growth_with: BTreeMap::new(),
-                growth: growth_between_halves(counts_of.alone - counts_of.late, counts_of.late, measured.commits_of_halves),
+                growth: growth_between_halves(
+                    counts_of.alone - counts_of.late,
+                    counts_of.late,
+                    measured.commits_of_halves,
+                ),
             }
         };
         Places {
@@ -339,7 +343,12 @@ struct FunctionTable {
 }
 
 impl FunctionTable {
-    fn author_stack(&mut self, stack: &Stack, line: impl Fn(usize) -> Option<u32>, authors: &Authors) -> AuthorStack {
+    fn author_stack(
+        &mut self,
+        stack: &Stack,
+        line: impl Fn(usize) -> Option<u32>,
+        authors: &Authors,
+    ) -> AuthorStack {
         let mut result = AuthorStack {
             functions: Vec::new(),
             is_own: false,
@@ -413,7 +422,10 @@ fn count_samples(stacks: &[AuthorStack], table: FunctionTable) -> Vec<(FunctionK
         table.ids.into_iter().map(|(function, id)| (id, function)).collect();
     functions.sort();
     let counts_of = |(id, function): (usize, FunctionKey)| {
-        (function, FunctionSamples { seen_line: table.seen_lines.get(&id).copied(), ..FunctionSamples::default() })
+        (
+            function,
+            FunctionSamples { seen_line: table.seen_lines.get(&id).copied(), ..FunctionSamples::default() },
+        )
     };
     let mut counts: Vec<(FunctionKey, FunctionSamples)> = functions.into_iter().map(counts_of).collect();
     for stack in stacks {
@@ -448,7 +460,12 @@ fn most_frequent_path(id: usize, stacks: &[AuthorStack]) -> Vec<usize> {
 
 /// Returns the function that calls `id` through several intermediate functions and does almost nothing else. `path` is
 /// the usual call path to `id`.
-fn find_common_caller(id: usize, path: &[usize], stacks: &[AuthorStack], counts: &[(FunctionKey, FunctionSamples)]) -> Option<usize> {
+fn find_common_caller(
+    id: usize,
+    path: &[usize],
+    stacks: &[AuthorStack],
+    counts: &[(FunctionKey, FunctionSamples)],
+) -> Option<usize> {
     let mut through: BTreeMap<usize, u64> = BTreeMap::new();
     for stack in stacks.iter().filter(|stack| stack.functions.first() == Some(&id)) {
         stack.functions.iter().for_each(|&function| *through.entry(function).or_default() += stack.samples);

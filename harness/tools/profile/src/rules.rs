@@ -184,7 +184,8 @@ pub(super) fn kind_of(frame: &Frame, origin: Origin<'_>) -> Option<Kind> {
         (matches_any(rule.crates, origin.krate) || matches_any(rule.crates, &dashed))
             && (matches_any(rule.files, origin.file)
                 || rule.files.iter().any(|file| is_in_module(&frame.function, origin, file)))
-            && (matches_any(rule.functions, &frame.function) || matches_any(rule.functions, strip_libc_prefixes(&frame.function)))
+            && (matches_any(rule.functions, &frame.function)
+                || matches_any(rule.functions, strip_libc_prefixes(&frame.function)))
     };
     RULES.iter().find(fits).map(|rule| rule.kind).or(origin.is_local.then_some(Kind::ProtocolLogic))
 }

@@ -103,7 +103,8 @@ impl Sampling {
         let ticks: Vec<(Tick, u64)> = self.ticks.stop()?.into_iter().map(|tick| (tick, 1)).collect();
         let mut symbolizer = Symbolizer::default();
         let (of_second_half, _) = symbolizer.stacks(ticks[ticks.len() / 2..].iter().cloned());
-        let (by_lines, their_lines): (Vec<_>, _) = symbolizer.stacks_by_line(ticks.clone()).into_iter().unzip();
+        let (by_lines, their_lines): (Vec<_>, _) =
+            symbolizer.stacks_by_line(ticks.clone()).into_iter().unzip();
         let (stacks, lines) = symbolizer.stacks(ticks);
         let disturbed = waited.and_then(|waited| run_delay_warning(waited as f64 / 1e9 / wall_s));
         let process = cpu.map(|cpu| Duration::from_nanos(cpu.process_ns));
@@ -243,9 +244,11 @@ fn line_tables_warning(stacks: &[Stack]) -> Option<String> {
 
 /// Removes the profiler's own frames. They are at the top of a stack whose interrupted address is unknown.
 fn strip_profiler_frames(calls: &mut Vec<Vec<FrameLine>>) {
-    let is_shared_code = |frame: &Frame| Origin::of(frame).is_standard() || Origin::of(frame).krate.is_empty();
-    let inner =
-        calls.iter().take_while(|call| call.iter().all(|(frame, _)| is_profiler(frame) || is_shared_code(frame)));
+    let is_shared_code =
+        |frame: &Frame| Origin::of(frame).is_standard() || Origin::of(frame).krate.is_empty();
+    let inner = calls
+        .iter()
+        .take_while(|call| call.iter().all(|(frame, _)| is_profiler(frame) || is_shared_code(frame)));
     let inner: Vec<bool> = inner.map(|call| call.iter().any(|(frame, _)| is_profiler(frame))).collect();
     if let Some(last) = inner.iter().rposition(|is_profiler| *is_profiler) {
         calls.drain(..=last);

@@ -53,7 +53,8 @@ impl Sensitivity {
         let closed = ClosedStage::launch(pair, &pair.scenario, folder)?;
         closed.round(1, PROBE_COMMANDS, pair.limits.start)?;
         let per_s = warm_up(&closed, clients)?;
-        let commands = ((per_s * ROUND_DURATION.as_secs_f64()) as u64).max(clients as u64 * COMMANDS_PER_CLIENT);
+        let commands =
+            ((per_s * ROUND_DURATION.as_secs_f64()) as u64).max(clients as u64 * COMMANDS_PER_CLIENT);
         let iterations = (EXTRA_COST_SHARE * cpu_ns_per_commit / burn_ns()).max(1.0) as u64;
         let mut ratios = Vec::new();
         for pair in 0..PAIRS {
@@ -132,7 +133,11 @@ mod tests {
 
     #[test]
     fn loss_from_extra_cost_predicts_gain_from_saving() {
-        let bound = Sensitivity::from_ratios(&[log_ratios(0.2, 0.2), log_ratios(0.3, 0.3), log_ratios(0.25, 0.25)], 1).unwrap();
+        let bound = Sensitivity::from_ratios(
+            &[log_ratios(0.2, 0.2), log_ratios(0.3, 0.3), log_ratios(0.25, 0.25)],
+            1,
+        )
+        .unwrap();
         assert!((bound.throughput.value - 1.0).abs() < 1e-9 && (bound.p99.value - 2.0).abs() < 1e-9);
         assert!((bound.throughput_without(0.5).value - 2.0).abs() < 1e-9);
         assert!((bound.p99_without(0.5).value - 0.25).abs() < 1e-9);

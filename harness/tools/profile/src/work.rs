@@ -52,8 +52,10 @@ const DERIVED_METHODS: [&str; 10] =
 /// Functions that turn values into bytes.
 const ENCODER_FUNCTIONS: [&str; 3] = ["encode", "encoded_len", "encode_to_vec"];
 /// The modules of the standard library that implement maps and sets.
-const LOOKUP_MODULES: [&str; 4] = ["src/collections/btree/", "src/collections/hash/", "hashbrown", "src/raw/"];
-const LOCK_MODULES: [&str; 6] = ["src/sync/", "src/sys/sync/", "futex", "pthread_mutex", "parking_lot", "lock_api"];
+const LOOKUP_MODULES: [&str; 4] =
+    ["src/collections/btree/", "src/collections/hash/", "hashbrown", "src/raw/"];
+const LOCK_MODULES: [&str; 6] =
+    ["src/sync/", "src/sys/sync/", "futex", "pthread_mutex", "parking_lot", "lock_api"];
 
 /// Returns whether one of the author's functions is a mere helper, such as a derived `clone`, so that its caller is the
 /// code to change. Only the method's name is checked, because inlined functions lack the trait in their names.
@@ -169,7 +171,11 @@ mod tests {
             ("<raft::Message as raft::Step>::step", false),
             ("raft::Message::clone_all", false),
         ] {
-            assert_eq!(is_derived_method(&Frame { function: name.into(), file: String::new() }), expected, "{name}");
+            assert_eq!(
+                is_derived_method(&Frame { function: name.into(), file: String::new() }),
+                expected,
+                "{name}"
+            );
         }
     }
 }

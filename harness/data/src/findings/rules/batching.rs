@@ -47,7 +47,8 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
     let &tightest = small.first()?;
     let limit = room(tightest);
     // Proposals are no larger than the limit, or are cut into messages that are.
-    let in_a_message = facts.messages_over_floor.map_or(batch, |over| batch * (MAX_UNSPLIT_RATIO / over).min(1.0));
+    let in_a_message =
+        facts.messages_over_floor.map_or(batch, |over| batch * (MAX_UNSPLIT_RATIO / over).min(1.0));
     if in_a_message > LIMIT_SLACK * limit {
         return None;
     }
@@ -71,7 +72,11 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
         .set(&tightest.name, tightest.value)
         .seen(facts, "requests_in_flight", in_flight, Some(MIN_DEMAND_RATIO * limit), "1")
         .change(tightest.change_to(to))
-        .expected(best_case_effect("messages_per_commit", carried / shared, "all requests in flight share a batch"));
+        .expected(best_case_effect(
+            "messages_per_commit",
+            carried / shared,
+            "all requests in flight share a batch",
+        ));
     found.with = with;
     Some(match facts.messages_over_floor {
         Some(over) => found.seen(facts, "messages_per_commit_over_floor", over, None, "1"),
@@ -101,7 +106,11 @@ pub(in crate::findings) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding
     facts.order.filter(|order| *order == Order::Total)?;
     let arriving = rate * LINGER_NS / 1e9;
     let has_room = facts.knobs_of(Role::BatchSize).all(|knob| knob.commands(facts.payload_bytes) >= arriving);
-    if batch >= MIN_BATCH_COMMANDS || arriving < MIN_LINGER_ARRIVALS || !has_room || LINGER_NS > affordable_linger_ns(row)? {
+    if batch >= MIN_BATCH_COMMANDS
+        || arriving < MIN_LINGER_ARRIVALS
+        || !has_room
+        || LINGER_NS > affordable_linger_ns(row)?
+    {
         return None;
     }
     let reason = format!(
@@ -164,7 +173,9 @@ fn find_unfillable_batch(facts: &Facts, in_flight: f64, excess: f64) -> Option<(
 fn find_long_linger(facts: &Facts, excess: f64) -> Option<(&Knob, f64, f64)> {
     let seen = |knob: &&Knob| {
         let linger = knob.nanoseconds().unwrap_or(0.0);
-        linger > 0.0 && excess >= MIN_OBSERVED_LINGER_SHARE * linger && linger >= MIN_WAIT_SHARE * (excess + linger) / 2.0
+        linger > 0.0
+            && excess >= MIN_OBSERVED_LINGER_SHARE * linger
+            && linger >= MIN_WAIT_SHARE * (excess + linger) / 2.0
     };
     let knob = facts.knobs_of(Role::Linger).find(seen)?;
     let to = if knob.default < knob.value { knob.default } else { knob.within(knob.value / 10.0) };

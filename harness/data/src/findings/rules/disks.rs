@@ -1,7 +1,7 @@
 //! Rules for disk faults. They read the row itself, because the facts describe only loads.
 
 use crate::findings::facts::Facts;
-use crate::findings::faults::{LeaderFault, leader_faults, measured_episodes, episode_metric};
+use crate::findings::faults::{LeaderFault, episode_metric, leader_faults, measured_episodes};
 use crate::findings::finding::{Finding, format_duration};
 use crate::results::{Confidence, FaultResult, Resource, Severity};
 use crate::row::Row;
@@ -26,7 +26,13 @@ fn stall_without_failover(stall: &LeaderFault) -> Option<Finding> {
          other replica took over",
         format_duration(lasted)
     );
-    Some(disk_finding("disk-stall", reason).seen(&facts(fault), "unavailability_ns", outage, Some(lasted), "ns"))
+    Some(disk_finding("disk-stall", reason).seen(
+        &facts(fault),
+        "unavailability_ns",
+        outage,
+        Some(lasted),
+        "ns",
+    ))
 }
 
 /// Finds a replica that keeps running after a failed flush but no longer takes part.
@@ -42,7 +48,13 @@ pub(in crate::findings) fn idle_after_failure(row: &Row) -> Option<Finding> {
          was restarted, the cluster silently tolerated one failure less",
         share * 100.0
     );
-    Some(disk_finding("failed-flush", reason).seen(&facts(fault), "restart_needed_share", share, Some(0.0), "1"))
+    Some(disk_finding("failed-flush", reason).seen(
+        &facts(fault),
+        "restart_needed_share",
+        share,
+        Some(0.0),
+        "1",
+    ))
 }
 
 fn disk_finding(rule: &'static str, reason: String) -> Finding {

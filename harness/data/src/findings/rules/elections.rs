@@ -43,11 +43,15 @@ pub(super) fn timeout_too_short(facts: &Facts) -> Option<Finding> {
         None => format!("{elections} elections in a run without a fault"),
     };
     let late = if entry > round_trip {
-        format!("a single entry takes {} over these links, and heartbeats wait behind it", format_duration(entry))
+        format!(
+            "a single entry takes {} over these links, and heartbeats wait behind it",
+            format_duration(entry)
+        )
     } else {
         format!("a heartbeat takes up to {} over these links", format_duration(needed))
     };
-    let reason = format!("an election starts after {} of silence, but {late}: {happened}", format_duration(election));
+    let reason =
+        format!("an election starts after {} of silence, but {late}: {happened}", format_duration(election));
     let lost = elections as f64 * timing.election_max_ms / 1e3 / facts.measured_s.unwrap_or(f64::INFINITY);
     let impact = if facts.not_served.is_some() { 1.0 } else { lost.max(0.5) };
     let found = Finding::new("election-too-twitchy", Resource::Network, Severity::High, reason)
@@ -56,7 +60,8 @@ pub(super) fn timeout_too_short(facts: &Facts) -> Option<Finding> {
         .seen(facts, "election_min_ms", timing.election_min_ms, Some(needed / 1e6), "ms")
         .seen(facts, "view_changes", elections as f64, Some(0.0), "1")
         .seen(facts, "round_trip_ns_max", round_trip, None, "ns");
-    let found = if entry > election { found.seen(facts, ENTRY_EVIDENCE, entry, Some(election), "ns") } else { found };
+    let found =
+        if entry > election { found.seen(facts, ENTRY_EVIDENCE, entry, Some(election), "ns") } else { found };
     with_timing_change(facts, found, recommended_timing(round_trip, entry, timing))
 }
 
@@ -108,8 +113,10 @@ fn recommended_timing(round_trip_ns: f64, entry_ns: f64, timing: TimingUsed) -> 
     // The reply to a heartbeat must arrive before the next heartbeat is due.
     let round_trip_ms = round_trip_ns / 1e6;
     let heartbeat_ms = timing.heartbeat_ms.max(2.0 * round_trip_ms).ceil();
-    let election_min_ms =
-        (HEARTBEATS_PER_TIMEOUT * heartbeat_ms).max(ROUND_TRIPS_PER_TIMEOUT * round_trip_ms).max(ENTRIES_PER_MESSAGE * entry_ns / 1e6).ceil();
+    let election_min_ms = (HEARTBEATS_PER_TIMEOUT * heartbeat_ms)
+        .max(ROUND_TRIPS_PER_TIMEOUT * round_trip_ms)
+        .max(ENTRIES_PER_MESSAGE * entry_ns / 1e6)
+        .ceil();
     TimingUsed { heartbeat_ms, election_min_ms, election_max_ms: 2.0 * election_min_ms }
 }
 

@@ -13,7 +13,8 @@ const AMPLIFICATION_THRESHOLD: f64 = 3.0;
 const MAX_RESUBMISSION_RATIO: f64 = 0.05;
 
 pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
-    let over = facts.messages_over_floor.filter(|&over| over.is_finite() && over >= AMPLIFICATION_THRESHOLD)?;
+    let over =
+        facts.messages_over_floor.filter(|&over| over.is_finite() && over >= AMPLIFICATION_THRESHOLD)?;
     // Protocols that replicate a set have no proposals to share, and need their repair messages to keep the set
     // complete.
     if facts.order == Some(Order::Set) {
@@ -41,7 +42,11 @@ pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
                 .confidence(Confidence::Medium)
                 .set(&knob.name, knob.value)
                 .change(knob.change_to(knob.default))
-                .expected(best_case_effect("messages_per_commit", 1.0 / over, "the count falls to the floor")),
+                .expected(best_case_effect(
+                    "messages_per_commit",
+                    1.0 / over,
+                    "the count falls to the floor",
+                )),
         );
     }
     let action = "check which of its messages the protocol needs".into();

@@ -92,7 +92,9 @@ pub const CODE_RULES: [&str; 9] = [
 /// the cluster could not keep a leader.
 pub fn find(facts: &Facts) -> Vec<Finding> {
     let found = match generator::generator_limited(facts) {
-        Some(found) => vec![elections::timeout_too_short(facts).filter(elections::is_slow_entry_finding).unwrap_or(found)],
+        Some(found) => vec![
+            elections::timeout_too_short(facts).filter(elections::is_slow_entry_finding).unwrap_or(found),
+        ],
         None => RULES.iter().filter_map(|rule| (rule.find)(facts)).collect(),
     };
     found.into_iter().map(|one| Finding { cell: facts.cell.clone(), ..one }).collect()

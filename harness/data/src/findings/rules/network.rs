@@ -31,7 +31,8 @@ pub(super) fn leader_bandwidth(facts: &Facts) -> Option<Finding> {
 
 pub(super) fn delay_bound(facts: &Facts) -> Option<Finding> {
     let (round_trip, response) = (facts.round_trip_ns_max?, facts.response_ns_p50?);
-    let share = Some(round_trip / response).filter(|&share| share.is_finite() && share > MAX_ROUND_TRIP_SHARE)?;
+    let share =
+        Some(round_trip / response).filter(|&share| share.is_finite() && share > MAX_ROUND_TRIP_SHARE)?;
     let reason = format!(
         "a round trip of {:.3} ms is {:.0} % of the median response: bound by the network's delay",
         round_trip / 1e6,

@@ -38,8 +38,8 @@ pub(super) fn group_commit_off(facts: &Facts) -> Option<Finding> {
     }
     let knob = facts.knobs_of(Role::GroupCommit).find(|knob| knob.value == 0.0)?;
     let in_flight = facts.in_flight.filter(|&in_flight| in_flight >= MIN_IN_FLIGHT)?;
-    let commands =
-        commands_per_sync(facts).filter(|&commands| commands < MIN_COMMANDS_PER_SYNC.max(in_flight / MIN_IN_FLIGHT))?;
+    let commands = commands_per_sync(facts)
+        .filter(|&commands| commands < MIN_COMMANDS_PER_SYNC.max(in_flight / MIN_IN_FLIGHT))?;
     let reason = format!(
         "each replica flushes its log for every {commands:.1} commands while {in_flight:.0} requests are in flight, \
          because {} is 0",
@@ -49,7 +49,13 @@ pub(super) fn group_commit_off(facts: &Facts) -> Option<Finding> {
         Finding::new("group-commit-off", Resource::Fsync, Severity::High, reason)
             .impact(1.0 - commands / in_flight)
             .confidence(Confidence::High)
-            .seen(facts, "commands_per_sync", commands, Some(MIN_COMMANDS_PER_SYNC.max(in_flight / MIN_IN_FLIGHT)), "1")
+            .seen(
+                facts,
+                "commands_per_sync",
+                commands,
+                Some(MIN_COMMANDS_PER_SYNC.max(in_flight / MIN_IN_FLIGHT)),
+                "1",
+            )
             .set(&knob.name, knob.value)
             .seen(facts, "requests_in_flight", in_flight, Some(MIN_IN_FLIGHT), "1")
             .change(knob.change_to(1.0))

@@ -126,7 +126,10 @@ fn batch_limit_matters_only_with_more_requests_in_flight() {
     };
     let one_by_one = limited(1.0, 64.0, 1.0);
     assert_eq!(rules_hit(&one_by_one), ["batch-too-small"]);
-    assert_eq!(advised_setting(&one_by_one, "batch-too-small"), ("largest_proposal_commands".into(), 1.0, 1_024.0));
+    assert_eq!(
+        advised_setting(&one_by_one, "batch-too-small"),
+        ("largest_proposal_commands".into(), 1.0, 1_024.0)
+    );
     assert_eq!(rules_hit(&limited(1.0, 1.9, 1.0)), [""; 0], "no one waits");
     assert_eq!(
         rules_hit(&limited(1_024.0, 100_000.0, 1_024.0)),
@@ -164,7 +167,10 @@ fn waiting_for_a_batch_shows_in_the_response() {
             facts.response_ns_p99 = Some(response);
         })
     };
-    assert_eq!(advised_setting(&lingering(20_000.0, 2.1e7), "linger-too-long"), ("linger_us".into(), 20_000.0, 0.0));
+    assert_eq!(
+        advised_setting(&lingering(20_000.0, 2.1e7), "linger-too-long"),
+        ("linger_us".into(), 20_000.0, 0.0)
+    );
     assert_eq!(rules_hit(&lingering(20_000.0, 1.1e6)), [""; 0], "no one waited");
     assert_eq!(rules_hit(&lingering(100.0, 2.1e7)), [""; 0], "it is something else that takes the time");
 }
@@ -200,7 +206,10 @@ fn unshared_and_slow_flushes_are_found() {
         })
     };
     assert_eq!(rules_hit(&alone(0.0, 64.0, 3.0)), ["group-commit-off"]);
-    assert_eq!(advised_setting(&alone(0.0, 64.0, 3.0), "group-commit-off"), ("group_commit_flag".into(), 0.0, 1.0));
+    assert_eq!(
+        advised_setting(&alone(0.0, 64.0, 3.0), "group-commit-off"),
+        ("group_commit_flag".into(), 0.0, 1.0)
+    );
     assert_eq!(rules_hit(&alone(1.0, 64.0, 3.0)), [""; 0]);
     assert_eq!(rules_hit(&alone(0.0, 1.0, 3.0)), [""; 0], "nothing to share");
     let bound = |fsync| healthy_with(|facts| (facts.fsync_ns, facts.consensus_ns) = (Some(fsync), Some(1e6)));
@@ -266,7 +275,10 @@ fn election_timeout_must_exceed_the_transmission_of_an_entry() {
     for facts in [narrow(300.0, 33, Some(0)), narrow(300.0, 0, None)] {
         assert_eq!(rules_hit(&facts), ["election-too-twitchy"]);
         // An entry takes 699 ms.
-        assert_eq!(advised_setting(&facts, "election-too-twitchy"), ("election_min_ms".into(), 300.0, 2_797.0));
+        assert_eq!(
+            advised_setting(&facts, "election-too-twitchy"),
+            ("election_min_ms".into(), 300.0, 2_797.0)
+        );
         assert!(explains_disturbance(&find(&facts)[0]));
     }
     assert_eq!(rules_hit(&narrow(300.0, 0, Some(0))), ["generator-limited"], "nothing happened");
@@ -296,7 +308,11 @@ fn view_timeouts_are_found_in_idle_fault_free_clusters() {
     assert!(matches!(finding.change, Some(Change::Code { .. })));
 
     assert_eq!(rules_hit(&waiting(0, 3.1e8)), [""; 0], "no view ended");
-    assert_eq!(rules_hit(&waiting(1_000, 2.9e8)), [""; 0], "nobody waited for a time-out: leaders take turns");
+    assert_eq!(
+        rules_hit(&waiting(1_000, 2.9e8)),
+        [""; 0],
+        "nobody waited for a time-out: leaders take turns"
+    );
     let busy = Facts { cluster_thread_cores: Some(0.6), ..timed_out.clone() };
     assert_eq!(rules_hit(&busy), [""; 0], "requests may wait for work");
     let busy_elsewhere = Facts { cpu_machine_share: Some(0.8), ..timed_out.clone() };
@@ -308,7 +324,11 @@ fn view_timeouts_are_found_in_idle_fault_free_clusters() {
     assert_eq!(rules_hit(&both), ["needless-view-change", "allocation-heavy"]);
     let in_virtual_time = Facts { cluster_thread_cores: None, ..timed_out };
     assert_eq!(rules_hit(&in_virtual_time), ["needless-view-change"]);
-    assert_eq!(rules_hit(&Facts { is_open_loop: true, ..in_virtual_time }), [""; 0], "the load may be too much");
+    assert_eq!(
+        rules_hit(&Facts { is_open_loop: true, ..in_virtual_time }),
+        [""; 0],
+        "the load may be too much"
+    );
 }
 
 #[test]
@@ -321,7 +341,10 @@ fn heartbeats_are_a_storm_when_many_fit_into_an_election() {
         })
     };
     assert_eq!(rules_hit(&beating(1.0, 8_000.0)), ["heartbeat-storm"]);
-    assert_eq!(advised_setting(&beating(1.0, 8_000.0), "heartbeat-storm"), ("heartbeat_ms".into(), 1.0, 50.0));
+    assert_eq!(
+        advised_setting(&beating(1.0, 8_000.0), "heartbeat-storm"),
+        ("heartbeat_ms".into(), 1.0, 50.0)
+    );
     assert_eq!(rules_hit(&beating(50.0, 8_000.0)), [""; 0], "an idle cluster sends little else");
     assert_eq!(rules_hit(&beating(1.0, 5.0)), [""; 0], "they are few");
 }
@@ -342,8 +365,9 @@ fn more_messages_than_needed_are_a_guess_unless_something_explains_them() {
 
 #[test]
 fn slow_replica_lags_more_than_its_peers_and_links_explain() {
-    let behind =
-        |commands| healthy_with(|facts| facts.conduct.as_mut().unwrap().replicas[2].behind_commands = commands);
+    let behind = |commands| {
+        healthy_with(|facts| facts.conduct.as_mut().unwrap().replicas[2].behind_commands = commands)
+    };
     assert_eq!(rules_hit(&behind(1_500.0)), ["slow-replica"]);
     assert!(find(&behind(1_500.0))[0].reason.starts_with("replica 2 is "));
     assert_eq!(rules_hit(&behind(120.0)), [""; 0], "a batch or two");
@@ -374,7 +398,8 @@ fn allocations_beyond_what_messages_and_replicas_explain_are_seen() {
     // 0.25 messages and three replicas explain 37.5.
     assert_eq!(rules_hit(&taking(38.0)), ["allocation-heavy"]);
     assert_eq!(rules_hit(&taking(37.0)), [""; 0]);
-    let profiled = |kind: &str, share| healthy_with(|facts| facts.work_shares = [(kind.to_string(), share)].into());
+    let profiled =
+        |kind: &str, share| healthy_with(|facts| facts.work_shares = [(kind.to_string(), share)].into());
     assert_eq!(rules_hit(&profiled("allocation", 0.26)), ["allocation-heavy"]);
     assert_eq!(rules_hit(&profiled("allocation", 0.25)), [""; 0]);
     assert_eq!(rules_hit(&profiled("encoding", 0.31)), ["serialisation-heavy"]);
@@ -451,7 +476,8 @@ fn a_resource_is_short_beyond_its_threshold_and_not_at_it() {
 #[test]
 fn symptoms_are_seen_and_nothing_is_recommended_for_them() {
     let queue = healthy_with(|facts| (facts.submission_ns, facts.consensus_ns) = (Some(3e6), Some(1e6)));
-    let degraded = healthy_with(|facts| (facts.optimal_per_s, facts.maximum_per_s) = (Some(79.0), Some(100.0)));
+    let degraded =
+        healthy_with(|facts| (facts.optimal_per_s, facts.maximum_per_s) = (Some(79.0), Some(100.0)));
     let tail = healthy_with(|facts| facts.response_ns_p99 = Some(1.06e7));
     for (facts, rule) in
         [(queue, "queueing-before-leader"), (degraded, "throughput-degradation"), (tail, "latency-tail")]

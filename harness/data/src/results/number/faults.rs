@@ -42,7 +42,11 @@ impl FaultResult {
         }
         let resolution = self.resolution_ns();
         Some(match self.unrecovered_ns().filter(|_| is_outage || ends_with_outage) {
-            Some(lasted) if metric.value >= lasted * if self.tolerated { FULL_OUTAGE_SHARE_TOLERATED } else { FULL_OUTAGE_SHARE } => {
+            Some(lasted)
+                if metric.value
+                    >= lasted
+                        * if self.tolerated { FULL_OUTAGE_SHARE_TOLERATED } else { FULL_OUTAGE_SHARE } =>
+            {
                 number.into_bound(NumberKind::AtLeast, metric.value.min(lasted), NOT_RECOVERED)
             }
             _ if is_outage && metric.value < resolution => {

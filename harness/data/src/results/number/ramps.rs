@@ -40,7 +40,10 @@ impl ScenarioResult {
             let intervals = &self.find_phase(PhaseKind::Stress)?.intervals;
             let sent = intervals.iter().take_while(|interval| interval.was_sent());
             let highest = sent.map(|interval| interval.offered_per_s).max_by(f64::total_cmp)?;
-            Some(into_lower_bound(Number::of(&Metric::measured(NAME, highest, None, 1)), limit_reason(intervals)))
+            Some(into_lower_bound(
+                Number::of(&Metric::measured(NAME, highest, None, 1)),
+                limit_reason(intervals),
+            ))
         })
     }
 

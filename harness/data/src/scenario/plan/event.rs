@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::super::measure::{DEFAULT_LOSS, DEFAULT_EXTRA_DELAY_MS};
+use super::super::measure::{DEFAULT_EXTRA_DELAY_MS, DEFAULT_LOSS};
 use super::super::{DiskTrouble, FaultKind, FaultTarget, Procedure};
 use super::named::{Named, two_ends};
 
@@ -291,7 +291,9 @@ impl Event {
                 id,
                 self.extra_delay_ms.map_or(trouble.fault(), |ms| DiskFault::Slow(millis(ms))),
             ),
-            (EventKind::ClockJump, _) => Action::JumpClock(id, millis(self.jump_ms.unwrap_or(DEFAULT_JUMP_MS))),
+            (EventKind::ClockJump, _) => {
+                Action::JumpClock(id, millis(self.jump_ms.unwrap_or(DEFAULT_JUMP_MS)))
+            }
             _ => return None,
         })
     }
@@ -318,8 +320,10 @@ impl Event {
             }
             _ => Vec::new(),
         };
-        let (loss, extra_delay) =
-            (self.loss.unwrap_or(DEFAULT_LOSS), millis(self.extra_delay_ms.unwrap_or(DEFAULT_EXTRA_DELAY_MS)));
+        let (loss, extra_delay) = (
+            self.loss.unwrap_or(DEFAULT_LOSS),
+            millis(self.extra_delay_ms.unwrap_or(DEFAULT_EXTRA_DELAY_MS)),
+        );
         let fault = |(from, to)| match kind {
             FaultKind::Loss => Fault::Degrade { from, to, extra_delay: Duration::ZERO, loss },
             FaultKind::Slow => Fault::Degrade { from, to, extra_delay, loss: 0.0 },

@@ -3,7 +3,7 @@
 
 use super::measure::Measure;
 use super::series::Series;
-use crate::scenario::measure::{DEFAULT_LOSS, DEFAULT_EXTRA_DELAY_MS};
+use crate::scenario::measure::{DEFAULT_EXTRA_DELAY_MS, DEFAULT_LOSS};
 use crate::scenario::plan::{
     Clock, Event, EventKind, EventLoad, Plan, Where, Work, disk_faults, joining_events, member_changes,
 };
@@ -118,7 +118,9 @@ pub(crate) fn without_redundant_keys(event: Event) -> Event {
     let EventKind::Fault(kind) = event.kind else { return event };
     Event {
         loss: event.loss.filter(|&loss| kind == FaultKind::Loss && loss != DEFAULT_LOSS),
-        extra_delay_ms: event.extra_delay_ms.filter(|&ms| kind == FaultKind::Slow && ms != DEFAULT_EXTRA_DELAY_MS),
+        extra_delay_ms: event
+            .extra_delay_ms
+            .filter(|&ms| kind == FaultKind::Slow && ms != DEFAULT_EXTRA_DELAY_MS),
         ..event
     }
 }
@@ -127,6 +129,7 @@ fn config_from_event(event: &Event) -> Option<FaultConfig> {
     let Event { kind: EventKind::Fault(kind), target, for_s, replicas, cycles, .. } = *event else {
         return None;
     };
-    let (loss, extra_delay_ms) = (event.loss.unwrap_or(DEFAULT_LOSS), event.extra_delay_ms.unwrap_or(DEFAULT_EXTRA_DELAY_MS));
+    let (loss, extra_delay_ms) =
+        (event.loss.unwrap_or(DEFAULT_LOSS), event.extra_delay_ms.unwrap_or(DEFAULT_EXTRA_DELAY_MS));
     Some(FaultConfig { kind, target: target?, for_s, replicas, cycles, loss, extra_delay_ms })
 }

@@ -28,7 +28,8 @@ impl DependencyGraph {
     /// all transactions that began in between.
     pub(super) fn from_real_time_order(transactions: &[Transaction]) -> DependencyGraph {
         let count = transactions.len();
-        let mut links = DependencyGraph { transactions: count, nodes: count, all: Vec::new(), lost_update: None };
+        let mut links =
+            DependencyGraph { transactions: count, nodes: count, all: Vec::new(), lost_update: None };
         let began = transactions.iter().enumerate().map(|(one, transaction)| (transaction.began, one, false));
         let ended = |(one, transaction): (usize, &Transaction)| Some((transaction.ended?, one, true));
         let mut moments: Vec<_> = began.chain(transactions.iter().enumerate().filter_map(ended)).collect();

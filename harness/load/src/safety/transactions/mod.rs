@@ -236,7 +236,10 @@ fn index_writers(transactions: &[Transaction]) -> Result<Writers, AppendedTwice>
 
 /// Collects the reads and appends of committed transactions by list. Reports reads that do not end with their own
 /// transaction's appends.
-fn collect_lists<'a>(transactions: &'a [Transaction], anomalies: &mut Vec<Anomaly>) -> BTreeMap<Key, ListHistory<'a>> {
+fn collect_lists<'a>(
+    transactions: &'a [Transaction],
+    anomalies: &mut Vec<Anomaly>,
+) -> BTreeMap<Key, ListHistory<'a>> {
     let mut lists: BTreeMap<Key, ListHistory> = BTreeMap::new();
     let committed = |(_, transaction): &(usize, &Transaction)| transaction.fate == Fate::Committed;
     for (reader, transaction) in transactions.iter().enumerate().filter(committed) {

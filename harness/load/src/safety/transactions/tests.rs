@@ -58,10 +58,15 @@ fn two_that_append_to_the_same_state_of_a_list_lose_an_update() {
         let append = |key, element| vec![Read(1, vec![0]), Read(2, vec![]), Append(key, element)];
         [vec![Append(1, 0)], append(keys[0], 1), append(keys[1], 2)]
     };
-    let violated_guarantees = |steps: [Vec<Step>; 3]| violated_guarantees(&concurrent(&steps.each_ref().map(Vec::as_slice)));
+    let violated_guarantees =
+        |steps: [Vec<Step>; 3]| violated_guarantees(&concurrent(&steps.each_ref().map(Vec::as_slice)));
     assert_eq!(violated_guarantees(lost([1, 1])), [Promise::SnapshotIsolation]);
     assert_eq!(violated_guarantees(lost([2, 2])), [Promise::SnapshotIsolation]);
-    assert_eq!(violated_guarantees(lost([1, 2])), [Promise::Serializable], "snapshots allow changes of different lists");
+    assert_eq!(
+        violated_guarantees(lost([1, 2])),
+        [Promise::Serializable],
+        "snapshots allow changes of different lists"
+    );
     let alone = [Read(1, vec![0]), Append(1, 1), Append(1, 2)];
     assert_eq!(violated_guarantees([vec![Append(1, 0)], alone.to_vec(), vec![]]), []);
 }

@@ -35,7 +35,8 @@ pub(super) fn availability(trace: &[Ended], marks: &FaultMarks, during: &[Range<
     due.sort_unstable();
     let mut commits = Vec::from_iter(requests().filter(|one| one.acknowledged).copied());
     commits.sort_unstable_by_key(|one| (one.ended_ns, one.intended_ns));
-    let tolerated_ns = silence_threshold_ns(&commits[..commits.partition_point(|one| one.ended_ns < fault_ns)]);
+    let tolerated_ns =
+        silence_threshold_ns(&commits[..commits.partition_point(|one| one.ended_ns < fault_ns)]);
     let silence_ns = |expected_ns: Option<u64>, came_ns: u64| match expected_ns {
         Some(from_ns) if came_ns > from_ns + tolerated_ns => {
             during.iter().map(|time| came_ns.min(time.end).saturating_sub(from_ns.max(time.start))).sum()
@@ -60,8 +61,7 @@ fn silence_threshold_ns(calm: &[Ended]) -> u64 {
     times.sort_unstable();
     let [fast, slow] = [0.1, 0.9].map(|share| nearest_rank(&times, share).unwrap_or(0));
     let gap = calm.windows(2).map(|pair| pair[1].ended_ns - pair[0].ended_ns).max().unwrap_or(0);
-    (CALM_GAP_FACTOR * gap)
-        .clamp(MIN_SILENCE_NS, MAX_JITTER_NS.max(SPREAD_FACTOR * (slow - fast)))
+    (CALM_GAP_FACTOR * gap).clamp(MIN_SILENCE_NS, MAX_JITTER_NS.max(SPREAD_FACTOR * (slow - fast)))
 }
 
 /// Returns the median over real-time cycles, with its 95 % interval or its range.
@@ -74,8 +74,10 @@ pub(super) fn availability_metric(cycles: &[f64]) -> Option<Metric> {
 /// Returns the median, minimum and maximum over seeds.
 pub(super) fn virtual_availability_metrics(seeds: &[f64]) -> Vec<Metric> {
     let Some((middle, (lowest, highest))) = median_and_range(seeds) else { return Vec::new() };
-    let metric =
-        |(variant, value)| Metric { n: seeds.len() as u64, ..Key::new(METRIC_NAME).with(variant).exact(value) };
+    let metric = |(variant, value)| Metric {
+        n: seeds.len() as u64,
+        ..Key::new(METRIC_NAME).with(variant).exact(value)
+    };
     [(Variant::Plain, middle), (Variant::Lowest, lowest), (Variant::Highest, highest)].map(metric).into()
 }
 

@@ -14,12 +14,12 @@ use super::super::RunError;
 use super::super::observed::{has_live_leader, max_delivered, view};
 use super::error::EventError;
 use super::moments::moments;
-use super::operator::{Operator, CompletedProcedure};
+use super::operator::{CompletedProcedure, Operator};
 use super::scene::LoadedCluster;
 use super::strikes::InjectedFault;
 use super::timeline::Timeline;
 use super::tolerance::Tolerance;
-use crate::measure::{ProcedureCosts, CyclePeriods, DiskCycle, FaultMarks, Succession};
+use crate::measure::{CyclePeriods, DiskCycle, FaultMarks, ProcedureCosts, Succession};
 use crate::safety::conflicts;
 
 /// The minimum period in which requests count as due during a procedure. Most procedures end before the next request.
@@ -61,7 +61,11 @@ pub(super) struct ObservedCycle {
 
 impl CycleSpec {
     /// Runs the cycle. Afterwards the members are running, and no other replica is.
-    pub(super) fn run(self, cluster: &mut dyn LoadedCluster, tolerance: &Tolerance) -> Result<ObservedCycle, EventError> {
+    pub(super) fn run(
+        self,
+        cluster: &mut dyn LoadedCluster,
+        tolerance: &Tolerance,
+    ) -> Result<ObservedCycle, EventError> {
         let mut timeline = Timeline::new(cluster, tolerance, self.index);
         let mut seen = self.watch(&mut timeline);
         // A procedure may hang because replicas have diverged.
@@ -116,7 +120,8 @@ impl CycleSpec {
             views: view(&after).saturating_sub(view(&before)),
         };
         let of_leaders = over.iter().filter(|injected| injected.succession.is_some());
-        let first_of_leader = of_leaders.min_by_key(|injected| (!injected.event.silences(), injected.began_ns));
+        let first_of_leader =
+            of_leaders.min_by_key(|injected| (!injected.event.silences(), injected.began_ns));
         Ok(ObservedCycle {
             periods: cycle_periods(&record, zero_ns),
             record,
@@ -169,7 +174,10 @@ fn cycle_record(timeline: &Timeline, steps: &[CompletedProcedure], zero_ns: u64)
 
 /// Returns the time until which requests count as due during an event.
 fn counts_until_ns(strike: &Strike) -> u64 {
-    strike.event.procedure().map_or(strike.lifted_ns, |_| strike.lifted_ns.max(strike.began_ns + MIN_PROCEDURE_WINDOW_NS))
+    strike
+        .event
+        .procedure()
+        .map_or(strike.lifted_ns, |_| strike.lifted_ns.max(strike.began_ns + MIN_PROCEDURE_WINDOW_NS))
 }
 
 /// Returns the periods of a record that its cycle's metrics refer to.
@@ -204,7 +212,8 @@ fn wait_undisturbed(timeline: &mut Timeline, calm: Duration) -> Result<bool, Eve
     let (began_ns, mut leaders) = (timeline.cluster.now_ns(), Vec::new());
     for sample in 1..=LEADER_SAMPLES {
         // The steps are unequal, because equal steps could see the same proposer every time.
-        let due_ns = began_ns + (calm * (sample * sample) / (LEADER_SAMPLES * LEADER_SAMPLES)).as_nanos() as u64;
+        let due_ns =
+            began_ns + (calm * (sample * sample) / (LEADER_SAMPLES * LEADER_SAMPLES)).as_nanos() as u64;
         timeline.pass(Duration::from_nanos(due_ns.saturating_sub(timeline.cluster.now_ns())))?;
         leaders.extend(timeline.cluster.observe()?.leader);
     }
@@ -257,7 +266,8 @@ fn catch_up(timeline: &mut Timeline, then: &Observation) -> Result<Observation, 
         let progress = members().map(|member| member.delivered.min(owed)).sum();
         (members().all(|member| member.live && member.delivered >= owed), progress)
     };
-    Ok(wait_or_restart(timeline, config.catch_up_poll_interval, have_all)?.ok_or(RunError::NotCaughtUp(config.limit))?)
+    Ok(wait_or_restart(timeline, config.catch_up_poll_interval, have_all)?
+        .ok_or(RunError::NotCaughtUp(config.limit))?)
 }
 
 /// Calls [`wait`], and restarts the replicas that had disk faults once if the cluster does not reach the state without
@@ -313,6 +323,8 @@ fn wait(
         if now_ns - moved_ns >= limit.as_nanos() as u64 {
             return Ok(None);
         }
-        timeline.pass(poll_interval.unwrap_or_else(|| config.next_poll_delay(Duration::from_nanos(now_ns - began_ns))))?;
+        timeline.pass(
+            poll_interval.unwrap_or_else(|| config.next_poll_delay(Duration::from_nanos(now_ns - began_ns))),
+        )?;
     }
 }

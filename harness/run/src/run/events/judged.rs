@@ -16,9 +16,9 @@ use super::cycle::ObservedCycle;
 use super::tolerance::Tolerance;
 use crate::measure::response_ns_p99;
 use crate::measure::{
-    FaultMarks, count_acknowledged, procedure_metrics, fault_cycle_with_periods, disk_metrics, fault_metrics, longest_gap_before,
-    longest_outage, read_metrics, restart_metric, succession_metrics, transfer_floor, virtual_disk_metrics,
-    virtual_fault_metrics,
+    FaultMarks, count_acknowledged, disk_metrics, fault_cycle_with_periods, fault_metrics,
+    longest_gap_before, longest_outage, procedure_metrics, read_metrics, restart_metric, succession_metrics,
+    transfer_floor, virtual_disk_metrics, virtual_fault_metrics,
 };
 
 /// The evaluated cycles of one cluster, or of all clusters of an episode.
@@ -54,7 +54,12 @@ pub(super) struct ClusterRun {
 impl EvaluatedCycles {
     /// Evaluates the cycles of one cluster. A leader may still answer reads when it can no longer write, so with a
     /// leader the main metrics cover writes, and reads are evaluated separately.
-    pub(super) fn new(tolerance: &Tolerance, seen: Vec<ObservedCycle>, trace: Trace, seed: Option<u64>) -> EvaluatedCycles {
+    pub(super) fn new(
+        tolerance: &Tolerance,
+        seen: Vec<ObservedCycle>,
+        trace: Trace,
+        seed: Option<u64>,
+    ) -> EvaluatedCycles {
         let cycles_of = |ends: &[Ended]| {
             let cycle = |one: &ObservedCycle| {
                 let found = fault_cycle_with_periods(ends, &one.marks, &one.periods);
@@ -204,7 +209,9 @@ fn false_acknowledgements(tolerance: &Tolerance, seen: &ObservedCycle, trace: &T
 /// Returns the 99th percentile of the requests that began and ended before the first event. Requests still in flight
 /// are excluded, because the event affects them and on slow links they exceed 1 % of the requests.
 fn p99_undisturbed(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {
-    response_ns_p99(ends.iter().filter(|one| one.intended_ns >= marks.calm_ns && one.ended_ns < marks.fault_ns))
+    response_ns_p99(
+        ends.iter().filter(|one| one.intended_ns >= marks.calm_ns && one.ended_ns < marks.fault_ns),
+    )
 }
 
 fn p99_after(ends: &[Ended], marks: &FaultMarks) -> Option<u64> {

@@ -39,7 +39,9 @@ impl LinkConditions {
         let mut sum = LinkConditions::default();
         for faults in events {
             // An event lists a link twice if it affects both of its ends.
-            for (link, own) in BTreeMap::from_iter(faults.iter().filter_map(|&fault| LinkCondition::from_fault(fault))) {
+            for (link, own) in
+                BTreeMap::from_iter(faults.iter().filter_map(|&fault| LinkCondition::from_fault(fault)))
+            {
                 let all = sum.0.entry(link).or_default();
                 all.is_cut |= own.is_cut;
                 all.extra_delay += own.extra_delay;
@@ -103,7 +105,9 @@ impl HealMode {
 impl LinkCondition {
     fn from_fault(fault: Fault) -> Option<(Link, LinkCondition)> {
         match fault {
-            Fault::Cut { from, to } => Some(((from, to), LinkCondition { is_cut: true, ..LinkCondition::default() })),
+            Fault::Cut { from, to } => {
+                Some(((from, to), LinkCondition { is_cut: true, ..LinkCondition::default() }))
+            }
             Fault::Degrade { from, to, extra_delay, loss } => {
                 Some(((from, to), LinkCondition { is_cut: false, extra_delay, loss }))
             }

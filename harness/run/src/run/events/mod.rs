@@ -37,7 +37,7 @@ pub use tolerance::bears_faults;
 use super::core_use::CoreUse;
 use super::{Pair, RunError};
 use crate::measure::{fault_metrics_of_scenario, keep_one_timeline};
-use crate::place::{Place, is_server, disk_fault_refusal};
+use crate::place::{Place, disk_fault_refusal, is_server};
 use error::EventError;
 use feasible::find_infeasible_fault;
 use judged::{ClusterRun, EvaluatedCycles};
@@ -57,8 +57,9 @@ pub(super) fn refusal(
         return Ok(Some(episode.about(event, "unsupported by its adapter")));
     }
     let tolerance = tolerance(pair, episode)?;
-    let out_of_reach =
-        || episode.faults().find_map(|event| disk_fault_refusal(&*pair.protocol, place, event.disk_trouble()?));
+    let out_of_reach = || {
+        episode.faults().find_map(|event| disk_fault_refusal(&*pair.protocol, place, event.disk_trouble()?))
+    };
     let why = tolerance.meaningless_reason().or_else(out_of_reach).map(String::from);
     match (why.or_else(|| find_infeasible_fault(&tolerance)), &episode.load.clock) {
         (None, Clock::Virtual { topology, clients }) => {
@@ -182,7 +183,8 @@ impl EpisodeRun<'_> {
                 for index in 0..episode.repeats {
                     let seed = pair.scenario.seed.wrapping_add(index as u64);
                     self.progress.step(&format!("{}, seed {seed}", episode.name));
-                    let evaluated = self.check(simulated.run(index, true).map_err(|error| error.with_seed(seed))?);
+                    let evaluated =
+                        self.check(simulated.run(index, true).map_err(|error| error.with_seed(seed))?);
                     self.evaluated.include(evaluated);
                 }
                 let costs = simulated.measure_change_costs()?.map(|(run, costs)| (self.check(run), costs));

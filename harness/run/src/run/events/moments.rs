@@ -134,7 +134,10 @@ mod tests {
     use consensus_bench_data::plan::Episode;
     use protocol_core::Quorums;
 
-    use super::super::tolerance::tests::{LEADERLESS_MAJORITY, QuorumsFn, LEADERLESS_WRITES_ALONE, LEADER_MAJORITY, LEADER_COMMITS_ALONE, episode, tolerance};
+    use super::super::tolerance::tests::{
+        LEADER_COMMITS_ALONE, LEADER_MAJORITY, LEADERLESS_MAJORITY, LEADERLESS_WRITES_ALONE, QuorumsFn,
+        episode, tolerance,
+    };
     use super::*;
 
     /// Returns the demands if the events affect the replicas in `hit` as planned. Replica 0 is the leader.

@@ -75,8 +75,9 @@ impl Operator {
     /// Takes down the replicas that will join, return or be replaced, and gives the others their state.
     pub(super) fn prepare(&self, timeline: &mut Timeline) -> Result<Vec<PreparedProcedure>, EventError> {
         let episode = timeline.tolerance.episode;
-        let plan =
-            |&event: &Event| Some(PreparedProcedure { event, procedure: event.procedure()?, away: None, dead: None });
+        let plan = |&event: &Event| {
+            Some(PreparedProcedure { event, procedure: event.procedure()?, away: None, dead: None })
+        };
         let mut planned: Vec<PreparedProcedure> = episode.events.iter().filter_map(plan).collect();
         if !planned.is_empty() {
             self.catch_up(timeline)?;
@@ -106,7 +107,11 @@ impl Operator {
         Ok(planned)
     }
 
-    pub(super) fn execute(&self, timeline: &mut Timeline, planned: &PreparedProcedure) -> Result<CompletedProcedure, EventError> {
+    pub(super) fn execute(
+        &self,
+        timeline: &mut Timeline,
+        planned: &PreparedProcedure,
+    ) -> Result<CompletedProcedure, EventError> {
         let PreparedProcedure { event, procedure, away, dead } = *planned;
         let (leader, follower) = self.roles(timeline)?;
         let cpu_before = timeline.cluster.cpu_ns(leader);
@@ -184,7 +189,8 @@ impl Operator {
     fn roles(&self, timeline: &mut Timeline) -> Result<(ReplicaId, ReplicaId), EventError> {
         let mut roles = None;
         self.wait(timeline, "no replica led", |timeline, now| {
-            let leader = now.leader.filter(|leader| has_live_leader(now) && timeline.members.contains(leader));
+            let leader =
+                now.leader.filter(|leader| has_live_leader(now) && timeline.members.contains(leader));
             let follows = |&&id: &&ReplicaId| Some(id) != leader && now.replicas[id.index()].live;
             roles = leader
                 .zip(timeline.members.iter().rev().filter(follows).cycle().nth(timeline.cycle).copied());
@@ -291,7 +297,11 @@ impl Operator {
                 return Err(failed(format!("{failure} within {limit:.0?}")));
             }
             timeline.pass(
-                timeline.cluster.config().operator_poll_interval.max(Duration::from_nanos(now_ns - began_ns) / POLL_BACKOFF_DIVISOR),
+                timeline
+                    .cluster
+                    .config()
+                    .operator_poll_interval
+                    .max(Duration::from_nanos(now_ns - began_ns) / POLL_BACKOFF_DIVISOR),
             )?;
         }
     }

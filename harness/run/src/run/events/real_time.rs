@@ -25,7 +25,7 @@ use super::judged::{ClusterRun, EvaluatedCycles};
 use super::links::HealMode;
 use super::operator::state_transfer_time;
 use super::real_load::under_load;
-use super::scene::{WatchConfig, ReadProbe, LoadedCluster};
+use super::scene::{LoadedCluster, ReadProbe, WatchConfig};
 use super::tolerance::Tolerance;
 use crate::measure::FaultMarks;
 use crate::place::is_server;
@@ -158,7 +158,8 @@ fn restart_all(stage: &Stage, config: WatchConfig) -> Result<(), EventError> {
         running.iter().try_for_each(|&id| act(stage, Action::Fault(fault(id))))?;
     }
     let began = Instant::now();
-    let are_back = |now: &Observation| has_live_leader(now) && running.iter().all(|id| now.replicas[id.index()].live);
+    let are_back =
+        |now: &Observation| has_live_leader(now) && running.iter().all(|id| now.replicas[id.index()].live);
     while !are_back(&stage.observe()?) && began.elapsed() < config.limit {
         sleep(config.next_poll_delay(began.elapsed()))?;
     }
@@ -173,12 +174,16 @@ pub(super) fn write_failover(
     evaluated: &EvaluatedCycles,
     cluster_traces: &[ClusterTrace],
 ) -> Result<(), EventError> {
-    let cluster_traces = cluster_traces.iter().flat_map(|cluster_trace| std::iter::repeat_n(cluster_trace, cluster_trace.cycles));
+    let cluster_traces = cluster_traces
+        .iter()
+        .flat_map(|cluster_trace| std::iter::repeat_n(cluster_trace, cluster_trace.cycles));
     let mut cycles: Vec<_> = evaluated.cycles.iter().zip(evaluated.seen.iter().zip(cluster_traces)).collect();
     cycles.sort_by_key(|(cycle, _)| cycle.unavailability_ns);
     let median = cycles.get(cycles.len().saturating_sub(1) / 2);
-    let Some((cycle, (ObservedCycle { marks, succession, periods, .. }, ClusterTrace { states, requests, .. }))) =
-        median.filter(|(_, (seen, _))| seen.succession.new_leader_ns.is_some())
+    let Some((
+        cycle,
+        (ObservedCycle { marks, succession, periods, .. }, ClusterTrace { states, requests, .. }),
+    )) = median.filter(|(_, (seen, _))| seen.succession.new_leader_ns.is_some())
     else {
         return Ok(());
     };

@@ -38,7 +38,11 @@ impl WatchConfig {
 
     /// Returns the time until the next poll, given the time waited so far.
     pub(super) fn next_poll_delay(&self, waited: Duration) -> Duration {
-        if self.is_real { self.poll_interval.max(waited / WatchConfig::POLL_BACKOFF_DIVISOR) } else { self.poll_interval }
+        if self.is_real {
+            self.poll_interval.max(waited / WatchConfig::POLL_BACKOFF_DIVISOR)
+        } else {
+            self.poll_interval
+        }
     }
 }
 
@@ -55,7 +59,9 @@ impl ReadProbe {
 
     /// Returns whether the replica has answered, or `None` if clients cannot query it or it had too little time.
     pub(super) fn answer(self) -> Option<bool> {
-        self.answer.try_recv().unwrap_or_else(|_| (self.asked.elapsed() >= ReadProbe::RESPONSE_TIMEOUT).then_some(false))
+        self.answer
+            .try_recv()
+            .unwrap_or_else(|_| (self.asked.elapsed() >= ReadProbe::RESPONSE_TIMEOUT).then_some(false))
     }
 }
 

@@ -11,8 +11,8 @@ use super::super::RunError;
 use super::super::observed::{has_live_leader, view};
 use super::condition::ReplicaCondition;
 use super::error::EventError;
-use super::links::{LinkConditions, HealMode};
-use super::scene::{ReadProbe, LoadedCluster};
+use super::links::{HealMode, LinkConditions};
+use super::scene::{LoadedCluster, ReadProbe};
 use crate::measure::{DiskCycle, Succession};
 
 /// A replica is probed with a read in the second half of its disk fault, but at most this long before the end.
@@ -114,7 +114,8 @@ impl FaultTracker {
 
     /// Returns the faults in force at a replica.
     pub(super) fn at(&self, id: ReplicaId) -> impl Iterator<Item = &Event> {
-        let hitting = self.in_force.iter().filter(move |injected| !injected.is_lifted && injected.hit.contains(&id));
+        let hitting =
+            self.in_force.iter().filter(move |injected| !injected.is_lifted && injected.hit.contains(&id));
         hitting.map(|injected| &injected.event)
     }
 
@@ -193,17 +194,25 @@ impl FaultTracker {
     }
 
     fn links(&self) -> LinkConditions {
-        LinkConditions::sum(self.in_force.iter().filter(|injected| !injected.is_lifted).map(|injected| &injected.links[..]))
+        LinkConditions::sum(
+            self.in_force.iter().filter(|injected| !injected.is_lifted).map(|injected| &injected.links[..]),
+        )
     }
 
     /// Applies the faults now in force to the replicas that one fault affects.
     fn update_replicas(&mut self, cluster: &mut dyn LoadedCluster, index: usize) -> Result<(), EventError> {
         let injected = &self.in_force[index];
-        let hit = Vec::from_iter(injected.hit.iter().map(|&id| (id, injected.during.replicas[id.index()].live)));
+        let hit =
+            Vec::from_iter(injected.hit.iter().map(|&id| (id, injected.during.replicas[id.index()].live)));
         hit.into_iter().map(|(id, is_live)| self.update(cluster, id, is_live)).fold(Ok(()), Result::and)
     }
 
-    fn update(&mut self, cluster: &mut dyn LoadedCluster, id: ReplicaId, is_live: bool) -> Result<(), EventError> {
+    fn update(
+        &mut self,
+        cluster: &mut dyn LoadedCluster,
+        id: ReplicaId,
+        is_live: bool,
+    ) -> Result<(), EventError> {
         let entered = self.record_flushes(cluster, id);
         let (wanted, before) = (ReplicaCondition::sum(id, self.at(id)), self.replicas[id.index()].0);
         let mut after = before;
@@ -226,7 +235,8 @@ impl FaultTracker {
         let seen = cluster.disk_seen(id)?;
         let (held, failed) =
             (seen.held.saturating_sub(counted.held), seen.failed.saturating_sub(counted.failed));
-        let disks = self.in_force.iter_mut().flat_map(|injected| &mut injected.disks).filter(|(own, _)| *own == id);
+        let disks =
+            self.in_force.iter_mut().flat_map(|injected| &mut injected.disks).filter(|(own, _)| *own == id);
         for sum in disks.map(|(_, disk)| &mut disk.seen).chain([counted]) {
             *sum = DiskSeen { held: sum.held + held, failed: sum.failed + failed };
         }
@@ -234,8 +244,13 @@ impl FaultTracker {
     }
 
     /// Records the outcome for the replicas whose disks had a fault, and restarts those that the fault stopped.
-    fn record_disk_outcomes(&mut self, cluster: &mut dyn LoadedCluster, injected: &mut InjectedFault) -> Result<(), EventError> {
-        let is_replaced = |seen: Succession| seen.new_leader_ns.is_some() || injected.is_replaced(&injected.during);
+    fn record_disk_outcomes(
+        &mut self,
+        cluster: &mut dyn LoadedCluster,
+        injected: &mut InjectedFault,
+    ) -> Result<(), EventError> {
+        let is_replaced =
+            |seen: Succession| seen.new_leader_ns.is_some() || injected.is_replaced(&injected.during);
         let replaced = injected.succession.map(is_replaced);
         for (id, disk) in &mut injected.disks {
             disk.replaced = replaced.filter(|_| injected.leader == Some(*id));
@@ -260,9 +275,9 @@ impl FaultTracker {
         cluster: &mut dyn LoadedCluster,
         should_run: impl Fn(ReplicaId) -> bool,
     ) -> Result<(), EventError> {
-        for id in
-            BTreeSet::from_iter(self.with_failed_flush().filter(|&id| should_run(id) && !self.is_down_by_fault(id)))
-        {
+        for id in BTreeSet::from_iter(
+            self.with_failed_flush().filter(|&id| should_run(id) && !self.is_down_by_fault(id)),
+        ) {
             if !cluster.observe()?.replicas[id.index()].live {
                 let disks = self.over.iter_mut().flat_map(|injected| &mut injected.disks);
                 disks

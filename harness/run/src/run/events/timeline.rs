@@ -12,7 +12,7 @@ use super::error::EventError;
 use super::links::HealMode;
 use super::moments::Roster;
 use super::scene::LoadedCluster;
-use super::strikes::{InjectedFault, FaultTracker};
+use super::strikes::{FaultTracker, InjectedFault};
 use super::tolerance::Tolerance;
 use crate::measure::Succession;
 
@@ -56,7 +56,11 @@ struct PendingFault {
 
 impl<'a> Timeline<'a> {
     /// Creates a timeline on which nothing is scheduled yet.
-    pub(super) fn new(cluster: &'a mut dyn LoadedCluster, tolerance: &'a Tolerance<'a>, cycle: usize) -> Self {
+    pub(super) fn new(
+        cluster: &'a mut dyn LoadedCluster,
+        tolerance: &'a Tolerance<'a>,
+        cycle: usize,
+    ) -> Self {
         let episode = tolerance.episode;
         let members: Members = ReplicaId::all(episode.replicas()).collect();
         let roster = Roster::new(members.clone());
@@ -102,7 +106,8 @@ impl<'a> Timeline<'a> {
                 return Ok(());
             }
             let next_ns = self.next_ns().map_or(until_ns, |next_ns| next_ns.min(until_ns));
-            let next_ns = if self.watches_disks() { next_ns.min(now_ns + DISK_POLL_INTERVAL_NS) } else { next_ns };
+            let next_ns =
+                if self.watches_disks() { next_ns.min(now_ns + DISK_POLL_INTERVAL_NS) } else { next_ns };
             self.cluster.pass(Duration::from_nanos(next_ns.saturating_sub(now_ns)))?;
         }
     }
@@ -190,7 +195,8 @@ impl<'a> Timeline<'a> {
 
     fn next_poll_ns(&self, since_ns: u64) -> u64 {
         let now_ns = self.cluster.now_ns();
-        now_ns + self.cluster.config().next_poll_delay(Duration::from_nanos(now_ns - since_ns)).as_nanos() as u64
+        now_ns
+            + self.cluster.config().next_poll_delay(Duration::from_nanos(now_ns - since_ns)).as_nanos() as u64
     }
 
     fn process_due_faults(&mut self) -> Result<(), EventError> {
@@ -213,7 +219,9 @@ impl<'a> Timeline<'a> {
         }
         if self.watches_disks() {
             let (members, down) = (&self.members, &self.roster.down);
-            self.faults.restart_after_failed_flush(self.cluster, |id| members.contains(&id) && !down.contains(&id))?;
+            self.faults.restart_after_failed_flush(self.cluster, |id| {
+                members.contains(&id) && !down.contains(&id)
+            })?;
         }
         // Simultaneous faults refer to the same leader.
         let Some(mut index) = self.pending.iter().position(is_due) else { return Ok(()) };
@@ -231,7 +239,11 @@ impl<'a> Timeline<'a> {
     }
 
     fn leader(&self, now: &Observation) -> Option<ReplicaId> {
-        if self.tolerance.leaderless { Some(ReplicaId(0)) } else { now.leader.filter(|_| has_live_leader(now)) }
+        if self.tolerance.leaderless {
+            Some(ReplicaId(0))
+        } else {
+            now.leader.filter(|_| has_live_leader(now))
+        }
     }
 
     /// Returns whether a pending fault has waited too long for its replicas. It keeps waiting as long as another fault
@@ -293,7 +305,8 @@ impl<'a> Timeline<'a> {
     fn begin(&mut self, index: usize, leader: Option<ReplicaId>) -> Result<bool, EventError> {
         let (PendingFault { event, due_ns, next_ns }, now) = (&self.pending[index], self.cluster.observe()?);
         let Some(hit) = self.targets(event, leader, &now) else { return Ok(false) };
-        let mut injected = InjectedFault::new(*event, hit, leader.filter(|_| !self.tolerance.leaderless), now);
+        let mut injected =
+            InjectedFault::new(*event, hit, leader.filter(|_| !self.tolerance.leaderless), now);
         let is_out = |&&id: &&ReplicaId| {
             self.is_silenced(id)
                 || self.roster.down.contains(&id)
@@ -301,8 +314,10 @@ impl<'a> Timeline<'a> {
         };
         let can_be_replaced =
             self.members.iter().filter(is_out).count() <= self.tolerance.tolerates(self.members.len());
-        injected.succession =
-            injected.leader.filter(|_| can_be_replaced && !self.leader_rotates).map(|_| Succession::default());
+        injected.succession = injected
+            .leader
+            .filter(|_| can_be_replaced && !self.leader_rotates)
+            .map(|_| Succession::default());
         injected.was_postponed = next_ns > due_ns;
         let span = self.tolerance.episode.span_ns(event);
         self.faults.begin(self.cluster, injected, span.end - span.start).map(|()| true)

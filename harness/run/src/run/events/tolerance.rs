@@ -150,11 +150,14 @@ pub(super) mod tests {
         }
     }
 
-    pub(in super::super) const LEADER_MAJORITY: QuorumsFn = |_, _| Ok(Quorums::from([("commit", 2), ("election", 2)]));
+    pub(in super::super) const LEADER_MAJORITY: QuorumsFn =
+        |_, _| Ok(Quorums::from([("commit", 2), ("election", 2)]));
     pub(in super::super) const LEADER_COMMITS_ALONE: QuorumsFn =
         |_, _| Ok(Quorums::from([("commit", 1), ("election", 2)]));
-    pub(in super::super) const LEADERLESS_MAJORITY: QuorumsFn = |_, _| Ok(Quorums::from([("write", 2), ("read", 2)]));
-    pub(in super::super) const LEADERLESS_WRITES_ALONE: QuorumsFn = |_, _| Ok(Quorums::from([("write", 1), ("read", 2)]));
+    pub(in super::super) const LEADERLESS_MAJORITY: QuorumsFn =
+        |_, _| Ok(Quorums::from([("write", 2), ("read", 2)]));
+    pub(in super::super) const LEADERLESS_WRITES_ALONE: QuorumsFn =
+        |_, _| Ok(Quorums::from([("write", 1), ("read", 2)]));
 
     pub(in super::super) fn tolerance(episode: &Episode, quorums: QuorumsFn) -> Tolerance<'_> {
         Tolerance::new(episode, registers(quorums), Settings::default(), true)
@@ -169,14 +172,23 @@ pub(super) mod tests {
             ("{ kind = 'loss', target = 'majority' }", true),
             ("{ kind = 'loss', target = 'majority', loss = 1 }", false),
         ] {
-            assert_eq!(tolerance(&episode("event", events), LEADER_MAJORITY).tolerates_each(), tolerated, "{events}");
+            assert_eq!(
+                tolerance(&episode("event", events), LEADER_MAJORITY).tolerates_each(),
+                tolerated,
+                "{events}"
+            );
         }
     }
 
     #[test]
     fn registers_have_a_leader_where_one_is_elected() {
         let crash = episode("fault", "{ kind = 'crash', target = 'leader' }");
-        for (quorums, leaderless) in [(LEADER_MAJORITY, false), (LEADER_COMMITS_ALONE, false), (LEADERLESS_MAJORITY, true), (LEADERLESS_WRITES_ALONE, true)] {
+        for (quorums, leaderless) in [
+            (LEADER_MAJORITY, false),
+            (LEADER_COMMITS_ALONE, false),
+            (LEADERLESS_MAJORITY, true),
+            (LEADERLESS_WRITES_ALONE, true),
+        ] {
             assert_eq!(tolerance(&crash, quorums).leaderless, leaderless);
         }
     }

@@ -77,7 +77,11 @@ impl VirtualLoad {
                 return;
             }
             *next += self.period_ns;
-            self.sent.push(SentRequest { due_ns, is_read: self.clients.next_is_read(), acknowledged_ns: None });
+            self.sent.push(SentRequest {
+                due_ns,
+                is_read: self.clients.next_is_read(),
+                acknowledged_ns: None,
+            });
             self.clients.send(Time(due_ns), Time(due_ns.saturating_add(self.timeout_ns)));
         }
     }

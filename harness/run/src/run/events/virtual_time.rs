@@ -17,7 +17,7 @@ use super::cycle::CycleSpec;
 use super::error::EventError;
 use super::judged::{ClusterRun, EvaluatedCycles};
 use super::links::HealMode;
-use super::scene::{WatchConfig, LoadedCluster};
+use super::scene::{LoadedCluster, WatchConfig};
 use super::tolerance::Tolerance;
 use super::virtual_load::VirtualLoad;
 use crate::measure::procedure_floor;
@@ -102,7 +102,8 @@ impl<'a> SimulatedEpisode<'a> {
         if !is_loaded {
             load.stop_sending();
         }
-        let seen = CycleSpec { index, offset, bandwidth: self.min_bandwidth }.run(&mut load, self.tolerance)?;
+        let seen =
+            CycleSpec { index, offset, bandwidth: self.min_bandwidth }.run(&mut load, self.tolerance)?;
         let work = load.clients.simulation.observe().total();
         let to_down = load.clients.simulation.sent().to_down();
         let safety = load.end()?;

@@ -118,7 +118,8 @@ impl Life {
     pub fn cost_ns(&self, slices: Range<usize>, computation_ns: Option<f64>) -> f64 {
         let commands = self.slice_commands * slices.len() as u64;
         let of_slice = |slice: usize| {
-            let speed = computation_ns.map_or(1.0, |usual| usual / local_median(&self.computations_ns, slice));
+            let speed =
+                computation_ns.map_or(1.0, |usual| usual / local_median(&self.computations_ns, slice));
             speed * self.slices_ns[slice].min(SLICE_CAP_FACTOR * local_median(&self.slices_ns, slice))
         };
         slices.map(of_slice).sum::<f64>() / commands.max(1) as f64

@@ -15,7 +15,7 @@ use protocol_core::Order;
 use super::super::RunError;
 use super::closed::ClosedStage;
 use crate::pair::Job;
-use crate::place::{rate_limit_per_s, is_external};
+use crate::place::{is_external, rate_limit_per_s};
 use crate::resources::HeapCounts;
 use crate::run::block::{ROUND_LIMIT, launch_serving};
 use crate::run::life::{RealTimeLife, default_commands};
@@ -70,7 +70,8 @@ pub(super) fn measure(
     let mut life = RealTimeLife::begin(pair, folder)?;
     let still_grows = age(&mut life, default_commands(pair)? as f64, (young_per_s, target_s), limit)?;
     let (commands, overruns) = (life.commands() as f64, overruns(&life, target_s));
-    let busy_pauses = life.pauses_longer_than(Duration::from_secs_f64(NOTICEABLE_PAUSE_SHARE * target_s)).into_iter();
+    let busy_pauses =
+        life.pauses_longer_than(Duration::from_secs_f64(NOTICEABLE_PAUSE_SHARE * target_s)).into_iter();
     let busy_pauses = Vec::from_iter(
         busy_pauses
             .filter(|(_, was_busy)| *was_busy)
@@ -131,7 +132,9 @@ fn age(
         grows = heap().zip(heap_at_half).is_some_and(|(now, half)| now > 1.2 * half);
         let is_old = commands >= usual * if grows { GROWING_LIFE_FACTOR } else { 1.0 };
         if is_old
-            || commands >= SUSTAIN_DURATION_S * rate_with_overruns(&overruns(life, target_s), young_per_s, f64::INFINITY)
+            || commands
+                >= SUSTAIN_DURATION_S
+                    * rate_with_overruns(&overruns(life, target_s), young_per_s, f64::INFINITY)
         {
             break;
         }

@@ -20,7 +20,7 @@ use protocol_live::Talk;
 use serde_json::json;
 
 use super::super::{Pair, RunError};
-use super::generator::{GeneratorResponse, GeneratorPart, GeneratorRequest};
+use super::generator::{GeneratorPart, GeneratorRequest, GeneratorResponse};
 use super::machine_record::MachineRecord;
 use crate::measure::{GeneratorRecord, generator_names};
 use crate::place::start_on_hosts;
@@ -210,7 +210,8 @@ impl Others for Generators {
         let mut all = own;
         for generator in &self.all {
             // A generator that has exited is noticed at the end of the phase.
-            if let Ok(GeneratorResponse::Ramp(succeeded, due)) = generator.receive(patient(RESPONSE_TIMEOUT)) {
+            if let Ok(GeneratorResponse::Ramp(succeeded, due)) = generator.receive(patient(RESPONSE_TIMEOUT))
+            {
                 all = (all.0 + succeeded, all.1 + due);
             }
         }

@@ -17,7 +17,7 @@ use std::collections::VecDeque;
 use consensus_bench_data::scenario::{KneeSearch, Phase, Target};
 use consensus_bench_stats::order;
 
-use super::rung::{MIN_SUCCESS_FOR_CAPACITY, ProbeCriteria, Probe, Rung};
+use super::rung::{MIN_SUCCESS_FOR_CAPACITY, Probe, ProbeCriteria, Rung};
 
 /// The rungs as shares of the estimated capacity. The last rung saturates the cluster, and so measures the capacity.
 const RUNG_SHARES: [f64; 6] = [0.05, 0.2, 0.4, 0.6, 0.8, OVERLOAD_FACTOR];
@@ -160,7 +160,11 @@ impl Ladder {
         if self.estimate_rungs.last().is_none_or(|last| last.rate_per_s != rate_per_s) {
             self.estimate_rungs.push(Rung { rate_per_s, confirming: false, probes: Vec::new() });
         }
-        self.steps.push_back(PlannedProbe { rate_per_s, duration_s: self.limits.probe_s / 2.0, begins_round: false });
+        self.steps.push_back(PlannedProbe {
+            rate_per_s,
+            duration_s: self.limits.probe_s / 2.0,
+            begins_round: false,
+        });
     }
 
     /// Continues the estimate. It doubles the rate until a rate is clearly too high twice, and then builds the ladder.
@@ -169,7 +173,8 @@ impl Ladder {
         let achieved =
             |rung: &Rung| rung.probes.iter().map(|one| criteria.achieved_per_s(one)).fold(0.0, f64::max);
         let is_saturated = |rung: &Rung| achieved(rung) < CLEAR_SATURATION_SHARE * rung.rate_per_s;
-        let holds = |rung: &&Rung| rung.count(|probe| criteria.meets_target(probe)) > 0 && !is_saturated(rung);
+        let holds =
+            |rung: &&Rung| rung.count(|probe| criteria.meets_target(probe)) > 0 && !is_saturated(rung);
         let by_rate = |a: &&Rung, b: &&Rung| a.rate_per_s.total_cmp(&b.rate_per_s);
         let held = self.estimate_rungs.iter().filter(holds).max_by(by_rate);
         let is_above = |rung: &&Rung| held.is_none_or(|held| rung.rate_per_s > held.rate_per_s);
@@ -198,7 +203,8 @@ impl Ladder {
 
     fn build(&mut self, estimate_per_s: f64) {
         let top = (OVERLOAD_FACTOR * estimate_per_s).min(self.limits.highest_per_s);
-        let mut rates = Vec::from_iter(RUNG_SHARES.map(|share| self.round_rate(top * (share / OVERLOAD_FACTOR))));
+        let mut rates =
+            Vec::from_iter(RUNG_SHARES.map(|share| self.round_rate(top * (share / OVERLOAD_FACTOR))));
         rates.dedup();
         let too_sparse = rates.iter().filter(|rate| *rate * self.limits.probe_s < MIN_REQUESTS).count();
         rates.drain(..too_sparse.min(rates.len().saturating_sub(2)));
@@ -220,7 +226,8 @@ impl Ladder {
         self.rungs.retain(|rung| rung.rate_per_s != rate_per_s);
         let place = self.rungs.partition_point(|rung| rung.rate_per_s < rate_per_s);
         self.rungs.insert(place, Rung { rate_per_s, confirming: true, probes: Vec::new() });
-        let step = |round| PlannedProbe { rate_per_s, duration_s: self.limits.confirm_s, begins_round: round == 0 };
+        let step =
+            |round| PlannedProbe { rate_per_s, duration_s: self.limits.confirm_s, begins_round: round == 0 };
         self.steps = (0..self.rounds()).map(step).collect();
     }
 
@@ -250,7 +257,8 @@ impl Ladder {
     /// because some of their commits were not counted.
     fn capacities_above(&self, index: usize) -> impl Iterator<Item = f64> {
         let criteria = self.criteria();
-        let shows_capacity = move |probe: &Probe| criteria.is_saturated(probe) && probe.success >= MIN_SUCCESS_FOR_CAPACITY;
+        let shows_capacity =
+            move |probe: &Probe| criteria.is_saturated(probe) && probe.success >= MIN_SUCCESS_FOR_CAPACITY;
         let saturated = self.rungs[index + 1..].iter().filter(move |rung| rung.mostly(shows_capacity));
         saturated.map(move |rung| rung.median(|probe| criteria.achieved_per_s(probe)))
     }
@@ -261,7 +269,8 @@ impl Ladder {
         let (criteria, rung) = (self.criteria(), &self.rungs[index]);
         // An even lower capacity would have failed this rung's probes, so it means a collapsed cluster or a slow
         // machine.
-        let lowest = criteria.min_capacity_share(self.limits.probe_s) * (1.0 - CAPACITY_ERROR) * rung.rate_per_s;
+        let lowest =
+            criteria.min_capacity_share(self.limits.probe_s) * (1.0 - CAPACITY_ERROR) * rung.rate_per_s;
         let just_below = lowest..rung.rate_per_s;
         rung.mostly(|probe| criteria.passes(probe))
             && !self.capacities_above(index).any(|one| just_below.contains(&one))

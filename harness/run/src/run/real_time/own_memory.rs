@@ -25,7 +25,8 @@ pub(super) fn measure(pair: &Pair, folder: &Path, result: &mut ScenarioResult) -
         return Ok(());
     };
     let (rate_per_s, duration_s) = (measured.rate_per_s, MEMORY_COMMANDS as f64 / measured.rate_per_s);
-    let Some(before) = HeapCounts::now().filter(|_| duration_s <= MAX_DURATION_FACTOR * measured.duration_s) else {
+    let Some(before) = HeapCounts::now().filter(|_| duration_s <= MAX_DURATION_FACTOR * measured.duration_s)
+    else {
         return Ok(());
     };
     let stage = Stage::launch(pair, &pair.scenario, folder)?;

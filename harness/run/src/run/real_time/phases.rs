@@ -24,7 +24,7 @@ use super::generators::Generators;
 use super::ladder::{self, Ladder};
 use super::machine_record::{MachineRecord, outside_stalls};
 use super::open::OpenLoad;
-use super::probes::{RECOVERY_TIMEOUT, ProbeRunner};
+use super::probes::{ProbeRunner, RECOVERY_TIMEOUT};
 use super::stage::Stage;
 use super::{aged_rate, harness_cost, own_memory};
 use crate::histogram_log::{self, LogError};
@@ -85,7 +85,9 @@ impl PhaseRunner<'_> {
         }
         let slow_per_s = load.ladder.as_ref().and_then(Ladder::slow_capacity_per_s);
         report(pair, load, self.folder, result)?;
-        if search.precision > ladder::ROUGH_PRECISION || !result.safety.violations.is_empty() || interrupt::requested()
+        if search.precision > ladder::ROUGH_PRECISION
+            || !result.safety.violations.is_empty()
+            || interrupt::requested()
         {
             return Ok(());
         }

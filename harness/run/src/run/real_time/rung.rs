@@ -81,7 +81,8 @@ impl ProbeCriteria {
         let achieved_per_s = self.achieved_per_s(probe);
         let is_busy = probe.cpu_ns_per_commit? * achieved_per_s >= BUSY_CORES * 1e9;
         let overtime_s = self.overtime_s(probe);
-        let grew = overtime_s >= CLEAR_OVERTIME_SHARE * probe.planned_s && probe.p50_ns / 1e9 >= overtime_s / 4.0;
+        let grew =
+            overtime_s >= CLEAR_OVERTIME_SHARE * probe.planned_s && probe.p50_ns / 1e9 >= overtime_s / 4.0;
         (is_busy && grew && probe.success >= MIN_SUCCESS_FOR_CAPACITY).then_some(achieved_per_s)
     }
 

@@ -19,7 +19,9 @@ use tokio::runtime::Handle;
 use super::super::{Limits, Pair, RunError};
 use crate::host::{Host, HostError};
 use crate::place::is_server;
-use crate::safety::{Claims, SettleOutcome, check, check_unless_behind, describe_wrong_payload, settle, stopped};
+use crate::safety::{
+    Claims, SettleOutcome, check, check_unless_behind, describe_wrong_payload, settle, stopped,
+};
 
 /// The wait before a server's logs are read again. It is longer than the heartbeat that tells followers of the last
 /// commit.

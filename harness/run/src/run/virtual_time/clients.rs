@@ -11,7 +11,7 @@ use super::super::RunError;
 use super::simulated::SECOND_NS;
 use super::stoppable::simulate;
 use crate::resources::ThreadHeapCounts;
-use crate::safety::{Claims, Registers, check_unless_behind, describe_wrong_payload, progress, is_settled};
+use crate::safety::{Claims, Registers, check_unless_behind, describe_wrong_payload, is_settled, progress};
 
 /// The virtual time without an answer after which the cluster counts as stalled.
 const STALL_TIMEOUT_S: u64 = 600;

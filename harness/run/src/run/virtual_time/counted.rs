@@ -66,7 +66,8 @@ fn count_on_this_thread(
         ..SimulationSpec::uniform(descriptor.size_for(REPLICAS), ONE_WAY_DELAY, SEED)
     };
     // A stoppable simulation is not used, because it reads the clock and so its instruction count varies.
-    let mut clients = VirtualClients::from_simulation(protocol.simulate(&spec)?, protocol, &spec, PAYLOAD_BYTES);
+    let mut clients =
+        VirtualClients::from_simulation(protocol.simulate(&spec)?, protocol, &spec, PAYLOAD_BYTES);
     let send = |clients: &mut VirtualClients, at: Time| clients.send(at, Time(at.0 + CLIENT_TIMEOUT_NS));
     (0..CLIENTS).for_each(|_| send(&mut clients, Time(0)));
     let mut commit = |wanted: u64, wait: fn(&mut dyn Simulation, Time) -> bool| {

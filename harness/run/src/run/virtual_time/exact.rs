@@ -22,7 +22,8 @@ use super::simulated::{NEVER, spec, uniform_delay};
 use crate::costs::CostModel;
 use crate::measure::{
     Dissemination, ExactRecord, Latencies, LinkTimes, Looks, closed_loop_metrics, conduct,
-    dissemination_metrics, exact_metrics, growth_fits, growth_metrics, message_variant_metrics, remove_floor_ratios,
+    dissemination_metrics, exact_metrics, growth_fits, growth_metrics, message_variant_metrics,
+    remove_floor_ratios,
 };
 use crate::reading::reads_bypass_log;
 use crate::resources::ThreadHeapCounts;

@@ -99,7 +99,12 @@ pub fn simulate(protocol: &dyn Protocol, spec: &SimulationSpec) -> Result<Box<dy
         allowed: STANDSTILL_EVENTS + 10 * (spec.replicas as u64).pow(2),
         ..StandstillDetector::default()
     };
-    Ok(Box::new(StoppableSimulation { simulation, max_events: u64::MAX, events: INITIAL_EVENT_BUDGET, standstill }))
+    Ok(Box::new(StoppableSimulation {
+        simulation,
+        max_events: u64::MAX,
+        events: INITIAL_EVENT_BUDGET,
+        standstill,
+    }))
 }
 
 struct StoppableSimulation {
@@ -158,7 +163,8 @@ impl StoppableSimulation {
             if DEADLINE.get().is_some_and(|limit| started >= limit) {
                 resume_unwind(Box::new(Stopped::OutOfTime));
             }
-            let piece = self.events.min(STANDSTILL_CHECK_EVENTS - self.simulation.events() % STANDSTILL_CHECK_EVENTS);
+            let piece =
+                self.events.min(STANDSTILL_CHECK_EVENTS - self.simulation.events() % STANDSTILL_CHECK_EVENTS);
             let until = self.simulation.events().saturating_add(piece).min(self.max_events);
             self.simulation.limit_events(until);
             let done = run(&mut *self.simulation);

@@ -343,7 +343,10 @@ fn trade_offs_and_driver_settings_are_labelled() {
     let free = verified_recommendation("heartbeat-storm", "heartbeat_ms", &[cpu]);
     assert_eq!(told(&free), "CPU time -25 %, and no price was found");
     assert_eq!(measured::change_in_words(&free), "set heartbeat_ms from 0 to 1000");
-    assert_eq!(told(&verified_recommendation("heartbeat-storm", "a", &[])), "CPU time -25 %; its price was not measured");
+    assert_eq!(
+        told(&verified_recommendation("heartbeat-storm", "a", &[])),
+        "CPU time -25 %; its price was not measured"
+    );
     assert_eq!(
         told(&verified_recommendation("election-too-twitchy", "a", &[cpu])),
         "a trade: CPU time -25 %, but a crashed leader is replaced later"

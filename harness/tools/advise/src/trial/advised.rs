@@ -174,7 +174,10 @@ mod tests {
         let mut backwards = linger_blocks(6, 0);
         backwards.rounds.iter_mut().for_each(|round| round.reverse());
         assert!(matches!(tested_with(backwards).status, Status::Refuted { .. }));
-        assert!(matches!(tested_with(with_failing_base(linger_blocks(6, 0))).status, Status::Rescued { rounds: 6, .. }));
+        assert!(matches!(
+            tested_with(with_failing_base(linger_blocks(6, 0))).status,
+            Status::Rescued { rounds: 6, .. }
+        ));
     }
 
     #[test]

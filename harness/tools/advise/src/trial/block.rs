@@ -29,7 +29,8 @@ pub(super) fn sample_closed_loop(
 ) -> Result<Sample, RunError> {
     let closed = launch_serving(pair, &pair.scenario, folder)?;
     let limit = length * BLOCK_TIMEOUT_FACTOR + pair.limits.grace;
-    let pilot = BlockShape { limit, ..BlockShape::round(clients, clients as u64 * PILOT_COMMANDS_PER_CLIENT) };
+    let pilot =
+        BlockShape { limit, ..BlockShape::round(clients, clients as u64 * PILOT_COMMANDS_PER_CLIENT) };
     let warm_up = pilot.sized_to(&closed, length.mul_f64(WARM_UP_SHARE), MIN_COMMANDS_PER_CLIENT)?;
     let shape = warm_up.sized_to(&closed, length, MIN_COMMANDS_PER_CLIENT)?;
     let block = measure_closed(&closed, BlockShape { with_latencies: true, ..shape })?;

@@ -35,8 +35,7 @@ impl Blocks {
     pub(super) fn wants_round(&self, planned: usize) -> bool {
         let (ran, undisturbed) = (self.rounds.len(), self.undisturbed().count());
         let is_in_reach = undisturbed + (2 * planned).saturating_sub(ran) >= MIN_ROUNDS;
-        ran < planned
-            || (planned >= MIN_ROUNDS && (1..MIN_ROUNDS).contains(&undisturbed) && is_in_reach)
+        ran < planned || (planned >= MIN_ROUNDS && (1..MIN_ROUNDS).contains(&undisturbed) && is_in_reach)
     }
 
     /// Returns whether the first rounds gave no undisturbed pair of values for a metric.

@@ -231,7 +231,9 @@ impl Trial {
         let pair = Pair { scenario, ..pair };
         let found = match self.load {
             LoadKind::Closed { clients } => block::sample_closed_loop(&pair, clients, length, folder.path()),
-            LoadKind::Open { rate_per_s } => block::sample_open_loop(&pair, rate_per_s, length, folder.path()),
+            LoadKind::Open { rate_per_s } => {
+                block::sample_open_loop(&pair, rate_per_s, length, folder.path())
+            }
         };
         // An interrupted block is not a measurement, and its failure does not count.
         if consensus_bench_load::interrupt::requested() { Err(TrialError::Interrupted) } else { Ok(found?) }

@@ -56,7 +56,8 @@ fn load_is_derived_from_scenario_and_goal() {
 
 #[test]
 fn unsuitable_scenarios_are_refused() {
-    let gossip = trial(Order::Set, open_loop_scenario(), Goal::MaxThroughput).check().unwrap_err().to_string();
+    let gossip =
+        trial(Order::Set, open_loop_scenario(), Goal::MaxThroughput).check().unwrap_err().to_string();
     assert!(gossip.contains("a closed loop might never finish; choose the goal min-p99"), "{gossip}");
     assert!(trial(Order::Set, open_loop_scenario(), Goal::MinP99).check().is_ok());
     let faults =

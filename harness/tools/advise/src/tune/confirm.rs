@@ -29,7 +29,8 @@ pub(super) fn confirm(
     left: Duration,
     tuning: &mut Tuning,
 ) -> Result<(), TuneError> {
-    let mut confirmer = Confirmer { trial, space, options, left, started: Instant::now(), per_round: Duration::ZERO };
+    let mut confirmer =
+        Confirmer { trial, space, options, left, started: Instant::now(), per_round: Duration::ZERO };
     let mut ranked: Vec<(f64, Proposal, Finalist)> = Vec::new();
     for proposal in finalists {
         // The first finalist is always compared, regardless of the time.
@@ -59,7 +60,8 @@ pub(super) fn confirm(
     tuning.dropped.sort();
     tuning.dropped.dedup();
     // Use fresh blocks, which had no part in the choice.
-    let found = confirmer.compare(&SettingValues::new(), &proposal.settings, confirmer.rounds_left(), 1_000)?;
+    let found =
+        confirmer.compare(&SettingValues::new(), &proposal.settings, confirmer.rounds_left(), 1_000)?;
     tuning.now_p99_ns = trial.target.and_then(|target| found.base_misses(target));
     tuning.disturbed =
         found.disturbed.iter().map(|(what, blocks)| format!("{blocks} blocks: {what}")).collect();

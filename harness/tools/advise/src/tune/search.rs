@@ -155,7 +155,11 @@ impl<'a> Search<'a> {
 
     /// Varies each tunable by itself, and returns the points to try next: all helpful moves combined, and each of them
     /// repeated. A tunable whose moves made no difference is varied only by the sampler from then on.
-    fn screen(&mut self, reserved: usize, tried: &mut dyn FnMut(&Tried)) -> Result<VecDeque<Point>, TuneError> {
+    fn screen(
+        &mut self,
+        reserved: usize,
+        tried: &mut dyn FnMut(&Tried),
+    ) -> Result<VecDeque<Point>, TuneError> {
         let base = self.space.base();
         let (base_loss, tolerance) = (self.losses[&base], self.tolerance());
         let (mut together, mut best) = (base.clone(), vec![base_loss - tolerance; base.len()]);
@@ -282,7 +286,8 @@ impl<'a> Search<'a> {
         let loss = if goal.better() == Better::Higher { -value.ln() } else { value.ln() };
         match self.tuned.target {
             Some(target) if !target.holds(sample) => {
-                loss + MISSED_TARGET_PENALTY * (1.0 + (sample.response_ns_p99 / target.below_ns).ln().max(0.0))
+                loss + MISSED_TARGET_PENALTY
+                    * (1.0 + (sample.response_ns_p99 / target.below_ns).ln().max(0.0))
             }
             _ => loss,
         }

@@ -139,7 +139,11 @@ impl Dimension {
                 doublings.map(|times| rounded(middle * 2f64.powi(times))).filter(|&level| level >= 1.0);
             doubled.chain((low == 0.0).then_some(0.0)).collect()
         } else {
-            linear_levels(low, if counts_replicas(&tunable) { high.min(replicas as f64) } else { high }, in_force)
+            linear_levels(
+                low,
+                if counts_replicas(&tunable) { high.min(replicas as f64) } else { high },
+                in_force,
+            )
         };
         levels.push(in_force);
         levels.retain(|level| (low..=high).contains(level) && !means_scenario_default(&tunable, *level));

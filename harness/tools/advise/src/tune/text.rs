@@ -34,7 +34,9 @@ impl Display for Tuning {
         }
         match (&self.best, &self.stands) {
             (Some(best), _) => match missed {
-                Some((target, _)) => writeln!(f, "Meets {target}, on fresh blocks: {}", describe_finalist(best))?,
+                Some((target, _)) => {
+                    writeln!(f, "Meets {target}, on fresh blocks: {}", describe_finalist(best))?
+                }
                 None => writeln!(f, "Better, on fresh blocks: {}", describe_finalist(best))?,
             },
             (None, Some(why)) => writeln!(f, "Keeping current settings: {why}.")?,

@@ -37,7 +37,8 @@ impl Deadline {
     /// Reduces the rounds of all comparisons proportionally to fit the remaining time, but not below `MIN_ROUNDS`.
     /// Returns the lowest remaining count, or `None` if all rounds already fit.
     pub(super) fn reduce_rounds(&self, planned: &mut [PlannedRounds]) -> Option<usize> {
-        let share = self.times_that_fit(planned.iter().map(|one| one.round_duration * one.count as u32).sum());
+        let share =
+            self.times_that_fit(planned.iter().map(|one| one.round_duration * one.count as u32).sum());
         if share >= 1.0 {
             return None;
         }
@@ -67,7 +68,11 @@ mod tests {
     #[test]
     fn slowest_comparisons_are_dropped_to_meet_the_deadline() {
         let planned = |seconds: &[u64]| -> Vec<PlannedRounds> {
-            let of = |&s: &u64| PlannedRounds { comparison: s as usize, round_duration: Duration::from_secs(s), count: 24 };
+            let of = |&s: &u64| PlannedRounds {
+                comparison: s as usize,
+                round_duration: Duration::from_secs(s),
+                count: 24,
+            };
             seconds.iter().map(of).collect()
         };
         let deadline = Deadline(Some(Instant::now() + Duration::from_secs(20_000)));

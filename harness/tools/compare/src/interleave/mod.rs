@@ -128,7 +128,11 @@ pub struct Course {
 pub fn interleave<S: Sides>(sides: &mut S, seed: u64, numbers: Range<u64>) -> Result<Course, S::Error> {
     let mut engine = Engine::new(sides, seed, &interrupt::requested);
     let count = numbers.end.saturating_sub(numbers.start) as usize;
-    engine.run_rounds(Stage::Screen, numbers.start, &[PlannedRounds { comparison: 0, round_duration: Duration::ZERO, count }])?;
+    engine.run_rounds(
+        Stage::Screen,
+        numbers.start,
+        &[PlannedRounds { comparison: 0, round_duration: Duration::ZERO, count }],
+    )?;
     Ok(engine.course)
 }
 
@@ -191,7 +195,8 @@ impl<S: Screening> Engine<'_, S> {
         let deadline = Deadline(design.until);
         let mut all = Vec::new();
         for comparison in 0..design.comparisons {
-            let (one, started) = (PlannedRounds { comparison, round_duration: Duration::ZERO, count: 1 }, Instant::now());
+            let (one, started) =
+                (PlannedRounds { comparison, round_duration: Duration::ZERO, count: 1 }, Instant::now());
             let mut round_duration = Duration::ZERO;
             if design.warms_up {
                 self.run_rounds(Stage::WarmUp, 0, &[one])?;

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use crate::import::{
-    ViolationReport, Imported, Known, Options, import_with_findings, imported_table, findings_page, put_beside,
-    put_files_beside,
+    Imported, Known, Options, ViolationReport, findings_page, import_with_findings, imported_table,
+    put_beside, put_files_beside,
 };
 use clap::{Args, ValueEnum};
 use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE};
@@ -91,7 +91,8 @@ impl Import {
         // Resolve the destination first, because reading the files may take a long time.
         let folder = self.beside.as_deref().map(run_folder).transpose()?;
         let read = self.files.iter().map(|file| import_with_findings(file, &options));
-        let (imported, findings): (Vec<Imported>, Vec<Vec<ViolationReport>>) = read.collect::<Result<_, _>>()?;
+        let (imported, findings): (Vec<Imported>, Vec<Vec<ViolationReport>>) =
+            read.collect::<Result<_, _>>()?;
         let told = |(imported, findings): (&Imported, &Vec<ViolationReport>)| {
             imported_table(imported) + &write_and_describe_findings(imported, findings)
         };

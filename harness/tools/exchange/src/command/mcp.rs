@@ -39,7 +39,8 @@ pub fn serve() -> Result<u8, Failure> {
 /// Runs the MCP program to call a tool of another server. `order` is JSON with the server's command, the tool and its
 /// arguments.
 pub(super) fn store(order: &str) -> Result<u8, Failure> {
-    let mut child = Command::new(find_program()?).arg("--store").stdin(Stdio::piped()).spawn().map_err(to_failure)?;
+    let mut child =
+        Command::new(find_program()?).arg("--store").stdin(Stdio::piped()).spawn().map_err(to_failure)?;
     if let Some(mut input) = child.stdin.take() {
         // A child process that exits without reading its input reports the reason itself.
         input.write_all(order.as_bytes()).ok();

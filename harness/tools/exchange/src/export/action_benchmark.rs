@@ -31,11 +31,16 @@ pub(super) fn files(
         // The action treats a file without values as a failure.
         if !entries.is_empty() {
             let text = serde_json::to_string_pretty(&entries)? + "\n";
-            files.push(ExportedFile { path: path_with_direction(output, direction), text, numbers: entries.len() });
+            files.push(ExportedFile {
+                path: path_with_direction(output, direction),
+                text,
+                numbers: entries.len(),
+            });
         }
     }
     let neither = numbers.iter().filter(|number| number.metric.better == Better::Neither);
-    let left_out = neither.map(|number| number.left_out_remark("neither higher nor lower is better")).collect();
+    let left_out =
+        neither.map(|number| number.left_out_remark("neither higher nor lower is better")).collect();
     Ok((files, left_out))
 }
 

@@ -30,7 +30,9 @@ pub(super) fn files(
     let (mut count, mut left_out) = (0, Vec::new());
     for number in numbers {
         let measure = number.metric.name.as_str();
-        if let Err(reason) = validate_name(&number.row, MAX_BENCHMARK_CHARS).and(validate_name(measure, MAX_MEASURE_CHARS)) {
+        if let Err(reason) =
+            validate_name(&number.row, MAX_BENCHMARK_CHARS).and(validate_name(measure, MAX_MEASURE_CHARS))
+        {
             left_out.push(number.left_out_remark(&reason));
             continue;
         }

@@ -47,7 +47,10 @@ pub(super) fn files(numbers: &[Number], output: &Path) -> (Vec<ExportedFile>, Ve
             }
         }
     }
-    (vec![ExportedFile { path: output.into(), text: format_families(&families), numbers: numbers.len() }], Vec::new())
+    (
+        vec![ExportedFile { path: output.into(), text: format_families(&families), numbers: numbers.len() }],
+        Vec::new(),
+    )
 }
 
 fn format_families(families: &Families) -> String {

@@ -43,7 +43,8 @@ impl Timestamp {
         }
         parse_date_ns(text).map(whole).or_else(|| {
             let ns = text.parse::<f64>().ok()? * ns_per_time;
-            let time = Timestamp { ns: ns.floor() as i64, billionths_of_ns: ((ns - ns.floor()) * 1e9) as u32 };
+            let time =
+                Timestamp { ns: ns.floor() as i64, billionths_of_ns: ((ns - ns.floor()) * 1e9) as u32 };
             (ns.abs() < i64::MAX as f64).then_some(time)
         })
     }

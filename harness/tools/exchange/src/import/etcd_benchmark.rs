@@ -1,6 +1,6 @@
 //! The text that etcd's `benchmark` prints at the end of a run: a summary, a histogram, percentiles, and errors if there were any.
 
-use super::{ParsedFile, Options, PERCENTILES, Row, concat_results};
+use super::{Options, PERCENTILES, ParsedFile, Row, concat_results};
 
 /// The time units that the tool prints, with the nanoseconds per unit.
 const UNITS: [(&str, f64); 2] = [("secs", 1e9), ("ms", 1e6)];

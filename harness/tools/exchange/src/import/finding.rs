@@ -42,9 +42,15 @@ impl OperationView {
     pub(super) fn new(operation: &Operation, is_named: bool, values: &Values) -> OperationView {
         let name = |value: ValueId| {
             let name = printable(&values.format(value));
-            name.char_indices().nth(MAX_VALUE_CHARS).map(|(end, _)| format!("{}…", &name[..end])).unwrap_or(name)
+            name.char_indices()
+                .nth(MAX_VALUE_CHARS)
+                .map(|(end, _)| format!("{}…", &name[..end]))
+                .unwrap_or(name)
         };
-        let argument = operation.argument.filter(|argument| *argument != NIL).map(|argument| format!(" {}", name(argument)));
+        let argument = operation
+            .argument
+            .filter(|argument| *argument != NIL)
+            .map(|argument| format!(" {}", name(argument)));
         let has_result = operation.action.returns_content() || operation.action == Action::Transact;
         OperationView {
             location: operation.location,
@@ -97,7 +103,8 @@ impl ViolationReport {
             moments.extend(operation.ended.map(|ended| (ended, index, true)));
         }
         moments.sort_unstable();
-        let x = |process: &str| LEFT + LANE_WIDTH * processes.iter().position(|one| *one == process).unwrap_or(0);
+        let x =
+            |process: &str| LEFT + LANE_WIDTH * processes.iter().position(|one| *one == process).unwrap_or(0);
         let y = |at: usize| TOP + ROW_HEIGHT * moments.partition_point(|(moment, ..)| *moment <= at);
         let (words_x, height) = (LEFT + LANE_WIDTH * processes.len(), TOP + ROW_HEIGHT * (moments.len() + 1));
         html! {

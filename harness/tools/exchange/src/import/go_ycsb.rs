@@ -2,7 +2,7 @@
 
 use indexmap::IndexMap;
 
-use super::{ParsedFile, Options, Row, concat_results};
+use super::{Options, ParsedFile, Row, concat_results};
 
 const NS_PER_US: f64 = 1e3;
 const FINISHED: &str = "Run finished";
@@ -48,7 +48,8 @@ fn parse_runs(text: &str) -> Result<Vec<GoYcsbRun<'_>>, String> {
             }
             continue;
         };
-        let (row, count) = parse_row(name, values).ok_or(format!("line {} is damaged or truncated", index + 1))?;
+        let (row, count) =
+            parse_row(name, values).ok_or(format!("line {} is damaged or truncated", index + 1))?;
         let seconds = values.split(',').next().and_then(|seconds| seconds.trim().parse().ok()).unwrap_or(0.0);
         // Detect a new run: a summary lists each kind once, and counts and times never decrease within a run.
         let has_fallen = |(_, before): &(Row, f64)| count < *before || seconds < run.seconds[name];
@@ -84,7 +85,8 @@ impl GoYcsbRun<'_> {
         let failures = self.rows.iter().filter(|(name, _)| name.ends_with(ERROR_SUFFIX));
         let all_failed: f64 = failures.map(|(_, (_, count))| count).sum();
         let with_success = |(name, (row, count)): (&&str, &(Row, f64))| {
-            let failed = self.rows.get(format!("{name}{ERROR_SUFFIX}").as_str()).map_or(0.0, |(_, failed)| *failed);
+            let failed =
+                self.rows.get(format!("{name}{ERROR_SUFFIX}").as_str()).map_or(0.0, |(_, failed)| *failed);
             let failed = if *name == TOTAL { all_failed } else { failed };
             let succeeded = if name.ends_with(ERROR_SUFFIX) { 0.0 } else { *count };
             Row { success: (count + failed > 0.0).then(|| succeeded / (count + failed)), ..row.clone() }

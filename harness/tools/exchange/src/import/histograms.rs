@@ -10,13 +10,14 @@ use hdrhistogram::Histogram;
 use hdrhistogram::serialization::Deserializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 
-use super::{ParsedFile, Options, PERCENTILES, Row, old_histogram};
+use super::{Options, PERCENTILES, ParsedFile, Row, old_histogram};
 
 /// The prefix of every base64-encoded histogram.
 const BASE64_PREFIX: &str = "HIST";
 
 pub(super) fn read(text: &str, options: &Options) -> Option<Result<ParsedFile, String>> {
-    let has_histogram = |line: &str| line.rsplit(',').next().is_some_and(|last| last.starts_with(BASE64_PREFIX));
+    let has_histogram =
+        |line: &str| line.rsplit(',').next().is_some_and(|last| last.starts_with(BASE64_PREFIX));
     let is_log = text.lines().any(|line| line.starts_with("#[Histogram log format") || has_histogram(line));
     is_log.then(|| parse_log(text, options.known.ns_per_unit))
 }

@@ -7,12 +7,12 @@ use std::collections::HashMap;
 use super::clock::{Clock, ClockCandidates, Timestamp};
 use super::histograms::{empty_histogram, percentiles};
 use super::lines::{self, NEMESIS};
-use super::notation::{Entries, Form, EntryResult};
+use super::notation::{Entries, EntryResult, Form};
 use super::operation::{Action, Operation, Outcome};
 use super::place::Location;
 use super::values::{ValueId, Values};
 use super::verdict::{Verdict, check_history};
-use super::{ParsedFile, Options, Row};
+use super::{Options, ParsedFile, Row};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum EntryType {
@@ -54,7 +54,10 @@ pub(super) fn read(text: &str, options: &Options) -> Option<Result<ParsedFile, S
     lines::entries(text).map(|entries| parse_and_check(entries, options))
 }
 
-fn parse_and_check<'a>(forms: impl Iterator<Item = EntryResult<'a>>, options: &Options) -> Result<ParsedFile, String> {
+fn parse_and_check<'a>(
+    forms: impl Iterator<Item = EntryResult<'a>>,
+    options: &Options,
+) -> Result<ParsedFile, String> {
     let mut values = Values::new();
     let mut entries: Vec<HistoryEntry> = Vec::new();
     let (mut clock, mut candidates) = (None, ClockCandidates::default());
@@ -116,7 +119,8 @@ fn parse_entry(location: Location, form: &Form, values: &mut Values) -> Result<O
         return Ok(None);
     }
     let kind = form.field("type").ok_or(format!("{location} has no `type`"))?;
-    let kind = parse_entry_type(kind).ok_or(format!("{location}: its `type` is none of invoke, ok, fail and info"))?;
+    let kind = parse_entry_type(kind)
+        .ok_or(format!("{location}: its `type` is none of invoke, ok, fail and info"))?;
     let value = form.field("value");
     let what = match form.field("f") {
         Some(Form::Text(name)) => name.trim().trim_start_matches(':').to_ascii_lowercase(),
@@ -238,7 +242,11 @@ fn pair_into_operations(entries: &[HistoryEntry], values: &Values) -> Result<Vec
             }
         }
         let Some((index, began_ns, _)) = open.remove(&process) else {
-            return Err(missing_invocation_error(entries, entry, &describe_process(process, location, values)?));
+            return Err(missing_invocation_error(
+                entries,
+                entry,
+                &describe_process(process, location, values)?,
+            ));
         };
         let operation = &mut operations[index];
         operation.is_final |= is_final;
@@ -272,7 +280,9 @@ fn missing_invocation_error(entries: &[HistoryEntry], answer: &HistoryEntry, nam
             invocation.location
         ),
         None => {
-            format!("{location}: {name} completes an operation that it never invoked: is the beginning missing?")
+            format!(
+                "{location}: {name} completes an operation that it never invoked: is the beginning missing?"
+            )
         }
     }
 }

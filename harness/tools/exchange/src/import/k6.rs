@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 
 use super::histograms::{empty_histogram, percentiles};
 use super::moment::parse_date_ns;
-use super::{ParsedFile, Options, PERCENTILES, Row, json_number, concat_results, parse_summary};
+use super::{Options, PERCENTILES, ParsedFile, Row, concat_results, json_number, parse_summary};
 
 const NS_PER_MS: f64 = 1e6;
 /// The suffix of the metrics that time whole requests. The other time metrics cover parts of a request.
@@ -28,7 +28,8 @@ pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>
     let listed = summary.get("results").and_then(|results| index_by_name(results.get("metrics")?));
     let metrics = listed.as_ref().or_else(|| summary.get("metrics")?.as_object())?;
     let length_s = summary.get("config").and_then(|config| json_number(config.get("duration")?));
-    let is_one = metrics.contains_key("iterations") || metrics.keys().any(|name| name.contains(DURATION_SUFFIX));
+    let is_one =
+        metrics.contains_key("iterations") || metrics.keys().any(|name| name.contains(DURATION_SUFFIX));
     is_one.then(|| Ok(summary_rows(metrics, length_s).into()))
 }
 
@@ -49,8 +50,9 @@ fn values(metric: &Value) -> &Value {
 
 fn summary_rows(metrics: &Map<String, Value>, length_s: Option<f64>) -> Vec<Row> {
     let of = |metric: &str, value: &str| values(metrics.get(metric)?).get(value).and_then(json_number);
-    let timed =
-        metrics.iter().filter(|(name, _)| name.split('{').next().is_some_and(|name| name.ends_with(DURATION_SUFFIX)));
+    let timed = metrics
+        .iter()
+        .filter(|(name, _)| name.split('{').next().is_some_and(|name| name.ends_with(DURATION_SUFFIX)));
     let row = |(name, metric): (&String, &Value)| {
         let called = |percent: f64| match percent {
             50.0 => "med".into(),
@@ -178,6 +180,7 @@ fn rows_from_points(lines: impl Iterator<Item = Result<Line, String>>) -> Result
         ns: percentiles(&histogram, 1.0),
     };
     let counted = |name: &str| (sums[name].1, length_s.map(|length_s| sums[name].1 / length_s));
-    let failures = failure_rows(counted(ITERATIONS), counted(DROPPED), (checks > 0.0).then(|| passed / checks));
+    let failures =
+        failure_rows(counted(ITERATIONS), counted(DROPPED), (checks > 0.0).then(|| passed / checks));
     Ok(Vec::from_iter(times.into_iter().map(row).chain(failures)))
 }

@@ -1,7 +1,7 @@
 //! Histories with one entry per line, as Jepsen prints them: process, type, operation and value. An error text in any
 //! format may follow, and may span several lines. In Jepsen's logs such lines are mixed with others.
 
-use super::notation::{Entries, Form, EntryResult};
+use super::notation::{Entries, EntryResult, Form};
 
 /// The fields of an entry, in order.
 const FIELDS: [&str; 4] = ["process", "type", "f", "value"];
@@ -59,11 +59,7 @@ fn find_entry(line: &str) -> Option<EntryLine<'_>> {
         let is_process = before.trim().is_empty() || is_process_name(process);
         if is_process && TYPES.contains(&word) && words.peek().is_some_and(|next| next.starts_with(':')) {
             let has_prefix = before.trim().contains(|c: char| !c.is_ascii_digit());
-            return Some(EntryLine {
-                text,
-                has_prefix,
-                may_have_error: matches!(word, ":fail" | ":info"),
-            });
+            return Some(EntryLine { text, has_prefix, may_have_error: matches!(word, ":fail" | ":info") });
         }
         process = word;
     }

@@ -237,7 +237,9 @@ fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Vio
             ImportError::Damaged { path: path.into(), tool, reason: printable(&reason) }
         };
         let mut later_summaries = READERS.iter().take(LINE_BASED_READERS.end).skip(index + 1);
-        if LINE_BASED_READERS.contains(&index) && later_summaries.any(|(_, read)| read(text, options).is_some()) {
+        if LINE_BASED_READERS.contains(&index)
+            && later_summaries.any(|(_, read)| read(text, options).is_some())
+        {
             return Err(damaged(
                 "it also has results of another tool: put each tool's output into a file of its own".into(),
             ));

@@ -7,7 +7,8 @@ const DATE_TIME_LEN: usize = 19;
 
 /// Parses an RFC 3339 date into nanoseconds since 1970. A date without an offset is taken as UTC.
 pub(super) fn parse_date_ns(text: &str) -> Option<i64> {
-    let zone = text.get(DATE_TIME_LEN..)?.find(['Z', 'z', '+', '-']).map_or(text.len(), |at| DATE_TIME_LEN + at);
+    let zone =
+        text.get(DATE_TIME_LEN..)?.find(['Z', 'z', '+', '-']).map_or(text.len(), |at| DATE_TIME_LEN + at);
     let (local, zone) = text.split_at(zone);
     // Some programs use a comma as the decimal separator.
     let since =

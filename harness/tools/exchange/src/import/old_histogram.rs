@@ -84,7 +84,8 @@ mod tests {
         let mut encoder = ZlibEncoder::new(Vec::new(), Compression::default());
         encoder.write_all(&plain).unwrap();
         let packed = encoder.finish().unwrap();
-        [&(COMPRESSED_COOKIE | 0x10).to_be_bytes()[..], &(packed.len() as u32).to_be_bytes(), &packed].concat()
+        [&(COMPRESSED_COOKIE | 0x10).to_be_bytes()[..], &(packed.len() as u32).to_be_bytes(), &packed]
+            .concat()
     }
 
     #[test]

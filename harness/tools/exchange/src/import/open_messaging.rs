@@ -3,7 +3,7 @@
 
 use serde_json::Value;
 
-use super::{ParsedFile, Options, Row, json_number, parse_summary};
+use super::{Options, ParsedFile, Row, json_number, parse_summary};
 
 const NS_PER_MS: f64 = 1e6;
 const NS_PER_US: f64 = 1e3;

@@ -60,7 +60,9 @@ pub fn safety(imported: &Imported) -> String {
             counted(verdict.keys as usize, &verdict.checked)
         ),
         ([], undecided) => format!("safety was not checked for {}", join_first_few(undecided)),
-        (violations, _) => format!("SAFETY VIOLATION, so numbers are withheld: {}", join_first_few(violations)),
+        (violations, _) => {
+            format!("SAFETY VIOLATION, so numbers are withheld: {}", join_first_few(violations))
+        }
     }
 }
 

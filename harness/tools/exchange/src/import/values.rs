@@ -56,9 +56,9 @@ impl Values {
             Form::Number(number) => normalise_number(number),
             Form::Text(text) => normalise_text(text),
             Form::List(forms) => Interned::List(forms.iter().map(|form| self.add(form)).collect()),
-            Form::Map(pairs) => {
-                Interned::Map(pairs.iter().flat_map(|(name, value)| [self.add(name), self.add(value)]).collect())
-            }
+            Form::Map(pairs) => Interned::Map(
+                pairs.iter().flat_map(|(name, value)| [self.add(name), self.add(value)]).collect(),
+            ),
         };
         self.intern(interned)
     }
@@ -107,8 +107,14 @@ impl Values {
     /// Formats a value for display, shortening long lists and maps.
     pub(super) fn format(&self, value: ValueId) -> String {
         let names = |values: &[ValueId]| {
-            let more = (values.len() > MAX_SHOWN_ELEMENTS).then(|| format!("… {} more", values.len() - MAX_SHOWN_ELEMENTS));
-            values.iter().take(MAX_SHOWN_ELEMENTS).map(|one| self.format(*one)).chain(more).collect::<Vec<_>>()
+            let more = (values.len() > MAX_SHOWN_ELEMENTS)
+                .then(|| format!("… {} more", values.len() - MAX_SHOWN_ELEMENTS));
+            values
+                .iter()
+                .take(MAX_SHOWN_ELEMENTS)
+                .map(|one| self.format(*one))
+                .chain(more)
+                .collect::<Vec<_>>()
         };
         match &self.0[value.0 as usize] {
             Interned::Nil => "nothing".into(),
@@ -168,8 +174,9 @@ mod tests {
             assert!(all.iter().all(|one| *one == all[0]), "{same}: {all:?}");
         }
         // The two long numbers would be equal as `f64`.
-        let others =
-            intern_all("1 -1 \"01\" 1.5 nil \"\" true 123456789012345678901 123456789012345678902 1/2 [1] [1 1]");
+        let others = intern_all(
+            "1 -1 \"01\" 1.5 nil \"\" true 123456789012345678901 123456789012345678902 1/2 [1] [1 1]",
+        );
         let mut apart = others.clone();
         apart.sort_unstable();
         apart.dedup();

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{ParsedFile, Options, Row, json_number, concat_results};
+use super::{Options, ParsedFile, Row, concat_results, json_number};
 
 const NS_PER_US: f64 = 1e3;
 
@@ -24,8 +24,9 @@ pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>
     }
     let begins = |line: &str| line.get(..9).is_some_and(|begins| begins.eq_ignore_ascii_case("[overall]"));
     let is_one = text.lines().any(|line| begins(line.trim_matches(['"', ' '])));
-    is_one
-        .then(|| rows(text.lines().enumerate().filter_map(|(index, text)| parse_line(index + 1, text).transpose())))
+    is_one.then(|| {
+        rows(text.lines().enumerate().filter_map(|(index, text)| parse_line(index + 1, text).transpose()))
+    })
 }
 
 /// A record of YCSB's JSON exporters, which write records consecutively or in a list.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus_bench_data::results::ELECTION_WINDOW;
 use consensus_bench_data::summary::{OWN_MEMORY, SATURATED_CPU};
 
-use super::{RUN_TO_RUN_FACTOR, Bounded, Receipt, ReceiptRow, Tally};
+use super::{Bounded, RUN_TO_RUN_FACTOR, Receipt, ReceiptRow, Tally};
 use consensus_bench_data::metric;
 
 /// Ratios of times agree if a difference by this factor is ruled out.
@@ -138,7 +138,9 @@ impl Receipt {
             let own = Some(row).filter(|_| self.matching_row(row).is_some());
             let (claimed, found) = (self.entries(own), new.entries(new.matching_row(row)));
             for key in claimed.keys().chain(found.keys()).collect::<BTreeSet<_>>() {
-                let Some(one) = compare_entries(row, *key, claimed.get(key), found.get(key)) else { continue };
+                let Some(one) = compare_entries(row, *key, claimed.get(key), found.get(key)) else {
+                    continue;
+                };
                 if one.is_evidence() {
                     checked.insert(row.id());
                     checked.extend(one.base.iter().map(|base| format!("{}/{base}", row.scenario.name)));
@@ -154,7 +156,8 @@ impl Receipt {
     fn entries<'a>(&self, row: Option<&'a ReceiptRow>) -> BTreeMap<EntryKey<'a>, ReceiptEntry> {
         let mut all = BTreeMap::new();
         let Some(row) = row else { return all };
-        let mut note = |key, kind, value, is_disturbed| all.insert(key, ReceiptEntry { kind, value, is_disturbed });
+        let mut note =
+            |key, kind, value, is_disturbed| all.insert(key, ReceiptEntry { kind, value, is_disturbed });
         let point = |value: f64| Value::Bounded(Bounded(value, value, value));
         let is_disturbed = |protocol: &str| {
             let is_it =
@@ -182,7 +185,12 @@ impl Receipt {
     }
 }
 
-fn compare_entries(row: &ReceiptRow, key: EntryKey, claimed: Option<&ReceiptEntry>, found: Option<&ReceiptEntry>) -> Option<Compared> {
+fn compare_entries(
+    row: &ReceiptRow,
+    key: EntryKey,
+    claimed: Option<&ReceiptEntry>,
+    found: Option<&ReceiptEntry>,
+) -> Option<Compared> {
     let (name, base) = key;
     // If the new run classifies the number as a mere time, the receipt's stricter kind still applies.
     let kind = found.filter(|found| found.kind != Kind::Time).or(claimed).or(found)?.kind;
@@ -247,7 +255,11 @@ fn comparable_values(
 fn compare_values(kind: Kind, name: &str, values: [Value; 2]) -> (Finding, Option<f64>) {
     let finding = match (kind, values) {
         (Kind::Ratio, [Value::Bounded(claimed), Value::Bounded(found)]) => {
-            return test_equivalence(claimed, found, if is_time(name) { TIME_MARGIN } else { TRAFFIC_MARGIN });
+            return test_equivalence(
+                claimed,
+                found,
+                if is_time(name) { TIME_MARGIN } else { TRAFFIC_MARGIN },
+            );
         }
         (Kind::Time, [Value::Bounded(Bounded(claimed, ..)), Value::Bounded(Bounded(found, ..))]) => {
             if claimed.max(found) > MACHINE_MARGIN * claimed.min(found) {

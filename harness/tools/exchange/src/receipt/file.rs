@@ -34,7 +34,9 @@ impl Receipt {
         };
         match RECEIPT.read::<Value>(path) {
             Ok(content) => Receipt::from_json(path, content),
-            Err(FileError::LaterVersion { .. }) if is_other_kind() => Err(RECEIPT.wrong(path, NO_DIGEST_MESSAGE)),
+            Err(FileError::LaterVersion { .. }) if is_other_kind() => {
+                Err(RECEIPT.wrong(path, NO_DIGEST_MESSAGE))
+            }
             Err(error) => Err(error),
         }
     }

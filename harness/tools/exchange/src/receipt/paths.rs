@@ -44,6 +44,8 @@ fn last_component(path: &str) -> &str {
 fn shorten_paths(text: &str) -> String {
     let words = text.split_inclusive(|c: char| c.is_whitespace() || "`'\"(=[,".contains(c));
     words
-        .map(|word| if word.starts_with('/') && word[1..].contains('/') { last_component(word) } else { word })
+        .map(
+            |word| if word.starts_with('/') && word[1..].contains('/') { last_component(word) } else { word },
+        )
         .collect()
 }

@@ -65,7 +65,9 @@ pub(super) fn explain(
         let progress =
             |size| line.set_message(format!("shrinking seed {seed}: {size} faults and commands are left"));
         let work = || {
-            let Some(case) = search.shrink((&mut *survey, index), SHRINK_EFFORT, progress)? else { return Ok(None) };
+            let Some(case) = search.shrink((&mut *survey, index), SHRINK_EFFORT, progress)? else {
+                return Ok(None);
+            };
             case.run(registration).map(|explained| Some((case.with_situations_of(&explained), explained)))
         };
         let shrunk = stoppable(None, work).unwrap_or(Ok(None));
@@ -152,7 +154,8 @@ pub(super) fn replay(
             stem += &format!("-on-{}", name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"));
         }
         let beside = store().home.join(FINDINGS).join(format!("{stem}.{EXTENSION}"));
-        let files = FindingFiles::write(&Case { protocol: name.clone(), ..case.clone() }, &explained, path, &beside)?;
+        let files =
+            FindingFiles::write(&Case { protocol: name.clone(), ..case.clone() }, &explained, path, &beside)?;
         match (format, explained.violations.is_empty(), explained.is_cut_off) {
             (Format::Json, ..) => {}
             (_, true, false) => match &explained.other_situation {
@@ -184,10 +187,20 @@ impl FindingFiles {
     }
 
     /// Writes the diagram and the trace under the name `beside`, which is independent of the path `schedule`.
-    fn write(case: &Case, explained: &Explained, schedule: &Path, beside: &Path) -> Result<FindingFiles, Failure> {
+    fn write(
+        case: &Case,
+        explained: &Explained,
+        schedule: &Path,
+        beside: &Path,
+    ) -> Result<FindingFiles, Failure> {
         let written = explained.write(case, beside)?;
         let (diagram, trace) = written.map(|written| (written.diagram, written.trace)).unzip();
-        Ok(FindingFiles { diagram, trace, story: explained.story(), ..FindingFiles::schedule_only(case, schedule.into()) })
+        Ok(FindingFiles {
+            diagram,
+            trace,
+            story: explained.story(),
+            ..FindingFiles::schedule_only(case, schedule.into())
+        })
     }
 
     fn describe(&self, explained: &Explained) -> String {

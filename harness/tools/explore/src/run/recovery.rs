@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use protocol_core::{CommandId, Fault, Order, ReplicaId};
 
-use super::{OBSERVE_INTERVAL, Run, BUDGET_PERIOD};
+use super::{BUDGET_PERIOD, OBSERVE_INTERVAL, Run};
 use crate::event::Event;
 use crate::outcome::{ExploreError, Promise};
 use crate::timeline::Timeline;

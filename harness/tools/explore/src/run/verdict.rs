@@ -42,7 +42,11 @@ impl Run<'_> {
         // Replicas that only lack the end of the log have lost nothing. That is a stall, which is already reported.
         let safety = match safety::check_unless_behind(logs, observation, &claims) {
             Ok(safety) => safety,
-            Err(_) if self.watch.is_violated(Promise::Liveness) || self.watch.is_violated(Promise::Health) => return,
+            Err(_)
+                if self.watch.is_violated(Promise::Liveness) || self.watch.is_violated(Promise::Health) =>
+            {
+                return;
+            }
             Err(_) => safety::check(logs, observation, &claims),
         };
         if safety.violations.is_empty() {

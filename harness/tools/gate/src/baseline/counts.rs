@@ -17,8 +17,9 @@ pub(super) type VirtualRows<'a> = [(&'a Row, &'a ComparedRow)];
 /// Returns the cell that says whether any count has changed, and names the most basic one that has. Returns `None`
 /// without counts.
 pub(super) fn counts_cell(line: &str, rows: &VirtualRows) -> Option<Cell> {
-    let all =
-        Vec::from_iter(rows.iter().flat_map(|&(row, compared)| exact_metrics(compared).map(move |one| (row, one))));
+    let all = Vec::from_iter(
+        rows.iter().flat_map(|&(row, compared)| exact_metrics(compared).map(move |one| (row, one))),
+    );
     let verdicts = [Verdict::Worse, Verdict::Better, Verdict::Differs, Verdict::Same];
     let verdict =
         verdicts.into_iter().find(|&verdict| all.iter().any(|(_, metric)| metric.verdict == verdict))?;

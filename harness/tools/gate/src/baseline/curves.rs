@@ -11,7 +11,12 @@ const ROUNDS: usize = 3;
 const BLOCK_MS: f64 = 80.0;
 
 /// Measures the curve of a match's cluster, whose highest rate was `highest_per_s`.
-pub(super) fn measure_curve(spec: &Match, highest_per_s: f64, plan: &MatchPlan, progress: impl Fn(&str)) -> Curve {
+pub(super) fn measure_curve(
+    spec: &Match,
+    highest_per_s: f64,
+    plan: &MatchPlan,
+    progress: impl Fn(&str),
+) -> Curve {
     let rates = RATE_FRACTIONS.map(|share| (share * highest_per_s).ceil());
     let at = |rate_per_s| Match {
         load: MatchLoad::Timed(LoadKind::Open { rate_per_s }),
@@ -20,10 +25,11 @@ pub(super) fn measure_curve(spec: &Match, highest_per_s: f64, plan: &MatchPlan, 
     };
     let mut plan = plan.clone();
     (plan.policy.screen_pairs, plan.policy.block_ms) = (ROUNDS, BLOCK_MS);
-    let points = rates.into_iter().zip(run_matches(&rates.map(at), &plan, progress)).map(|(rate_per_s, played)| {
-        let [p50_ns, p99_ns, cpu_ns] =
-            [Quantity::P50, Quantity::P99, Quantity::CPU].map(|one| played.medians.get(one.metric).copied());
-        CurvePoint { rate_per_s, p50_ns, p99_ns, cpu_ns }
-    });
+    let points =
+        rates.into_iter().zip(run_matches(&rates.map(at), &plan, progress)).map(|(rate_per_s, played)| {
+            let [p50_ns, p99_ns, cpu_ns] = [Quantity::P50, Quantity::P99, Quantity::CPU]
+                .map(|one| played.medians.get(one.metric).copied());
+            CurvePoint { rate_per_s, p50_ns, p99_ns, cpu_ns }
+        });
     Curve { protocol: spec.base.protocol.clone(), points: points.collect() }
 }

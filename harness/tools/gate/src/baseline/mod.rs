@@ -145,7 +145,11 @@ fn has_lost_counts(old: &Row, new: &Row) -> bool {
 }
 
 /// Returns the cells for the counts and, in the overview, the cells for the outage and the flushes.
-fn virtual_time_cells(a: &RecordedRows, comparison: &Comparison, is_overview: bool) -> (Vec<Cell>, Vec<Cell>) {
+fn virtual_time_cells(
+    a: &RecordedRows,
+    comparison: &Comparison,
+    is_overview: bool,
+) -> (Vec<Cell>, Vec<Cell>) {
     let compared = BTreeMap::from_iter(comparison.rows.iter().map(|row| (row.name.as_str(), row)));
     let mut lines: Vec<(String, Vec<(&Row, &ComparedRow)>)> = Vec::new();
     for RowOfRun { row, .. } in a.rows().filter(|one| one.row.work.is_virtual()) {
@@ -156,7 +160,8 @@ fn virtual_time_cells(a: &RecordedRows, comparison: &Comparison, is_overview: bo
         }
     }
     let counts = lines.iter().filter_map(|(line, rows)| counts::counts_cell(line, rows)).collect();
-    let outages = lines.iter().filter(|_| is_overview).flat_map(|(line, rows)| counts::simulated_cells(line, rows));
+    let outages =
+        lines.iter().filter(|_| is_overview).flat_map(|(line, rows)| counts::simulated_cells(line, rows));
     (counts, outages.collect())
 }
 

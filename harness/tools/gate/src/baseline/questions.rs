@@ -93,11 +93,14 @@ pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, 
     }
     why_work_is_not_judged(&row.scenario, &row.work).map_or(Ok(()), Err)?;
     Ok(match &row.work {
-        Work::Throughput(_) => [highest_rate_question(row)].into_iter().chain(durability_questions(row)).collect(),
+        Work::Throughput(_) => {
+            [highest_rate_question(row)].into_iter().chain(durability_questions(row)).collect()
+        }
         Work::LongLife(span) => vec![life_question(row, *span)],
         Work::Scalability(_) => size_questions(row),
         _ => {
-            let kept_up = row.metric("success_ratio").is_some_and(|success| success.value >= MIN_SUCCESS_RATIO);
+            let kept_up =
+                row.metric("success_ratio").is_some_and(|success| success.value >= MIN_SUCCESS_RATIO);
             let load = block_load(&row.scenario, order, kept_up);
             let usual =
                 [(Quantity::CPU, "CPU/commit"), (Quantity::THROUGHPUT, "throughput"), (Quantity::P50, "p50")];
@@ -176,7 +179,8 @@ fn durability_questions(row: &Row) -> Vec<Question> {
 
 fn life_question(row: &Row, span: Lifespan) -> Question {
     let columns = Quantity::LIFE_QUANTITIES.into_iter().zip(["pause", "aged CPU", MEMORY_COLUMN]);
-    let asked = columns.map(|(quantity, column)| quantity_column(quantity, column, quantity.metric)).collect();
+    let asked =
+        columns.map(|(quantity, column)| quantity_column(quantity, column, quantity.metric)).collect();
     Question { cluster: row.scenario.cluster(CLUSTER_NAME), load: MatchLoad::Life(span), asked }
 }
 
@@ -190,7 +194,8 @@ fn load_question<'a>(
         let &Scenario { arrivals, timeout_ms, max_in_flight, .. } = scenario;
         cluster = Scenario { arrivals, timeout_ms, max_in_flight, ..cluster };
     }
-    let asked = asked.into_iter().map(|(quantity, column)| quantity_column(quantity, column, quantity.metric));
+    let asked =
+        asked.into_iter().map(|(quantity, column)| quantity_column(quantity, column, quantity.metric));
     Question { cluster, load: MatchLoad::Timed(load), asked: asked.collect() }
 }
 
@@ -205,7 +210,11 @@ fn highest_rate_question(row: &Row) -> Question {
         quantity_column(Quantity::THROUGHPUT, "highest rate", HIGHEST_RATE),
         quantity_column(Quantity::CPU, "CPU/commit", SATURATED_CPU),
     ];
-    Question { asked, cluster: row.scenario.cluster(CLUSTER_NAME), load: saturating_load(row, SATURATING_CLIENTS) }
+    Question {
+        asked,
+        cluster: row.scenario.cluster(CLUSTER_NAME),
+        load: saturating_load(row, SATURATING_CLIENTS),
+    }
 }
 
 fn size_questions(row: &Row) -> Vec<Question> {
@@ -237,7 +246,8 @@ fn outage_question(row: &Row) -> Option<Question> {
     let is_crash =
         |kind, target| kind == EventKind::Fault(FaultKind::Crash) && target == Some(FaultTarget::Leader);
     let (mut load, mut crash) = (load.clone(), *faults.iter().find(|one| is_crash(one.kind, one.target))?);
-    let for_s = crash.for_s.unwrap_or(load.for_s).min(FAULT_TO_OUTAGE_RATIO * row.metric(OUTAGE)?.value / 1e9);
+    let for_s =
+        crash.for_s.unwrap_or(load.for_s).min(FAULT_TO_OUTAGE_RATIO * row.metric(OUTAGE)?.value / 1e9);
     (crash.for_s, crash.cycles) = (Some(for_s.max(FAULT_MARGINS_S.0)), None);
     ((load.before_s, load.after_s), load.repeats) = (FAULT_MARGINS_S, 1);
     let &Scenario { arrivals, timeout_ms, .. } = &row.scenario;

@@ -42,7 +42,15 @@ type MatchedQuestion = (Question, Option<usize>);
 impl<'a> Rerun<'a> {
     pub(super) fn new(options: &'a Rematch<'a>, policy: &'a Policy) -> Self {
         let (programs, match_indices) = (PreparedPrograms::new(options.store), BTreeMap::new());
-        Rerun { options, policy, programs, matches: Vec::new(), match_indices, has_servers: false, asked: Vec::new() }
+        Rerun {
+            options,
+            policy,
+            programs,
+            matches: Vec::new(),
+            match_indices,
+            has_servers: false,
+            asked: Vec::new(),
+        }
     }
 
     /// Adds a row, or returns the reason why it can't be run.
@@ -81,7 +89,8 @@ impl<'a> Rerun<'a> {
             Ok::<_, ProgramError>(MatchSide { program: self.programs.prepare(&one.program)?, ..one.clone() })
         };
         let (base, head) = (ready(base)?, ready(head)?);
-        let is_same = base.settings == head.settings && self.programs.are_identical(&base.program, &head.program);
+        let is_same =
+            base.settings == head.settings && self.programs.are_identical(&base.program, &head.program);
         // A server is not part of the program, so it may differ even if the programs are the same.
         if is_same && !are_servers && self.options.planted.is_none() {
             return Ok(None);
@@ -117,12 +126,15 @@ impl<'a> Rerun<'a> {
         say: impl Fn(&str),
         progress: impl Fn(&str),
     ) {
-        let mut plan =
-            MatchPlan::new(self.policy.paired.clone(), USUAL_SEED).fit_to_budget(self.options.budget, &self.matches);
+        let mut plan = MatchPlan::new(self.policy.paired.clone(), USUAL_SEED)
+            .fit_to_budget(self.options.budget, &self.matches);
         plan.injected_slowdown = self.options.planted.unwrap_or_default();
         let plan = if self.has_servers { plan.for_servers() } else { plan };
         if !self.matches.is_empty() {
-            let (count, time) = (counted(self.matches.len(), "cluster"), format_estimate(plan.estimated_duration(&self.matches)));
+            let (count, time) = (
+                counted(self.matches.len(), "cluster"),
+                format_estimate(plan.estimated_duration(&self.matches)),
+            );
             say(&format!(
                 "running both programs in turn on {count}: {time}, and longer if some look different"
             ));
@@ -153,7 +165,8 @@ impl<'a> Rerun<'a> {
                         && profiled.len() < MAX_PROFILED
                     {
                         progress(&format!("profiles of {}", spec.name));
-                        let named = subject.sides.as_ref().map_or(&spec.head.program, |[_, head]| &head.program);
+                        let named =
+                            subject.sides.as_ref().map_or(&spec.head.program, |[_, head]| &head.program);
                         cell.causes = find_causes(spec, &asked.quantity, played, named);
                         profiled.push(cause);
                     }
@@ -169,7 +182,13 @@ impl<'a> Rerun<'a> {
 }
 
 /// Adds a cell for each quantity of a question, and adds its verdicts to the row.
-fn add_cells(answer: &mut Answer, ran: &mut RanRow, line: &str, question: &Question, played: Option<&MatchResult>) {
+fn add_cells(
+    answer: &mut Answer,
+    ran: &mut RanRow,
+    line: &str,
+    question: &Question,
+    played: Option<&MatchResult>,
+) {
     let row = answer.judged.comparison.rows.iter_mut().find(|row| row.name == ran.name);
     let load = match question.load {
         MatchLoad::Timed(load) => Some(load),

@@ -45,7 +45,8 @@ pub(super) fn from_measured<'a>(
         line: name.clone(),
         name,
         row: old.row,
-        sides: match_side(how.store, "A", a, old).and_then(|old| Ok([old, match_side(how.store, "B", b, new)?])),
+        sides: match_side(how.store, "A", a, old)
+            .and_then(|old| Ok([old, match_side(how.store, "B", b, new)?])),
         questions: questions::for_row(old.row, (how.known)(&old.row.protocol).map(|known| known.order)),
     };
     rows.into_iter().map(subject).collect()

@@ -9,7 +9,11 @@ use crate::report::FindingVerdict;
 
 /// Returns a quantity's cell, and its verdict for the row if it has one. `played` is `None` if both sides are the same
 /// program.
-pub(super) fn cell_and_metric(line: &str, asked: &QuantityColumn, played: Option<&MatchResult>) -> (Cell, Option<RanMetric>) {
+pub(super) fn cell_and_metric(
+    line: &str,
+    asked: &QuantityColumn,
+    played: Option<&MatchResult>,
+) -> (Cell, Option<RanMetric>) {
     let (verdict, basis, pairs) = match played {
         None => (Verdict::Same, Basis::SameProgram, 0),
         Some(played) => verdict_and_basis(asked, played),
@@ -29,7 +33,10 @@ pub(super) fn cell_and_metric(line: &str, asked: &QuantityColumn, played: Option
     (Cell::new(line, &asked.column, verdict, basis), metric)
 }
 
-fn verdict_and_basis(QuantityColumn { quantity, .. }: &QuantityColumn, played: &MatchResult) -> (Verdict, Basis, usize) {
+fn verdict_and_basis(
+    QuantityColumn { quantity, .. }: &QuantityColumn,
+    played: &MatchResult,
+) -> (Verdict, Basis, usize) {
     let (Some(judged), Some(&(before, _))) =
         (played.metrics.get(quantity.metric), played.medians.get(quantity.metric))
     else {

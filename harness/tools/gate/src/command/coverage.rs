@@ -39,8 +39,9 @@ impl Coverage {
             eprintln!("Ctrl-C will leave temporary files behind: {error}");
         }
         let line = logged_step_line();
-        let report =
-            measure_coverage(registration, &self.library, (&store, &policy), |what| line.set_message(what.to_string()));
+        let report = measure_coverage(registration, &self.library, (&store, &policy), |what| {
+            line.set_message(what.to_string())
+        });
         line.finish_and_clear();
         say!("{}", report?);
         Ok(EXIT_OK)

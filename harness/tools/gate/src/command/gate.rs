@@ -17,7 +17,7 @@ use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::{Registration, Suite};
 
-use crate::gate::{hang_report, compare_programs_on};
+use crate::gate::{compare_programs_on, hang_report};
 use crate::policy::{Shard, workspace_policy};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
@@ -251,7 +251,9 @@ impl Judging {
         let options = self.paired_options(&store)?;
         if chosen != ChosenCluster::default() {
             let scenario = chosen.apply_to(comparison_scenario()?);
-            return self.judge_and_show(|progress| compare_programs_on(suite, programs, &scenario, &options, progress));
+            return self.judge_and_show(|progress| {
+                compare_programs_on(suite, programs, &scenario, &options, progress)
+            });
         }
         self.judge_and_show(|progress| run_pair(suite, &store, &options, programs, progress))
     }

@@ -154,7 +154,8 @@ impl Acceptances {
     /// Marks the excused findings of a tier as declared, for the reviewer to decide. The tier fails if an acceptance
     /// matches nothing although its protocol was judged in full, according to `is_judged`.
     pub(super) fn apply(&self, report: &mut TierReport, is_judged: impl Fn(&str) -> bool) {
-        let unmatched = self.first_unmatched_line(report, is_judged).filter(|_| report.status == TierStatus::Ran);
+        let unmatched =
+            self.first_unmatched_line(report, is_judged).filter(|_| report.status == TierStatus::Ran);
         for finding in &mut report.findings {
             let Some((line, reason)) = self.excuse_for(report.tier, finding) else { continue };
             let found = finding.reason.as_deref().and_then(|said| said.split(STORY_MARKER).next());
@@ -185,7 +186,8 @@ impl Acceptances {
         }
         // Counts are reproducible, so their tier checks an entry that names both counts and timings.
         let is_of_tier = |one: &Slowdown| {
-            let named = ACCEPTABLE_METRICS.iter().find(|(name, _)| one.metrics.iter().any(|metric| metric == name));
+            let named =
+                ACCEPTABLE_METRICS.iter().find(|(name, _)| one.metrics.iter().any(|metric| metric == name));
             named.is_some_and(|(_, tier)| *tier == report.tier)
         };
         // A timing near its tolerance regresses in one run and passes in the next, so any worsening is a match.
@@ -238,8 +240,10 @@ mod tests {
             head: Some(head),
             ..Finding::about(&format!("instructions/{protocol}"), Effect::Block)
         };
-        let mut report =
-            TierReport { findings: changes.iter().map(finding).collect(), ..empty_report(Tier::Instructions) };
+        let mut report = TierReport {
+            findings: changes.iter().map(finding).collect(),
+            ..empty_report(Tier::Instructions)
+        };
         Acceptances::parse(text, of_base, &["a", "b"]).unwrap().apply(&mut report, |_| true);
         GateVerdict::of(&[report])
     }

@@ -26,7 +26,8 @@ use super::error::GateError;
 use crate::policy::{ExactPolicy, Policy};
 
 /// The reason given for a row that was not counted because the caller's time limit had passed.
-const OUT_OF_TIME_REASON: &str = "the time budget ran out before it was counted (`minutes` in [budget] of the policy)";
+const OUT_OF_TIME_REASON: &str =
+    "the time budget ran out before it was counted (`minutes` in [budget] of the policy)";
 
 /// The results of counting.
 #[derive(Clone, Debug, Default)]
@@ -101,7 +102,9 @@ impl Counted {
     /// Returns whether a row has no counts because time ran out.
     pub fn had_no_time_for(&self, row: &str) -> bool {
         let why = |result: &ScenarioResult| result.exact.as_ref()?.not_simulated.clone();
-        self.results.iter().any(|result| row_of(result) == row && why(result).as_deref() == Some(OUT_OF_TIME_REASON))
+        self.results
+            .iter()
+            .any(|result| row_of(result) == row && why(result).as_deref() == Some(OUT_OF_TIME_REASON))
     }
 }
 
@@ -159,7 +162,8 @@ fn count_rows(suite: &Suite, plans: &[Plan], progress: impl Fn(&str) + Sync) -> 
     let mut jobs = jobs_of(suite, plans, Limits::default())?;
     // Drop the jobs that a protocol refuses. Keep those of a protocol that can't be simulated at all, so that the
     // report says so.
-    let simulates = |job: &Job| suite.get(&job.pair.name).is_ok_and(|one| reason_not_simulated(one).is_none());
+    let simulates =
+        |job: &Job| suite.get(&job.pair.name).is_ok_and(|one| reason_not_simulated(one).is_none());
     jobs.retain(|job| !simulates(job) || job.refusal().is_none());
     let (next, done) = (AtomicUsize::new(0), Mutex::new(Vec::with_capacity(jobs.len())));
     let limit = time_limit();
@@ -188,7 +192,8 @@ fn count_rows(suite: &Suite, plans: &[Plan], progress: impl Fn(&str) + Sync) -> 
 /// Returns a row without counts, which says that time ran out.
 fn out_of_time_row(job: &Job) -> Row {
     let mut row = job.row(job.blank());
-    row.exact = Some(ExactResult { not_simulated: Some(OUT_OF_TIME_REASON.into()), ..ExactResult::default() });
+    row.exact =
+        Some(ExactResult { not_simulated: Some(OUT_OF_TIME_REASON.into()), ..ExactResult::default() });
     row
 }
 

@@ -9,9 +9,11 @@ use consensus_bench_data::results::{Metric, Outcome, ScenarioResult};
 use consensus_bench_data::store::StoreError;
 use consensus_bench_run::suite::Suite;
 
-use super::counting::{Counted, Counts, counted_plans, runnable_plans, why_not_countable, reason_not_simulated};
+use super::counting::{
+    Counted, Counts, counted_plans, reason_not_simulated, runnable_plans, why_not_countable,
+};
 use super::error::GateError;
-use super::tiers::{Gate, not_run, empty_report};
+use super::tiers::{Gate, empty_report, not_run};
 use super::values::{Known, Reference, has_task_changed, judge_values};
 use crate::policy::Policy;
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
@@ -47,7 +49,9 @@ impl Gate<'_> {
                     return Ok(not_run(Tier::Exact, reason, false));
                 }
                 Err(missing @ StoreError::File(FileError::Missing { .. })) => {
-                    return Err(GateError::NothingToCompare(format!("{missing}: `{BASELINE_COMMAND}` writes it")));
+                    return Err(GateError::NothingToCompare(format!(
+                        "{missing}: `{BASELINE_COMMAND}` writes it"
+                    )));
                 }
                 reference => reference?,
             },

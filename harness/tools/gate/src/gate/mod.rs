@@ -56,7 +56,7 @@ pub use prove::{
 };
 pub(crate) use run::hang_report;
 pub use run::{Programs, run_gate, run_pair};
-pub(crate) use safety::run_schedules;
 pub use safety::judge_safety;
+pub(crate) use safety::run_schedules;
 pub use targets::judge_targets;
 pub use values::{Known, Reference, judge_values};

@@ -12,11 +12,13 @@ use consensus_bench_run::suite::{Registration, Suite};
 
 use super::error::GateError;
 use super::options::{BASE, GateOptions, HEAD};
-use super::paired::{paired_finding, list_protocols};
+use super::paired::{list_protocols, paired_finding};
 use super::run::{Programs, gate_report};
 use super::sides::io_error;
-use super::tiers::{violation_report, mark_not_run_if_empty, empty_report};
-use crate::pair::{Match, MatchLoad, MatchPlan, PairError, MatchSide, Quantity, run_matches, count_false_alarms, row};
+use super::tiers::{empty_report, mark_not_run_if_empty, violation_report};
+use crate::pair::{
+    Match, MatchLoad, MatchPlan, MatchSide, PairError, Quantity, count_false_alarms, row, run_matches,
+};
 use crate::policy::PairedPolicy;
 use crate::report::{GateReport, Side, Tier, TierReport};
 

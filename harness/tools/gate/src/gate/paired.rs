@@ -20,7 +20,7 @@ pub(super) use self::judging::paired_finding;
 pub use self::unmeasured::blocked_unmeasured;
 use super::error::GateError;
 use super::sides::BuiltPrograms;
-use super::tiers::{Gate, violation_report, empty_report, status_after_skipping};
+use super::tiers::{Gate, empty_report, status_after_skipping, violation_report};
 pub use crate::pair::row;
 use crate::pair::{
     Arm, Arms, Block, BlockSpec, NOISE_FILE, Noise, PAIRED_METRICS, PairError, calibrate_commits,
@@ -115,7 +115,8 @@ impl Gate<'_> {
         protocols.retain(|one| {
             [&of_base, &of_head].iter().all(|side| side.iter().any(|(name, _)| *name == one.name))
         });
-        let names = Vec::from_iter(protocols.iter().flat_map(|one| aged_and_durable::metric_names(&one.name)));
+        let names =
+            Vec::from_iter(protocols.iter().flat_map(|one| aged_and_durable::metric_names(&one.name)));
         self.record_names(Tier::Paired, names.iter().map(|(row, metric)| (row.as_str(), *metric)));
         let mut report = self.run_closed_loops(built, progress)?.0;
         if report.findings.iter().all(|finding| finding.verdict != FindingVerdict::Unsafe) {
@@ -136,7 +137,8 @@ impl Gate<'_> {
     ) -> Result<(TierReport, f64), GateError> {
         let policy = &self.options.policy;
         let noise = Noise::read(&self.store.machine_file(NOISE_FILE), &self.store.fingerprint)?;
-        let (of_base, of_head) = (closed_loop_protocols(&built.base, BASE)?, closed_loop_protocols(&built.head, HEAD)?);
+        let (of_base, of_head) =
+            (closed_loop_protocols(&built.base, BASE)?, closed_loop_protocols(&built.head, HEAD)?);
         let rows: Vec<String> = of_base.iter().chain(&of_head).map(|name| row(name)).collect();
         let names = rows.iter().flat_map(|row| PAIRED_METRICS.map(|(metric, ..)| (row.as_str(), metric)));
         self.record_names(Tier::Paired, names);
@@ -284,9 +286,9 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
         format!("{row}: not measured: a round takes {seconds:.0} s: {OUT_OF_TIME_REASON}")
     }));
     let usual = policy.confirm_pairs;
-    outcome
-        .notes
-        .extend(course.shortened_to.map(|fewest| format!("{fewest} pairs instead of {usual}: {OUT_OF_TIME_REASON}")));
+    outcome.notes.extend(
+        course.shortened_to.map(|fewest| format!("{fewest} pairs instead of {usual}: {OUT_OF_TIME_REASON}")),
+    );
     Ok(outcome)
 }
 
@@ -343,7 +345,8 @@ mod tests {
     fn only_build_id_and_folder_may_differ() {
         let program = |folder: &str, id: u8, code: u8| {
             let text = format!("/x/gate/{folder}/harness");
-            [b"elf", BUILD_ID_PREFIX, &[id; BUILD_ID_BYTES], &[code], b"0123456789abcdef", text.as_bytes()].concat()
+            [b"elf", BUILD_ID_PREFIX, &[id; BUILD_ID_BYTES], &[code], b"0123456789abcdef", text.as_bytes()]
+                .concat()
         };
         let base = program("base", 1, 7);
         assert!(differ_only_in_build_ids(&base, &program("head", 2, 7)));

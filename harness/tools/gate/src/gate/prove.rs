@@ -171,7 +171,11 @@ fn resolve_base(store: &Store, options: &ProveOptions) -> Result<String, ProveEr
 }
 
 /// Returns a proof that names the two sides and has no results yet.
-fn empty_proof(registration: &Registration, gate: &Gate<'_>, options: &ProveOptions) -> Result<Proof, ProveError> {
+fn empty_proof(
+    registration: &Registration,
+    gate: &Gate<'_>,
+    options: &ProveOptions,
+) -> Result<Proof, ProveError> {
     // The sides are missing only if the base is the all-zero commit.
     let (Some(base), Some(head)) = (gate.sides.base(), gate.sides.head()) else {
         return Err(ProveError::NoBaseBranch);
@@ -231,7 +235,9 @@ fn run_checks(
         return Ok(());
     }
     let tests = conformance::run(tests, &trees[1], &gate.sides.target(HEAD), progress)?;
-    if let Some(failed) = conformance::first_shared_failure(&tests, &trees[0], &gate.sides.target(BASE), progress) {
+    if let Some(failed) =
+        conformance::first_shared_failure(&tests, &trees[0], &gate.sides.target(BASE), progress)
+    {
         return Err(unsafe_base_error(&format!("its test `{}` fails: {}", failed.name, failed.reason)));
     }
     proof.conformance = Some(tests);

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_run::suite::Suite;
 
-use super::source::metadata::{Graph, BuildUnit};
+use super::source::metadata::{BuildUnit, Graph};
 
 /// The library that every suite runs on.
 const HARNESS_LIBRARY: &str = "consensus_bench";

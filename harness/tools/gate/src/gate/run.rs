@@ -21,7 +21,7 @@ use super::options::{BASE, GateOptions, HEAD};
 use super::paired::{aged_and_durable, row};
 use super::schedule_files::hang_finding;
 use super::sides::{BuiltPrograms, io_error};
-use super::tiers::{Gate, not_run, mark_not_run_if_empty, empty_report};
+use super::tiers::{Gate, empty_report, mark_not_run_if_empty, not_run};
 use crate::pair::PAIRED_METRICS;
 use crate::policy::{PolicyError, project_folder};
 use crate::report::{
@@ -90,7 +90,13 @@ pub(crate) fn hang_report(hang: &Hang, store: &Store, options: &GateOptions) -> 
     let head = Side { name: HEAD.into(), commit: consensus_bench_data::store::git_commit() };
     let notes =
         vec!["a hanging replica cannot be stopped, so the gate exited and has no other results".into()];
-    gate_report(options, vec![TierReport { judged: 1, findings, ..empty_report(Tier::Safety) }], base, head, notes)
+    gate_report(
+        options,
+        vec![TierReport { judged: 1, findings, ..empty_report(Tier::Safety) }],
+        base,
+        head,
+        notes,
+    )
 }
 
 /// Returns the reason why a tier can no longer change the verdict, or `None` if it can.
@@ -134,7 +140,10 @@ pub fn run_pair(
     let started = Instant::now();
     let mut paired = mark_not_run_if_empty(gate.run_contest(&built, &progress)?);
     let flushes = Vec::from_iter(
-        suite.all().iter().filter_map(|one| aged_and_durable::judge_flushes(&one.name, &built, &options.policy)),
+        suite
+            .all()
+            .iter()
+            .filter_map(|one| aged_and_durable::judge_flushes(&one.name, &built, &options.policy)),
     );
     paired.judged += flushes.len();
     paired.findings.extend(flushes);

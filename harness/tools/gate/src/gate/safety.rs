@@ -18,8 +18,8 @@ use serde::{Deserialize, Serialize};
 
 use super::accepted::Acceptances;
 use super::error::GateError;
-use super::schedule_files::{explain_finding, violation_finding, replay_committed};
-use super::tiers::{Gate, UNREACHED_REASON, not_run, empty_report};
+use super::schedule_files::{explain_finding, replay_committed, violation_finding};
+use super::tiers::{Gate, UNREACHED_REASON, empty_report, not_run};
 use crate::part::{Part, Schedules};
 use crate::policy::{SafetyPolicy, Shard};
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
@@ -196,8 +196,8 @@ impl Batch {
                 count,
             })?;
             (tried, all.schedules, all.findings) = (tried + count, all.schedules + schedules, findings);
-            let is_rare =
-                self.series != Series::Plain && tried - all.schedules <= tried.div_ceil(SCHEDULES_PER_CUT_OFF);
+            let is_rare = self.series != Series::Plain
+                && tried - all.schedules <= tried.div_ceil(SCHEDULES_PER_CUT_OFF);
             let was_stopped = schedules + (undecided.len() as u64) < count;
             if was_stopped || !(undecided.is_empty() || is_rare) {
                 all.undecided = if is_rare { Vec::new() } else { undecided };

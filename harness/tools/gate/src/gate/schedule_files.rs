@@ -114,7 +114,12 @@ pub(super) fn violation_finding(
 
 /// Shrinks the schedule of the search's first seed, writes its files into a folder, and adds its story to the finding.
 /// A finding that can't be explained stays as it is.
-pub(super) fn explain_finding(finding: Finding, search: &Search<'_>, on: &Registration, folder: &Path) -> Finding {
+pub(super) fn explain_finding(
+    finding: Finding,
+    search: &Search<'_>,
+    on: &Registration,
+    folder: &Path,
+) -> Finding {
     let explain = || {
         let mut survey = search.run(1, &|| ()).ok().filter(|survey| !survey.report.findings.is_empty())?;
         let case = search.shrink((&mut survey, 0), SHRINK_EFFORT, |_| ()).ok()??;
@@ -139,7 +144,8 @@ pub(super) fn explain_finding(finding: Finding, search: &Search<'_>, on: &Regist
 /// Returns the finding of a replica that hangs, and writes its schedule into a folder.
 pub(super) fn hang_finding(hang: &Hang, folder: &Path, effect: Effect) -> Option<Finding> {
     let name = &hang.case.protocol;
-    let command = format!("explore --protocol {name} --replay {}", format_relative_path(&hang.case.path_in(folder)));
+    let command =
+        format!("explore --protocol {name} --replay {}", format_relative_path(&hang.case.path_in(folder)));
     let files = match hang.write(folder) {
         Ok(path) => describe_files(&path, None),
         Err(error) => vec![format!("its schedule was not written: {error}")],
@@ -155,8 +161,10 @@ pub(super) fn hang_finding(hang: &Hang, folder: &Path, effect: Effect) -> Option
 
 /// Returns the lines that name the files of a finding, and the command that keeps it.
 fn describe_files(schedule: &Path, diagram: Option<&Path>) -> Vec<String> {
-    let (kept, schedule) =
-        (format_relative_path(&project_folder(&consensus_bench_command::store()).join(FOLDER)), format_relative_path(schedule));
+    let (kept, schedule) = (
+        format_relative_path(&project_folder(&consensus_bench_command::store()).join(FOLDER)),
+        format_relative_path(schedule),
+    );
     let diagram = diagram.map(|diagram| format!("diagram: {}", format_relative_path(diagram)));
     let keep = format!("to keep it as a regression test: mkdir -p {kept} && cp {schedule} {kept}");
     [String::new(), format!("schedule: {schedule}")].into_iter().chain(diagram).chain([keep]).collect()

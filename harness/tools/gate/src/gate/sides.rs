@@ -121,7 +121,15 @@ impl<'a> Sides<'a> {
     }
 
     fn empty(store: &'a Store, options: &'a GateOptions) -> Self {
-        Sides { store, options, base: None, trees: None, built: None, is_first_commit: false, notes: Vec::new() }
+        Sides {
+            store,
+            options,
+            base: None,
+            trees: None,
+            built: None,
+            is_first_commit: false,
+            notes: Vec::new(),
+        }
     }
 
     /// Returns the base as reports name it.
@@ -414,7 +422,11 @@ mod tests {
         let store = Store { home: folder.path().into(), committed: None, fingerprint: "x".into() };
         let options = options(&"0".repeat(40));
         let sides = Sides::find(&store, &options).unwrap();
-        assert!(sides.is_first_commit && sides.base().is_none() && sides.notes.len() == 1, "{:?}", sides.notes);
+        assert!(
+            sides.is_first_commit && sides.base().is_none() && sides.notes.len() == 1,
+            "{:?}",
+            sides.notes
+        );
         assert!(!is_null_hash("0") && !is_null_hash(&"1".repeat(40)));
     }
 }

@@ -16,7 +16,7 @@ use consensus_bench_table::quantity::of_metric;
 use super::counting::runnable_plans;
 use super::error::GateError;
 use super::sides::io_error;
-use super::tiers::{Gate, not_run, empty_report, status_after_skipping};
+use super::tiers::{Gate, empty_report, not_run, status_after_skipping};
 use crate::policy::Policy;
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport};
 

@@ -117,7 +117,10 @@ impl<'a> Gate<'a> {
 
     /// Builds the programs of both commits, or returns `None` without a base. Builds do not count against the time
     /// budget.
-    pub(super) fn build_programs(&mut self, progress: &impl Fn(&str)) -> Result<Option<BuiltPrograms>, GateError> {
+    pub(super) fn build_programs(
+        &mut self,
+        progress: &impl Fn(&str),
+    ) -> Result<Option<BuiltPrograms>, GateError> {
         let started = Instant::now();
         let built = self.sides.build(progress);
         self.time.excluded += started.elapsed();

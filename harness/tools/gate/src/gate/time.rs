@@ -50,7 +50,8 @@ mod tests {
     fn tier_gets_leftover_time_and_at_least_its_share() {
         let mut budget = TimeBudget::new(10.0, &Tier::ALL);
         budget.started = Instant::now().checked_sub(Duration::from_secs(300)).unwrap();
-        let minutes = |budget: &TimeBudget, tier| (budget.deadline_for(tier) - Instant::now()).as_secs_f64() / 60.0;
+        let minutes =
+            |budget: &TimeBudget, tier| (budget.deadline_for(tier) - Instant::now()).as_secs_f64() / 60.0;
         // Five minutes are left, which is less than this tier's own share of the ten.
         assert!((minutes(&budget, Tier::Paired) - 6.0).abs() < 0.1);
         assert!((minutes(&budget, Tier::Targets) - 5.0).abs() < 0.1);

@@ -70,7 +70,9 @@ pub fn judge_values(
             findings.extend(judge_value(finding, reference));
         }
         let others = new.row(row).into_iter().flatten().filter(|(metric, _)| !values.contains_key(*metric));
-        findings.extend(others.map(|(metric, _)| head_only_finding(blank(row, metric), "this metric", reference)));
+        findings.extend(
+            others.map(|(metric, _)| head_only_finding(blank(row, metric), "this metric", reference)),
+        );
     }
     findings.retain(|finding| finding.effect != Effect::Ignore);
     (judged, findings)

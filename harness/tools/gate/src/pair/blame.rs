@@ -17,7 +17,7 @@ use consensus_bench_run::suite::Suite;
 use serde::{Deserialize, Serialize};
 
 use super::decision::MatchResult;
-use super::match_plan::{Match, MatchLoad, HEAD, BASE, MatchSide};
+use super::match_plan::{BASE, HEAD, Match, MatchLoad, MatchSide};
 use super::matches::MATCH_BLOCK_TIMEOUT;
 use super::quantity::Quantity;
 use crate::life::request_life;
@@ -62,7 +62,12 @@ pub(crate) fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Res
 
 /// Returns the causes of a quantity that got worse, one per line. `debug_program` is the head's program with its debug
 /// sections.
-pub(crate) fn find_causes(spec: &Match, quantity: &Quantity, played: &MatchResult, debug_program: &Path) -> Vec<String> {
+pub(crate) fn find_causes(
+    spec: &Match,
+    quantity: &Quantity,
+    played: &MatchResult,
+    debug_program: &Path,
+) -> Vec<String> {
     let grown = match (spec.load, &played.head_life) {
         (MatchLoad::Life(span), Some((life, Some(pause)))) if quantity.metric == Quantity::PAUSE.metric => {
             return vec![describe_pause(pause, spec, (span, life), debug_program)];
@@ -82,7 +87,12 @@ fn span_ending_after(commands: u64, span: Lifespan) -> Lifespan {
     Lifespan { commands: Some(commands), limit_s: 4.0 * span.limit_s }
 }
 
-fn describe_pause(pause: &Pause, spec: &Match, (span, life): (Lifespan, &Life), debug_program: &Path) -> String {
+fn describe_pause(
+    pause: &Pause,
+    spec: &Match,
+    (span, life): (Lifespan, &Life),
+    debug_program: &Path,
+) -> String {
     let asked = spec.life_request(
         &spec.head,
         span_ending_after(pause.after_commands.min(life.commands()), span),
@@ -101,9 +111,11 @@ fn grown_with_age(spec: &Match, span: Lifespan, life: &Life) -> Option<Vec<(Stri
     let aged = life.old_age()?;
     let commands = (life.slice_commands * aged.len() as u64) as f64;
     let sample = |player: &MatchSide| {
-        let lived =
-            request_life(&player.program, spec.life_request(player, span_ending_after(life.commands(), span), Some(aged.clone())))
-                .ok()?;
+        let lived = request_life(
+            &player.program,
+            spec.life_request(player, span_ending_after(life.commands(), span), Some(aged.clone())),
+        )
+        .ok()?;
         let ns = 1e9 * lived.samples as f64 / f64::from(ThreadSampling::PER_S) / commands;
         Some((Samples { all: lived.samples, within: lived.within, ..Samples::default() }, ns))
     };
@@ -126,7 +138,8 @@ fn grown_in_blocks(spec: &Match, played: &MatchResult) -> Option<Vec<(String, f6
     };
     let sample = |side| {
         let player = if side == HEAD { &spec.head } else { &spec.base };
-        let part = |&load| Part::Profile { block: Box::new(spec.block_request(player, load)), seconds: PROFILE_S };
+        let part =
+            |&load| Part::Profile { block: Box::new(spec.block_request(player, load)), seconds: PROFILE_S };
         loads.iter().find_map(|load| ask::<Samples>(&player.program, &part(load), MATCH_BLOCK_TIMEOUT).ok())
     };
     Some(grown_functions([&sample(BASE)?, &sample(HEAD)?], cpu_ns))
@@ -139,7 +152,9 @@ fn grown_functions([before, after]: [&Samples; 2], cpu_ns: [f64; 2]) -> Vec<(Str
         // The cost and its variance. An unlisted function may have as many samples as the least sampled function in the
         // list.
         let cost = |samples: &Samples, function: &str, cpu_ns: f64| {
-            let seen = functions_of(samples).get(function).or(functions_of(samples).values().min().filter(|_| !is_complete));
+            let seen = functions_of(samples)
+                .get(function)
+                .or(functions_of(samples).values().min().filter(|_| !is_complete));
             let (seen, per_sample) = (seen.copied().unwrap_or(0) as f64, cpu_ns / samples.all.max(1) as f64);
             (per_sample * seen, per_sample.powi(2) * seen.max(1.0))
         };
@@ -150,7 +165,8 @@ fn grown_functions([before, after]: [&Samples; 2], cpu_ns: [f64; 2]) -> Vec<(Str
         let mut grown = Vec::from_iter(functions_of(after).keys().map(growth));
         grown.sort_by(|a, b| b.2.total_cmp(&a.2));
         let least = MIN_Z_SCORE.max(MIN_RELATIVE_Z_SCORE * grown.first().map_or(0.0, |best| best.2));
-        let certain = grown.into_iter().take(MAX_NAMED_FUNCTIONS).filter(|(.., certainty)| *certainty > least);
+        let certain =
+            grown.into_iter().take(MAX_NAMED_FUNCTIONS).filter(|(.., certainty)| *certainty > least);
         Vec::from_iter(certain.map(|(function, ns, _)| (function, ns)))
     };
     let of_author =

@@ -10,7 +10,7 @@ use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_stats::median;
 
 use super::judge::{Judged, Stage, judge, pairs_to_detect, shift_of, suggests_change, suspicious};
-use super::match_plan::{COPY, MatchPlan, HEAD, BASE};
+use super::match_plan::{BASE, COPY, HEAD, MatchPlan};
 use super::quantity::Quantity;
 use super::row_block::Readings;
 use super::verdicts::{Evidence, has_low_run_delay, judge_all};
@@ -126,7 +126,8 @@ impl Rounds {
     pub(crate) fn confirm_rounds_needed(&self, plan: &MatchPlan) -> usize {
         let suspects = self.screened_shifts(plan).filter(|(one, shift)| self.is_suspect(plan, one, shift));
         let needed = suspects.map(|(quantity, shift)| {
-            let to_show = (DETECTABLE_FRACTION * shift.relative.abs()).max(quantity.tolerance).max(MIN_DETECTED_CHANGE);
+            let to_show =
+                (DETECTABLE_FRACTION * shift.relative.abs()).max(quantity.tolerance).max(MIN_DETECTED_CHANGE);
             let (fewest, most) = plan.fresh_pair_limits(is_cpu(quantity));
             (pairs_to_detect(&shift, to_show).ceil() as usize).clamp(fewest, most)
         });
@@ -142,7 +143,8 @@ impl Rounds {
         };
         let planned = || self.confirm_rounds_needed(plan).min(plan.policy.confirm_pairs);
         let has_planned = self.confirmed.as_ref().is_some_and(|fresh| fresh.len() >= planned());
-        self.is_cleared(plan) || has_planned && !self.judgeable_quantities(plan).filter(|one| is_cpu(one)).any(is_unsure)
+        self.is_cleared(plan)
+            || has_planned && !self.judgeable_quantities(plan).filter(|one| is_cpu(one)).any(is_unsure)
     }
 
     /// Returns whether the deciding rounds so far exclude every relevant change. Stopping at that point can't cause a
@@ -174,7 +176,8 @@ impl Rounds {
 
     /// Returns the shifts of the head in the screening rounds, and those of the copy if it is screened too.
     fn screened_shifts(&self, plan: &MatchPlan) -> impl Iterator<Item = (&Quantity, Shift)> {
-        let shift = |(one, side)| Some((one, shift_of(&pairs(&self.screened, one, [BASE, side]), plan.seed)?));
+        let shift =
+            |(one, side)| Some((one, shift_of(&pairs(&self.screened, one, [BASE, side]), plan.seed)?));
         self.judgeable_quantities(plan).flat_map(|one| [(one, HEAD), (one, COPY)]).filter_map(shift)
     }
 
@@ -230,12 +233,24 @@ impl Rounds {
 
 /// Returns the verdicts of one side against the base for all matches. The significance level applies to all suspects
 /// together.
-pub(crate) fn decide_all<'a>(all: &'a [Rounds], plan: &'a MatchPlan, side: usize) -> Vec<QuantityVerdict<'a>> {
+pub(crate) fn decide_all<'a>(
+    all: &'a [Rounds],
+    plan: &'a MatchPlan,
+    side: usize,
+) -> Vec<QuantityVerdict<'a>> {
     let of_match = all.iter().enumerate();
-    let asked = Vec::from_iter(of_match.flat_map(|(match_index, one)| one.judgeable_quantities(plan).map(move |one| (match_index, one))));
-    let evidence = asked.iter().map(|&(match_index, quantity)| all[match_index].evidence(plan, quantity, [BASE, side]));
+    let asked =
+        Vec::from_iter(of_match.flat_map(|(match_index, one)| {
+            one.judgeable_quantities(plan).map(move |one| (match_index, one))
+        }));
+    let evidence =
+        asked.iter().map(|&(match_index, quantity)| all[match_index].evidence(plan, quantity, [BASE, side]));
     let judged = judge_all(&Vec::from_iter(evidence), plan.seed);
-    asked.into_iter().zip(judged).map(|((match_index, quantity), judged)| QuantityVerdict { match_index, quantity, judged }).collect()
+    asked
+        .into_iter()
+        .zip(judged)
+        .map(|((match_index, quantity), judged)| QuantityVerdict { match_index, quantity, judged })
+        .collect()
 }
 
 /// Returns the results of all matches. A quantity in which the base differs from its copy is inconclusive.

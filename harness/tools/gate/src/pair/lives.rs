@@ -15,7 +15,7 @@ use protocol_core::locked;
 use super::decision::MatchResult;
 use super::duet::run_concurrently;
 use super::judge::Judged;
-use super::match_plan::{Match, HEAD, BASE};
+use super::match_plan::{BASE, HEAD, Match};
 use super::pauses::{self, Pauses};
 use super::quantity::Quantity;
 use crate::life::request_life;
@@ -44,11 +44,16 @@ pub(super) fn run_all(matches: &[(&Match, Lifespan)]) -> Vec<MatchResult> {
 }
 
 /// Runs both lives, and returns them or the side that failed.
-fn run_both_lives(spec: &Match, span: Lifespan, core: Option<usize>) -> Result<[Life; 2], (usize, PartError)> {
+fn run_both_lives(
+    spec: &Match,
+    span: Lifespan,
+    core: Option<usize>,
+) -> Result<[Life; 2], (usize, PartError)> {
     let live = |side| {
         let player = if side == HEAD { &spec.head } else { &spec.base };
-        let life =
-            request_life(&player.program, spec.life_request(player, span, None)).map_err(|error| (side, error))?.life;
+        let life = request_life(&player.program, spec.life_request(player, span, None))
+            .map_err(|error| (side, error))?
+            .life;
         match life.safety.violations.first() {
             Some(reason) => Err((side, PartError::Unsafe { reason: reason.clone() })),
             None if life.was_overloaded => {
@@ -68,9 +73,14 @@ fn run_both_lives(spec: &Match, span: Lifespan, core: Option<usize>) -> Result<[
     }
 }
 
-fn run_match(quantities: &[Quantity], mut round: impl FnMut() -> Result<[Life; 2], (usize, PartError)>) -> MatchResult {
+fn run_match(
+    quantities: &[Quantity],
+    mut round: impl FnMut() -> Result<[Life; 2], (usize, PartError)>,
+) -> MatchResult {
     let (mut played, mut rounds) = (MatchResult::default(), Vec::new());
-    while rounds.len() < ROUNDS && (rounds.is_empty() || quantities.iter().any(|one| needs_another_round(one, &rounds))) {
+    while rounds.len() < ROUNDS
+        && (rounds.is_empty() || quantities.iter().any(|one| needs_another_round(one, &rounds)))
+    {
         match round() {
             Ok(lives) => rounds.push(lives),
             Err((side, error)) => return MatchResult::failed(side, &error),
@@ -117,7 +127,9 @@ fn is_pause(quantity: &Quantity) -> bool {
 /// Returns the pauses that each side has had in all rounds, of which there is at least one.
 fn recurring_pauses(rounds: &[[Life; 2]]) -> [Pauses; 2] {
     let of_all = |side: usize| {
-        rounds[1..].iter().fold(Pauses::from_life(&rounds[0][side]), |all, lives| all.intersect(&Pauses::from_life(&lives[side])))
+        rounds[1..].iter().fold(Pauses::from_life(&rounds[0][side]), |all, lives| {
+            all.intersect(&Pauses::from_life(&lives[side]))
+        })
     };
     [BASE, HEAD].map(of_all)
 }
@@ -139,7 +151,9 @@ fn needs_another_round(quantity: &Quantity, rounds: &[[Life; 2]]) -> bool {
 fn values(quantity: &Quantity, [old, new]: &[Life; 2]) -> Option<(f64, f64)> {
     let (aged, speed) = (old.old_age()?, old.computation_ns());
     match quantity.metric {
-        _ if is_pause(quantity) => Some((Pauses::from_life(old).longest_ns(), Pauses::from_life(new).longest_ns())),
+        _ if is_pause(quantity) => {
+            Some((Pauses::from_life(old).longest_ns(), Pauses::from_life(new).longest_ns()))
+        }
         metric if metric == Quantity::AGED_CPU.metric => {
             Some((old.cost_ns(aged.clone(), speed), new.cost_ns(aged, speed)))
         }

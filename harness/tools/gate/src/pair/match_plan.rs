@@ -12,7 +12,7 @@ use consensus_bench_load::load_kind::LoadKind;
 
 use super::judge::Rules;
 use super::quantity::Quantity;
-use crate::part::{LifeRequest, BlockLoad, RowBlock};
+use crate::part::{BlockLoad, LifeRequest, RowBlock};
 use crate::policy::PairedPolicy;
 
 pub(crate) const BASE: usize = 0;
@@ -202,7 +202,8 @@ impl MatchPlan {
     pub(crate) fn fit_to_budget(mut self, budget: Duration, matches: &[Match]) -> MatchPlan {
         const MIN_BLOCK_MS: f64 = 60.0;
         let blocks = SCREEN_SIDES * matches.len() * self.policy.screen_pairs;
-        let each = time_per_block(budget, blocks).saturating_sub(START_TIME).as_secs_f64() / (1.0 + OVERHEAD_FRACTION);
+        let each = time_per_block(budget, blocks).saturating_sub(START_TIME).as_secs_f64()
+            / (1.0 + OVERHEAD_FRACTION);
         self.policy.block_ms =
             (each * 1e3).clamp(MIN_BLOCK_MS.min(self.policy.block_ms), self.policy.block_ms);
         self.rescreen_budget = budget;
@@ -212,7 +213,8 @@ impl MatchPlan {
     /// Returns the estimated duration of the first screening of the matches.
     pub(crate) fn estimated_duration(&self, matches: &[Match]) -> Duration {
         let start = if self.has_servers { SERVER_START_TIME } else { START_TIME };
-        let block = |one: &Match| start + Duration::from_secs_f64(self.block_s(one) * (1.0 + OVERHEAD_FRACTION));
+        let block =
+            |one: &Match| start + Duration::from_secs_f64(self.block_s(one) * (1.0 + OVERHEAD_FRACTION));
         matches.iter().map(block).sum::<Duration>() * (SCREEN_SIDES * self.policy.screen_pairs) as u32
     }
 

@@ -17,9 +17,9 @@ use rand::SeedableRng;
 use rand::seq::SliceRandom;
 use rand_chacha::ChaCha8Rng;
 
-use super::decision::{INTERRUPTED, MatchResult, Round, Rounds, judge_matches, is_change};
+use super::decision::{INTERRUPTED, MatchResult, Round, Rounds, is_change, judge_matches};
 use super::duet::run_concurrently;
-use super::match_plan::{CONFIRM_SIDES, COPY, SCREEN_SIDES, Match, MatchLoad, MatchPlan, HEAD, BASE};
+use super::match_plan::{BASE, CONFIRM_SIDES, COPY, HEAD, Match, MatchLoad, MatchPlan, SCREEN_SIDES};
 use super::row_block::Readings;
 use super::{burn_ns, lives};
 use crate::part::{BlockLoad, Part, RowBlock};
@@ -57,7 +57,8 @@ pub(crate) fn run_matches(matches: &[Match], plan: &MatchPlan, progress: impl Fn
         progress("side by side: long lives");
     }
     let mut of_lives = lives::run_all(&lives).into_iter();
-    let of_blocks = matches.iter().filter(|spec| span_of(spec).is_none()).map(|spec| calibrate(spec, plan, &progress));
+    let of_blocks =
+        matches.iter().filter(|spec| span_of(spec).is_none()).map(|spec| calibrate(spec, plan, &progress));
     let mut of_blocks = run_until_decided(of_blocks.collect(), plan, &progress).into_iter();
     matches
         .iter()
@@ -94,7 +95,11 @@ pub(crate) fn count_false_alarms(
 }
 
 /// Runs rounds until every match is decided.
-fn run_until_decided(mut running: Vec<RunningMatch<'_>>, plan: &MatchPlan, progress: impl Fn(&str)) -> Vec<MatchResult> {
+fn run_until_decided(
+    mut running: Vec<RunningMatch<'_>>,
+    plan: &MatchPlan,
+    progress: impl Fn(&str),
+) -> Vec<MatchResult> {
     let policy = &plan.policy;
     let design = Design {
         comparisons: running.len(),
@@ -105,7 +110,8 @@ fn run_until_decided(mut running: Vec<RunningMatch<'_>>, plan: &MatchPlan, progr
         warms_up: false,
         until: None,
     };
-    let mut matches = MatchRunner { running: &mut running, plan, started: Instant::now(), progress: &progress };
+    let mut matches =
+        MatchRunner { running: &mut running, plan, started: Instant::now(), progress: &progress };
     let Ok(course) = screen_and_confirm(&mut matches, &design);
     let mut all = Vec::from_iter(running.into_iter().map(|one| one.rounds));
     for &index in &course.interrupted {
@@ -289,7 +295,8 @@ impl<'a> RunningMatch<'a> {
             let others = (0..sides).filter(|&other| is_duet && sides > 1 && other != side);
             let all = Vec::from_iter([side].into_iter().chain(others));
             let core = allowed_cores().last().copied().filter(|_| is_duet);
-            let answers = run_concurrently(core, &all, |side| request_block(self.spec, side, self.load, self.burn));
+            let answers =
+                run_concurrently(core, &all, |side| request_block(self.spec, side, self.load, self.burn));
             for (side, answer) in all.into_iter().zip(answers) {
                 match answer.map_err(|error| MatchResult::failed(side, &error)) {
                     Ok(readings) => drop(self.pending.insert(side, readings)),

@@ -25,13 +25,14 @@ pub(crate) use blame::{find_causes, sample_block};
 pub use block::{BLOCK_VERSION, Block, BlockSpec, PAIRED_METRICS, measure_block};
 pub use consensus_bench_load::load::burn_ns;
 pub use consensus_bench_stats::order;
-pub(crate) use decision::{QuantityVerdict, MatchResult, Rounds, decide_all};
+pub(crate) use decision::{MatchResult, QuantityVerdict, Rounds, decide_all};
 pub use error_rates::{Study, StudyPlan, study_of};
 pub use judge::{Judged, Rules, Stage, judge, shift_of, suspicious};
 pub(crate) use match_plan::{
-    COPY, GOSSIP_TIMING, Match, MatchLoad, MatchPlan, HEAD, BASE, MatchSide, SATURATING_CLIENTS, tcp_and_log_variants,
+    BASE, COPY, GOSSIP_TIMING, HEAD, Match, MatchLoad, MatchPlan, MatchSide, SATURATING_CLIENTS,
+    tcp_and_log_variants,
 };
-pub(crate) use matches::{run_matches, count_false_alarms};
+pub(crate) use matches::{count_false_alarms, run_matches};
 pub use noise::{BenchNoise, DetectedEffect, NOISE_FILE, NOISE_SCHEMA_VERSION, Noise, NoiseError};
 pub(crate) use quantity::Quantity;
 pub use quantity::row;

@@ -24,8 +24,9 @@ impl Pauses {
     pub(super) fn from_life(life: &Life) -> Pauses {
         let mut by_slice = life.pauses();
         by_slice.sort_by_key(|pause| pause.slice);
-        let longest =
-            |index: usize| by_slice[nearby_slices(index, by_slice.len())].iter().map(|pause| pause.ns).fold(0.0, f64::max);
+        let longest = |index: usize| {
+            by_slice[nearby_slices(index, by_slice.len())].iter().map(|pause| pause.ns).fold(0.0, f64::max)
+        };
         Pauses { near_ns: (0..by_slice.len()).map(longest).collect(), by_slice }
     }
 
@@ -48,8 +49,8 @@ impl Pauses {
 
     /// Returns the pauses that the other side lacks, longest first, each with the other side's pause at that point.
     pub(super) fn missing_from(&self, other: &Pauses, tolerance: f64) -> Vec<(Pause, f64)> {
-        let both =
-            (0..self.by_slice.len().min(other.by_slice.len())).map(|index| (self.by_slice[index], self.counterpart_ns(other, index)));
+        let both = (0..self.by_slice.len().min(other.by_slice.len()))
+            .map(|index| (self.by_slice[index], self.counterpart_ns(other, index)));
         let mut beyond =
             Vec::from_iter(both.filter(|(pause, there_ns)| exceeds(pause.ns, *there_ns, tolerance)));
         beyond.sort_by(|a, b| b.0.ns.total_cmp(&a.0.ns));

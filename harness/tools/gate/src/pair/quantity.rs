@@ -22,8 +22,11 @@ pub(crate) struct Quantity {
 
 impl Quantity {
     pub(crate) const CPU: Quantity = Quantity::lower_is_better("cpu_ns_per_commit", "ns");
-    pub(crate) const THROUGHPUT: Quantity =
-        Quantity { better: Better::Higher, needs_quiet: true, ..Quantity::lower_is_better("throughput_per_s", "1/s") };
+    pub(crate) const THROUGHPUT: Quantity = Quantity {
+        better: Better::Higher,
+        needs_quiet: true,
+        ..Quantity::lower_is_better("throughput_per_s", "1/s")
+    };
     pub(crate) const P50: Quantity =
         Quantity { needs_quiet: true, ..Quantity::lower_is_better("response_ns_p50", "ns") };
     /// The p99 of a block depends on a few requests.
@@ -37,8 +40,10 @@ impl Quantity {
         Quantity { tolerance: 0.1, ..Quantity::lower_is_better("unavailability_ns", "ns") };
 
     /// A pause is a single event, whose length varies with the caches.
-    pub(crate) const PAUSE: Quantity = Quantity { tolerance: 0.5, ..Quantity::lower_is_better(LONGEST_PAUSE, "ns") };
-    pub(crate) const AGED_CPU: Quantity = Quantity { tolerance: 0.15, ..Quantity::lower_is_better(AGED_COST, "ns") };
+    pub(crate) const PAUSE: Quantity =
+        Quantity { tolerance: 0.5, ..Quantity::lower_is_better(LONGEST_PAUSE, "ns") };
+    pub(crate) const AGED_CPU: Quantity =
+        Quantity { tolerance: 0.15, ..Quantity::lower_is_better(AGED_COST, "ns") };
     pub(crate) const SETTLED_HEAP: Quantity =
         Quantity { tolerance: 0.02, ..Quantity::lower_is_better(SETTLED_MEMORY, "bytes") };
     /// The quantities of a long life.

@@ -246,7 +246,8 @@ mod tests {
     fn every_kind_of_entry_is_listed() {
         let folder = tempfile::tempdir().unwrap();
         let history = history(&folder);
-        let shown = list(&history, &history.list(&Filter::default()).unwrap(), RECORDED_UNIX_MS + 5 * MINUTE_MS);
+        let shown =
+            list(&history, &history.list(&Filter::default()).unwrap(), RECORDED_UNIX_MS + 5 * MINUTE_MS);
         assert!(shown.lines().all(|line| line.chars().count() <= 140), "{shown}");
         insta::assert_snapshot!(shown);
     }
@@ -267,7 +268,11 @@ mod tests {
         let history = history(&folder);
         let show = |id: &str| {
             let id: EntryId = id.parse().unwrap();
-            entry(&history.get(id).unwrap().summary, &history.row(id).unwrap(), RECORDED_UNIX_MS + 5 * MINUTE_MS)
+            entry(
+                &history.get(id).unwrap().summary,
+                &history.row(id).unwrap(),
+                RECORDED_UNIX_MS + 5 * MINUTE_MS,
+            )
         };
         insta::assert_snapshot!(show("1"));
         let withheld = show("5");

@@ -29,8 +29,7 @@ pub(super) fn ramps(values: &[f64], changes: &[usize]) -> Vec<Ramp> {
     let values = without_outliers(values);
     let (mut ramps, mut first) = (Vec::new(), 0);
     while first < changes.len() {
-        let ramp =
-            (first + 1..=changes.len()).rev().find_map(|end| fit_ramp(&values, &ends, first..end));
+        let ramp = (first + 1..=changes.len()).rev().find_map(|end| fit_ramp(&values, &ends, first..end));
         first = ramp.as_ref().map_or(first + 1, |ramp| ramp.changes.end);
         ramps.extend(ramp);
     }
@@ -68,7 +67,8 @@ fn fit_ramp(values: &[f64], ends: &[usize], changes: Range<usize>) -> Option<Ram
     let (ramp, from, to) = pairs.map(of_ramp).min_by(|a, b| a.0.total_cmp(&b.0))?;
     // A change point may be off by a few observations, so compare with the best single step too.
     let of_step = (1..span.len()).map(|to| fit.ramp(to - 1, to).0).fold(f64::INFINITY, f64::min);
-    let of_steps: f64 = ends.windows(2).map(|level| RampFitter::new(&values[level[0]..level[1]]).squares).sum();
+    let of_steps: f64 =
+        ends.windows(2).map(|level| RampFitter::new(&values[level[0]..level[1]]).squares).sum();
     let steps = criterion(of_steps, 2.0 * changes.len() as f64 + 1.0).min(criterion(of_step, 3.0));
     let is_drift = to - from >= FEWEST_BETWEEN && ramp + MIN_BIC_MARGIN < steps;
     let (_, before, after) = fit.ramp(from, to);

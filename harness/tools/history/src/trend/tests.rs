@@ -128,7 +128,10 @@ fn times_are_kept_apart_by_machine_and_counts_are_not() {
         .map(|trend| (trend.series.metric.as_str(), trend.series.fingerprint.as_deref()))
         .collect();
     assert_eq!(machines, [(COUNT, None), (P99, Some("fast")), (P99, Some("slow"))]);
-    assert_eq!(find_trend(&trends, COUNT).changes.iter().map(|change| change.index).collect::<Vec<_>>(), [10]);
+    assert_eq!(
+        find_trend(&trends, COUNT).changes.iter().map(|change| change.index).collect::<Vec<_>>(),
+        [10]
+    );
     assert!(trends.trends[1..].iter().all(|trend| trend.changes.is_empty()));
 }
 
@@ -246,7 +249,8 @@ fn trends_are_sorted_worst_first() {
 
 #[test]
 fn rise_of_a_negative_value_is_a_positive_change() {
-    let all = AllSeries { series: vec![step_series("x", Better::Higher, -2.0, -1.0)], ..AllSeries::default() };
+    let all =
+        AllSeries { series: vec![step_series("x", Better::Higher, -2.0, -1.0)], ..AllSeries::default() };
     let trends = Trends::of(all, DEFAULT_SIGNIFICANCE);
     let change = &trends.trends[0].changes[0];
     assert_eq!((change.relative, change.direction), (Some(0.5), Direction::Better));

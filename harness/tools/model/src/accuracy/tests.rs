@@ -41,10 +41,19 @@ fn ambiguous_planted_values_are_refused_with_a_remedy() {
 #[test]
 fn a_number_outside_its_tolerance_is_wrong_unless_it_is_marked() {
     let finding = |value: Option<f64>, kind, disturbed: &[&str]| {
-        let answer = KnownAnswer { quantity: "highest rate", metric: HIGHEST_RATE, truth: Some((100.0, TIGHT_TOLERANCE)) };
+        let answer = KnownAnswer {
+            quantity: "highest rate",
+            metric: HIGHEST_RATE,
+            truth: Some((100.0, TIGHT_TOLERANCE)),
+        };
         let mut measured = value.map(|value| Number::of(&Metric::measured(HIGHEST_RATE, value, None, 5)));
         measured.iter_mut().for_each(|number| number.kind = kind);
-        AnswerCheck { answer, measured, disturbed: disturbed.iter().map(|reason| reason.to_string()).collect() }.finding()
+        AnswerCheck {
+            answer,
+            measured,
+            disturbed: disturbed.iter().map(|reason| reason.to_string()).collect(),
+        }
+        .finding()
     };
     assert_eq!(finding(Some(96.0), NumberKind::Range, &[]), Finding::Holds);
     assert_eq!(finding(Some(106.0), NumberKind::Range, &[]), Finding::Wrong);

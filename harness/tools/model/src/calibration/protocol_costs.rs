@@ -172,7 +172,8 @@ fn measure_resume(
     let pair = registration.pair(&scenario, Default::default());
     let mut medians = Vec::with_capacity(rounds);
     for _ in 0..rounds {
-        let result = measure_open(&pair, SPARSE_PER_S, SPARSE_ROUND_DURATION / 5, SPARSE_ROUND_DURATION, folder)?;
+        let result =
+            measure_open(&pair, SPARSE_PER_S, SPARSE_ROUND_DURATION / 5, SPARSE_ROUND_DURATION, folder)?;
         medians.extend(result.metric("service_ns_p50").map(|metric| metric.value));
     }
     medians.sort_by(f64::total_cmp);

@@ -112,7 +112,8 @@ impl Check {
             let rate = quantity::in_unit(bytes_per_s as f64, "bytes/s");
             say!("{name} to the next host: round trip {}, {rate}", time(round_trip_ns));
         }
-        let found: Vec<String> = survey.hosts.iter().flat_map(|(name, host)| host_problems(name, host)).collect();
+        let found: Vec<String> =
+            survey.hosts.iter().flat_map(|(name, host)| host_problems(name, host)).collect();
         if found.is_empty() {
             say!("\nNo problems were found for a cluster on these hosts.");
         } else {

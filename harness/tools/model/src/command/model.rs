@@ -296,7 +296,10 @@ mod tests {
     fn settings_are_read_or_refused_in_one_line() {
         let request: PredictionRequest = "clients=128,replicas=5,topology=wan3".parse().unwrap();
         let topology = Some(TargetNetwork::Topology("wan3".into()));
-        assert_eq!(request, PredictionRequest { load: Load::Clients(128), replicas: Some(5), place: topology });
+        assert_eq!(
+            request,
+            PredictionRequest { load: Load::Clients(128), replicas: Some(5), place: topology }
+        );
         let request: PredictionRequest = "rate=2.5e3,delay_ms=0".parse().unwrap();
         assert_eq!((request.load, request.place), (Load::Rate(2_500.0), Some(TargetNetwork::DelayMs(0.0))));
         for (text, expected) in [

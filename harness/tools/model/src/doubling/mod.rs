@@ -126,7 +126,8 @@ fn comparable_numbers(result: &ScenarioResult) -> Vec<Number> {
         is_own && metric.better != Better::Neither && key.quantity.kind != Kind::Requests
     };
     let numbers = result.metrics.iter().filter(is_judged).filter_map(|metric| result.number(&metric.name));
-    let lost = result.commands_lost().map(|lost| Number::of(&Metric::measured(COMMANDS_LOST, lost as f64, None, 1)));
+    let lost =
+        result.commands_lost().map(|lost| Number::of(&Metric::measured(COMMANDS_LOST, lost as f64, None, 1)));
     numbers.chain(lost).collect()
 }
 

@@ -279,8 +279,9 @@ pub fn predict(
         }
     }
     let simulated = changed.run(setting)?;
-    let estimate =
-        |quantity, value: f64| corrected_estimate(value, ratios.get(&quantity).map_or(&[][..], Vec::as_slice));
+    let estimate = |quantity, value: f64| {
+        corrected_estimate(value, ratios.get(&quantity).map_or(&[][..], Vec::as_slice))
+    };
     let saturated = !simulated.keeps_up.ok_or_else(|| too_short_error(setting.load))?;
     let times = simulated.steady_quantiles_ns();
     let is_offered = matches!(setting.load, Load::Rate(_)) && !saturated;

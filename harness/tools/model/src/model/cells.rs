@@ -174,7 +174,8 @@ pub fn cells(protocol: &str, results: &[ScenarioResult]) -> Vec<Measured> {
         result.protocol == protocol && result.outcome == Outcome::Completed && result.safety.checked
     });
     for result in of_protocol {
-        for (surroundings, cell) in cells_from_result(result).into_iter().filter(|(_, cell)| cell.is_usable()) {
+        for (surroundings, cell) in cells_from_result(result).into_iter().filter(|(_, cell)| cell.is_usable())
+        {
             let index = places.iter().position(|place| place.surroundings == surroundings);
             let place = match index {
                 Some(index) => &mut places[index],

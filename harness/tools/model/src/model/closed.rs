@@ -207,7 +207,10 @@ impl Predicts for CycleLaw {
             terms: self.terms.iter().copied().chain([one]).collect(),
             mean: self.lengthen_fixed_part(&self.mean, by.p50_ns, replicas),
             quantiles: self.quantiles.as_ref().map(|(p50, p99)| {
-                (self.lengthen_fixed_part(p50, by.p50_ns, replicas), self.lengthen_fixed_part(p99, by.p99_ns, replicas))
+                (
+                    self.lengthen_fixed_part(p50, by.p50_ns, replicas),
+                    self.lengthen_fixed_part(p99, by.p99_ns, replicas),
+                )
             }),
         }
     }

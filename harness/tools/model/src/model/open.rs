@@ -128,7 +128,8 @@ impl QueueLaw {
             };
             let seen: Vec<QueueLoad> = timed.iter().map(seen).collect::<Option<_>>()?;
             let fit = |quantile, of: fn(&Cell) -> Option<f64>| {
-                let rows = seen.iter().map(|load| shape.term_values(load, quantile)).collect::<Option<Vec<_>>>()?;
+                let rows =
+                    seen.iter().map(|load| shape.term_values(load, quantile)).collect::<Option<Vec<_>>>()?;
                 let values: Vec<f64> = timed.iter().filter_map(|cell| of(cell)).collect();
                 let sum = Posynomial::fit(&rows, &values, 1.0)?;
                 let squares = |(row, value): (&Vec<f64>, &f64)| (sum.at(row) / value).ln().powi(2);

@@ -139,7 +139,8 @@ impl Pattern {
                     Access::Read if read_stores => &[read, write],
                     Access::Read => &[read],
                 };
-                both_ways + phases.iter().map(|&quorum| sample_round_trip(quorum, sites, at, random)).sum::<f64>()
+                both_ways
+                    + phases.iter().map(|&quorum| sample_round_trip(quorum, sites, at, random)).sum::<f64>()
             }
             Pattern::Agreement { prepare, commit, reply } => {
                 let asked = sites.client_delay_ns(at);
@@ -147,7 +148,8 @@ impl Pattern {
                     (0..sites.links.len()).map(|to| asked + sites.sample_delay_ns(at, to, random)).collect();
                 let prepared = sample_exchange(prepare, &reported, Some(at), sites, random);
                 let committed = sample_exchange(commit, &prepared, None, sites, random);
-                let answered = committed.iter().enumerate().map(|(from, time)| time + sites.client_delay_ns(from));
+                let answered =
+                    committed.iter().enumerate().map(|(from, time)| time + sites.client_delay_ns(from));
                 kth_smallest(reply, answered.collect())
             }
         }
@@ -156,8 +158,8 @@ impl Pattern {
     /// Returns the median and the 99th percentile of a write. The leader is the replica nearest to the clients. Without
     /// a leader, every replica coordinates in turn.
     fn write_latency(&self, sites: &Sites, seed: u64) -> Move {
-        let nearest =
-            (0..sites.links.len()).min_by(|&a, &b| sites.client_delay_ns(a).total_cmp(&sites.client_delay_ns(b)));
+        let nearest = (0..sites.links.len())
+            .min_by(|&a, &b| sites.client_delay_ns(a).total_cmp(&sites.client_delay_ns(b)));
         let at: Vec<usize> = match self {
             Pattern::Register { .. } => (0..sites.links.len()).collect(),
             Pattern::Leader { .. } | Pattern::Agreement { .. } => nearest.into_iter().collect(),

@@ -209,13 +209,22 @@ fn quorum_tunables(protocol: &Descriptor) -> Result<(&'static Tunable, &'static 
 }
 
 /// Returns the read and write quorums that the protocol reports, or for a log its election and commit quorums.
-fn quorum_sizes(protocol: &Descriptor, settings: &Settings, replicas: usize) -> Result<(usize, usize), LaunchError> {
+fn quorum_sizes(
+    protocol: &Descriptor,
+    settings: &Settings,
+    replicas: usize,
+) -> Result<(usize, usize), LaunchError> {
     let quorums = (protocol.quorums)(replicas, settings)?;
     let of = |first: &str, second: &str| quorums.get(first).or(quorums.get(second)).copied().unwrap_or(0);
     Ok((of("read", "election"), of("write", "commit")))
 }
 
-fn evaluate_quorums(pattern: Pattern, (read, write): (usize, usize), sites: &Sites, wishes: &Wishes) -> Choice {
+fn evaluate_quorums(
+    pattern: Pattern,
+    (read, write): (usize, usize),
+    sites: &Sites,
+    wishes: &Wishes,
+) -> Choice {
     let n = wishes.replicas;
     let at: Vec<usize> = match (pattern, wishes.leader) {
         (Pattern::Leader { .. }, Some(leader)) => vec![leader],

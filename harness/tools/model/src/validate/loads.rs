@@ -60,7 +60,9 @@ impl Load {
     /// throughput of an open loop is not compared, because below saturation it equals the offered rate.
     pub fn aim(&self, quantity: Quantity) -> Option<f64> {
         match (quantity, self.loop_kind()) {
-            (Quantity::Throughput | Quantity::PerCpuSecond, LoopKind::Closed { .. }) => Some(MAX_THROUGHPUT_ERROR),
+            (Quantity::Throughput | Quantity::PerCpuSecond, LoopKind::Closed { .. }) => {
+                Some(MAX_THROUGHPUT_ERROR)
+            }
             (Quantity::P50, _) => Some(MAX_P50_ERROR),
             (Quantity::P99, _) => Some(MAX_P99_ERROR),
             (Quantity::Throughput | Quantity::PerCpuSecond | Quantity::Recovery, _) => None,

@@ -113,7 +113,8 @@ fn closed_block(
 ) -> Result<BlockValues, RunError> {
     let pair = registration.pair(scenario, Default::default());
     let closed = launch_serving(&pair, scenario, folder)?;
-    let probe = BlockShape::round(clients, (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS));
+    let probe =
+        BlockShape::round(clients, (clients as u64 * PROBE_COMMANDS_PER_CLIENT).max(MIN_PROBE_COMMANDS));
     let block =
         measure_closed(&closed, probe.sized_to(&closed, Duration::from_secs_f64(effort.block_s), 2)?)?;
     require_safe(&closed.check()?)?;

@@ -29,7 +29,10 @@ const OBSERVATION_S: f64 = 5.0;
 
 /// Checks that a protocol can be simulated, and then that its costs were measured. The order matters, because a
 /// protocol without virtual time has no costs either.
-pub(super) fn check_can_simulate(registration: &Registration, calibration: &Calibration) -> Result<(), RunError> {
+pub(super) fn check_can_simulate(
+    registration: &Registration,
+    calibration: &Calibration,
+) -> Result<(), RunError> {
     registration.simulates()?;
     calibration.of(&registration.name)?;
     Ok(())
@@ -47,7 +50,8 @@ pub(super) fn run(
     let registration = core.unwrap_or(real);
     let mut slowness: Vec<f64> = blocks.iter().map(|block| block.slowness).collect();
     let slowness = median(&mut slowness).unwrap_or(1.0);
-    let flushes: Vec<u64> = blocks.iter().flat_map(|block| &block.flushes).flat_map(representative_times).collect();
+    let flushes: Vec<u64> =
+        blocks.iter().flat_map(|block| &block.flushes).flat_map(representative_times).collect();
     let lateness = calibration.machine_times.hand_over.longer(slowness);
     let start = |seed: u64| {
         let mut spec = simulation_spec(registration, load, calibration, (seed, slowness))?;

@@ -58,9 +58,14 @@ fn summary(validation: &Validation) -> Vec<String> {
         validation.effort.blocks, validation.effort.block_s
     )];
     lines.extend(validation.loads.iter().map(|(name, about)| format!("{name}: {about}.")));
-    lines.extend(validation.not_compared.iter().map(|(what, reason)| format!("{what}: not compared: {reason}")));
     lines.extend(
-        validation.calibration_disturbed.iter().map(|reason| format!("the calibration was disturbed: {reason}")),
+        validation.not_compared.iter().map(|(what, reason)| format!("{what}: not compared: {reason}")),
+    );
+    lines.extend(
+        validation
+            .calibration_disturbed
+            .iter()
+            .map(|reason| format!("the calibration was disturbed: {reason}")),
     );
     lines
 }

@@ -62,13 +62,23 @@ fn the_innermost_function_that_is_known_decides_the_kind() {
     let logic = in_a_replica(&[raft.clone(), adapter.clone()]);
     assert_eq!(owner_of(&logic), expected_owner(Kind::ProtocolLogic, "raft", "raft/src/raft.rs: step"));
     let encoding = in_a_replica(&[copied.clone(), encoder.clone(), raft.clone()]);
-    assert_eq!(owner_of(&encoding), expected_owner(Kind::Encoding, "protobuf", "protobuf/src/stream.rs: write_to"));
+    assert_eq!(
+        owner_of(&encoding),
+        expected_owner(Kind::Encoding, "protobuf", "protobuf/src/stream.rs: write_to")
+    );
     // Allocation is its own kind of work, but it is attributed to the caller, which could change it.
     let allocation = in_a_replica(&[copied, grown, vec, encoder, raft]);
-    assert_eq!(owner_of(&allocation), expected_owner(Kind::Allocation, "protobuf", "protobuf/src/stream.rs: write_to"));
+    assert_eq!(
+        owner_of(&allocation),
+        expected_owner(Kind::Allocation, "protobuf", "protobuf/src/stream.rs: write_to")
+    );
     assert_eq!(
         owner_of(&in_a_replica(&[])),
-        expected_owner(Kind::Runtime, "protocol-core", "protocol-core/src/replica_cluster/driver.rs: Driver::run")
+        expected_owner(
+            Kind::Runtime,
+            "protocol-core",
+            "protocol-core/src/replica_cluster/driver.rs: Driver::run"
+        )
     );
 }
 
@@ -126,7 +136,10 @@ fn unlisted_library_takes_its_callers_kind_unless_polled_directly() {
 #[test]
 fn a_stack_without_names_is_unknown_and_says_so() {
     assert_eq!(owner_of(&stack(&[], 1)), expected_owner(Kind::Unknown, NO_CRATE, NO_CRATE));
-    assert_eq!(owner_of(&stack(&[("", ""), ("clone3", "")], 1)), expected_owner(Kind::Unknown, NO_CRATE, "clone3"));
+    assert_eq!(
+        owner_of(&stack(&[("", ""), ("clone3", "")], 1)),
+        expected_owner(Kind::Unknown, NO_CRATE, "clone3")
+    );
 }
 
 fn samples() -> Samples {

@@ -10,7 +10,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::ticks::Tick;
-use super::{Lines, Symbolizer, Stack};
+use super::{Lines, Stack, Symbolizer};
 
 /// A kind of event that is counted in addition to CPU time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]

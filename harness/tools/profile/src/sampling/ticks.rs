@@ -87,8 +87,11 @@ mod system {
             drop(backtrace::Backtrace::new_unresolved());
             let program = std::env::current_exe().unwrap_or_default();
             let program = program.to_string_lossy();
-            let parts =
-                [(&UNWINDER_CODE, "libgcc_s", "r-x"), (&PROGRAM_CODE, &*program, "r-x"), (&PROGRAM_IMAGE, &*program, "r")];
+            let parts = [
+                (&UNWINDER_CODE, "libgcc_s", "r-x"),
+                (&PROGRAM_CODE, &*program, "r-x"),
+                (&PROGRAM_IMAGE, &*program, "r"),
+            ];
             for (place, file, permissions) in parts {
                 let [from, to] = mapped_range(file, permissions);
                 place[0].store(from, SeqCst);
@@ -180,7 +183,8 @@ mod system {
         let mut stack = [0_usize; HEADER_WORDS + MAX_FRAMES];
         // A thread inside the C library may be taking the unwinder's lock, so find its callers by scanning the stack
         // instead.
-        let mut length = if is_within(&LOCKING_LIBC_CODE, at) { 0 } else { trace(&mut stack[HEADER_WORDS..]) };
+        let mut length =
+            if is_within(&LOCKING_LIBC_CODE, at) { 0 } else { trace(&mut stack[HEADER_WORDS..]) };
         if stack[HEADER_WORDS..HEADER_WORDS + length]
             .iter()
             .position(|address| *address == at)
@@ -194,7 +198,9 @@ mod system {
         }
         (stack[0], stack[1]) = (length, at);
         // SAFETY: the buffer has room for a name, and a thread may query its own name.
-        unsafe { libc::pthread_getname_np(libc::pthread_self(), stack[2..].as_mut_ptr().cast(), THREAD_NAME_BYTES) };
+        unsafe {
+            libc::pthread_getname_np(libc::pthread_self(), stack[2..].as_mut_ptr().cast(), THREAD_NAME_BYTES)
+        };
         let size = HEADER_WORDS + length;
         let from = USED_WORDS.fetch_add(size, SeqCst);
         if from + size <= BUFFER_WORDS {
@@ -230,7 +236,7 @@ mod system {
         use std::ffi::c_void;
         use std::ptr::null_mut;
 
-        use super::{PROGRAM_IMAGE, PROGRAM_CODE, is_within};
+        use super::{PROGRAM_CODE, PROGRAM_IMAGE, is_within};
 
         /// The number of stack words that are scanned. A hash function may keep kilobytes on the stack.
         const SCANNED_WORDS: usize = 2048;
@@ -301,8 +307,8 @@ mod system {
         /// Copies memory starting at `from`, and returns the number of words copied. It uses a system call, because the
         /// stack may end earlier and reading beyond it would crash the process.
         fn copy_memory(from: usize, words: &mut [usize; SCANNED_WORDS]) -> usize {
-            let mut parts =
-                [libc::iovec { iov_base: null_mut(), iov_len: 0 }; size_of::<[usize; SCANNED_WORDS]>() / PAGE_BYTES + 1];
+            let mut parts = [libc::iovec { iov_base: null_mut(), iov_len: 0 };
+                size_of::<[usize; SCANNED_WORDS]>() / PAGE_BYTES + 1];
             let (mut at, end) = (from, from.saturating_add(size_of_val(words)));
             for part in &mut parts {
                 // Split at page boundaries, because unmapped memory always begins at one.
@@ -329,7 +335,9 @@ mod system {
             let [first, second, distance @ ..] = bytes;
             let target = next.wrapping_add_signed(i32::from_le_bytes(distance) as isize);
             let called = match [first, second] {
-                CALL_BY_TABLE if target.is_multiple_of(align_of::<usize>()) && is_within(&PROGRAM_IMAGE, target) => {
+                CALL_BY_TABLE
+                    if target.is_multiple_of(align_of::<usize>()) && is_within(&PROGRAM_IMAGE, target) =>
+                {
                     // SAFETY: this is an aligned word within the program's image, which the call instruction itself
                     // reads.
                     Some(unsafe { std::ptr::read_volatile(target as *const usize) })
@@ -433,8 +441,10 @@ mod system {
     fn mapped_range(file: &str, permissions: &str) -> [usize; 2] {
         let maps = std::fs::read_to_string("/proc/self/maps").unwrap_or_default();
         let permissions = format!(" {permissions}");
-        let parts =
-            maps.lines().filter(|line| line.contains(&permissions) && line.contains(file)).filter_map(|line| {
+        let parts = maps
+            .lines()
+            .filter(|line| line.contains(&permissions) && line.contains(file))
+            .filter_map(|line| {
                 let (from, to) = line.split_whitespace().next()?.split_once('-')?;
                 Some([usize::from_str_radix(from, 16).ok()?, usize::from_str_radix(to, 16).ok()?])
             });

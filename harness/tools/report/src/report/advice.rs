@@ -23,8 +23,7 @@ pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
     };
     let links = LinkTargets { cards, profiled: !material.profiles.is_empty() };
     let defects = Vec::from_iter(advice.symptoms.iter().filter(|one| is_defect(one)));
-    let item =
-        |one: &Recommendation| html! { li data-protocol=(one.protocol) { (render_recommendation(one, &links)) } };
+    let item = |one: &Recommendation| html! { li data-protocol=(one.protocol) { (render_recommendation(one, &links)) } };
     let (measured, unconfirmed): (Vec<_>, Vec<_>) =
         advice.recommendations.iter().partition(|one| is_measured(one));
     let (first, more) = measured.split_at(MAX_EXPANDED.min(measured.len()));

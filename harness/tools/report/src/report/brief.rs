@@ -165,8 +165,9 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
     let held_back = |one: &'a Row| Some((one.protocol.as_str(), held_back(one.throttled_share()?)));
     let missing = |one: &&'a Row| Some((one.protocol.as_str(), missing_numbers(one)?));
     let said = rows.shown().filter_map(held_back).chain(rows.all.iter().filter_map(missing));
-    notes
-        .extend(merge_reasons(said).into_iter().map(|(names, reason)| format!("{}: {reason}", names.join(", "))));
+    notes.extend(
+        merge_reasons(said).into_iter().map(|(names, reason)| format!("{}: {reason}", names.join(", "))),
+    );
     notes.extend(rows.reuses_scenario_name().then(|| OTHER_WORK.into()));
     notes
 }

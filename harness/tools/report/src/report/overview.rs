@@ -260,8 +260,8 @@ pub(super) fn protocols(material: &Material, story: &Story, looks: &Looks) -> Ma
             (caveat_list("✗ failed", "bad", &one.failed_in))
             (caveat_list("not measured", "muted", &one.not_measured_in))
         });
-        let targets =
-            Cell::default().on_page(html! { ul.targets { @for held in &one.targets.0 { (target_item(held)) } } });
+        let targets = Cell::default()
+            .on_page(html! { ul.targets { @for held in &one.targets.0 { (target_item(held)) } } });
         table.add_row_of(Some(&one.protocol), [name, verdict, targets]);
     }
     table.html()

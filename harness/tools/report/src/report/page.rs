@@ -17,8 +17,7 @@ const STYLE: &str = include_str!("report.css");
 const SCRIPT: &str = include_str!("report.js");
 
 /// The Content Security Policy, which allows only resources embedded in the page.
-const CONTENT_SECURITY_POLICY: &str =
-    "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; \
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:; \
                       frame-src data:";
 
 /// The number of charts at the top of the page.
@@ -74,8 +73,16 @@ pub fn compare_page(a: &Material, b: &Material, comparison: &Comparison) -> Stri
             section("exact", "Exact changes", compared::exact_changes(comparison)),
             section("measured", "Measured changes", compared::measured_changes(comparison)),
             section("manifest", "What else differs between the runs", compared::manifest_differences(a, b)),
-            section("charts", "Charts, A beside B", figures::side_by_side(&cards_a, &cards_b, &looks, detail)),
-            section(charts::ids::PROFILE, PROFILE_TITLE, profiles::comparison_section(a, b, &profiled, detail.profiles)),
+            section(
+                "charts",
+                "Charts, A beside B",
+                figures::side_by_side(&cards_a, &cards_b, &looks, detail),
+            ),
+            section(
+                charts::ids::PROFILE,
+                PROFILE_TITLE,
+                profiles::comparison_section(a, b, &profiled, detail.profiles),
+            ),
         ];
         let title = format!("consensus-bench: {} against {}", comparison.a, comparison.b);
         document(&title, compared::heading(a, b), &sections, &looks)

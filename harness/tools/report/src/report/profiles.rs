@@ -126,7 +126,8 @@ fn change_table(difference: &Difference) -> Table {
         .with_rows(difference.total.iter().map(|total| row("all of it", total, measured)))
         .with_rows(largest_changes(&difference.kinds).map(|change| row(&change.of, change, measured)))
         .with_rows(
-            largest_changes(&difference.crates).map(|change| row(&format!("crate {}", change.of), change, measured)),
+            largest_changes(&difference.crates)
+                .map(|change| row(&format!("crate {}", change.of), change, measured)),
         )
 }
 

@@ -19,7 +19,7 @@ mod steps;
 mod targets;
 
 use boards::BoardBuilder;
-pub(super) use disagreements::{disagreements, describe_lowered_rates};
+pub(super) use disagreements::{describe_lowered_rates, disagreements};
 pub(crate) use families::families_among;
 pub use families::{Family, families, family_table};
 #[doc(hidden)]
@@ -334,7 +334,9 @@ fn protocol_story(material: &Material, protocol: &str, boards: Vec<&Board>) -> P
         interrupted_in: named(&|result| {
             (result.outcome == Outcome::Interrupted).then(|| result.scenario.name.clone())
         }),
-        failed_in: named(&|result| Some(matrix::no_numbers_reason(result).filter(|found| found.failed)?.reason)),
+        failed_in: named(&|result| {
+            Some(matrix::no_numbers_reason(result).filter(|found| found.failed)?.reason)
+        }),
         not_measured_in: named(&|result| {
             Some(matrix::no_numbers_reason(result).filter(|found| !found.failed)?.reason)
         }),

@@ -13,8 +13,8 @@ use consensus_bench_table::{quantity, wrapped};
 
 use super::material::{Material, Rows};
 use super::story::{
-    Board, Group, ProtocolStory, Story, documented_losses, families, family_table, describe_conditions, describe_lowered_rates,
-    durable_and_long_life_table, step_in_words,
+    Board, Group, ProtocolStory, Story, describe_conditions, describe_lowered_rates, documented_losses,
+    durable_and_long_life_table, families, family_table, step_in_words,
 };
 
 /// The width of the summary.
@@ -93,11 +93,19 @@ fn family_lines(material: &Material, story: &Story, paint: &Painter) -> Vec<Stri
     let (tables, sources): (Vec<_>, Vec<_>) =
         [family_table(&families)].into_iter().chain(durable_and_long_life_table(&families)).unzip();
     let mut lines = Vec::from_iter(tables.into_iter().map(|table| table.compact().terminal()));
-    let sentences =
-        sources.iter().map(|source| format!("{}.", capitalised(source))).chain(describe_conditions(&families));
-    let notes = [Vec::from_iter(sentences).join(" "), describe_lowered_rates(material, &families).unwrap_or_default()];
+    let sentences = sources
+        .iter()
+        .map(|source| format!("{}.", capitalised(source)))
+        .chain(describe_conditions(&families));
+    let notes = [
+        Vec::from_iter(sentences).join(" "),
+        describe_lowered_rates(material, &families).unwrap_or_default(),
+    ];
     lines.extend(
-        notes.iter().filter(|note| !note.is_empty()).flat_map(|note| wrapped(&printable(note), " ", FAMILY_TABLE_WIDTH)),
+        notes
+            .iter()
+            .filter(|note| !note.is_empty())
+            .flat_map(|note| wrapped(&printable(note), " ", FAMILY_TABLE_WIDTH)),
     );
     lines.extend(crash_sparklines(material, paint).into_iter().filter(|line| !line.is_empty()));
     // The tables already mark disturbed results. Protocols that are not in the tables are listed only if they failed,
@@ -123,7 +131,11 @@ fn family_lines(material: &Material, story: &Story, paint: &Painter) -> Vec<Stri
         }
         for step in &family.steps {
             let (change, command) = step_in_words(material, step);
-            lines.extend(wrapped(&printable(&format!("{}: {change}", family.protocol)), "  ", FAMILY_TABLE_WIDTH));
+            lines.extend(wrapped(
+                &printable(&format!("{}: {change}", family.protocol)),
+                "  ",
+                FAMILY_TABLE_WIDTH,
+            ));
             proof = proof.or(command);
         }
     }
@@ -216,7 +228,11 @@ fn crash_sparklines(material: &Material, paint: &Painter) -> Vec<String> {
             lines.push(format!("  {:<wide$} {}▲", "", " ".repeat(at)));
             marked = true;
         }
-        lines.push(format!("  {:<wide$} {}", truncate(&rows.name_of(result), wide), sparkline(&commits, SPARKLINE_WIDTH)));
+        lines.push(format!(
+            "  {:<wide$} {}",
+            truncate(&rows.name_of(result), wide),
+            sparkline(&commits, SPARKLINE_WIDTH)
+        ));
     }
     lines
 }
@@ -354,7 +370,8 @@ fn truncate(text: &str, most: usize) -> String {
 
 /// Wraps text into indented lines of at most [`SUMMARY_WIDTH`] characters. Longer words are truncated.
 fn wrap_paragraph(text: &str, indent: usize) -> Vec<String> {
-    let words: Vec<String> = text.split_whitespace().map(|word| truncate(word, SUMMARY_WIDTH - indent - 2)).collect();
+    let words: Vec<String> =
+        text.split_whitespace().map(|word| truncate(word, SUMMARY_WIDTH - indent - 2)).collect();
     if words.is_empty() { Vec::new() } else { wrapped(&words.join(" "), &" ".repeat(indent), SUMMARY_WIDTH) }
 }
 

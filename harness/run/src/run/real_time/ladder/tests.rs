@@ -57,7 +57,12 @@ impl Queue {
     }
 }
 
-fn climb(limits: KneeSearch, target: Target, seed: u64, mut probe: impl FnMut(PlannedProbe, u64) -> Probe) -> Ladder {
+fn climb(
+    limits: KneeSearch,
+    target: Target,
+    seed: u64,
+    mut probe: impl FnMut(PlannedProbe, u64) -> Probe,
+) -> Ladder {
     let mut ladder = Ladder::new(limits, target, seed);
     while let Some(step) = ladder.next() {
         assert!(step.rate_per_s <= limits.highest_per_s && ladder.probes_so_far() < 150, "{step:?}");
@@ -109,7 +114,8 @@ fn network_delay_is_not_mistaken_for_a_backlog() {
 
 #[test]
 fn a_tight_target_ends_the_ladder_below_the_capacity() {
-    let (queue, target) = (Queue::with_capacity(10_000.0), Target { response_p99_ms: 1.0, ..Target::default() });
+    let (queue, target) =
+        (Queue::with_capacity(10_000.0), Target { response_p99_ms: 1.0, ..Target::default() });
     let ladder = climb(QUICK, target, 1, |step, seed| queue.probe(step, seed));
     let (held, broke) = (highest(&ladder), ladder.knee().broke_at_per_s.unwrap());
     assert!((4_000.0..8_000.0).contains(&held) && broke <= 1.03 * held, "{held} to {broke}");
@@ -128,8 +134,8 @@ fn single_stalls_change_nothing() {
 #[test]
 fn only_a_slightly_lower_capacity_overrules_a_passed_rate() {
     let rung = |rate_per_s, capacity| {
-        let probe =
-            Queue::with_capacity(capacity).probe(PlannedProbe { rate_per_s, duration_s: QUICK.probe_s, begins_round: false }, 1);
+        let probe = Queue::with_capacity(capacity)
+            .probe(PlannedProbe { rate_per_s, duration_s: QUICK.probe_s, begins_round: false }, 1);
         Rung { rate_per_s, confirming: false, probes: vec![probe] }
     };
     for (overloaded, holds) in [(9_850.0, false), (9_200.0, true)] {
@@ -149,7 +155,8 @@ fn slow_machine_causes_a_retry_or_a_disturbed_result() {
         climb(QUICK, Target::default(), 1, |step, seed| {
             let confirms = step.duration_s == QUICK.confirm_s;
             confirming += usize::from(confirms && step.begins_round);
-            Queue::with_capacity(if confirms && confirming <= rungs { 8_300.0 } else { 10_000.0 }).probe(step, seed)
+            Queue::with_capacity(if confirms && confirming <= rungs { 8_300.0 } else { 10_000.0 })
+                .probe(step, seed)
         })
     };
     let (passing, lasting) = (slow_for(1), slow_for(usize::MAX));
@@ -186,7 +193,8 @@ fn external_limit_is_named_and_gives_no_saturated_cpu_time() {
     let slow_generator = climb_with_queue(QUICK, Queue { sending_s: 1e-4, ..Queue::with_capacity(1e6) }, 1);
     assert_eq!((slow_generator.knee().limit, slow_generator.saturated_cpu()), (KneeLimit::Generator, None));
     assert!((9_500.0..=10_000.0).contains(&highest(&slow_generator)));
-    let capped = climb_with_queue(KneeSearch { highest_per_s: 12_345.6, ..QUICK }, Queue::with_capacity(1e6), 1);
+    let capped =
+        climb_with_queue(KneeSearch { highest_per_s: 12_345.6, ..QUICK }, Queue::with_capacity(1e6), 1);
     assert_eq!((capped.knee().limit, capped.saturated_cpu()), (KneeLimit::HighestRate, None));
     assert_eq!(highest(&capped), 12_345.6);
 }

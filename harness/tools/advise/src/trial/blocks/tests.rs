@@ -59,7 +59,8 @@ fn too_few_undisturbed_rounds_decide_nothing() {
         assert_eq!(judge(&blocks).verdict, Verdict::Undecided);
     }
     assert_eq!(judge(&with_failing_base(linger_blocks(6, 4))).verdict, Verdict::Better);
-    let of_p99 = Trial { target: "p99<1ms".parse().ok(), ..trial(Order::Total, open_loop_scenario(), Goal::MinP99) };
+    let of_p99 =
+        Trial { target: "p99<1ms".parse().ok(), ..trial(Order::Total, open_loop_scenario(), Goal::MinP99) };
     assert!(matches!(linger_blocks(6, 0).judge(&of_p99, None).verdict, Verdict::Refused { .. }));
     assert_eq!(linger_blocks(0, 6).judge(&of_p99, None).verdict, Verdict::Undecided);
     let violation = linger_blocks(0, 6).judge(&of_p99, Some("unsafe".into()));
@@ -77,11 +78,18 @@ fn disturbed_rounds_are_replaced_while_an_interval_is_in_reach() {
         (4, 11, false),
         (0, 8, false),
     ] {
-        assert_eq!(linger_blocks(undisturbed, disturbed).wants_round(8), is_wanted, "{undisturbed} {disturbed}");
+        assert_eq!(
+            linger_blocks(undisturbed, disturbed).wants_round(8),
+            is_wanted,
+            "{undisturbed} {disturbed}"
+        );
     }
     assert!(!linger_blocks(4, 0).wants_round(4), "nobody asked for an interval");
     let is_hopeless = |blocks: Blocks| blocks.is_hopeless("cpu_ns_per_commit");
-    assert_eq!([linger_blocks(0, 2), linger_blocks(0, 3), linger_blocks(1, 3)].map(is_hopeless), [false, true, false]);
+    assert_eq!(
+        [linger_blocks(0, 2), linger_blocks(0, 3), linger_blocks(1, 3)].map(is_hopeless),
+        [false, true, false]
+    );
 }
 
 #[test]

@@ -57,7 +57,10 @@ fn write_then_read(shown: &str) -> String {
 #[test]
 fn equal_values_are_equal_however_they_are_written() {
     for one in ["1", "\"1\"", "1.0", "1e0"] {
-        assert_verdict(&write_then_read(&format!(",\"value\":{one}")), Safe("the answers to 2 operations on 1 register"));
+        assert_verdict(
+            &write_then_read(&format!(",\"value\":{one}")),
+            Safe("the answers to 2 operations on 1 register"),
+        );
     }
     assert_verdict(&write_then_read(",\"value\":\"one\""), Unsafe("returned one, which was never written"));
     assert_verdict(
@@ -87,7 +90,10 @@ fn json_is_read_in_lines_in_a_list_and_over_several_lines() {
     for text in [&lines, &list, &spread] {
         assert_verdict(text, Safe("to 2 operations"));
     }
-    assert_verdict(&list[..list.len() - 1], Refused("line 1 is damaged or truncated: the text ends within a list"));
+    assert_verdict(
+        &list[..list.len() - 1],
+        Refused("line 1 is damaged or truncated: the text ends within a list"),
+    );
     assert_verdict(&spread[..spread.len() - 3], Refused("line 18 is damaged or truncated"));
 }
 
@@ -112,7 +118,10 @@ fn history_without_usable_reads_is_unchecked() {
         Unchecked("no successful transaction read anything"),
     );
     assert_verdict("{:type :ok, :f :txn, :process 0}", Unchecked("line 1 has no `value`"));
-    assert_verdict("0 :invoke :cas 5\n0 :ok :cas 5", Unchecked("has to be [old, new], and in line 1 it is not"));
+    assert_verdict(
+        "0 :invoke :cas 5\n0 :ok :cas 5",
+        Unchecked("has to be [old, new], and in line 1 it is not"),
+    );
 }
 
 #[test]
@@ -134,7 +143,11 @@ fn initial_register_value_is_inferred_or_given() {
     assert_verdict_with(&with("nil"), late, Unsafe("not linearizable"));
     let unknown = "0 :invoke :read [x nil]\n0 :ok :read [x 77]\n0 :invoke :write [x 1]\n0 :ok :write [x 1]\n";
     assert_verdict(unknown, Safe("if at first register x held 77"));
-    assert_verdict_with(&with("0"), unknown, Unsafe("the read invoked in line 1 returned 77, which was never written"));
+    assert_verdict_with(
+        &with("0"),
+        unknown,
+        Unsafe("the read invoked in line 1 returned 77, which was never written"),
+    );
     assert_verdict("0 :invoke :read nil\n0 :ok :read nil", Unchecked("the operations read"));
 }
 
@@ -142,7 +155,10 @@ fn initial_register_value_is_inferred_or_given() {
 fn a_lock_may_be_held_at_first() {
     let entries = "0 :invoke :release nil\n0 :ok :release nil\n1 :invoke :acquire nil\n1 :ok :acquire nil\n";
     assert_verdict(entries, Safe("safe (linearizable, if at first the lock was held)"));
-    assert_verdict(&format!("{entries}{entries}{entries}").replacen("0 :", "2 :", 2), Safe("the lock was held"));
+    assert_verdict(
+        &format!("{entries}{entries}{entries}").replacen("0 :", "2 :", 2),
+        Safe("the lock was held"),
+    );
     assert_verdict(
         &format!("{entries}0 :invoke :acquire nil\n0 :ok :acquire nil"),
         Unsafe("`release`, invoked in line 1"),
@@ -174,8 +190,14 @@ fn response_without_a_value_is_nil_or_unchecked() {
         ])
     };
     assert_verdict(&with("", ",\"value\":1"), Safe("safe (linearizable):"));
-    assert_verdict(&with(",\"value\":null", ""), Unchecked("the answer to the read of line 5 has no `value`"));
-    assert_verdict(&with(",\"value\":null", ",\"value\":null"), Unsafe("nothing came back, which it held before 1"));
+    assert_verdict(
+        &with(",\"value\":null", ""),
+        Unchecked("the answer to the read of line 5 has no `value`"),
+    );
+    assert_verdict(
+        &with(",\"value\":null", ",\"value\":null"),
+        Unsafe("nothing came back, which it held before 1"),
+    );
 }
 
 #[test]
@@ -190,7 +212,10 @@ fn version_prefixes_are_stripped_from_values() {
         assert_verdict(&of(key, end, 4), Safe("1 register"));
         assert_verdict(&of(key, end, 3), Unsafe(name));
     }
-    assert_verdict(&write_then_read(",\"value\":{\"version\":1,\"value\":1}"), Unchecked("different notations"));
+    assert_verdict(
+        &write_then_read(",\"value\":{\"version\":1,\"value\":1}"),
+        Unchecked("different notations"),
+    );
 }
 
 #[test]
@@ -238,7 +263,10 @@ fn times_are_dates_or_numbers_and_all_entries_have_one() {
     let date = ["00.1Z", "00.3Z", "00.5Z", "00.6Z", "00.35Z", "00.4Z"]
         .map(|second| format!("\"2026-12-23T18:00:{second}\""));
     assert_verdict(&history_with_times(date.each_ref().map(String::as_str)), Safe(""));
-    assert_verdict(&history_with_times(["100", "300", "500", "600", "350", ""]), Refused("line 6 has no `time`, but other entries do"));
+    assert_verdict(
+        &history_with_times(["100", "300", "500", "600", "350", ""]),
+        Refused("line 6 has no `time`, but other entries do"),
+    );
     assert_verdict(
         &history_with_times(["100", "300", "500", "600", "350", "\"late\""]),
         Refused("line 6: its `time` is neither a number nor a date"),
@@ -258,7 +286,8 @@ fn times_are_dates_or_numbers_and_all_entries_have_one() {
     ];
     let imported = parse_with(
         Path::new("history"),
-        &history_with_times(epoch).replace("\"value\":1,\"time\":1651553369714", "\"value\":2,\"time\":1651553369714"),
+        &history_with_times(epoch)
+            .replace("\"value\":1,\"time\":1651553369714", "\"value\":2,\"time\":1651553369714"),
         &in_ms,
     )
     .unwrap();
@@ -313,7 +342,10 @@ fn operations_with_equal_timestamps_overlap() {
         Unsafe("each replaced"),
     );
     // Times in seconds that are read as nanoseconds do not become ties.
-    assert_verdict(&history_with_times(["0.1", "0.2", "0.3", "0.4", "0.5", "0.6"]), Unsafe("each replaced the other"));
+    assert_verdict(
+        &history_with_times(["0.1", "0.2", "0.3", "0.4", "0.5", "0.6"]),
+        Unsafe("each replaced the other"),
+    );
     let timed = |entries: &[(u32, &str, &str, &str, u32)]| {
         let line = |(process, kind, what, value, time): &(u32, &str, &str, &str, u32)| {
             format!("{{:process {process} :type :{kind} :f :{what} :value {value} :time {time}}}\n")
@@ -380,7 +412,10 @@ fn the_text_of_an_error_may_have_several_lines() {
     for damaged in ["2 :invo", "2", ":ok :read 3"] {
         assert_verdict(&with(":info", damaged), Refused("line 5 is damaged or truncated"));
     }
-    assert_verdict("0 :invoke :write 3\nChannel closed\n0 :ok :write 3", Refused("line 2 is damaged or truncated"));
+    assert_verdict(
+        "0 :invoke :write 3\nChannel closed\n0 :ok :write 3",
+        Refused("line 2 is damaged or truncated"),
+    );
 }
 
 #[test]

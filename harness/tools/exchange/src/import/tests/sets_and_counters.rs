@@ -1,7 +1,7 @@
 //! Tests that every read of a set or a counter is checked.
 
 use super::histories::Expected::{Safe, Unchecked, Unsafe};
-use super::histories::{options, assert_verdict, assert_verdict_with};
+use super::histories::{assert_verdict, assert_verdict_with, options};
 use super::*;
 
 /// Builds a sequential history. Each operation is `process operation value`, optionally preceded by `final`, `info` or
@@ -26,8 +26,14 @@ fn any_read_of_a_set_can_invent_an_element() {
     assert_verdict(&with("1 read [1]"), Safe("safe (nothing was lost or invented):"));
     assert_verdict(&with("1 read [1 99]"), Unsafe("that were never added, in the read in line 5: 99"));
     assert_verdict(&with("1 read [1 3]"), Unsafe("that were never added, in the read in line 5: 3 (line 3)"));
-    assert_verdict(&with("1 read [1 2]"), Unsafe("that were added only later, in the read in line 5: 2 (line 7)"));
-    assert_verdict(&with("1 read [1 1]"), Unsafe("more often than they were added, in the read in line 5: 1 (line 1)"));
+    assert_verdict(
+        &with("1 read [1 2]"),
+        Unsafe("that were added only later, in the read in line 5: 2 (line 7)"),
+    );
+    assert_verdict(
+        &with("1 read [1 1]"),
+        Unsafe("more often than they were added, in the read in line 5: 1 (line 1)"),
+    );
     assert_verdict(&with("1 read busy"), Unchecked(""));
     assert_verdict(&sequence(&["fail 0 add 3", "1 read [3]"]), Unsafe("never added"));
 }
@@ -35,7 +41,10 @@ fn any_read_of_a_set_can_invent_an_element() {
 #[test]
 fn a_read_that_misses_an_element_is_stale_or_shows_a_loss() {
     let with = |first, second| sequence(&["0 add 1", "0 add 2", first, second]);
-    assert_verdict(&with("1 read [1]", "1 read [1 2]"), Safe("invented, but the read invoked in line 5 was stale"));
+    assert_verdict(
+        &with("1 read [1]", "1 read [1 2]"),
+        Safe("invented, but the read invoked in line 5 was stale"),
+    );
     assert_verdict(
         &with("1 read [1]", "2 read [1 2]"),
         Unchecked("the last read of a process, in line 5, lacks 2 (line 3)"),

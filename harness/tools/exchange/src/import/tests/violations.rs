@@ -1,7 +1,7 @@
 //! Tests that a violation names the lines of the file and shows their operations.
 
 use super::histories::Expected::Unsafe;
-use super::histories::{options, assert_verdict};
+use super::histories::{assert_verdict, options};
 use super::*;
 
 const STALE: &str = "INFO db: started\nINFO db: started\nINFO - 0 :invoke :write \"<b>\"\nINFO - 0 :ok :write \"<b>\"\n\

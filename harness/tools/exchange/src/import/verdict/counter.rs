@@ -38,13 +38,16 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
         Action::Add => checker.values.as_integer(one.argument?),
         _ => whole(one.answer()?),
     };
-    let numbers =
-        operations.iter().filter(counts).map(|one| number(one).map(|number| (one, number)).ok_or(one.location));
+    let numbers = operations
+        .iter()
+        .filter(counts)
+        .map(|one| number(one).map(|number| (one, number)).ok_or(one.location));
     let (adds, reads): (Vec<_>, Vec<_>) = match numbers.collect::<Result<Vec<_>, _>>() {
         Ok(numbers) => numbers.into_iter().partition(|(one, _)| one.action == Action::Add),
         Err(location) => {
-            return checker
-                .mark_unchecked(format!("{name}: the operation invoked in {location} has no whole number of 64 bits"));
+            return checker.mark_unchecked(format!(
+                "{name}: the operation invoked in {location} has no whole number of 64 bits"
+            ));
         }
     };
     let Some(initial) = whole(checker.initial.unwrap_or(NIL)).map(i128::from) else {
@@ -79,7 +82,8 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
         "{name} returned {value} to the read invoked in {}, but the additions allow {allowed}{others}",
         read.location
     );
-    let context = adds.iter().rev().filter(|(add, _)| Some(add.began) < read.ended).take(MAX_CONTEXT_ADDITIONS);
+    let context =
+        adds.iter().rev().filter(|(add, _)| Some(add.began) < read.ended).take(MAX_CONTEXT_ADDITIONS);
     let context = context.map(|(add, _)| add.location).collect();
     checker.record_violation(Violation { reason, named: vec![read.location], context }, operations);
 }

@@ -20,8 +20,12 @@ impl Checker {
         let first = Vec::from_iter(elements.into_iter().take(MAX_NAMED_ELEMENTS));
         let more = (count > first.len()).then(|| format!("{} more", count - first.len()));
         let named = first.iter().map(|(element, location)| {
-            self.values.format(*element) + &location.map(|location| format!(" ({location})")).unwrap_or_default()
+            self.values.format(*element)
+                + &location.map(|location| format!(" ({location})")).unwrap_or_default()
         });
-        (Vec::from_iter(named.chain(more)).join(", "), first.iter().filter_map(|(_, location)| *location).collect())
+        (
+            Vec::from_iter(named.chain(more)).join(", "),
+            first.iter().filter_map(|(_, location)| *location).collect(),
+        )
     }
 }

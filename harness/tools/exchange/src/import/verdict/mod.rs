@@ -15,7 +15,7 @@ use consensus_bench_table::quantity::counted;
 use serde::{Deserialize, Serialize};
 
 use super::Options;
-use super::finding::{ViolationReport, OperationView};
+use super::finding::{OperationView, ViolationReport};
 use super::notation::Entries;
 use super::operation::{Action, Operation, Outcome};
 use super::place::Location;
@@ -156,7 +156,11 @@ impl Checker {
     }
 
     /// Records a violation among these operations.
-    fn record_violation(&mut self, Violation { reason, named, context }: Violation, operations: &[Operation]) {
+    fn record_violation(
+        &mut self,
+        Violation { reason, named, context }: Violation,
+        operations: &[Operation],
+    ) {
         /// The maximum number of operations in a finding. A cycle of transactions may be longer.
         const MAX_SHOWN_OPERATIONS: usize = 40;
         if self.findings.len() < MAX_LISTED {
@@ -223,7 +227,10 @@ impl Checker {
             (object.check)(self, &name, operations);
         }
         if !self.has_compared && self.verdict.undecided.is_empty() {
-            self.mark_unchecked(format!("the {}: no element was added before a read, and none was read", object.name));
+            self.mark_unchecked(format!(
+                "the {}: no element was added before a read, and none was read",
+                object.name
+            ));
         }
         if self.unread > 0 {
             self.verdict.promise +=
@@ -250,7 +257,9 @@ fn reason_to_skip(operations: &[Operation]) -> Option<String> {
     let shown = || operations.iter().filter(is_shown);
     if let Some(first) = shown().next().filter(|_| shown().all(|operation| operation.answer().is_none())) {
         let location = first.location;
-        return Some(format!("no response has a `value` with the result of the read (invoked in {location})"));
+        return Some(format!(
+            "no response has a `value` with the result of the read (invoked in {location})"
+        ));
     }
     let without = |operation: &&Operation| operation.action.has_arguments() && operation.argument.is_none();
     if let Some(Operation { location, .. }) = operations.iter().find(without) {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Checker, NOTATION_MISMATCH, Operation, Outcome, Location, ValueId, Violation};
+use super::{Action, Checker, Location, NOTATION_MISMATCH, Operation, Outcome, ValueId, Violation};
 
 /// Checks that every dequeued element was enqueued and, once the queue has been drained, that every acknowledged
 /// element was dequeued. Reordering and duplicates are allowed, because most queues guarantee no more.
@@ -65,7 +65,8 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
         let at_least =
             if unknown > 0 { format!(" at least {} of", lost.len() - unknown) } else { String::new() };
         let (named, locations) = checker.format_elements(lost.len(), lost);
-        let reason = format!("{name} lost{at_least} {named}: acknowledged additions that were never dequeued");
+        let reason =
+            format!("{name} lost{at_least} {named}: acknowledged additions that were never dequeued");
         checker.record_violation(Violation::new(reason, locations.into_iter().chain([drain])), operations);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use consensus_bench_run::safety::search::Effect;
 
-use super::timeline::{SearchOutcome, RefusedWrites, Timeline, Access};
+use super::timeline::{Access, RefusedWrites, SearchOutcome, Timeline};
 use super::{Action, Checker, NIL, NOTATION_MISMATCH, Operation, Outcome, ValueId, Values, Violation};
 
 impl Checker {
@@ -86,7 +86,8 @@ fn linearize(
     };
     let timeline = Timeline::new(accesses);
     let order = timeline.linearize(first, refused, values);
-    let explains = |other: &ValueId| matches!(timeline.linearize(*other, refused, values), SearchOutcome::Linearizable);
+    let explains =
+        |other: &ValueId| matches!(timeline.linearize(*other, refused, values), SearchOutcome::Linearizable);
     match others.into_iter().find(|other| !matches!(order, SearchOutcome::Linearizable) && explains(other)) {
         Some(other) => (SearchOutcome::Linearizable, other),
         None => (order, first),
@@ -121,10 +122,14 @@ fn access(operation: &Operation, values: &Values) -> Result<Option<Access>, Stri
 
 /// Returns the candidates for the register's initial value: the most likely one, and others to try if it does not
 /// explain the responses.
-fn initial_value_candidates(accesses: &[(&Operation, Access)], refused: &RefusedWrites) -> (ValueId, Vec<ValueId>) {
+fn initial_value_candidates(
+    accesses: &[(&Operation, Access)],
+    refused: &RefusedWrites,
+) -> (ValueId, Vec<ValueId>) {
     // For each value, the moment of the first attempt to write it.
     let mut tried: BTreeMap<ValueId, usize> = BTreeMap::new();
-    let written = accesses.iter().filter_map(|(operation, access)| Some((access.value_written()?, operation.began)));
+    let written =
+        accesses.iter().filter_map(|(operation, access)| Some((access.value_written()?, operation.began)));
     for (value, began) in written.chain(refused.iter().map(|(value, operation)| (*value, operation.began))) {
         let first = tried.entry(value).or_insert(began);
         *first = (*first).min(began);

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Checker, NIL, NOTATION_MISMATCH, Operation, Outcome, Location, ValueId, Violation};
+use super::{Action, Checker, Location, NIL, NOTATION_MISMATCH, Operation, Outcome, ValueId, Violation};
 
 /// The moment from which an element is known to be present, and the addition or read that shows it. `None` means from
 /// the start.
@@ -15,12 +15,14 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     let mut reads =
         Vec::from_iter(operations.iter().filter(|one| one.action == Action::Read && one.is_done()));
     reads.sort_by_key(|read| read.began);
-    let is_list = |read: &&Operation| read.answer().is_some_and(|answer| checker.values.as_list(answer).is_some());
+    let is_list =
+        |read: &&Operation| read.answer().is_some_and(|answer| checker.values.as_list(answer).is_some());
     if !reads.iter().any(is_list) {
         return checker.mark_unchecked(format!("{name}: no read returned its elements"));
     }
     if let Some(read) = reads.iter().find(|read| !is_list(read) && read.answer() != Some(NIL)) {
-        checker.mark_unchecked(format!("{name}: the read invoked in {} did not return a list", read.location));
+        checker
+            .mark_unchecked(format!("{name}: the read invoked in {} did not return a list", read.location));
         reads.retain(|read| {
             read.answer().is_some_and(|answer| answer == NIL || checker.values.as_list(answer).is_some())
         });
@@ -28,7 +30,10 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     let set = SetHistory::new(checker, operations, &reads);
     let mut all_read = reads.iter().flat_map(|read| elements_of(checker, read)).peekable();
     let has_read = all_read.peek().is_some();
-    if has_read && all_read.all(|element| !set.tried.contains_key(element)) && !set.uses_same_notation(checker, &reads) {
+    if has_read
+        && all_read.all(|element| !set.tried.contains_key(element))
+        && !set.uses_same_notation(checker, &reads)
+    {
         return checker.mark_unchecked(format!("{name}: {NOTATION_MISMATCH}"));
     }
     checker.has_compared |= has_read || reads.last().is_some_and(|last| set.count_known_before(last) > 0);
@@ -85,7 +90,10 @@ impl SetHistory {
         let mut refused = BTreeMap::new();
         let mut note = |element: ValueId, by: &Operation| {
             let since = by.ended.map(|ended| (ended, by.location));
-            known.entry(element).and_modify(|known: &mut PresentSince| *known = since.min(*known)).or_insert(since);
+            known
+                .entry(element)
+                .and_modify(|known: &mut PresentSince| *known = since.min(*known))
+                .or_insert(since);
         };
         for add in operations.iter().filter(|one| one.action == Action::Add) {
             let Some(element) = add.argument else { continue };
@@ -131,8 +139,10 @@ impl SetHistory {
         let due = &self.by_time[..self.count_known_before(read)];
         let count = due.len() - has.iter().filter(is_due).count();
         let missing = due.iter().filter(|(_, element)| !has.contains(element));
-        (count > 0)
-            .then(|| checker.format_elements(count, missing.map(|(since, element)| (*element, since.map(|(_, by)| by)))))
+        (count > 0).then(|| {
+            checker
+                .format_elements(count, missing.map(|(since, element)| (*element, since.map(|(_, by)| by))))
+        })
     }
 
     /// Returns a violation if a read contains an element before any addition of it began, or more often than it was

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use consensus_bench_run::safety::linearizable::{Broken, Register};
 use consensus_bench_run::safety::search::{Effect, Found, Moment, search};
 
-use super::{Action, NIL, Operation, Location, ValueId, Values, Violation};
+use super::{Action, Location, NIL, Operation, ValueId, Values, Violation};
 
 /// An access to a register: the value that an operation read or wrote.
 #[derive(Clone, Copy)]
@@ -74,8 +74,13 @@ impl<'a, T: Copy> Timeline<'a, T> {
                 let shown = shown.filter(|value| *value != NIL || operation.action == Action::Read);
                 let shown = shown.map(|value| format!(" {}", values.format(value))).unwrap_or_default();
                 let (what, location) = (values.format(operation.what), operation.location);
-                let reason = format!("no order explains the answer to `{what}{shown}`, invoked in {location}");
-                SearchOutcome::Violated(Violation { reason, named: vec![location], context: self.context(operation) })
+                let reason =
+                    format!("no order explains the answer to `{what}{shown}`, invoked in {location}");
+                SearchOutcome::Violated(Violation {
+                    reason,
+                    named: vec![location],
+                    context: self.context(operation),
+                })
             }
         }
     }
@@ -104,8 +109,14 @@ pub(super) enum SearchOutcome {
 }
 
 impl Timeline<'_, Access> {
-    pub(super) fn linearize(&self, initial: ValueId, refused: &RefusedWrites, values: &Values) -> SearchOutcome {
-        let effects: Vec<Effect> = self.operations.iter().map(|(_, access)| access.to_effect(initial)).collect();
+    pub(super) fn linearize(
+        &self,
+        initial: ValueId,
+        refused: &RefusedWrites,
+        values: &Values,
+    ) -> SearchOutcome {
+        let effects: Vec<Effect> =
+            self.operations.iter().map(|(_, access)| access.to_effect(initial)).collect();
         if !has_unique_writes(&effects) {
             return self.search(&effects, values);
         }
@@ -156,7 +167,11 @@ impl Timeline<'_, Access> {
     }
 
     /// Returns the operations that read or write `value`.
-    fn accesses_to<'a>(&'a self, effects: &'a [Effect], value: u64) -> impl Iterator<Item = (&'a Operation, Access)> {
+    fn accesses_to<'a>(
+        &'a self,
+        effects: &'a [Effect],
+        value: u64,
+    ) -> impl Iterator<Item = (&'a Operation, Access)> {
         let is_its =
             move |effect: &Effect| matches!(effect, Effect::Read(one) | Effect::Write(one) if *one == value);
         let operations = self.operations.iter().zip(effects);
@@ -166,7 +181,8 @@ impl Timeline<'_, Access> {
     }
 
     fn value_for_number(&self, effects: &[Effect], number: u64) -> Option<ValueId> {
-        self.accesses_to(effects, number).find_map(|(_, access)| access.value_read().or(access.value_written()))
+        self.accesses_to(effects, number)
+            .find_map(|(_, access)| access.value_read().or(access.value_written()))
     }
 
     /// Returns the locations of two operations on `value`: the first to complete and the last to begin.
@@ -178,7 +194,13 @@ impl Timeline<'_, Access> {
     }
 
     /// Describes the violation of a read that returned a value before it was written.
-    fn unwritten_read_violation(&self, effects: &[Effect], value: u64, refused: &RefusedWrites, values: &Values) -> Violation {
+    fn unwritten_read_violation(
+        &self,
+        effects: &[Effect],
+        value: u64,
+        refused: &RefusedWrites,
+        values: &Values,
+    ) -> Violation {
         let reads = self.accesses_to(effects, value).filter(|(_, access)| access.value_read().is_some());
         let Some((read, access)) = reads.min_by_key(|(operation, _)| operation.ended) else {
             return Violation::new("a read returned a value that was never written".into(), []);
@@ -189,11 +211,17 @@ impl Timeline<'_, Access> {
             (Some((write, _)), _) => {
                 (format!("which was not yet written ({})", write.location), Some(write.location))
             }
-            (_, Some(write)) => (format!("whose write was refused ({})", write.location), Some(write.location)),
+            (_, Some(write)) => {
+                (format!("whose write was refused ({})", write.location), Some(write.location))
+            }
             _ => ("which was never written".into(), None),
         };
-        let reason = format!("the read invoked in {} returned {}, {reason}", read.location, values.format(value));
-        Violation { context: self.context(read), ..Violation::new(reason, write.into_iter().chain([read.location])) }
+        let reason =
+            format!("the read invoked in {} returned {}, {reason}", read.location, values.format(value));
+        Violation {
+            context: self.context(read),
+            ..Violation::new(reason, write.into_iter().chain([read.location]))
+        }
     }
 }
 

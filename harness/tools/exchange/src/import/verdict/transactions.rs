@@ -6,10 +6,11 @@ use consensus_bench_run::safety::transactions::{
     Anomaly, AppendedTwice, Fate, Link, Promise, Step, Transaction, Why, check as check_all,
 };
 
-use super::{Action, Checker, NIL, Operation, Outcome, Location, ValueId, Values, Violation};
+use super::{Action, Checker, Location, NIL, Operation, Outcome, ValueId, Values, Violation};
 
 pub(super) fn check(checker: &mut Checker, operations: &[Operation], promise: Promise) {
-    let leave = |checker: &mut Checker, why: String| checker.mark_unchecked(format!("the transactions: {why}"));
+    let leave =
+        |checker: &mut Checker, why: String| checker.mark_unchecked(format!("the transactions: {why}"));
     // Completions without invocations do not show which transactions ended before others began.
     let knows_times = operations.iter().any(|operation| operation.ended.is_some());
     let (promise, because) = match promise {
@@ -36,7 +37,10 @@ pub(super) fn check(checker: &mut Checker, operations: &[Operation], promise: Pr
         Ok(anomalies) => {
             for anomaly in anomalies.iter().filter(|anomaly| anomaly.breaks() <= promise) {
                 let named = involved_transactions(anomaly).into_iter().map(|one| operations[one].location);
-                checker.record_violation(Violation::new(describe_anomaly(anomaly, operations, &checker.values), named), operations);
+                checker.record_violation(
+                    Violation::new(describe_anomaly(anomaly, operations, &checker.values), named),
+                    operations,
+                );
             }
         }
         Err(AppendedTwice { key, element }) => {
@@ -148,7 +152,11 @@ fn describe_anomaly(anomaly: &Anomaly, operations: &[Operation], values: &Values
             ),
             links => {
                 let links: Vec<String> = links.iter().map(|link| describe_link(link, entry, value)).collect();
-                format!("not {}, by where the transactions are invoked: {}", isolation_level_name(*breaks), links.join(", "))
+                format!(
+                    "not {}, by where the transactions are invoked: {}",
+                    isolation_level_name(*breaks),
+                    links.join(", ")
+                )
             }
         },
     }

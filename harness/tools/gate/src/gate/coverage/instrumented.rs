@@ -122,13 +122,14 @@ fn unused<T>() {}
     fn the_functions_that_no_run_executed_are_listed() {
         let package = tempfile::tempdir().unwrap();
         let root = package.path().canonicalize().unwrap();
-        let Some(tools) = LlvmTools::find(&root) else { return eprintln!("skipped: {}", CoverageError::NoTools) };
+        let Some(tools) = LlvmTools::find(&root) else {
+            return eprintln!("skipped: {}", CoverageError::NoTools);
+        };
         let manifest = "[package]\nname = \"a\"\nedition = \"2021\"\n[[bin]]\nname = \"a\"\npath = \"a.rs\"\n[workspace]\n";
         for (file, text) in [("Cargo.toml", manifest), ("a.rs", SOURCE), ("build.rs", "fn main() {}")] {
             fs::write(root.join(file), text).unwrap();
         }
-        stdout_of(Command::new("cargo").current_dir(&root).args(["generate-lockfile", "--offline"]))
-            .unwrap();
+        stdout_of(Command::new("cargo").current_dir(&root).args(["generate-lockfile", "--offline"])).unwrap();
         let build = BuildPolicy { arguments: Vec::new(), program: "a".into() };
         let program = Instrumented::build(&root, &build, &root.join("target"), &|_| {}).unwrap();
         stdout_of(&mut program.command()).unwrap();

@@ -32,7 +32,7 @@ pub use super::instructions_error::{InstructionsError, NO_VALGRIND};
 use super::options::{BASE, HEAD};
 use super::sides::io_error;
 use super::source::{ALIGN_FUNCTIONS_FLAG, workspace};
-use super::tiers::{Gate, violation_report, not_run as tier_not_run, empty_report, status_after_skipping};
+use super::tiers::{Gate, empty_report, not_run as tier_not_run, status_after_skipping, violation_report};
 use super::values::{Known, Reference, judge_values};
 use crate::policy::Policy;
 use crate::report::{Finding, Tier, TierReport, TierStatus};
@@ -114,7 +114,12 @@ impl Gate<'_> {
         let asked = match CountRequests::calibrate(head, &protocols, each) {
             Err(PartError::Interrupted) => return Err(GateError::Interrupted),
             Err(PartError::Unsafe { reason }) => {
-                return Ok(violation_report(Tier::Instructions, "instructions", reason, &self.options.policy));
+                return Ok(violation_report(
+                    Tier::Instructions,
+                    "instructions",
+                    reason,
+                    &self.options.policy,
+                ));
             }
             asked => asked.map_err(InstructionsError::from_part_error)?,
         };
@@ -249,7 +254,12 @@ pub fn measure(source: &Path, target: &Path) -> Result<ExactValues, Instructions
 }
 
 /// Runs cargo and returns its standard output.
-fn run_cargo(source: &Path, target: &Path, what: &[&str], then: &[&str]) -> Result<String, InstructionsError> {
+fn run_cargo(
+    source: &Path,
+    target: &Path,
+    what: &[&str],
+    then: &[&str],
+) -> Result<String, InstructionsError> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let not_started =
         |source| InstructionsError::NotStarted { program: cargo.to_string_lossy().into_owned(), source };

@@ -63,7 +63,11 @@ pub(super) struct CountRequests {
 
 impl CountRequests {
     /// Determines how many commits of each protocol callgrind can count in `TARGET_COUNT_TIME`, and in at most `time`.
-    pub(super) fn calibrate(program: &Path, protocols: &[String], time: Duration) -> Result<CountRequests, PartError> {
+    pub(super) fn calibrate(
+        program: &Path,
+        protocols: &[String],
+        time: Duration,
+    ) -> Result<CountRequests, PartError> {
         let mut asked = CountRequests::default();
         for protocol in protocols {
             match commits_within(program, protocol, time)? {
@@ -86,7 +90,11 @@ impl CountRequests {
         let work =
             self.work.iter().filter(|work| known.contains(&work.protocol)).cloned().collect::<Vec<_>>();
         if let Some(first) = work.first() {
-            ask::<CountResponse>(program, &Part::Count(CountRequest { commits: 1, ..first.clone() }), COUNT_TIMEOUT)?;
+            ask::<CountResponse>(
+                program,
+                &Part::Count(CountRequest { commits: 1, ..first.clone() }),
+                COUNT_TIMEOUT,
+            )?;
         }
         Ok(CountRequests { work, ..CountRequests::default() })
     }
@@ -143,20 +151,21 @@ fn count_twice(
     let per_commit =
         |(instructions, counted): (u64, CountedCommits)| instructions as f64 / counted.commits as f64;
     match first.map(per_commit).zip(second.map(per_commit)) {
-        Some((one, other)) if (one / other - 1.0).abs() > MAX_SPREAD => {
-            Err(InstructionsError::not_counted(
-                &work.protocol,
-                format!(
-                    "two runs of one program took {one:.0} and {other:.0} instructions for each commit; the likely causes are hash \
+        Some((one, other)) if (one / other - 1.0).abs() > MAX_SPREAD => Err(InstructionsError::not_counted(
+            &work.protocol,
+            format!(
+                "two runs of one program took {one:.0} and {other:.0} instructions for each commit; the likely causes are hash \
                  tables with a random seed, and code that reads a clock"
-                ),
-            ))
-        }
+            ),
+        )),
         _ => Ok(first),
     }
 }
 
-fn count_once(program: &Path, work: &CountRequest) -> Result<Option<(u64, CountedCommits)>, InstructionsError> {
+fn count_once(
+    program: &Path,
+    work: &CountRequest,
+) -> Result<Option<(u64, CountedCommits)>, InstructionsError> {
     let failed = |reason: String| InstructionsError::Failed {
         command: format!("valgrind --tool=callgrind: {}", work.protocol),
         source_folder: program.into(),
@@ -177,11 +186,12 @@ fn count_once(program: &Path, work: &CountRequest) -> Result<Option<(u64, Counte
         .arg(format!("--toggle-collect=*{COUNTED_FUNCTION}*"))
         .arg(format!("--callgrind-out-file={}", file.display()))
         .arg(program);
-    let answer =
-        ask_within(command, program, &Part::Count(work.clone()), COUNT_TIMEOUT).map_err(|error| match error {
+    let answer = ask_within(command, program, &Part::Count(work.clone()), COUNT_TIMEOUT).map_err(
+        |error| match error {
             PartError::Unsafe { reason } => InstructionsError::Unsafe { reason },
             error => failed(error.reason()),
-        })?;
+        },
+    )?;
     let CountResponse::Counted(counted) = answer else { return Ok(None) };
     let text = std::fs::read_to_string(&file).map_err(|error| failed(error.to_string()))?;
     match parse_total(&text) {

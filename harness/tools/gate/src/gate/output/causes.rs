@@ -69,8 +69,10 @@ pub(crate) fn describe_count_changes(protocol: &str, findings: &[Finding]) -> Op
 
 /// Returns a sort key that puts the finding that explains the others first.
 fn sort_key(finding: &Finding) -> impl Ord + use<> {
-    let is_small =
-        finding.base.zip(finding.head).is_some_and(|(base, head)| (head - base).abs() < MIN_NOTABLE_CHANGE * base.abs());
+    let is_small = finding
+        .base
+        .zip(finding.head)
+        .is_some_and(|(base, head)| (head - base).abs() < MIN_NOTABLE_CHANGE * base.abs());
     (wording::severity_key(finding), is_small, cause_rank(&finding.metric).unwrap_or(CAUSE_METRICS.len()))
 }
 
@@ -145,7 +147,8 @@ mod tests {
             head: Some(head),
             ..Finding::about(row, Effect::Block)
         };
-        let tier = TierReport { findings: changes.iter().map(finding).collect(), ..empty_report(Tier::Exact) };
+        let tier =
+            TierReport { findings: changes.iter().map(finding).collect(), ..empty_report(Tier::Exact) };
         causes(&GateReport { tiers: vec![tier], ..samples::pass() })
     }
 

@@ -173,7 +173,8 @@ fn add_changes(page: &mut Page, tier: &TierReport) {
         false => page.table(&heading, &TARGET_COLUMNS, rows.map(without_base)),
     };
     let next = if is_headed { "" } else { &heading };
-    is_headed |= page.table(next, &PAIRED_COLUMNS, measured.iter().map(|finding| measured_row(tier, finding)));
+    is_headed |=
+        page.table(next, &PAIRED_COLUMNS, measured.iter().map(|finding| measured_row(tier, finding)));
     let control = tier.control.as_ref().map(|control| text(&wording::describe_control(control)));
     let notes = tier.notes.iter().map(|note| format!("Note: {}", text(note)));
     page.list(if is_headed { "" } else { &heading }, control.into_iter().chain(notes));
@@ -381,8 +382,7 @@ mod tests {
         report.tiers[1].findings = vec![like; 2_000];
         let (all, none) = rows(&render_within(&report, 10_000_000, 10_000));
         assert_eq!((all > 2_000, none), (true, 0));
-        for (longest, max_rows) in
-            [(LONGEST_COMMENT, MAX_ROWS), (LONGEST_COMMENT, 10_000), (5_000, MAX_ROWS)]
+        for (longest, max_rows) in [(LONGEST_COMMENT, MAX_ROWS), (LONGEST_COMMENT, 10_000), (5_000, MAX_ROWS)]
         {
             let source = render_within(&report, longest, max_rows);
             assert!(source.len() <= longest, "{}", source.len());

@@ -8,7 +8,8 @@ use consensus_bench_table::Table;
 
 use super::markdown::text;
 use super::proof_words::{
-    format_signed_percent, headline, measured_name, may_weaken_guarantee, sentences, format_percent, format_thousands, format_values,
+    format_percent, format_signed_percent, format_thousands, format_values, headline, may_weaken_guarantee,
+    measured_name, sentences,
 };
 use super::wording::sanitize;
 use crate::gate::prove::{Proof, ProofVerdict};
@@ -79,7 +80,8 @@ fn measurements_table(proof: &Proof) -> String {
             super::wording::format_head(Tier::Paired, finding),
         ];
         let [before, after] = values;
-        let interval = format!("{} to {}", format_signed_percent(shift.lower), format_signed_percent(shift.upper));
+        let interval =
+            format!("{} to {}", format_signed_percent(shift.lower), format_signed_percent(shift.upper));
         Some([measured_name(finding), before, after, format_signed_percent(shift.relative), interval])
     });
     table(Table::new(&["measured", "before", "after", "change", "95 % interval"]).with_rows(rows))
@@ -90,7 +92,11 @@ fn counts_table(proof: &Proof) -> String {
     let rows = changed.iter().map(|count| {
         let others = if count.others > 0 { format!(", and {} more", count.others) } else { String::new() };
         let mark = if may_weaken_guarantee(count) { " (guarantees depend on it)" } else { "" };
-        [format!("{}{mark}", sanitize(&count.name)), format_values(count), format!("{}{others}", sanitize(&count.location))]
+        [
+            format!("{}{mark}", sanitize(&count.name)),
+            format_values(count),
+            format!("{}{others}", sanitize(&count.location)),
+        ]
     });
     table(Table::new(&["counted per commit", "before → after", "scenario, cluster and load"]).with_rows(rows))
 }

@@ -5,7 +5,7 @@ use consensus_bench_data::results::Better;
 use consensus_bench_table::quantity;
 
 use super::causes::describe_finding;
-use super::wording::{sanitize, format_distinctly};
+use super::wording::{format_distinctly, sanitize};
 use crate::gate::prove::{ChangedCount, Proof, ProofVerdict, Role};
 use crate::report::{Finding, FindingVerdict, Tier};
 
@@ -38,10 +38,17 @@ pub(super) fn sentences(proof: &Proof) -> Vec<String> {
     if proof.same_program {
         return vec!["Both sides build the same program, so there is nothing to measure.".into()];
     }
-    [describe_cause(proof), describe_speed(proof), describe_counts(proof), describe_schedules(proof), describe_conformance(proof), describe_judging_files(proof)]
-        .into_iter()
-        .flatten()
-        .collect()
+    [
+        describe_cause(proof),
+        describe_speed(proof),
+        describe_counts(proof),
+        describe_schedules(proof),
+        describe_conformance(proof),
+        describe_judging_files(proof),
+    ]
+    .into_iter()
+    .flatten()
+    .collect()
 }
 
 /// Describes the count or measured value that refuses the change, if any. Tests and schedules have their own sentences.
@@ -50,7 +57,8 @@ fn describe_cause(proof: &Proof) -> Option<String> {
         Some(_) => format!("{} ({})", describe_count(&worse), sanitize(&worse.location)),
         None => describe_count(&worse),
     });
-    let cause = counted.or_else(|| Some(sanitize(&describe_finding(Tier::Paired, proof.worse_measurement()?))))?;
+    let cause =
+        counted.or_else(|| Some(sanitize(&describe_finding(Tier::Paired, proof.worse_measurement()?))))?;
     Some(format!("Reason: {cause}."))
 }
 
@@ -61,7 +69,9 @@ fn describe_speed(proof: &Proof) -> Option<String> {
     };
     let noise = speed.control.as_ref().map_or(0.0, |control| control.largest_shift.abs());
     let pairs = format!("{} pairs of runs", shift.pairs);
-    let between = |least: f64, most: f64| format!("95 % interval {} to {}; {pairs}", format_percent(least), format_percent(most));
+    let between = |least: f64, most: f64| {
+        format!("95 % interval {} to {}; {pairs}", format_percent(least), format_percent(most))
+    };
     let by = format_percent(shift.relative);
     let mut sentence = if proof.is_faster() {
         format!("With the change a commit takes {by} less CPU time ({})", between(shift.upper, shift.lower))
@@ -134,14 +144,19 @@ fn describe_count(count: &ChangedCount) -> String {
     match (count.base.or(count.head), reason) {
         (Some(_), None) => format!("{} {}", count.name, format_values(count)),
         (Some(_), Some(reason)) => format!("{} {}, and {reason}", count.name, format_values(count)),
-        (None, reason) => format!("{} ({}): {}", count.name, sanitize(&count.location), reason.unwrap_or_default()),
+        (None, reason) => {
+            format!("{} ({}): {}", count.name, sanitize(&count.location), reason.unwrap_or_default())
+        }
     }
 }
 
 /// Formats the values before and after the change.
 pub(super) fn format_values(count: &ChangedCount) -> String {
     let value = |value: Option<f64>| {
-        value.map_or_else(|| quantity::NOTHING.into(), |value| format_distinctly(value, count.base, count.head))
+        value.map_or_else(
+            || quantity::NOTHING.into(),
+            |value| format_distinctly(value, count.base, count.head),
+        )
     };
     format!("{} → {}", value(count.base), value(count.head))
 }

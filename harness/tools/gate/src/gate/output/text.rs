@@ -13,17 +13,23 @@ const WIDTH: u16 = 100;
 /// Renders the verdict and its causes on one screen.
 pub(super) fn summary(report: &GateReport) -> String {
     let causes = causes(report);
-    let mut parts =
-        vec![format!("{}\n{}", wording::short_headline(report), paragraph(&wording::describe_sides(report), ""))];
+    let mut parts = vec![format!(
+        "{}\n{}",
+        wording::short_headline(report),
+        paragraph(&wording::describe_sides(report), "")
+    )];
     parts.extend(
         (!causes.is_empty())
             .then(|| Vec::from_iter(causes.iter().map(|cause| paragraph(cause, ""))).join("\n")),
     );
     parts.extend(stories(report));
     parts.push(tiers(report));
-    let controls = report.tiers.iter().filter_map(|tier| tier.control.as_ref().map(wording::describe_control));
+    let controls =
+        report.tiers.iter().filter_map(|tier| tier.control.as_ref().map(wording::describe_control));
     parts.extend(
-        controls.chain(report.notes.iter().map(|note| wording::sanitize(note))).map(|note| paragraph(&note, "")),
+        controls
+            .chain(report.notes.iter().map(|note| wording::sanitize(note)))
+            .map(|note| paragraph(&note, "")),
     );
     let has_values = report.tiers.iter().any(|tier| !tier.findings.is_empty());
     let details = if has_values { " (`--details` shows every value)" } else { "" };
@@ -181,7 +187,8 @@ fn measured_row(tier: &TierReport, finding: &Finding) -> Vec<String> {
 fn inconclusive(report: &GateReport) -> Option<String> {
     let of_tier = |tier: &TierReport| {
         let line = |finding| {
-            let about = format!("{}: {}", wording::finding_name(finding), wording::sentence(tier.tier, finding));
+            let about =
+                format!("{}: {}", wording::finding_name(finding), wording::sentence(tier.tier, finding));
             paragraph(&format!("{}: {about}", tier.tier), "  ")
         };
         wording::inconclusive(tier).map(line).collect::<Vec<_>>()

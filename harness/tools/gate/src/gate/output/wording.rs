@@ -5,8 +5,8 @@ use consensus_bench_explore::Promise;
 use consensus_bench_table::quantity::{self, NOTHING};
 
 use crate::report::{
-    Control, Effect, Finding, FindingVerdict, GateReport, GateVerdict, STORY_MARKER, Shift, Side, Tier, TierReport,
-    TierStatus,
+    Control, Effect, Finding, FindingVerdict, GateReport, GateVerdict, STORY_MARKER, Shift, Side, Tier,
+    TierReport, TierStatus,
 };
 
 /// The most metrics that are named among those that differ between identical programs.
@@ -252,7 +252,8 @@ pub(super) fn format_fraction(value: f64) -> String {
 /// Returns a finding's reason and owner, or an empty string if it has neither.
 pub(super) fn remark(finding: &Finding) -> String {
     let owner = finding.owner.as_ref().map(|owner| format!("owner: {owner}"));
-    let reason = finding.reason.as_ref().and_then(|reason| reason.split(STORY_MARKER).next()).map(String::from);
+    let reason =
+        finding.reason.as_ref().and_then(|reason| reason.split(STORY_MARKER).next()).map(String::from);
     sanitize(&Vec::from_iter(reason.into_iter().chain(owner)).join("; "))
 }
 
@@ -269,7 +270,11 @@ pub(super) fn sentence(tier: Tier, finding: &Finding) -> String {
     let mut parts = vec![verdict(finding)];
     match has_base(tier) {
         true if finding.base.is_some() || finding.head.is_some() => {
-            parts.push(format!("{} → {}", format_value(tier, finding, finding.base), format_head(tier, finding)));
+            parts.push(format!(
+                "{} → {}",
+                format_value(tier, finding, finding.base),
+                format_head(tier, finding)
+            ));
             parts.extend(format_change_details(finding));
         }
         false if finding.head.is_some() => parts.push(format_value(tier, finding, finding.head)),

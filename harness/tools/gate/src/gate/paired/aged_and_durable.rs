@@ -17,8 +17,8 @@ use protocol_core::Order;
 use super::judging::paired_finding;
 use crate::gate::sides::BuiltPrograms;
 use crate::pair::{
-    GOSSIP_TIMING, Match, MatchLoad, MatchPlan, MatchResult, MatchSide, Quantity, SATURATING_CLIENTS, find_causes,
-    run_matches, tcp_and_log_variants,
+    GOSSIP_TIMING, Match, MatchLoad, MatchPlan, MatchResult, MatchSide, Quantity, SATURATING_CLIENTS,
+    find_causes, run_matches, tcp_and_log_variants,
 };
 use crate::part::Part;
 use crate::policy::Policy;
@@ -83,7 +83,11 @@ pub(super) fn judge(
 
 /// Returns the finding on a protocol's sequential flushes, or `None` if a side cannot count them. The gate itself
 /// judges them in its exact tier, where a change can be declared.
-pub(in crate::gate) fn judge_flushes(protocol: &str, built: &BuiltPrograms, policy: &Policy) -> Option<Finding> {
+pub(in crate::gate) fn judge_flushes(
+    protocol: &str,
+    built: &BuiltPrograms,
+    policy: &Policy,
+) -> Option<Finding> {
     let row = format!("{WITH_LOG}/{protocol}");
     let effect =
         Some(policy.ruling(Tier::Paired, &row, FLUSHES).effect).filter(|effect| *effect != Effect::Ignore)?;
@@ -122,7 +126,12 @@ fn library_matches(one: &Registration, built: &BuiltPrograms, policy: &Policy) -
     let all = [
         (OVER_TCP, over_tcp, saturated, &[Quantity::CPU][..]),
         (WITH_LOG, with_log, saturated, &[Quantity::CPU]),
-        (LONG_LIFE, cluster, MatchLoad::Life(Lifespan { commands: None, limit_s }), &Quantity::LIFE_QUANTITIES),
+        (
+            LONG_LIFE,
+            cluster,
+            MatchLoad::Life(Lifespan { commands: None, limit_s }),
+            &Quantity::LIFE_QUANTITIES,
+        ),
     ];
     let player = |program| MatchSide { program, protocol: one.name.clone(), settings: one.settings.clone() };
     let of_row = |(scenario, cluster, load, quantities): (&str, Scenario, MatchLoad, &[Quantity])| {

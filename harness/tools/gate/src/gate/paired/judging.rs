@@ -5,7 +5,8 @@ use consensus_bench_compare::interleave::{Look, Stage};
 
 use super::{Contest, Outcome, row};
 use crate::pair::{
-    Block, COPY, QuantityVerdict, Judged, MatchPlan, HEAD, Noise, BASE, Quantity, Rounds, decide_all, judge, shift_of,
+    BASE, Block, COPY, HEAD, Judged, MatchPlan, Noise, Quantity, QuantityVerdict, Rounds, decide_all, judge,
+    shift_of,
 };
 use crate::policy::Policy;
 use crate::report::{Control, Effect, Finding, FindingVerdict, Shift, Tier};
@@ -24,7 +25,9 @@ impl<'a> ContestRounds<'a> {
     pub(super) fn new(contest: &'a Contest<'a>) -> Self {
         let policy = contest.policy;
         let of_protocol = |protocol: &'a String| {
-            let mut judged = Vec::from(Quantity::LOAD_QUANTITIES.map(|quantity| quantity.with_policy_tolerance(policy, protocol)));
+            let mut judged = Vec::from(
+                Quantity::LOAD_QUANTITIES.map(|quantity| quantity.with_policy_tolerance(policy, protocol)),
+            );
             judged.retain(|one| {
                 policy.ruling(Tier::Paired, &row(protocol), one.metric).effect != Effect::Ignore
             });
@@ -265,7 +268,8 @@ mod tests {
     fn judged_with(policy: &str, screened: &Blocks, confirmed: &Blocks, noise: Option<Noise>) -> Outcome {
         let policy = Policy::parse(Path::new("policy.toml"), policy).unwrap();
         let protocols = PROTOCOLS.map(String::from);
-        let contest = Contest { noise: noise.as_ref(), ..Contest::for_recorded_rounds(&protocols, &policy, 1) };
+        let contest =
+            Contest { noise: noise.as_ref(), ..Contest::for_recorded_rounds(&protocols, &policy, 1) };
         replayed(&contest, screened, confirmed).outcome()
     }
 

@@ -28,7 +28,9 @@ pub(super) fn run(
 ) -> Result<(), ProveError> {
     let (name, count) = (&registration.name, count.min(MAX_SCHEDULES));
     let build = |side| {
-        sides.build_with_assertions(side, registration.protocol.adapter_type(), progress).map_err(shorten_build_error)
+        sides
+            .build_with_assertions(side, registration.protocol.adapter_type(), progress)
+            .map_err(shorten_build_error)
     };
     let Some(head) = build(HEAD)? else {
         proof

@@ -74,7 +74,9 @@ pub(super) fn run(
     progress(&format!("conformance tests of {packages}"));
     let Conformance { passed, failed, .. } = cargo_test(&found.packages, &[], tree, target)?;
     if passed == 0 && failed.is_empty() {
-        let reason = format!("{packages} has no tests: call a macro of `{CONFORMANCE_PACKAGE}` in tests/conformance.rs");
+        let reason = format!(
+            "{packages} has no tests: call a macro of `{CONFORMANCE_PACKAGE}` in tests/conformance.rs"
+        );
         return Err(ProveError::Tests { reason });
     }
     Ok(Conformance { passed, failed, ..found })
@@ -115,7 +117,8 @@ fn cargo_test(
 /// Returns the packages with conformance tests that contain or depend on the touched code. If there are none, the
 /// change is in a place unknown to cargo, and all such packages are tested.
 fn packages_to_test(metadata: &Metadata, touched: &Touched) -> Vec<String> {
-    let has_tests = |package: &&Package| package.dependencies.iter().any(|one| one.name == CONFORMANCE_PACKAGE);
+    let has_tests =
+        |package: &&Package| package.dependencies.iter().any(|one| one.name == CONFORMANCE_PACKAGE);
     let changed: BTreeSet<&str> = match touched {
         Touched::Packages(names) => metadata
             .packages
@@ -252,7 +255,8 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
     #[test]
     fn packages_that_a_change_can_break_are_tested() {
         let of = |file: &str| {
-            packages_to_test(&workspace(), &Touched::Files { files: vec![file.into()], top: "/w".into() }).join(" ")
+            packages_to_test(&workspace(), &Touched::Files { files: vec![file.into()], top: "/w".into() })
+                .join(" ")
         };
         assert_eq!(of("adapter/src/lib.rs"), "adapter");
         assert_eq!(of("library/src/lib.rs"), "adapter");
@@ -270,8 +274,10 @@ test result: ok. 40 passed; 0 failed; 0 ignored; 0 measured; 0 filtered out; fin
             "consensus-bench/src/lib.rs",
             "Cargo.toml",
         ];
-        let changed =
-            changed_judging_files(&workspace(), &Touched::Files { files: files.map(String::from).into(), top: "/w".into() });
+        let changed = changed_judging_files(
+            &workspace(),
+            &Touched::Files { files: files.map(String::from).into(), top: "/w".into() },
+        );
         assert_eq!(changed, ["adapter/tests/conformance.rs", "consensus-bench/src/lib.rs"]);
     }
 }

@@ -135,7 +135,11 @@ impl Gate<'_> {
         let Some(built) = self.build_programs(progress)? else { return Ok(empty_report(Tier::Exact)) };
         let base = self.run_plans(&built.base, BASE, &plans, progress)?;
         if let Some(broken) = base.iter().find(|result| result.outcome == Outcome::Unsafe) {
-            return Err(unsafe_base_error(&format!("{}: {}", row_of(broken), broken.safety.violations.join("; "))));
+            return Err(unsafe_base_error(&format!(
+                "{}: {}",
+                row_of(broken),
+                broken.safety.violations.join("; ")
+            )));
         }
         let head = self.run_plans(&built.head, HEAD, &plans, progress)?;
         let metrics_of_base = |row: &str| {

@@ -78,7 +78,8 @@ pub(in crate::gate) fn optimised_command(subcommand: &str, folder: &Path, target
 
 /// Returns a build command that adds coverage counters.
 pub(in crate::gate) fn instrumented_command(folder: &Path, target: &Path) -> Command {
-    let flags = format!("{}{FLAG_SEPARATOR}-Cinstrument-coverage", configured_flags(folder).unwrap_or_default());
+    let flags =
+        format!("{}{FLAG_SEPARATOR}-Cinstrument-coverage", configured_flags(folder).unwrap_or_default());
     let mut command = optimised_command("build", folder, target);
     command.env("CARGO_ENCODED_RUSTFLAGS", flags.trim_start_matches(FLAG_SEPARATOR));
     command
@@ -91,7 +92,9 @@ pub(super) fn gate_flags(folder: &Path) -> Option<String> {
     let usual = configured_flags(folder)?;
     Some(match has_alignment_flag(&usual) {
         true => usual,
-        false => format!("{usual}{FLAG_SEPARATOR}{}", encoded_alignment_flag()).trim_start_matches(FLAG_SEPARATOR).into(),
+        false => format!("{usual}{FLAG_SEPARATOR}{}", encoded_alignment_flag())
+            .trim_start_matches(FLAG_SEPARATOR)
+            .into(),
     })
 }
 

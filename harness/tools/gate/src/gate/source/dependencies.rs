@@ -81,8 +81,8 @@ fn copy_folder(from: &Path, to: &Path, is_wanted: &dyn Fn(&str) -> bool) -> io::
         if !is_wanted(&entry.file_name().to_string_lossy()) {
             continue;
         }
-        let is_library =
-            from.ends_with(DEPS_FOLDER) && LIBRARY_EXTENSIONS.iter().any(|one| path.extension() == Some(one.as_ref()));
+        let is_library = from.ends_with(DEPS_FOLDER)
+            && LIBRARY_EXTENSIONS.iter().any(|one| path.extension() == Some(one.as_ref()));
         if kind.is_dir() {
             copy_folder(&path, &copied, &|_| true)?;
         } else if kind.is_file() && !(is_library && fs::hard_link(&path, &copied).is_ok()) {

@@ -75,8 +75,9 @@ fn chart(
     let mut series = Vec::new();
     let mut floors: Vec<Series> = Vec::new();
     for result in rows.shown() {
-        let here: Vec<&ExactCell> =
-            closed_loop_cells(result).filter(|cell| cell.topology == topology && cell.clients == clients).collect();
+        let here: Vec<&ExactCell> = closed_loop_cells(result)
+            .filter(|cell| cell.topology == topology && cell.clients == clients)
+            .collect();
         let value = |cell: &ExactCell, name: &str| cell.metric(name).map(|metric| metric.value);
         let point = |cell: &&ExactCell| Some(Point::at(cell.replicas as f64, value(cell, metric)?));
         series.push(Series {

@@ -8,11 +8,9 @@ use super::chart::{Axis, Band, Card, ChartData, Form, Point, Scale, Series, Styl
 use super::{View, card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
-const ABOUT_OUTAGE: &str =
-    "Commits per second around a fault that begins at 0; the hatched area shows its duration. A line \
+const ABOUT_OUTAGE: &str = "Commits per second around a fault that begins at 0; the hatched area shows its duration. A line \
                       at zero is an outage. The cycle with the median outage is shown.";
-const ABOUT_RECOVERY: &str =
-    "For each fault, the outage (the longest time without a commit) and the time until throughput \
+const ABOUT_RECOVERY: &str = "For each fault, the outage (the longest time without a commit) and the time until throughput \
                         was back at 95 % of its earlier level. Further left is better. A fault that was injected many \
                         times also has a chart of its outage distribution.";
 
@@ -37,7 +35,8 @@ pub(super) fn outage_card(material: &Material) -> Option<Card> {
     let mut views: Vec<View> = Vec::new();
     for rows in material.scenarios() {
         let names = fault_names(&rows);
-        views.extend(names.iter().map(|name| view(&rows.title, fault_label(name), outage_chart(&rows, name))));
+        views
+            .extend(names.iter().map(|name| view(&rows.title, fault_label(name), outage_chart(&rows, name))));
     }
     // The leader's crash comes first, whichever scenario has it.
     views.sort_by_key(|view| view.metric != fault_label(FIRST_FAULT));
@@ -106,11 +105,9 @@ pub(super) fn recovery_card(material: &Material) -> Option<Card> {
     }
     for rows in material.scenarios() {
         let names = fault_names(&rows);
-        views.extend(
-            names.iter().map(|name| {
-                view(&rows.title, format!("all outages, {}", fault_label(name)), outage_distribution(&rows, name))
-            }),
-        );
+        views.extend(names.iter().map(|name| {
+            view(&rows.title, format!("all outages, {}", fault_label(name)), outage_distribution(&rows, name))
+        }));
     }
     card_from_views(ids::RECOVERY, "How long does recovery take?", ABOUT_RECOVERY, views)
 }

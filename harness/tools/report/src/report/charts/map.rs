@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use super::chart::ChartData;
-use super::marks::{coord, svg_element, shown};
+use super::marks::{coord, shown, svg_element};
 
 const WIDTH: f64 = 520.0;
 const HEIGHT: f64 = 320.0;

@@ -10,10 +10,10 @@ use super::chart::{Axis, Band, Card, ChartData, Point, Scale, Series, Style};
 use super::{card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
-const ABOUT_LOAD: &str =
-    "Each interval of the load, with phases shaded. Where a line departs from the dashed one, the \
+const ABOUT_LOAD: &str = "Each interval of the load, with phases shaded. Where a line departs from the dashed one, the \
                     system no longer keeps up. A ramp that continues to the breaking point differs between protocols.";
-const ABOUT_RESOURCES: &str = "Samples of the whole process, the load generator included, while the load ran.";
+const ABOUT_RESOURCES: &str =
+    "Samples of the whole process, the load generator included, while the load ran.";
 
 /// The limit of the commit axis, as a multiple of the highest offered rate. Only a backlog can exceed that rate.
 const MAX_OFFERED_FACTOR: f64 = 1.25;
@@ -146,9 +146,11 @@ pub(super) fn resources_card(material: &Material) -> Option<Card> {
                 Axis::of("seconds since sampling began", "s", Scale::Linear),
                 Axis::of(what, unit, Scale::Linear),
                 // The samples of a server have zeros where its flushes were not counted.
-                (rows.shown().filter(|result| what != FLUSHES_LABEL || result.metric("syncs_per_s").is_some()))
-                    .map(|result| sample_series(rows, result, of))
-                    .collect(),
+                (rows
+                    .shown()
+                    .filter(|result| what != FLUSHES_LABEL || result.metric("syncs_per_s").is_some()))
+                .map(|result| sample_series(rows, result, of))
+                .collect(),
             );
             if chart.series.iter().flat_map(|series| &series.points).any(|point| point.y > 0.0) {
                 views.push(view(&rows.title, what, chart));

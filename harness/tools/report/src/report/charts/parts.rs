@@ -39,7 +39,9 @@ fn chart(rows: &Rows) -> ChartData {
             Part::QuorumWait => "wait for a quorum",
             other => other.name(),
         };
-        series.push(part_series(&shown, name, &|result| mean(result, part) - flush * mean(result, Part::Fsync)));
+        series.push(part_series(&shown, name, &|result| {
+            mean(result, part) - flush * mean(result, Part::Fsync)
+        }));
     }
     ChartData::new(
         format!("{}: mean time of a request by part", rows.title),

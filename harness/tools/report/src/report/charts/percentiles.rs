@@ -35,8 +35,10 @@ fn views_of(material: &Material, rows: &Rows) -> Vec<View> {
         let prefix = generator_prefix(&result.row_name());
         let of_scenario = material.percentiles.iter().filter(|one| one.scenario == rows.scenario);
         for (one, generator) in of_scenario.filter_map(|one| Some((one, one.row.strip_prefix(&prefix)?))) {
-            let (name, protocol) =
-                (format!("{}{generator}", generator_prefix(&rows.name_of(result))), Some(result.protocol.clone()));
+            let (name, protocol) = (
+                format!("{}{generator}", generator_prefix(&rows.name_of(result))),
+                Some(result.protocol.clone()),
+            );
             series.push(Series { name, protocol, style: Style::Model, points: points(one) });
         }
     }

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 
 use super::axes::Ruler;
 use super::chart::{ChartData, Form, Point, Series};
-use super::marks::{look_of, mark, coord, svg_element, shown, tooltip};
+use super::marks::{coord, look_of, mark, shown, svg_element, tooltip};
 use crate::report::identity::Looks;
 
 const WIDTH: f64 = 520.0;
@@ -23,7 +23,11 @@ const CHAR_WIDTH: f64 = 6.9;
 pub(super) fn draw(chart: &ChartData, looks: &Looks) -> Markup {
     let stacked = chart.form == Form::Stacks;
     let names = &chart.y.categories;
-    let within = if stacked { BAR_HEIGHT } else { (chart.series.len() as f64 * MARK_SPACING).max(BAR_HEIGHT - ROW_GAP) };
+    let within = if stacked {
+        BAR_HEIGHT
+    } else {
+        (chart.series.len() as f64 * MARK_SPACING).max(BAR_HEIGHT - ROW_GAP)
+    };
     let height = MARGIN_TOP + names.len() as f64 * (within + ROW_GAP) + MARGIN_BOTTOM;
     let longest = names.iter().map(|name| name.chars().count()).max().unwrap_or(0) as f64;
     let left = (longest * CHAR_WIDTH + 14.0).clamp(60.0, 210.0);

@@ -31,8 +31,10 @@ fn scalability_results<'a>(rows: &Rows<'a>) -> Vec<(&'a Row, &'a Scalability)> {
 }
 
 fn cluster_sizes(rows: &Rows) -> Vec<usize> {
-    let mut sizes: Vec<usize> =
-        scalability_results(rows).iter().flat_map(|(_, found)| found.cells.iter().map(|cell| cell.replicas)).collect();
+    let mut sizes: Vec<usize> = scalability_results(rows)
+        .iter()
+        .flat_map(|(_, found)| found.cells.iter().map(|cell| cell.replicas))
+        .collect();
     sizes.sort_unstable();
     sizes.dedup();
     sizes

@@ -5,8 +5,8 @@ use maud::{Markup, html};
 
 use super::axes::{Ruler, Tick};
 use super::chart::{Band, ChartData, Form, Point, Reference, Series, Style};
+use super::marks::{coord, mark, svg_element, tooltip};
 pub use super::marks::{look_of, shown};
-use super::marks::{mark, coord, svg_element, tooltip};
 use super::{map, rows};
 use crate::report::identity::{Look, Looks};
 
@@ -126,7 +126,13 @@ fn draw_reference(reference: &Reference, x: &Ruler, y: &Ruler) -> Markup {
     }
 }
 
-fn draw_series(chart: &ChartData, series: &Series, look: Look, [x, y]: [&Ruler; 2], most_marks: usize) -> Markup {
+fn draw_series(
+    chart: &ChartData,
+    series: &Series,
+    look: Look,
+    [x, y]: [&Ruler; 2],
+    most_marks: usize,
+) -> Markup {
     let joined = series.style != Style::Marks;
     let model = if series.style == Style::Model { " model" } else { "" };
     let marked: Vec<&Point> = match series.style {

@@ -12,7 +12,7 @@ use consensus_bench_data::summary::SATURATED_CPU;
 use consensus_bench_table::quantity::counted;
 use consensus_bench_table::{is_rising, read_notes, results_of};
 
-use super::{Board, Group, matrix, board_row};
+use super::{Board, Group, board_row, matrix};
 use crate::report::charts::ids;
 use crate::report::material::{Material, Rows};
 
@@ -49,8 +49,9 @@ impl<'a> BoardBuilder<'a> {
 
     /// Returns the scenarios that have these kinds of work, in the order of `kinds`.
     fn scenarios_matching(&self, kinds: &[WorkFilter]) -> Vec<&Rows<'a>> {
-        let of =
-            |&kind: &WorkFilter| self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.work)));
+        let of = |&kind: &WorkFilter| {
+            self.scenarios.iter().filter(move |rows| rows.shown().any(|row| kind(&row.work)))
+        };
         kinds.iter().flat_map(of).collect()
     }
 

@@ -155,8 +155,10 @@ pub(crate) fn describe_conditions(families: &[Family]) -> Option<String> {
         Some(format!("{} {:.0} %", family.protocol, 100.0 * share))
     };
     let shares = Vec::from_iter(families.iter().filter_map(share)).join(", ");
-    let rated =
-        families.iter().flat_map(|family| [0, MAIN_COLUMN_COUNT].map(|column| family.numbers[column].as_ref())).flatten();
+    let rated = families
+        .iter()
+        .flat_map(|family| [0, MAIN_COLUMN_COUNT].map(|column| family.numbers[column].as_ref()))
+        .flatten();
     let times = Vec::from_iter(rated.filter_map(|(_, result)| result.metric(FIXED_COMPUTATION)));
     let usual = median(&mut Vec::from_iter(times.iter().map(|time| time.value)))?;
     let least = times.iter().filter_map(|time| time.lower).fold(usual, f64::min);

@@ -90,7 +90,8 @@ fn cell(material: &Material, rows: &Rows, protocol: &str, metric: &str) -> Cell 
         ranking.is_some_and(|ranking| ranking.places.iter().filter(|one| one.place == number).count() > 1)
     };
     Cell {
-        text: with_cluster_size(shown(&found, result), size) + &context_suffix(result, metric).unwrap_or_default(),
+        text: with_cluster_size(shown(&found, result), size)
+            + &context_suffix(result, metric).unwrap_or_default(),
         interrupted: result.outcome == Outcome::Interrupted,
         place: place.map(|place| place.place),
         tie: place.is_some_and(|place| place.tied_with_previous || shares(place.place)),
@@ -168,8 +169,9 @@ pub(super) struct NoNumbersReason {
 
 /// Returns the reason why a result has no numbers, or `None` if it has some or is unsafe.
 pub(super) fn no_numbers_reason(result: &Row) -> Option<NoNumbersReason> {
-    let of =
-        |failed: bool, reason: &str| Some(NoNumbersReason { reason: format!("{}: {reason}", result.scenario.name), failed });
+    let of = |failed: bool, reason: &str| {
+        Some(NoNumbersReason { reason: format!("{}: {reason}", result.scenario.name), failed })
+    };
     if let Some(reason) = result.exact.as_ref().and_then(|exact| exact.not_simulated.as_ref()) {
         return of(false, reason);
     }

@@ -18,10 +18,9 @@ pub(super) fn next_steps<'a>(advice: Option<&'a Advice>, protocol: &str) -> Vec<
     let all = advice.into_iter().flat_map(|advice| &advice.recommendations);
     let mut steps: Vec<&Recommendation> = Vec::new();
     for one in all.filter(|one| one.protocol == protocol && is_worth_recommending(one)) {
-        if steps
-            .iter()
-            .all(|step| (is_code_change(step), step.rule == LONG_LIFE) != (is_code_change(one), one.rule == LONG_LIFE))
-        {
+        if steps.iter().all(|step| {
+            (is_code_change(step), step.rule == LONG_LIFE) != (is_code_change(one), one.rule == LONG_LIFE)
+        }) {
             steps.push(one);
         }
     }

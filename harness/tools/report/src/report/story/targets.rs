@@ -51,7 +51,11 @@ impl Targets {
             .filter(|result| matches!(result.work, Work::Load | Work::Latency | Work::Resources))
             .filter(|result| result.scenario.phases.iter().all(|phase| phase.ramp.is_none()))
             .collect();
-        Targets([check_latency(&steady), check_cpu(&steady), check_settled_memory(results).unwrap_or_else(|| check_memory_growth(&steady))])
+        Targets([
+            check_latency(&steady),
+            check_cpu(&steady),
+            check_settled_memory(results).unwrap_or_else(|| check_memory_growth(&steady)),
+        ])
     }
 }
 
@@ -82,7 +86,11 @@ fn worst_verdict<'a>(
     judged.max_by(|a, b| a.met.cmp(&b.met).then(share(a).total_cmp(&share(b))))
 }
 
-fn to_held(target: String, judged: Option<&TargetVerdict>, evidence: impl Fn(&TargetVerdict, &str) -> String) -> Held {
+fn to_held(
+    target: String,
+    judged: Option<&TargetVerdict>,
+    evidence: impl Fn(&TargetVerdict, &str) -> String,
+) -> Held {
     let Some(judged) = judged else {
         return Held { target, met: None, evidence: "not measured in this run".into() };
     };
@@ -144,7 +152,8 @@ fn check_settled_memory(results: &[&Row]) -> Option<Held> {
     let (met, seen) = match row.metric(UNSETTLED_GROWTH) {
         None => (Kept::Yes, format!("it settles at {}", level.value_text())),
         Some(growth) => {
-            let is_whole = row.record.life_planned.is_none() && row.safety.acknowledged >= COMMANDS_UNTIL_COMPACTED;
+            let is_whole =
+                row.record.life_planned.is_none() && row.safety.acknowledged >= COMMANDS_UNTIL_COMPACTED;
             let met = if is_whole { Kept::No } else { Kept::Unknown };
             (met, format!("it still grows by {} per command", quantity::in_unit(growth.value, "bytes")))
         }
