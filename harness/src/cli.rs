@@ -290,7 +290,7 @@ fn run_command(
     definition: clap::Command,
 ) -> Result<ExitCode, Failure> {
     fit_terminal();
-    child::note_that_this_program_answers();
+    child::enable_child_requests();
     let suite = &manifests::extend_suite(suite)?;
     names::normalize(&mut command, suite);
     manifests::refuse_folders(names::protocol_arguments(&mut command), suite)?;

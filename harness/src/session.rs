@@ -17,7 +17,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use consensus_bench_data::analysis::analysis_of;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations};
 use consensus_bench_data::machine;
-use consensus_bench_data::output::{printable, say, why_lost};
+use consensus_bench_data::output::{printable, say, write_error};
 use consensus_bench_data::plan::{Plan, PlannedRun, RecordedRows, RunPlans};
 use consensus_bench_data::results::{Knob, Manifest, Outcome, RunResults, SCHEMA_VERSION};
 use consensus_bench_data::row::Row;
@@ -351,7 +351,7 @@ impl Session {
         if !self.only_compares() {
             self.print_summary(reported);
         }
-        if let Some(why) = why_lost() {
+        if let Some(why) = write_error() {
             self.failed("standard output", why);
         }
         if interrupt::requested() {

@@ -30,6 +30,6 @@ impl<P: TypedValueParser> TypedValueParser for Trimmed<P> {
 }
 
 /// Returns `names`, or an empty slice if they include `all` and no known item has that name.
-pub fn unless_all(names: &[String], is_known: impl Fn(&str) -> bool) -> &[String] {
+pub fn empty_if_all(names: &[String], is_known: impl Fn(&str) -> bool) -> &[String] {
     if names.iter().any(|name| name == ALL) && !is_known(ALL) { &[] } else { names }
 }

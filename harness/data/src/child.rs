@@ -36,7 +36,7 @@ static CAN_ANSWER: AtomicBool = AtomicBool::new(false);
 /// The reason why a child process gave no answer.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
-pub enum PartError {
+pub enum ChildError {
     /// The program can't be started.
     #[error("{}: can't be started: {source}", program.display())]
     NotStarted { program: PathBuf, source: std::io::Error },
@@ -52,20 +52,20 @@ pub enum PartError {
     Interrupted,
 }
 
-impl PartError {
+impl ChildError {
     /// Returns the error message without the program's name.
     pub fn reason(&self) -> String {
         match self {
-            PartError::NotStarted { source, .. } => format!("its program does not start here: {source}"),
-            PartError::NotUnderstood { reason, .. } => format!("its program can't measure this: {reason}"),
-            PartError::Failed { reason, .. } => reason.clone(),
+            ChildError::NotStarted { source, .. } => format!("its program does not start here: {source}"),
+            ChildError::NotUnderstood { reason, .. } => format!("its program can't measure this: {reason}"),
+            ChildError::Failed { reason, .. } => reason.clone(),
             other => other.to_string(),
         }
     }
 }
 
 /// Records that this program can answer requests. A suite's command-line program can, and a test cannot.
-pub fn note_that_this_program_answers() {
+pub fn enable_child_requests() {
     CAN_ANSWER.store(true, Relaxed);
 }
 
@@ -77,7 +77,7 @@ pub fn own_program() -> Option<PathBuf> {
 }
 
 /// Returns the protocols that a program supports. A program that answers this request can also measure.
-pub(crate) fn query_protocols(program: &Path) -> Result<Vec<String>, PartError> {
+pub(crate) fn query_protocols(program: &Path) -> Result<Vec<String>, ChildError> {
     ask(program, &json!({ "part": "protocols" }), QUICK)
 }
 
@@ -87,7 +87,7 @@ pub fn ask<T: DeserializeOwned>(
     program: &Path,
     question: &impl Serialize,
     limit: Duration,
-) -> Result<T, PartError> {
+) -> Result<T, ChildError> {
     ask_within(Command::new(program), program, question, limit)
 }
 
@@ -97,8 +97,8 @@ pub fn ask_within<T: DeserializeOwned>(
     program: &Path,
     question: &impl Serialize,
     limit: Duration,
-) -> Result<T, PartError> {
-    let failed = |reason: String| PartError::Failed { program: program.into(), reason };
+) -> Result<T, ChildError> {
+    let failed = |reason: String| ChildError::Failed { program: program.into(), reason };
     let question = serde_json::to_vec(question).map_err(|error| failed(error.to_string()))?;
     // Clear the environment, because its size shifts the stack and thereby changes the speed of unrelated code.
     command.env_clear().env(VARIABLE, "1").envs(needed_to_start());
@@ -113,13 +113,13 @@ pub fn ask_within<T: DeserializeOwned>(
             let answer = last_line(&ended.output).unwrap_or_default();
             serde_json::from_str(&answer).map_err(|error| {
                 let reason = format!("its response can't be parsed ({error})");
-                PartError::NotUnderstood { program: program.into(), reason }
+                ChildError::NotUnderstood { program: program.into(), reason }
             })
         }
         Some(code) if code == i32::from(EXIT_USAGE) => {
-            Err(PartError::NotUnderstood { program: program.into(), reason: reason() })
+            Err(ChildError::NotUnderstood { program: program.into(), reason: reason() })
         }
-        Some(code) if code == i32::from(EXIT_UNSAFE) => Err(PartError::Unsafe { reason: reason() }),
+        Some(code) if code == i32::from(EXIT_UNSAFE) => Err(ChildError::Unsafe { reason: reason() }),
         _ => Err(failed(reason())),
     }
 }
@@ -151,17 +151,17 @@ pub fn run_to_end(
     input: &[u8],
     limit: Duration,
     program: &Path,
-) -> Result<Ended, PartError> {
+) -> Result<Ended, ChildError> {
     if interrupt::requested() {
-        return Err(PartError::Interrupted);
+        return Err(ChildError::Interrupted);
     }
-    let failed = |reason: String| PartError::Failed { program: program.into(), reason };
+    let failed = |reason: String| ChildError::Failed { program: program.into(), reason };
     let mut child = command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()
-        .map_err(|source| PartError::NotStarted { program: program.into(), source })?;
+        .map_err(|source| ChildError::NotStarted { program: program.into(), source })?;
     // Ignore write errors: a child that exits without reading its input reports the reason itself.
     child.stdin.take().map(|mut stdin| stdin.write_all(input).ok());
     let output = child.stdout.take().map(read_all);
@@ -176,7 +176,7 @@ pub fn run_to_end(
                 Err(RecvTimeoutError::Disconnected) => break read.push(Vec::new()),
                 Err(RecvTimeoutError::Timeout) if interrupt::requested() => {
                     kill_and_wait(&mut child);
-                    return Err(PartError::Interrupted);
+                    return Err(ChildError::Interrupted);
                 }
                 Err(RecvTimeoutError::Timeout) if Instant::now() > deadline => {
                     kill_and_wait(&mut child);
@@ -189,7 +189,7 @@ pub fn run_to_end(
     let status = child.wait().map_err(|error| failed(error.to_string()))?;
     // Ctrl-C also reaches the terminal's child processes, so their exit status is then meaningless.
     if interrupt::requested() {
-        return Err(PartError::Interrupted);
+        return Err(ChildError::Interrupted);
     }
     let (errors, output) = (read.pop().unwrap_or_default(), read.pop().unwrap_or_default());
     Ok(Ended { status, output, errors })

@@ -30,7 +30,7 @@ pub fn line(text: Arguments<'_>) {
 static WRITE_ERROR: OnceLock<String> = OnceLock::new();
 
 /// Returns the reason why a line could not be written although it had a reader, such as a full disk.
-pub fn why_lost() -> Option<&'static str> {
+pub fn write_error() -> Option<&'static str> {
     WRITE_ERROR.get().map(String::as_str)
 }
 

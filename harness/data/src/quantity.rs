@@ -1,7 +1,7 @@
 //! Formats numbers for display: three significant digits, a suitable unit, and the ends of an interval in the same
 //! unit.
 
-use consensus_bench_load::quantity::ends_as;
+use consensus_bench_load::quantity::format_bounds_with;
 pub use consensus_bench_load::quantity::{NOTHING, change, count, counted, in_unit, interval, share, spread};
 
 use crate::results::key::Key;
@@ -15,7 +15,7 @@ pub fn of_metric(name: &str, value: f64, unit: &str) -> String {
 /// units only if one differs from the value's unit. Returns `None` if both round to the value.
 pub fn ends(name: &str, value: f64, ends: [f64; 2], unit: &str) -> Option<[String; 2]> {
     let quantity = Key::of(name).quantity;
-    ends_as(|value| quantity.text(value, unit), value, ends)
+    format_bounds_with(|value| quantity.text(value, unit), value, ends)
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub fn share(value: f64) -> String {
 
 /// Formats an interval's bounds for display after its value: `356` and `546` after `451 ms`. The bounds have units only
 /// if one differs from the value's unit. Returns `None` if both bounds round to the value.
-pub fn ends_as(text: impl Fn(f64) -> String, value: f64, ends: [f64; 2]) -> Option<[String; 2]> {
+pub fn format_bounds_with(text: impl Fn(f64) -> String, value: f64, ends: [f64; 2]) -> Option<[String; 2]> {
     let is_digit = |letter: char| letter.is_ascii_digit() || ".-<".contains(letter);
     let value = text(value);
     let ends = ends.map(|end| if end == f64::INFINITY { "∞".into() } else { text(end) });
@@ -71,7 +71,7 @@ pub fn ends_as(text: impl Fn(f64) -> String, value: f64, ends: [f64; 2]) -> Opti
 
 /// Formats a 95 % interval for display after its value: `[356, 546]`. Returns `None` if both bounds round to the value.
 pub fn interval(value: f64, lower: f64, upper: f64, unit: &str) -> Option<String> {
-    ends_as(|value| in_unit(value, unit), value, [lower, upper])
+    format_bounds_with(|value| in_unit(value, unit), value, [lower, upper])
         .map(|[lower, upper]| format!("[{lower}, {upper}]"))
 }
 

@@ -47,7 +47,7 @@ pub const PAUSE_EVERY: u64 = 100_000;
 pub const AGEING: Tunable = Tunable::linear("ageing_percent", (0.0, 10_000.0), 0.0)
     .about("growth of work_us after 200,000 commands; unless it is 0, the work is done in virtual time too");
 /// The number of commands after which the CPU time per command grows.
-pub const OLD_AFTER: u64 = 200_000;
+pub const AGEING_START_COMMANDS: u64 = 200_000;
 /// The number of commands after which memory stops growing.
 pub const KEPT_COMMANDS: Tunable = Tunable::logarithmic("kept_commands", (0.0, 1e9), 0.0)
     .about("the number of commands after which the leader keeps no more; 0 for no limit");

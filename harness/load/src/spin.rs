@@ -20,7 +20,7 @@ use crate::pacer::Pacer;
 pub const SPIN_VARIABLE: &str = "CONSENSUS_BENCH_SPIN";
 /// The highest rate at which threads spin. At higher rates the gaps between requests are too short for deep sleep, and
 /// spinning would fill them.
-pub const SPINS_UP_TO_PER_S: f64 = 5_000.0;
+pub const MAX_SPIN_RATE_PER_S: f64 = 5_000.0;
 
 /// The time by which the generator wakes up early. It is enough for both threads to wake up in sequence.
 const LEAD_NS: u64 = 200_000;

@@ -106,7 +106,7 @@ impl Workload {
     }
 
     /// Describes the violation if the payload of `applied` differs from the payload that the client sent.
-    pub fn other_payload_of(&self, applied: &Command) -> Option<String> {
+    pub fn payload_mismatch(&self, applied: &Command) -> Option<String> {
         let (payload, sent) = (applied.payload(), self.applied_sizes.payload_of(applied.id(), &self.payload));
         let is_sent = payload == sent || self.may_be_sealed && payload.starts_with(sent);
         (!is_sent).then(|| describe_payload_mismatch(applied.id(), payload.len(), sent.len()))

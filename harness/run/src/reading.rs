@@ -27,7 +27,7 @@ impl Reading {
 }
 
 /// Returns a protocol's read modes, the default first. The list is empty if its commands only write.
-pub fn ways_of_reading(protocol: &Descriptor) -> Vec<Reading> {
+pub fn read_modes(protocol: &Descriptor) -> Vec<Reading> {
     if protocol.order == Order::Set || !protocol.lists(&Operation::READ_PERCENT) {
         return Vec::new();
     }
@@ -174,7 +174,7 @@ mod tests {
     fn read_modes_follow_from_the_tunables() {
         let names = |order, tunables| {
             let protocol = Descriptor { order, tunables, ..Descriptor::new("toy", Family::Raft) };
-            ways_of_reading(&protocol).into_iter().map(|way| way.name).collect::<Vec<_>>()
+            read_modes(&protocol).into_iter().map(|way| way.name).collect::<Vec<_>>()
         };
         const LOG: &[Tunable] = &[Operation::READ_PERCENT_OF_LOG];
         assert_eq!(names(Order::Total, &[]), [""; 0]);

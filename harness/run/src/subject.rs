@@ -4,7 +4,7 @@ use consensus_bench_data::plan::{Plan, Work};
 
 /// Sets a sweep's `clients` to its largest client count, and its `replicas` to its size if it has only one. Otherwise
 /// these keys would hold values that the sweep never runs.
-pub fn at_its_own_size(mut plan: Plan) -> Plan {
+pub fn with_sweep_size(mut plan: Plan) -> Plan {
     if let Work::Scalability(sweep) = &plan.work {
         plan.scenario.clients = sweep.clients.iter().copied().max().unwrap_or(plan.scenario.clients);
         if let [replicas] = sweep.replicas[..] {
@@ -16,7 +16,7 @@ pub fn at_its_own_size(mut plan: Plan) -> Plan {
 
 /// Returns the reason, with a remedy, why one cluster under a load without faults does not represent this work, or
 /// `None` if it does. `measurement` names the intended use in the message, as in "a trial".
-pub fn beyond_one_load(work: &Work, measurement: &str) -> Option<String> {
+pub fn single_load_refusal(work: &Work, measurement: &str) -> Option<String> {
     let one_size = |sizes: &[usize]| {
         let known = sizes.iter().map(usize::to_string).collect::<Vec<_>>().join(", ");
         (sizes.len() > 1).then(|| {

@@ -19,7 +19,7 @@ use crate::deployed::{deployed, extend_timeouts_for_backlog};
 use crate::gossip::adapt_to_gossip;
 use crate::pair::{Job, Limits, Pair};
 use crate::place::{Place, protocol_at};
-use crate::reading::{Reading, ways_of_reading};
+use crate::reading::{Reading, read_modes};
 use crate::released::registered_placement;
 
 /// A registered protocol.
@@ -188,7 +188,7 @@ impl Suite {
         let registration =
             Registration { name: name.into(), protocol, settings, microbenchmarks: Vec::new() };
         let descriptor = registration.protocol.descriptor();
-        let ways = ways_of_reading(&descriptor);
+        let ways = read_modes(&descriptor);
         let is_of_way = |name: &str| ways.iter().any(|way| way.settings.contains_key(name));
         let flags = descriptor
             .tunables

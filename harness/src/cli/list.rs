@@ -9,7 +9,7 @@ use consensus_bench_table::labelled;
 use protocol_core::{Order, Settings};
 
 use super::failure::Failure;
-use super::lists::unless_all;
+use super::lists::empty_if_all;
 use super::{Format, Source};
 
 pub(super) fn list(
@@ -19,7 +19,7 @@ pub(super) fn list(
     format: Format,
 ) -> Result<u8, Failure> {
     let scenarios = Vec::from_iter(source.plans()?.all.into_iter().map(|plan| plan.scenario));
-    let names = unless_all(protocols, |name| suite.get(name).is_ok());
+    let names = empty_if_all(protocols, |name| suite.get(name).is_ok());
     let named = suite.select(names)?;
     match format {
         Format::Json => say!("{}", serde_json::to_string_pretty(&list_json(&named, &scenarios))?),

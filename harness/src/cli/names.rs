@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use consensus_bench_command::lists::unless_all;
+use consensus_bench_command::lists::empty_if_all;
 use consensus_bench_run::suite::Suite;
 
 use super::{BaselineCommand, CalibrateCommand, Subcommands};
@@ -15,7 +15,7 @@ pub(super) fn normalize(command: &mut Subcommands, suite: &Suite) {
     }
     let Some(protocols) = selected_protocols(command) else { return };
     remove_duplicates(protocols);
-    if unless_all(protocols, |name| suite.get(name).is_ok()).is_empty() {
+    if empty_if_all(protocols, |name| suite.get(name).is_ok()).is_empty() {
         protocols.clear();
     }
 }
@@ -131,6 +131,6 @@ mod tests {
             assert_eq!(protocols, [] as [String; 0], "{command}");
         }
         let names = ["all".to_string()];
-        assert_eq!(unless_all(&names, |_| true), names, "something may be called so");
+        assert_eq!(empty_if_all(&names, |_| true), names, "something may be called so");
     }
 }

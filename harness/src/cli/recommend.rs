@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
 use consensus_bench_advise::advice::advise_rows;
-use consensus_bench_advise::trial::{Plan, pair_of_row, try_out};
+use consensus_bench_advise::trial::{Plan, pair_for_row, try_out};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
 use consensus_bench_data::output::say;
@@ -140,7 +140,7 @@ impl Recommend {
                 |result: &&Row| (&result.protocol, &result.scenario.name) == (&one.protocol, &one.scenario);
             let is_next = left > 0 && self.is_selected(&one.protocol);
             let Some(result) = rows.iter().find(measured).filter(|_| is_next) else { continue };
-            let Some(pair) = pair_of_row(result, one.cell.as_ref(), suite) else { continue };
+            let Some(pair) = pair_for_row(result, one.cell.as_ref(), suite) else { continue };
             line.set_message(format!("trying {} on {}", one.rule, pair.id()));
             let plan = Plan::of(&pair);
             let mut one = one.clone();

@@ -17,7 +17,7 @@ use protocol_core::check_size;
 
 use super::admit::{admit, estimate};
 use super::failure::Failure;
-use super::lists::{Trimmed, unless_all};
+use super::lists::{Trimmed, empty_if_all};
 use super::overrides::Overrides;
 use super::{Format, Source, age, help, live, settings};
 use crate::place::Place;
@@ -147,7 +147,7 @@ impl Run {
         for plan in plans {
             jobs.extend(jobs_of(suite, std::slice::from_ref(plan), Limits::default())?);
             // The floor is added only when all protocols run. Users who name protocols can name the floor too.
-            let is_all = unless_all(&self.protocol, |name| suite.get(name).is_ok()).is_empty();
+            let is_all = empty_if_all(&self.protocol, |name| suite.get(name).is_ok()).is_empty();
             jobs.extend(floor_of(suite, plan, Limits::default()).filter(|_| is_all));
         }
         let takes_hosts = |job: &Job| matches!(job.placement.place, Some(Place::Ssh | Place::Kubernetes));
@@ -189,7 +189,7 @@ impl Run {
     fn plans(&self) -> Result<Vec<Plan>, Failure> {
         let file = self.source.plans()?;
         let is_known = |name: &str| file.all.iter().any(|plan| plan.scenario.name == name);
-        let mut chosen = match unless_all(&self.scenario, is_known) {
+        let mut chosen = match empty_if_all(&self.scenario, is_known) {
             [] => file.take_all(),
             names => names.iter().map(|name| file.take(name)).collect::<Result<_, _>>()?,
         };

@@ -10,7 +10,7 @@ use consensus_bench_data::output::say;
 use consensus_bench_data::plan::{RecordedRows, RunRows};
 use consensus_bench_data::row::Row;
 use consensus_bench_gate::baseline::{
-    OVERVIEW_BUDGET, Rematch, SideRows, USUAL_BUDGET, answer, why_unusable, why_work_is_not_judged,
+    OVERVIEW_BUDGET, Rematch, SideRows, USUAL_BUDGET, answer, reason_unusable, reason_work_is_not_judged,
 };
 use consensus_bench_report::report::page::answer_page;
 use consensus_bench_run::job::Job;
@@ -54,12 +54,12 @@ impl Session {
             jobs.iter()
                 .any(|(_, job)| job.pair.scenario.name == row.scenario.name && job.pair.name == row.protocol)
         };
-        if let Some(why) = why_unusable(&self.store, baseline, is_run) {
+        if let Some(why) = reason_unusable(&self.store, baseline, is_run) {
             eprintln!("baseline `{}`: timings will get no verdict: {why}", baseline.name);
         }
         let all = jobs.iter().map(|(_, job)| (&job.pair.scenario, &job.work));
         let mut unjudged: Vec<_> =
-            all.filter_map(|(one, work)| Some((&one.name, why_work_is_not_judged(one, work)?))).collect();
+            all.filter_map(|(one, work)| Some((&one.name, reason_work_is_not_judged(one, work)?))).collect();
         unjudged.dedup();
         for (name, why) in unjudged {
             if self.fails_on_regression && self.options.call.is_none() {

@@ -4,7 +4,7 @@ use consensus_bench_data::output::{printable, say};
 use consensus_bench_data::results::{FOLLOWS_MARK, Knob, Metric, Number, ScenarioResult};
 use consensus_bench_data::store::RunFolder;
 use consensus_bench_load::progress::{Line, Progress};
-use consensus_bench_model::doubling::mark_followers;
+use consensus_bench_model::doubling::mark_knob_dependent_metrics;
 use consensus_bench_run::job::Job;
 use consensus_bench_table::{labelled, shows_numbers};
 
@@ -33,7 +33,7 @@ impl Session {
         }
         let progress = Progress::default();
         let line = Line::show(&format!("{id}, doubled"), &progress, self.options.verbosity);
-        let found = mark_followers(job, result, &self.knobs, (&folder.path, &progress));
+        let found = mark_knob_dependent_metrics(job, result, &self.knobs, (&folder.path, &progress));
         drop(line);
         for (knob, why) in &found.failed {
             self.failed(id, &format!("with {} doubled: {why}", knob.in_words()));

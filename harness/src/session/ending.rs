@@ -9,11 +9,11 @@ use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::results::{NO_OP, Outcome, THROUGH_PIPE};
 use consensus_bench_data::store::{RunFolder, StoreError};
 use consensus_bench_model::expectation::against;
-use consensus_bench_report::report::brief::new_tables;
+use consensus_bench_report::report::brief::tables_with_new_notes;
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_report::report::{DEFAULT_FILE, terminal};
-use consensus_bench_run::subject::beyond_one_load;
+use consensus_bench_run::subject::single_load_refusal;
 use consensus_bench_table::{full_tables, ranking_table, read_notes, results_of};
 
 use super::{Report, Session};
@@ -60,7 +60,7 @@ impl Session {
         if !rows.is_empty() {
             // Under `cargo bench` no blank line is needed, because cargo has just printed the target's name.
             let gap = if self.options.call.is_some() { "" } else { "\n" };
-            say!("{gap}{}", new_tables(rows, &mut self.printed_notes));
+            say!("{gap}{}", tables_with_new_notes(rows, &mut self.printed_notes));
         }
     }
 
@@ -131,7 +131,7 @@ impl Session {
         let rows = self.plans.rows(&self.results);
         let measured: Vec<(&str, &str)> = rows
             .iter()
-            .filter(|one| !one.work.is_virtual() && beyond_one_load(&one.work, "a profile").is_none())
+            .filter(|one| !one.work.is_virtual() && single_load_refusal(&one.work, "a profile").is_none())
             .filter(|one| one.placement.place.is_none() && one.protocol != NO_OP)
             .filter(|one| one.outcome == Outcome::Completed && one.metric(THROUGH_PIPE).is_none())
             .filter(|one| self.descriptors.get(&one.protocol).is_some_and(|of| !are_servers(of)))

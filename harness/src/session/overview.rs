@@ -8,7 +8,7 @@ use consensus_bench_advise::measured::is_measured;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::plan::Plan;
-use consensus_bench_gate::baseline::{Deferred, why_unusable};
+use consensus_bench_gate::baseline::{Deferred, reason_unusable};
 use consensus_bench_report::report::material::Material;
 use consensus_bench_report::report::page::page;
 use consensus_bench_run::job::job_of;
@@ -42,7 +42,7 @@ impl Session {
         summarised: &'static [&'static str],
     ) -> Result<(), String> {
         if let Some(baseline) = &self.baseline
-            && let Some(why) = why_unusable(&self.store, baseline, |_| true)
+            && let Some(why) = reason_unusable(&self.store, baseline, |_| true)
         {
             return Err(format!("baseline `{}`: {why}", baseline.name));
         }

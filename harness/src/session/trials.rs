@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use consensus_bench_advise::trial::{Plan, TrialError, goal_of, pair_of_row, try_out};
+use consensus_bench_advise::trial::{Plan, TrialError, goal_of, pair_for_row, try_out};
 use consensus_bench_data::plan::{RunRows, Work};
 use consensus_bench_data::results::{Change, Outcome, Recommendation, RunResults, Status};
 use consensus_bench_data::row::Row;
@@ -40,7 +40,7 @@ impl Session {
         (run, result): (&RunResults, &Row),
         until: Instant,
     ) -> Result<(), Box<dyn std::error::Error>> {
-        let pair = pair_of_row(result, one.cell.as_ref(), suite);
+        let pair = pair_for_row(result, one.cell.as_ref(), suite);
         // Skip servers, which would take seconds to start for every block.
         let Some(pair) = pair.filter(|pair| !is_server(&*pair.protocol)) else { return Ok(()) };
         let Some(folder) = self.store.folder_of(run) else { return Ok(()) };

@@ -5,7 +5,7 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::Scenario;
 
 use crate::column::Column;
-use crate::grouping::{OTHER_WORK, by_table, share_a_table};
+use crate::grouping::{NAME_CLASH_WARNING, by_table, share_a_table};
 use crate::layout::Layout;
 use crate::notes::notes;
 use crate::numbers::{QUEUEING_MARK, render_wide_table};
@@ -24,7 +24,8 @@ pub fn full_tables(rows: &[Row]) -> String {
     let shown = |(index, rows): (usize, &Vec<&Row>)| {
         let is_namesake =
             |other: &&Row| other.scenario.name == rows[0].scenario.name && !share_a_table(other, rows[0]);
-        let warning = tables[..index].iter().flatten().any(is_namesake).then(|| format!("\n{OTHER_WORK}"));
+        let warning =
+            tables[..index].iter().flatten().any(is_namesake).then(|| format!("\n{NAME_CLASH_WARNING}"));
         format!("{}{}\n{}{}", heading(rows[0]), warning.unwrap_or_default(), render_body(rows), notes(rows))
     };
     Vec::from_iter(tables.iter().enumerate().map(shown)).join("\n\n")

@@ -7,7 +7,7 @@ use std::mem::discriminant;
 use consensus_bench_data::row::Row;
 
 /// The warning for a table whose scenario has the same name as an earlier table's.
-pub const OTHER_WORK: &str = "An earlier table has the same scenario name but a different kind of measurement or different events, so don't compare the two";
+pub const NAME_CLASH_WARNING: &str = "An earlier table has the same scenario name but a different kind of measurement or different events, so don't compare the two";
 
 /// Returns the names without duplicates, in order of first appearance.
 pub fn distinct<'a>(names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
@@ -69,6 +69,6 @@ mod tests {
 
         let rows = [usual, later, swapped];
         assert_eq!(Vec::from_iter(by_table(&rows, |_, _| true).iter().map(Vec::len)), [2, 1]);
-        assert_eq!(full_tables(&rows).matches(OTHER_WORK).count(), 1);
+        assert_eq!(full_tables(&rows).matches(NAME_CLASH_WARNING).count(), 1);
     }
 }

@@ -58,11 +58,11 @@ pub use {
     column::{Column, Shown},
     faults::fault_lengths,
     full::full_tables,
-    grouping::{OTHER_WORK, by_table, distinct, share_a_table},
+    grouping::{NAME_CLASH_WARNING, by_table, distinct, share_a_table},
     layout::{Headline, Layout, is_rising},
     machines::machines_note,
     notes::read_notes,
-    series::{in_terminal, sheets_about},
+    series::{render_sheet, sheets_for_topic},
     sheet::{FilledLine, filled},
     throughput::limit_of_search,
     timeline::timeline_departures,
@@ -74,7 +74,7 @@ pub(crate) fn shown_rows<'a>(rows: &[&'a Row]) -> impl Iterator<Item = &'a Row> 
 }
 
 #[doc(hidden)]
-pub use throughput::lowered_by_age;
+pub use throughput::young_rate_note;
 
 /// Returns the results of the rows, for released functions that do not need the plans.
 #[doc(hidden)]

@@ -7,7 +7,7 @@ use consensus_bench_data::scenario::Scenario;
 
 use crate::disks::DiskSights;
 use crate::full::full_tables;
-use crate::series::{sheet_for_topic, sheets_about};
+use crate::series::{sheet_for_topic, sheets_for_topic};
 use crate::sheet::Sheet;
 use crate::throughput::limit_of_search;
 
@@ -47,13 +47,13 @@ pub fn sheet_of_rows(rows: &[&ScenarioResult]) -> Option<&'static Sheet> {
 /// Returns all sheets that may have lines for these rows. Events of several topics get one sheet for disks and one for
 /// members.
 pub fn sheets_of_rows(rows: &[&ScenarioResult]) -> Vec<&'static Sheet> {
-    sheets_about(common_topic(rows))
+    sheets_for_topic(common_topic(rows))
 }
 
 /// Renders a sheet as a table, or returns `None` if it has no lines.
 pub fn sheet_table(sheet: &Sheet, rows: &[&ScenarioResult]) -> Option<String> {
     let rows = Vec::from_iter(rows.iter().copied().map(row));
-    crate::series::in_terminal(sheet, &Vec::from_iter(&rows))
+    crate::series::render_sheet(sheet, &Vec::from_iter(&rows))
 }
 
 impl Sheet {

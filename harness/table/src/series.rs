@@ -56,7 +56,7 @@ pub(crate) const GROUPS: Sheet = Sheet {
 
 /// Returns all sheets that may have lines for rows with this topic. Events of several topics get one sheet for disks
 /// and one for members.
-pub fn sheets_about(topic: Topic) -> Vec<&'static Sheet> {
+pub fn sheets_for_topic(topic: Topic) -> Vec<&'static Sheet> {
     match topic {
         Topic::Events => vec![&DISKS, &MEMBERS],
         topic => Vec::from_iter(sheet_for_topic(topic)),
@@ -75,7 +75,7 @@ pub(crate) fn sheet_for_topic(topic: Topic) -> Option<&'static Sheet> {
 }
 
 /// Renders a sheet as a table, or returns `None` if it has no lines.
-pub fn in_terminal(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
+pub fn render_sheet(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
     let (heads, lines) = filled(sheet, rows);
     let mut table = Table::new(&heads);
     for line in lines {
@@ -87,7 +87,7 @@ pub fn in_terminal(sheet: &Sheet, rows: &[&Row]) -> Option<String> {
 /// Renders a sheet with its legend, the faults that were not measured, and the results of the safety check.
 pub(super) fn series_table(sheet: &Sheet, rows: &[&Row]) -> String {
     let mut parts =
-        Vec::from_iter(in_terminal(sheet, rows).map(|table| format!("{table}\n{}", sheet.legend)));
+        Vec::from_iter(render_sheet(sheet, rows).map(|table| format!("{table}\n{}", sheet.legend)));
     parts.extend(rows.iter().flat_map(|result| faults_not_measured(result)));
     let measured = |result: &&&Row| result.faults.iter().any(|fault| fault.not_measured.is_none());
     parts.extend(rows.iter().filter(measured).map(|result| safety_summary(result)));
@@ -96,8 +96,8 @@ pub(super) fn series_table(sheet: &Sheet, rows: &[&Row]) -> String {
 
 /// Renders the sheets that accompany the table of faults if some events affect disks or members.
 pub(crate) fn extra_sheet_tables(rows: &[&Row]) -> String {
-    let shown = |sheet: &Sheet| Some(format!("{}\n{}", in_terminal(sheet, rows)?, sheet.legend));
-    Vec::from_iter(sheets_about(Topic::Events).into_iter().filter_map(shown)).join("\n\n")
+    let shown = |sheet: &Sheet| Some(format!("{}\n{}", render_sheet(sheet, rows)?, sheet.legend));
+    Vec::from_iter(sheets_for_topic(Topic::Events).into_iter().filter_map(shown)).join("\n\n")
 }
 
 fn membership_cells(result: &Row, fault: &FaultResult) -> Vec<Option<String>> {

@@ -41,7 +41,7 @@ pub fn throughput_table(rows: &[&Row]) -> String {
         let name = &result.row_name();
         curve.add_rows(found.curve.iter().map(|point| curve_row(name, point, cpu_at(result, point))));
     }
-    let aged = lowered_by_age(rows.iter().map(|(row, _)| *row))
+    let aged = young_rate_note(rows.iter().map(|(row, _)| *row))
         .map_or_else(String::new, |sentence| sentence + ".\n");
     format!(
         "Commits per second\n{}\nSustainable: the highest rate at which p99 ≤ {} ms and {} succeed, without a growing queue.\nOptimal: the best interval of \
@@ -97,7 +97,7 @@ fn curve_row(name: &str, point: &CurvePoint, cpu_ns: Option<f64>) -> Vec<String>
 
 /// Returns a sentence with the rates that young clusters reached in the search, for the rows whose highest rate is
 /// lower.
-pub fn lowered_by_age<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<String> {
+pub fn young_rate_note<'a>(rows: impl Iterator<Item = &'a Row>) -> Option<String> {
     let young = Vec::from_iter(rows.filter_map(|row| {
         let [aged, young] =
             [HIGHEST_RATE, YOUNG_RATE].map(|name| Some(quantity::in_unit(row.metric(name)?.value, "1/s")));

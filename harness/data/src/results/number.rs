@@ -11,7 +11,7 @@ mod tests;
 
 use std::fmt;
 
-use consensus_bench_load::quantity::{NOTHING, ends_as};
+use consensus_bench_load::quantity::{NOTHING, format_bounds_with};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -163,7 +163,7 @@ impl Number {
         let Some(lower) = *lower else { return (is_range && *n == 1).then(|| "(n=1)".into()) };
         let ends = [lower, upper.unwrap_or(f64::INFINITY)];
         let quantity = Key::of(name).quantity;
-        match ends_as(|value| quantity.text(value, unit), *value, ends) {
+        match format_bounds_with(|value| quantity.text(value, unit), *value, ends) {
             Some([lower, upper]) if !is_range => Some(format!("[{lower}, {upper}]")),
             Some([lower, upper]) if *n > 1 => Some(format!("({lower} to {upper}, n={n})")),
             Some([lower, upper]) => Some(format!("({lower} to {upper})")),

@@ -16,7 +16,7 @@ use thiserror::Error;
 use super::baselines::file_name;
 use super::strip::{Symbols, stripped};
 use super::{BaselineEntry, Place, SaveReport, Store, list_names};
-use crate::child::{PartError, query_protocols};
+use crate::child::{ChildError, query_protocols};
 use crate::files::{self, Document, FileError, hold, remove_leftovers, write_atomically};
 use crate::results::{RunResults, ScenarioResult};
 use crate::scenario::plan::Work;
@@ -73,7 +73,7 @@ pub enum ProgramError {
     Record(#[from] FileError),
     /// The program does not respond, so storing it would be useless.
     #[error(transparent)]
-    NoAnswer(#[from] PartError),
+    NoAnswer(#[from] ChildError),
     /// The variable does not hold an age.
     #[error(
         "`{KEEP_PROGRAMS_VARIABLE}={text}` is not an age: write a number with its unit, as in 90d or 3months"

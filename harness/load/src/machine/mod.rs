@@ -166,7 +166,7 @@ pub fn keep_to_cores_of(side: Side) {
 
 /// Pins the calling thread to one core. Does nothing if the core is not allowed, or if the system does not support CPU
 /// affinity.
-pub fn keep_to_core(core: usize) {
+pub fn pin_to_core(core: usize) {
     #[cfg(not(target_os = "linux"))]
     let _ = core;
     #[cfg(target_os = "linux")]

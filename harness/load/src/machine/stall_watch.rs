@@ -11,7 +11,7 @@ use super::quota::{CpuQuota, Periods};
 use super::stalls::{Stalls, WakeUp};
 use super::{CpuTimes, Side, keep_to_cores_of, thread_id};
 #[cfg(target_os = "linux")]
-use super::{keep_to_core, proc_file::ProcFile, threads::parse_schedstat};
+use super::{pin_to_core, proc_file::ProcFile, threads::parse_schedstat};
 use crate::pacer::Pacer;
 
 /// The name of a control thread in `/proc`.
@@ -78,7 +78,7 @@ impl StallWatch {
 
     /// Waits until all stalls up to now are known. Gives up if a control thread gets no core for a long time, because
     /// that must not stop the run.
-    pub fn know_until_now(&self, pacer: &Pacer) {
+    pub fn wait_until_caught_up(&self, pacer: &Pacer) {
         let now_ns = pacer.now_ns();
         while self.stalls.known_until_ns() < now_ns && pacer.now_ns() < now_ns + CATCH_UP_TIMEOUT_NS {
             pacer.sleep_until(pacer.now_ns() + WAKE_UP_INTERVAL_NS / 4);
@@ -184,7 +184,7 @@ impl WatchedThread {
         let core = self.stat.read().and_then(last_core);
         if core.is_some() && core != self.core {
             self.core = core;
-            core.into_iter().for_each(keep_to_core);
+            core.into_iter().for_each(pin_to_core);
         }
         let Some((cpu_ns, run_delay_ns)) = self.scheduling.read().and_then(parse_schedstat) else { return 0 };
         let waited_ns = run_delay_ns.saturating_sub(std::mem::replace(&mut self.run_delay_ns, run_delay_ns));
@@ -220,7 +220,7 @@ mod tests {
         // Keep waiting, however rarely a busy machine schedules the control threads.
         let mut wake_ups = 0;
         while wake_ups < 20 {
-            watch.know_until_now(&pacer);
+            watch.wait_until_caught_up(&pacer);
             wake_ups += watch.stalls().take_delays().len();
         }
         drop(watch);

@@ -10,7 +10,7 @@ use protocol_core::{
     locked,
 };
 
-use super::{OLD_AFTER, PAUSE_EVERY};
+use super::{AGEING_START_COMMANDS, PAUSE_EVERY};
 use crate::machine::{fixed_computation_ns, thread_cpu_ns};
 use crate::no_op::RoundTrip;
 
@@ -134,7 +134,7 @@ impl ReferenceReplica {
         }
         effects.proposed();
         let (before, count) = (self.accepted, commands.len() as u64);
-        self.owed_ns += self.planted.work_ns[usize::from(before >= OLD_AFTER)] * count;
+        self.owed_ns += self.planted.work_ns[usize::from(before >= AGEING_START_COMMANDS)] * count;
         if self.planted.computes {
             (0..self.owed_ns / COMPUTATION_NS).for_each(|_| _ = fixed_computation_ns());
             self.owed_ns %= COMPUTATION_NS;

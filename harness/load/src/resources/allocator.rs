@@ -87,7 +87,7 @@ impl ThreadCounters {
 
 /// Releases the lane of the calling thread, which is about to end. Otherwise thousands of short-lived threads would use
 /// up the fast lanes.
-pub fn give_lane_back() {
+pub fn release_lane() {
     THREAD_COUNTERS.with(|counters| {
         let index = counters.lane.get();
         if index < OWN_LANES {
@@ -260,7 +260,7 @@ impl ThreadHeapCounts {
 
 /// Returns the bytes that the calling thread has allocated minus the bytes that it has freed, or `None` if no
 /// [`CountingAllocator`] is installed.
-pub fn kept_by_thread() -> Option<i64> {
+pub fn thread_live_bytes() -> Option<i64> {
     let taken = ThreadHeapCounts::now()?.allocated_bytes;
     let freed = THREAD_COUNTERS.with(|counters| match counters.lane() {
         (lane, true) => lane.freed_bytes.load(Relaxed).wrapping_add(counters.freed_bytes_offset.get()),

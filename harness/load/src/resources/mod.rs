@@ -3,5 +3,5 @@
 mod allocator;
 
 pub use allocator::{
-    CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts, give_lane_back, kept_by_thread,
+    CountingAllocator, HeapCounts, HeapSpent, ThreadHeapCounts, release_lane, thread_live_bytes,
 };

@@ -9,7 +9,7 @@ use consensus_bench_data::files::FileError;
 use consensus_bench_data::output::say;
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::store::{Store, StoreError};
-use consensus_bench_gate::gate::{Counted, Counts, counted_plans, why_not_countable};
+use consensus_bench_gate::gate::{Counted, Counts, counted_plans, reason_not_countable};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 
@@ -87,7 +87,7 @@ fn partition_countable(suite: &Suite) -> (Vec<String>, Refusals) {
     let (mut steady, mut refused) = (Vec::new(), Vec::new());
     for registration in suite.all() {
         let name = registration.name.clone();
-        match why_not_countable(registration) {
+        match reason_not_countable(registration) {
             Some(why) => refused.push((name, why)),
             None => steady.push(name),
         }

@@ -16,7 +16,7 @@ use crate::latency::latency_table;
 use crate::phases::phases_table;
 use crate::resources::resources_table;
 use crate::series::{GROUPS, series_table};
-use crate::throughput::{lowered_by_age, throughput_table};
+use crate::throughput::{throughput_table, young_rate_note};
 use crate::{quantity, results_of};
 
 const P99: &str = "response_ns_p99";
@@ -86,7 +86,7 @@ pub(super) fn resources(first: &Row, shown: &[&Row]) -> Layout {
 pub(super) fn throughput(first: &Row, shown: &[&Row]) -> Layout {
     let mut short =
         vec![Column::metric(HIGHEST_RATE).with_heading("highest rate"), Column::metric(SATURATED_CPU)];
-    let mut notes = Vec::from_iter(lowered_by_age(shown.iter().copied()));
+    let mut notes = Vec::from_iter(young_rate_note(shown.iter().copied()));
     let measured = first.scenario.measured_phase().map(|index| &first.scenario.phases[index]);
     if measured.is_some_and(|phase| phase.ramp.is_none()) {
         short.extend([offered_rate_column(), Column::metric("response_ns_p50"), Column::metric(P99)]);

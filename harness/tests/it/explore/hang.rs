@@ -34,7 +34,7 @@ fn a_step_that_does_not_end_is_reported_with_its_seed_and_its_function() {
     const NAME: &str = "explore::hang::a_step_that_does_not_end_is_reported_with_its_seed_and_its_function";
     if std::env::var_os(ALONE).is_some() {
         let report = |hang: Hang| {
-            println!("{}: {}", hang.case.seed_in_words(), hang.violation);
+            println!("{}: {}", hang.case.seed_label(), hang.violation);
             42
         };
         let sweep = Sweep { plan: Plan::default(), seeds: 5, shrink_budget: 0 };

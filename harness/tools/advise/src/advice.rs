@@ -112,8 +112,8 @@ pub fn carry_over(before: &Advice, advice: &mut Advice) {
         };
         if let Some(tried) = before.recommendations.iter().find(same) {
             one.status = tried.status.clone();
-            one.evidence.retain(|seen| !measured::is_of_trial(seen));
-            one.evidence.extend(tried.evidence.iter().filter(|seen| measured::is_of_trial(seen)).cloned());
+            one.evidence.retain(|seen| !measured::is_from_trial(seen));
+            one.evidence.extend(tried.evidence.iter().filter(|seen| measured::is_from_trial(seen)).cloned());
         }
     }
 }

@@ -56,7 +56,7 @@ impl Shift {
 /// Records the outcome of a trial, replacing any earlier one. `shifts` covers the trial's own metric and every metric
 /// that got worse. `disturbed_blocks` explains a trial that ended without a status.
 pub fn enter_trial(one: &mut Recommendation, status: Status, shifts: &[Shift], disturbed_blocks: usize) {
-    one.evidence.retain(|seen| !is_of_trial(seen));
+    one.evidence.retain(|seen| !is_from_trial(seen));
     one.evidence.extend(shifts.iter().flat_map(Shift::evidence));
     if status == Status::Untested && disturbed_blocks > 0 {
         one.evidence.push(Evidence {
@@ -71,7 +71,7 @@ pub fn enter_trial(one: &mut Recommendation, status: Status, shifts: &[Shift], d
 }
 
 /// Returns whether a piece of evidence comes from a trial rather than from the run.
-pub fn is_of_trial(seen: &Evidence) -> bool {
+pub fn is_from_trial(seen: &Evidence) -> bool {
     [TRIAL_SOURCE, BASE_SOURCE, HEAD_SOURCE].contains(&seen.source.as_str())
 }
 
@@ -129,7 +129,7 @@ pub fn setting_owner(setting: &str) -> Option<&'static str> {
 
 /// Describes the gain and the price of a confirmed setting, as in `a trade: CPU time -25 %, p50 20.0 µs → 550 µs`. For
 /// an unconfirmed setting it returns only a price that is known in advance.
-pub fn gain_and_price(one: &Recommendation) -> Option<String> {
+pub fn describe_trade_off(one: &Recommendation) -> Option<String> {
     let shifts = trial_shifts(one);
     let (gain, mut price) = match &one.status {
         Status::Verified { effect, .. } if is_measured(one) => {
@@ -194,7 +194,7 @@ pub fn cpu_share(one: &Recommendation) -> Option<f64> {
 
 /// Describes a hotspot, or returns `None` for other advice. For example:
 /// `raft/src/raft.rs:7 (step) takes 16 % of the CPU time, 80 % of that for copies`.
-pub fn hotspot_in_words(one: &Recommendation) -> Option<String> {
+pub fn describe_hotspot(one: &Recommendation) -> Option<String> {
     let Change::Code { place, .. } = &one.change else { return None };
     let work =
         one.evidence.iter().find_map(|seen| Some((seen.value, seen.what.strip_prefix(WORK_SHARE_PREFIX)?)));

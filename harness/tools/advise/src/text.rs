@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use crate::advice::is_defect;
-use crate::measured::{change_in_words, gain_and_price, is_measured};
+use crate::measured::{change_in_words, describe_trade_off, is_measured};
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Advice, Confidence, Effect, Evidence, Recommendation, Status};
 
@@ -26,7 +26,7 @@ pub fn text(advice: &Advice) -> String {
         if let Some(expected) = format_prediction(one) {
             let _ = writeln!(text, "   expected: {expected}");
         }
-        if let Some(outcome) = gain_and_price(one) {
+        if let Some(outcome) = describe_trade_off(one) {
             let _ = writeln!(text, "   effect:   {outcome}");
         }
         let _ = writeln!(
@@ -124,7 +124,7 @@ fn format_prediction(one: &Recommendation) -> Option<String> {
 /// Formats the predicted and the measured effect of a change for one table cell.
 fn format_effect_cell(one: &Recommendation) -> String {
     let expected = format_prediction(one).map(|expected| format!("expected: {expected}"));
-    let parts = Vec::from_iter(expected.into_iter().chain(gain_and_price(one)));
+    let parts = Vec::from_iter(expected.into_iter().chain(describe_trade_off(one)));
     if parts.is_empty() { "not predicted".into() } else { parts.join("; ") }
 }
 

@@ -29,7 +29,7 @@ pub struct Answer {
     pub notes: Vec<String>,
     /// The exit code that applies regardless of the verdicts, for a failure or violation of the head or an incomplete
     /// baseline.
-    pub least_exit_code: u8,
+    pub min_exit_code: u8,
 }
 
 /// One quantity of one protocol or row.
@@ -148,7 +148,7 @@ impl Answer {
     /// Returns the exit code of the verdicts, except that a failure, a violation or a damaged baseline never passes.
     pub fn exit_code(&self, fail_on_regression: bool) -> u8 {
         let is_damaged = self.judged.side_by_side.iter().any(|row| row.lost_program);
-        match (self.least_exit_code, self.judged.exit_code(fail_on_regression)) {
+        match (self.min_exit_code, self.judged.exit_code(fail_on_regression)) {
             (EXIT_OK, EXIT_OK) if is_damaged => EXIT_BASELINE,
             (EXIT_OK, code) | (EXIT_BASELINE, code @ EXIT_REGRESSION) | (code, _) => code,
         }
@@ -324,16 +324,16 @@ mod tests {
         let judged =
             JudgedComparison { comparison, side_by_side: vec![gone("load gossip"), gone("rate gossip")] };
         let mut answer =
-            Answer { judged, cells, curves: Vec::new(), notes: Vec::new(), least_exit_code: EXIT_OK };
+            Answer { judged, cells, curves: Vec::new(), notes: Vec::new(), min_exit_code: EXIT_OK };
         insta::assert_snapshot!(answer.shown(false));
 
         let change = Change { lower: 0.0, upper: 0.0 };
         let passed = RanMetric { name: "cpu".into(), ratio: 1.0, change, pairs: 10, verdict: Verdict::Same };
-        let mut codes = |why_not: Option<&str>, lost_program, least_exit_code| {
+        let mut codes = |why_not: Option<&str>, lost_program, min_exit_code| {
             let why_not = why_not.map(String::from);
             answer.judged.side_by_side =
                 vec![RanRow { metrics: vec![passed.clone()], why_not, lost_program, ..gone("row") }];
-            answer.least_exit_code = least_exit_code;
+            answer.min_exit_code = min_exit_code;
             [false, true].map(|fails| answer.exit_code(fails))
         };
         assert_eq!(codes(None, false, 0), [0, 0]);

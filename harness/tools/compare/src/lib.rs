@@ -178,7 +178,7 @@ pub fn compare_rows(a: &RecordedRows, b: &RecordedRows) -> Comparison {
 }
 
 /// Returns the rows that each side has exactly once, with their names.
-pub fn rows_of_both<'a>(
+pub fn common_rows<'a>(
     a: &'a RecordedRows,
     b: &'a RecordedRows,
 ) -> Vec<(String, RowOfRun<'a>, RowOfRun<'a>)> {

@@ -89,11 +89,11 @@ impl Case {
     /// Returns the path of the case's file in the given folder of findings.
     pub fn path_in(&self, folder: &Path) -> PathBuf {
         let name = self.protocol.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
-        folder.join(format!("{name}-{}.{EXTENSION}", self.seed_in_words().replace(['_', '='], "-")))
+        folder.join(format!("{name}-{}.{EXTENSION}", self.seed_label().replace(['_', '='], "-")))
     }
 
     /// Returns the series and the seed, as in `wide_seed=7`.
-    pub fn seed_in_words(&self) -> String {
+    pub fn seed_label(&self) -> String {
         let series = match &self.timeline.variation {
             Some(variation) if variation.is_wide => "wide_",
             Some(_) => "varied_",

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use consensus_bench_data::child::{PartError, ask, own_program};
+use consensus_bench_data::child::{ChildError, ask, own_program};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::run::Stopped;
@@ -93,7 +93,7 @@ impl Case {
             trace: file.clone(),
         });
         ask::<()>(program, &request, REPEAT_TIMEOUT)
-            .map_err(|error: PartError| repeat_error(error.reason()))?;
+            .map_err(|error: ChildError| repeat_error(error.reason()))?;
         Trace::from_text(&std::fs::read_to_string(file).map_err(repeat_error)?)
             .ok_or_else(|| repeat_error("its trace is damaged"))
     }
@@ -101,7 +101,7 @@ impl Case {
 
 /// Repeats a few schedules in new processes, on a cluster of the default size. Describes the first event that differs,
 /// if any.
-pub fn first_difference_of(on: &Registration) -> Result<Option<String>, ExploreError> {
+pub fn check_determinism_of(on: &Registration) -> Result<Option<String>, ExploreError> {
     let (protocol, descriptor) = (&*on.protocol, on.protocol.descriptor());
     let settings = Settings::checked(on.settings.clone(), &descriptor)?;
     let difference = |seed| {

@@ -156,7 +156,7 @@ impl Invariants {
     }
 
     fn check_payload(&self, seen: &Seen, applied: &Command) -> Result<(), BlamedViolation> {
-        let Some(what) = self.workload.other_payload_of(applied) else { return Ok(()) };
+        let Some(what) = self.workload.payload_mismatch(applied) else { return Ok(()) };
         let what = format!("replica {} {what}", seen.replica);
         Err(blamed_violation(Promise::Validity, what, [seen]))
     }

@@ -34,12 +34,12 @@ mod watch;
 mod wide;
 
 pub use case::{Case, EXTENSION, Explained, ExplanationFiles, FINDINGS};
-pub use fresh_processes::{TraceRequest, first_difference_of};
+pub use fresh_processes::{TraceRequest, check_determinism_of};
 pub use gaps::out_of_reach;
 pub use hang::{Hang, StackOf, with_watchdog};
 pub use legacy::{Action, Schedule, Shrunk, Step, differs_again, run, shrink};
 pub use outcome::{ExploreError, Outcome, Promise, Violation};
-pub use page::page_of_finding;
+pub use page::render_finding_page;
 pub use repeat::{not_deterministic, varied_differs_again};
 pub use shrink::are_alike;
 pub use sweep::{Effort, Finding, Search, Series, Survey, Sweep, SweepReport, survey, survey_varied, sweep};

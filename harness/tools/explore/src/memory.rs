@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use consensus_bench_load::resources::kept_by_thread;
+use consensus_bench_load::resources::thread_live_bytes;
 use consensus_bench_load::workload::Workload;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::run::simulate;
@@ -49,7 +49,7 @@ pub(super) fn skip_reason(protocol: &dyn Protocol) -> Option<&'static str> {
     } else if descriptor.order == Order::Total && !compacts {
         Some("the adapter never compacts its log")
     } else {
-        kept_by_thread().is_none().then_some("this program has no `CountingAllocator`")
+        thread_live_bytes().is_none().then_some("this program has no `CountingAllocator`")
     }
 }
 
@@ -75,7 +75,7 @@ pub(super) fn find_growth(
     // The cluster has no durable logs, because simulated disks use memory too.
     let usual = SimulationSpec::uniform(schedule.replicas, Duration::from_millis(1), schedule.seed);
     let workload = Workload::of(&descriptor, &settings, PAYLOAD_BYTES);
-    let before = kept_by_thread().unwrap_or(0);
+    let before = thread_live_bytes().unwrap_or(0);
     let mut simulation =
         simulate(protocol, &SimulationSpec { timing: usual.timing.set_by(&settings), settings, ..usual })?;
     simulation.limit_events(MAX_EVENTS);
@@ -94,7 +94,7 @@ pub(super) fn find_growth(
         }
         simulation.run_until(now + BURST_INTERVAL);
         let part = PART_ENDS.partition_point(|&end| end <= first);
-        peaks[part] = (kept_by_thread().unwrap_or(0) - before).max(peaks[part]);
+        peaks[part] = (thread_live_bytes().unwrap_or(0) - before).max(peaks[part]);
         let is_over = first + BURST_SIZE == PART_ENDS[part];
         if is_over && min_rise(&peaks[..=part], schedule.replicas) <= TOLERATED_BYTES_PER_COMMAND {
             return Ok(None);

@@ -57,11 +57,11 @@ pub(super) fn render_page(
         h2 { "Schedule" }
         pre tabindex="0" { (schedule) }
     };
-    page_of_finding(title, content)
+    render_finding_page(title, content)
 }
 
 /// Wraps diagrams that use the classes of `page.css` in a complete HTML page.
-pub fn page_of_finding(title: &str, content: Markup) -> String {
+pub fn render_finding_page(title: &str, content: Markup) -> String {
     let page = html! {
         (DOCTYPE)
         html lang="en" {

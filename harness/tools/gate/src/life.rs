@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
-use consensus_bench_data::child::{PartError, ask};
+use consensus_bench_data::child::{ChildError, ask};
 use consensus_bench_data::row::Row;
 use consensus_bench_load::progress::Progress;
-use consensus_bench_profile::{ThreadSampling, culprit, samples_within};
+use consensus_bench_profile::{ThreadSampling, culprit, inclusive_samples};
 use consensus_bench_run::job::Job;
 use consensus_bench_run::life::{Life, simulated_life};
 use consensus_bench_run::run::{Limits, RunError, isolated};
@@ -45,7 +45,7 @@ pub fn run_with_fresh_lives(job: &Job, folder: &Path, progress: &Progress) -> Ro
 }
 
 /// Asks a program to run a life.
-pub(crate) fn request_life(program: &Path, asked: LifeRequest) -> Result<LifeResponse, PartError> {
+pub(crate) fn request_life(program: &Path, asked: LifeRequest) -> Result<LifeResponse, ChildError> {
     let limit = TIMEOUT_MARGIN + Duration::from_secs_f64(TIMEOUT_FACTOR * asked.span.limit_s);
     ask(program, &Part::Life(Box::new(asked)), limit)
 }
@@ -72,6 +72,6 @@ fn run_on_this_thread(known: &Registration, asked: &LifeRequest) -> Result<LifeR
     Ok(LifeResponse {
         life,
         samples: stacks.iter().map(|stack| stack.samples).sum(),
-        within: samples_within(&stacks),
+        within: inclusive_samples(&stacks),
     })
 }

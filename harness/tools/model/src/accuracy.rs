@@ -14,8 +14,8 @@ use consensus_bench_data::summary::{
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_load::reference::{
-    AGEING, DELAY, FLUSHES, KEPT, KEPT_COMMANDS, OLD_AFTER, PAUSE, REFERENCE, SILENCE, SILENCE_PERIOD, TAIL,
-    TAIL_SHARE, WORK,
+    AGEING, AGEING_START_COMMANDS, DELAY, FLUSHES, KEPT, KEPT_COMMANDS, PAUSE, REFERENCE, SILENCE,
+    SILENCE_PERIOD, TAIL, TAIL_SHARE, WORK,
 };
 use consensus_bench_run::job::job_of;
 use consensus_bench_run::run::{Limits, RunError, complete};
@@ -135,7 +135,7 @@ pub fn experiments(set: &BTreeMap<String, f64>) -> Result<Vec<Experiment>, Accur
         known("highest rate when aged", HIGHEST_RATE, 1e6 / (ageing * AGEING_WORK_US), LOOSE_TOLERANCE);
     let aged =
         experiment("throughput", &[AGEING], &[aged_rate])?.with_setting(WORK, AGEING_WORK_US).without_ramp();
-    let kept_commands = OLD_AFTER as f64 / 10.0;
+    let kept_commands = AGEING_START_COMMANDS as f64 / 10.0;
     let life_answers = [
         known("longest pause", LONGEST_PAUSE, value(PAUSE) * 1e6, LOOSE_TOLERANCE),
         known("ageing", summary::AGEING, ageing, LOOSE_TOLERANCE),

@@ -17,7 +17,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_run::place::{is_program, is_server};
 use consensus_bench_run::run::Pair;
-use consensus_bench_run::subject::{at_its_own_size, beyond_one_load};
+use consensus_bench_run::subject::{single_load_refusal, with_sweep_size};
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::{Counters, MessageKind, Order, check_size};
 use serde::Serialize;
@@ -166,7 +166,7 @@ impl MakeProfile {
                 scenario.name
             )));
         }
-        if let Some(reason) = beyond_one_load(&plan.work, "a profile") {
+        if let Some(reason) = single_load_refusal(&plan.work, "a profile") {
             return Err(Failure::usage(format!("{}: {reason}", scenario.name)));
         }
         let suite = settings::applied(
@@ -184,7 +184,7 @@ impl MakeProfile {
                 check_size(&one.protocol.descriptor(), replicas).map_err(SuiteError::from)?;
             }
         }
-        Ok(single_job(&suite, at_its_own_size(plan))?.pair)
+        Ok(single_job(&suite, with_sweep_size(plan))?.pair)
     }
 
     /// Returns the load to profile: by default a closed loop with the scenario's clients, or an open loop with

@@ -10,7 +10,7 @@ use super::{Authors, Origin, Stack};
 const MIN_CULPRIT_SHARE: f64 = 0.5;
 
 /// Returns the samples of each of the author's functions, including those of its callees.
-pub fn samples_within(stacks: &[Stack]) -> BTreeMap<String, u64> {
+pub fn inclusive_samples(stacks: &[Stack]) -> BTreeMap<String, u64> {
     let (authors, mut samples) = (Authors::of(stacks), BTreeMap::new());
     for stack in stacks {
         for function in BTreeSet::from_iter(author_functions(stack, &authors)) {
@@ -22,7 +22,7 @@ pub fn samples_within(stacks: &[Stack]) -> BTreeMap<String, u64> {
 
 /// Returns the innermost of the author's functions in which most samples lie, or `None` if the time was not the author's.
 pub fn culprit(stacks: &[Stack]) -> Option<String> {
-    let (authors, within) = (Authors::of(stacks), samples_within(stacks));
+    let (authors, within) = (Authors::of(stacks), inclusive_samples(stacks));
     let all: u64 = stacks.iter().map(|stack| stack.samples).sum();
     let has_most = |function: &String| within[function] as f64 >= MIN_CULPRIT_SHARE * all as f64;
     let mut votes: BTreeMap<String, u64> = BTreeMap::new();
@@ -64,7 +64,7 @@ mod tests {
             stack(&["mine::send", "mine::step"], 35),
         ];
         assert_eq!(culprit(&stacks).unwrap(), "Log::compact (mine)");
-        assert_eq!(samples_within(&stacks)["step (mine)"], 100);
+        assert_eq!(inclusive_samples(&stacks)["step (mine)"], 100);
         assert_eq!(culprit(&[stack(&["consensus_bench_load::work"], 9), stack(&["mine::step"], 1)]), None);
     }
 }

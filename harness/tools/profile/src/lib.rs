@@ -40,7 +40,7 @@ pub use attribution::{
     Share, attribute,
 };
 pub use authors::Authors;
-pub use culprits::{culprit, samples_within};
+pub use culprits::{culprit, inclusive_samples};
 pub use difference::{Change, Difference, Measured, difference};
 pub use files::{PLACES_FILE, PROFILE_FOLDER, ProfileError, ProfileFiles};
 pub use flame_graph::FlameGraphError;

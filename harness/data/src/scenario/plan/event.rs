@@ -83,7 +83,7 @@ impl Line {
 /// An exclusive fault state, which only one fault at a time can cause on a replica. A second fault of the same sort
 /// would have no effect on that replica, so it needs another replica. All other faults can overlap.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Seizure {
+pub enum ExclusiveFault {
     /// The disk stalls, fails or is full.
     Disk,
     /// The replica is Byzantine.
@@ -246,14 +246,14 @@ impl Event {
 
     /// Returns the exclusive state that the event causes on the affected replicas, or `None` if several such faults can
     /// overlap.
-    pub fn seizes(&self) -> Option<Seizure> {
+    pub fn exclusive_fault(&self) -> Option<ExclusiveFault> {
         match self.kind {
             EventKind::Fault(FaultKind::Crash) | EventKind::Disk(DiskTrouble::PowerFailure) => {
-                Some(Seizure::Down)
+                Some(ExclusiveFault::Down)
             }
-            EventKind::Fault(FaultKind::Pause) => Some(Seizure::Pause),
-            EventKind::Disk(_) if self.silences() => Some(Seizure::Disk),
-            _ => self.behaviour().map(|_| Seizure::Behaviour),
+            EventKind::Fault(FaultKind::Pause) => Some(ExclusiveFault::Pause),
+            EventKind::Disk(_) if self.silences() => Some(ExclusiveFault::Disk),
+            _ => self.behaviour().map(|_| ExclusiveFault::Behaviour),
         }
     }
 
@@ -276,7 +276,14 @@ impl Event {
             // The bit patterns of non-negative floats sort in the same order as their values.
             let values = [event.for_s, event.loss, event.extra_delay_ms, event.jump_ms]
                 .map(|one| one.map(f64::to_bits));
-            (nanos(event.at_s.unwrap_or(0.0)), procedure, event.seizes(), target, event.name(), values)
+            (
+                nanos(event.at_s.unwrap_or(0.0)),
+                procedure,
+                event.exclusive_fault(),
+                target,
+                event.name(),
+                values,
+            )
         };
         key(self).cmp(&key(other))
     }

@@ -1,6 +1,6 @@
 //! Detects faults that cannot be injected as written into a protocol's clusters.
 
-use consensus_bench_data::plan::{Episode, Event, Seizure};
+use consensus_bench_data::plan::{Episode, Event, ExclusiveFault};
 use consensus_bench_data::scenario::{FaultTarget, Procedure};
 
 use super::tolerance::Tolerance;
@@ -34,9 +34,10 @@ fn infeasibility_reason(tolerance: &Tolerance, event: &Event, so_far: &[&Event])
             ),
         });
     }
-    let seizes = event.seizes()?;
-    let alike =
-        so_far.iter().filter(|other| other.seizes() == Some(seizes) && episode.span_ns(other).end > at_ns);
+    let exclusive_fault = event.exclusive_fault()?;
+    let alike = so_far.iter().filter(|other| {
+        other.exclusive_fault() == Some(exclusive_fault) && episode.span_ns(other).end > at_ns
+    });
     let (mut leaders, mut followers) = (0, 0);
     // A fault on a named replica waits until an earlier fault of the same kind on it ends, so each replica counts once.
     let mut named = Vec::from_iter(alike.clone().filter_map(|other| other.replica));
@@ -48,13 +49,13 @@ fn infeasibility_reason(tolerance: &Tolerance, event: &Event, so_far: &[&Event])
         (leaders, followers) = (leaders + usize::from(leads), followers + count);
     }
     let (hit, running) = (leaders + followers + named.len(), members - down);
-    let what = match seizes {
-        Seizure::Disk => "have a disk that stalls or fails",
-        Seizure::Behaviour => "be Byzantine",
-        Seizure::Pause => "be paused",
-        Seizure::Down => "be down",
+    let what = match exclusive_fault {
+        ExclusiveFault::Disk => "have a disk that stalls or fails",
+        ExclusiveFault::Behaviour => "be Byzantine",
+        ExclusiveFault::Pause => "be paused",
+        ExclusiveFault::Down => "be down",
     };
-    let why = if seizes == Seizure::Behaviour && hit > tolerates {
+    let why = if exclusive_fault == ExclusiveFault::Behaviour && hit > tolerates {
         format!(
             "{hit} of {members} replicas would {what} at once, but the protocol tolerates only {tolerates}"
         )

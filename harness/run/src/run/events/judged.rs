@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use consensus_bench_data::metric::{Key, Kind};
-use consensus_bench_data::plan::{Clock, EventKind, Seizure};
+use consensus_bench_data::plan::{Clock, EventKind, ExclusiveFault};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
 use consensus_bench_data::row::Demand;
 use consensus_bench_data::scenario::FaultKind;
@@ -195,7 +195,8 @@ impl EvaluatedCycles {
 /// Counts the commands that were due and acknowledged while no quorum was available. Reads are excluded if there is a
 /// leader, which may answer them alone, or a disk fault, because reads need no disk.
 fn false_acknowledgements(tolerance: &Tolerance, seen: &ObservedCycle, trace: &Trace) -> u64 {
-    let lacks_disks = tolerance.episode.faults().any(|event| event.seizes() == Some(Seizure::Disk));
+    let lacks_disks =
+        tolerance.episode.faults().any(|event| event.exclusive_fault() == Some(ExclusiveFault::Disk));
     let reads = if tolerance.leaderless && !lacks_disks { &trace.reads[..] } else { &[] };
     let count = |time: Range<u64>| {
         count_acknowledged(

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Event, EventKind, Seizure};
+use consensus_bench_data::plan::{Event, EventKind, ExclusiveFault};
 use protocol_core::{Action, DiskSeen, Fault, Observation, ReplicaId};
 
 use super::super::RunError;
@@ -255,7 +255,7 @@ impl FaultTracker {
         for (id, disk) in &mut injected.disks {
             disk.replaced = replaced.filter(|_| injected.leader == Some(*id));
             let stopped = !self.is_down_by_fault(*id) && !cluster.observe()?.replicas[id.index()].live;
-            disk.stopped = stopped || injected.event.seizes() == Some(Seizure::Down);
+            disk.stopped = stopped || injected.event.exclusive_fault() == Some(ExclusiveFault::Down);
             if stopped {
                 self.restart(cluster, *id)?;
             }
@@ -291,7 +291,8 @@ impl FaultTracker {
 
     /// Returns whether a fault in force explains why a replica is down.
     fn is_down_by_fault(&self, id: ReplicaId) -> bool {
-        self.at(id).any(|other| matches!(other.seizes(), Some(Seizure::Down | Seizure::Disk)))
+        self.at(id)
+            .any(|other| matches!(other.exclusive_fault(), Some(ExclusiveFault::Down | ExclusiveFault::Disk)))
     }
 
     fn restart(&mut self, cluster: &mut dyn LoadedCluster, id: ReplicaId) -> Result<(), EventError> {

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use consensus_bench_data::plan::{Event, Seizure};
+use consensus_bench_data::plan::{Event, ExclusiveFault};
 use protocol_core::{Action, Fault, Members, Observation, ReplicaId};
 
 use super::super::RunError;
@@ -264,8 +264,12 @@ impl<'a> Timeline<'a> {
     /// Followers that still take part are chosen first, and two identical faults affect different followers. Other
     /// faults are not avoided, so that a harmless fault never changes which replicas the others affect.
     fn targets(&self, event: &Event, leader: Option<ReplicaId>, now: &Observation) -> Option<Vec<ReplicaId>> {
-        let (seizes, is_live) = (event.seizes(), |id: ReplicaId| now.replicas[id.index()].live);
-        let is_seized = |id| seizes.is_some() && self.faults.at(id).any(|other| other.seizes() == seizes);
+        let (exclusive_fault, is_live) =
+            (event.exclusive_fault(), |id: ReplicaId| now.replicas[id.index()].live);
+        let is_seized = |id| {
+            exclusive_fault.is_some()
+                && self.faults.at(id).any(|other| other.exclusive_fault() == exclusive_fault)
+        };
         let is_free = |id: &ReplicaId| !self.roster.down.contains(id) && !is_seized(*id);
         let mut hit = Vec::new();
         for named in event.named() {
@@ -285,8 +289,12 @@ impl<'a> Timeline<'a> {
         others.sort_by_cached_key(|&id| (!is_live(id), self.is_silenced(id), same_at(id)));
         hit.extend(others.get(..followers)?);
         // Postponed faults must not add up to more Byzantine replicas than the protocol tolerates.
-        let alike = self.faults.in_force.iter().filter(|injected| injected.event.seizes() == seizes);
-        let too_many = seizes == Some(Seizure::Behaviour)
+        let alike = self
+            .faults
+            .in_force
+            .iter()
+            .filter(|injected| injected.event.exclusive_fault() == exclusive_fault);
+        let too_many = exclusive_fault == Some(ExclusiveFault::Behaviour)
             && hit.len() + alike.map(|injected| injected.hit.len()).sum::<usize>()
                 > self.tolerance.tolerates(self.members.len());
         (!hit.is_empty() && !too_many).then_some(hit)

@@ -5,7 +5,7 @@ use std::time::Duration;
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::machine::{OwnClock, fixed_computation_ns};
-use consensus_bench_load::resources::kept_by_thread;
+use consensus_bench_load::resources::thread_live_bytes;
 
 use super::super::virtual_time::{VirtualClients, simulation_spec};
 use super::super::{Pair, RunError};
@@ -30,7 +30,7 @@ pub fn simulated_life(
     let planned_commands = span.commands.map_or_else(|| default_commands(pair), Ok)?;
     let spec = simulation_spec(pair, "lan", pair.scenario.replicas, pair.scenario.seed)?;
     let mut life = Life { slice_commands, planned_commands, ..Life::default() };
-    let (mut clock, before) = (OwnClock::of_this_thread(), kept_by_thread());
+    let (mut clock, before) = (OwnClock::of_this_thread(), thread_live_bytes());
     let mut clients = VirtualClients::start(&*pair.protocol, &spec, pair.scenario.payload_bytes)?;
     // The election is not part of the life.
     clients.send(clients.now(), clients.now() + CLIENT_TIMEOUT);
@@ -56,7 +56,8 @@ pub fn simulated_life(
             failed as f64 > (1.0 - pair.scenario.target.success) * clients.submitted() as f64;
         spent_ns += took_ns;
         life.slices_ns.push(took_ns as f64);
-        let held = kept_by_thread().zip(before).map(|(now, before)| now - before - life.own_bytes() as i64);
+        let held =
+            thread_live_bytes().zip(before).map(|(now, before)| now - before - life.own_bytes() as i64);
         life.heap_bytes.extend(held.map(|bytes| bytes.max(0) as f64));
     }
     before_slice(life.slices_ns.len());

@@ -54,7 +54,7 @@ pub(super) fn outside_stalls(
     book: &Book,
     count: usize,
 ) -> Vec<OutsideStalls> {
-    watch.know_until_now(pacer);
+    watch.wait_until_caught_up(pacer);
     let mut windows = book.take_outside_stalls();
     // Windows from before the phase are dropped.
     windows.split_off(windows.len().saturating_sub(count))

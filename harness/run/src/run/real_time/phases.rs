@@ -15,7 +15,7 @@ use consensus_bench_data::scenario::{Phase, PhaseKind, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Book, Pacer, PhaseRecord, Recorder, Turns, drain};
 use consensus_bench_load::progress::Progress;
-use consensus_bench_load::spin::{SPINS_UP_TO_PER_S, Spin};
+use consensus_bench_load::spin::{MAX_SPIN_RATE_PER_S, Spin};
 use hdrhistogram::Histogram;
 use protocol_core::{Cluster, Floors};
 
@@ -319,7 +319,7 @@ fn run_load(cluster: &Arc<dyn Cluster>, inputs: LoadInputs) -> Result<LoadRecord
 }
 
 fn is_low_and_constant(phase: &Phase) -> bool {
-    phase.ramp.is_none() && phase.rate_per_s <= SPINS_UP_TO_PER_S
+    phase.ramp.is_none() && phase.rate_per_s <= MAX_SPIN_RATE_PER_S
 }
 
 /// Returns whether resource usage is sampled for this work. Sampling is cheap, but not negligible under a low load.

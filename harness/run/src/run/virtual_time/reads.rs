@@ -10,7 +10,7 @@ use super::super::{Pair, RunError};
 use super::clients::VirtualClients;
 use super::simulated::NEVER;
 use crate::measure::Latencies;
-use crate::reading::{Reading, ways_of_reading};
+use crate::reading::{Reading, read_modes};
 
 /// The number of warm-up requests, and the number of measured reads.
 const WARM_UP_REQUESTS: u64 = 100;
@@ -29,7 +29,7 @@ pub(super) fn measure_read_costs(
     safety: &mut Safety,
 ) -> Result<Vec<Metric>, RunError> {
     let mut metrics = Vec::new();
-    for way in ways_of_reading(&pair.protocol.descriptor()) {
+    for way in read_modes(&pair.protocol.descriptor()) {
         let counted = measure_reads(pair, spec, &way)?;
         let rounds = counted.latency_ns / one_way_ns as f64;
         let costs = [("messages_per_read", counted.messages), ("rounds_per_read", rounds)];
@@ -45,7 +45,7 @@ pub(super) fn measure_read_costs(
     let descriptor = pair.protocol.descriptor();
     let can_hand_over = pair.protocol.supports(&Change::Leader(ReplicaId(0)))
         && (descriptor.tolerates)(spec.replicas, &spec.settings) > 0;
-    if let Some(way) = ways_of_reading(&descriptor).first().filter(|_| can_hand_over) {
+    if let Some(way) = read_modes(&descriptor).first().filter(|_| can_hand_over) {
         let mut clients = warm_clients(pair, spec, way)?;
         metrics.extend(
             measure_failed_hand_over(&mut clients)?.map(|ns| Metric::exact("failed_hand_over_ns", ns as f64)),

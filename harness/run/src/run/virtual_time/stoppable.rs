@@ -8,7 +8,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::{Duration, Instant};
 
 use consensus_bench_load::interrupt;
-use consensus_bench_load::resources::give_lane_back;
+use consensus_bench_load::resources::release_lane;
 use protocol_core::simulation::{CardBytes, Machines, Sent, Trace, on_fresh_thread};
 use protocol_core::{
     Action, ActionError, Answered, AppliedLog, Change, ChangeError, Command, DiskFault, DiskFaultError,
@@ -81,7 +81,7 @@ pub fn isolated<T: Send>(protocol: &dyn Protocol, work: impl FnOnce() -> T + Sen
     let done = on_fresh_thread(|| {
         DEADLINE.set(limit);
         let done = catch_unwind(AssertUnwindSafe(work));
-        give_lane_back();
+        release_lane();
         done
     });
     done.unwrap_or_else(|panic| resume_unwind(panic))

@@ -333,7 +333,7 @@ fn verified_recommendation(rule: &str, setting: &str, shifts: &[(&str, f64, f64)
 #[test]
 fn trade_offs_and_driver_settings_are_labelled() {
     let (cpu, p50) = (("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3));
-    let told = |one: &Recommendation| measured::gain_and_price(one).unwrap();
+    let told = |one: &Recommendation| measured::describe_trade_off(one).unwrap();
     let linger = verified_recommendation(UNBATCHED, "linger_us", &[cpu, p50]);
     assert_eq!(told(&linger), "a trade: CPU time -25 %, p50 20.0 µs → 550 µs");
     assert_eq!(

@@ -1,6 +1,6 @@
 use std::collections::BTreeMap;
 
-use crate::measured::hotspot_in_words;
+use crate::measured::describe_hotspot;
 use crate::text::text;
 
 use super::*;
@@ -114,7 +114,7 @@ fn hashing_hotspot_gets_its_share_but_no_prediction() {
     );
     assert_eq!((one.rule.as_str(), &one.expected), ("hashing-heavy", &None));
     assert_eq!(
-        hotspot_in_words(one).unwrap(),
+        describe_hotspot(one).unwrap(),
         format!("{place} takes 16 % of the CPU time, 90 % of that for hashes and signatures")
     );
 }

@@ -115,7 +115,7 @@ pub fn pair_of(result: &ScenarioResult, cell: Option<&Cell>, suite: &Suite, limi
 }
 
 /// Returns the pair of a row like `pair_of`, on the machines of the row's deployment.
-pub fn pair_of_row(row: &Row, cell: Option<&Cell>, suite: &Suite) -> Option<Pair> {
+pub fn pair_for_row(row: &Row, cell: Option<&Cell>, suite: &Suite) -> Option<Pair> {
     let pair = pair_of(row, cell, suite, Limits::default())?;
     Some(Pair { protocol: deployed(pair.protocol.clone(), row.deployment.as_ref(), &row.work), ..pair })
 }
@@ -132,7 +132,7 @@ fn restrict_to_cell(plan: &mut ExactPlan, cell: &Cell) {
 
 #[cfg(test)]
 mod tests {
-    use crate::measured::{gain_and_price, is_measured};
+    use crate::measured::{describe_trade_off, is_measured};
     use consensus_bench_data::results::CellLoad;
     use consensus_bench_data::results::{Confidence, Severity};
     use protocol_core::Order;
@@ -170,7 +170,7 @@ mod tests {
     fn a_verified_setting_has_its_gain_and_its_price() {
         let one = tested_with(linger_blocks(6, 4));
         assert!(is_measured(&one), "{one:?}");
-        assert_eq!(gain_and_price(&one).unwrap(), "a trade: CPU time -25 %, p50 20.0 µs → 550 µs");
+        assert_eq!(describe_trade_off(&one).unwrap(), "a trade: CPU time -25 %, p50 20.0 µs → 550 µs");
         let mut backwards = linger_blocks(6, 0);
         backwards.rounds.iter_mut().for_each(|round| round.reverse());
         assert!(matches!(tested_with(backwards).status, Status::Refuted { .. }));

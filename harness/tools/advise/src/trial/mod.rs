@@ -36,11 +36,11 @@ use consensus_bench_run::run::{Pair, RunError};
 use protocol_core::{LaunchError, Order, SimulationSpec, Timing};
 use thiserror::Error;
 
-use consensus_bench_run::subject::{at_its_own_size, beyond_one_load};
+use consensus_bench_run::subject::{single_load_refusal, with_sweep_size};
 
 pub use advised::{goal_of, pair_of, verify};
 #[doc(hidden)]
-pub use advised::{pair_of_row, try_out};
+pub use advised::{pair_for_row, try_out};
 pub use block::open_loop;
 pub use consensus_bench_data::results::{Goal, Sample, SettingValues};
 pub use consensus_bench_load::load_kind::LoadKind;
@@ -112,7 +112,7 @@ impl Trial {
     /// or a virtual-time plan. Other goals use the rate of the measured phase or the plan's first rate, and a closed
     /// loop if there is no rate.
     pub fn of(pair: Pair, goal: Goal) -> Trial {
-        let pair = Pair { scenario: at_its_own_size(pair.scenario.into()).scenario, ..pair };
+        let pair = Pair { scenario: with_sweep_size(pair.scenario.into()).scenario, ..pair };
         let (scenario, work) = (&pair.scenario, Work::from(&pair.scenario));
         let clients = match &work {
             Work::Exact(plan) => plan.clients.iter().copied().max(),
@@ -179,7 +179,7 @@ impl Trial {
             }
             _ => {}
         }
-        if let Some(reason) = beyond_one_load(&self.work(), "a trial") {
+        if let Some(reason) = single_load_refusal(&self.work(), "a trial") {
             return unsuitable(&reason);
         }
         if closed && self.pair.protocol.descriptor().order == Order::Set {

@@ -101,7 +101,7 @@ pub struct Design {
     /// The number of screening rounds between two interim results.
     pub screen_rounds: usize,
     /// The maximum number of screening rounds of a comparison that stays undecided.
-    pub most_screen_rounds: usize,
+    pub max_screen_rounds: usize,
     /// The number of fresh rounds for a suspect.
     pub confirm_rounds: usize,
     /// Whether each comparison begins with a round that is not recorded.
@@ -219,14 +219,14 @@ impl<S: Screening> Engine<'_, S> {
         }
         self.course.shortened_to =
             deadline.reduce_rounds(&mut all).filter(|&fewest| fewest < design.confirm_rounds);
-        let first = if screens { design.most_screen_rounds as u64 } else { 0 };
+        let first = if screens { design.max_screen_rounds as u64 } else { 0 };
         self.run_rounds(Stage::Confirm, first, &all)?;
         Ok(self.course)
     }
 
     /// Screens in several series, because a busy machine needs more rounds to exclude a change than a quiet one.
     fn screen(&mut self, mut open: Vec<PlannedRounds>, design: &Design) -> Result<(), S::Error> {
-        for series in 0..design.most_screen_rounds / design.screen_rounds.max(1) {
+        for series in 0..design.max_screen_rounds / design.screen_rounds.max(1) {
             self.run_rounds(Stage::Screen, (series * design.screen_rounds) as u64, &open)?;
             open.retain(|one| !self.ended.contains(&one.comparison));
             let looks = self.sides.look(&open.iter().map(|one| one.comparison).collect::<Vec<_>>());

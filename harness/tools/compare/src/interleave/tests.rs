@@ -54,7 +54,7 @@ const DESIGN: Design = Design {
     comparisons: 3,
     seed: 7,
     screen_rounds: 2,
-    most_screen_rounds: 5,
+    max_screen_rounds: 5,
     confirm_rounds: 3,
     warms_up: true,
     until: None,

@@ -1,7 +1,7 @@
 //! Shows the operations involved in a history's violation, as a table for the terminal and as a space-time diagram.
 
 use consensus_bench_data::output::printable;
-use consensus_bench_explore::page_of_finding;
+use consensus_bench_explore::render_finding_page;
 use consensus_bench_table::Table;
 use maud::{Markup, html};
 
@@ -149,5 +149,5 @@ pub(crate) fn findings_page(name: &str, findings: &[ViolationReport]) -> String 
             div.diagram tabindex="0" { (finding.diagram()) }
         }
     };
-    page_of_finding(&format!("{name}: safety violation"), content)
+    render_finding_page(&format!("{name}: safety violation"), content)
 }

@@ -203,7 +203,7 @@ impl<'a> Entries<'a> {
     /// Parses a number, a keyword or another name.
     fn parse_atom(&mut self) -> Result<Form<'a>, ParseError> {
         let rest = self.rest();
-        let word = &rest[..end_of_word(rest)];
+        let word = &rest[..atom_len(rest)];
         self.at += word.len();
         // EDN marks arbitrary-precision integers with `N` and decimals with `M`.
         let number = if self.is_json { word } else { word.strip_suffix(['N', 'M']).unwrap_or(word) };

@@ -28,7 +28,7 @@ pub(super) fn decode(bytes: &[u8], mut histogram: Histogram<u64>) -> Option<Hist
         (ENCODING_COOKIE, size @ (2 | 4 | 8)) => size as usize,
         _ => return None,
     };
-    let counts = plain.get(HEADER_BYTES..)?.get(..word(&plain, 4)? as usize)?;
+    let counts = plain.get(HEADER_BYTES..)?.get(..read_u32(&plain, 4)? as usize)?;
     let (digits, lowest) = (read_u32(&plain, 12)?, u64::from_be_bytes(plain.get(16..24)?.try_into().ok()?));
     if !(1..=5).contains(&digits) || lowest == 0 {
         return None;

@@ -117,7 +117,7 @@ pub(super) fn report_hang(hang: &Hang, replayed: Option<&Path>, format: Format) 
             "replay: cargo consensus-bench explore --protocol {name} --replay {}",
             as_typed(&path.to_string_lossy())
         )),
-        Err(error) => format!("its schedule, {}, was not written: {error}", hang.case.seed_in_words()),
+        Err(error) => format!("its schedule, {}, was not written: {error}", hang.case.seed_label()),
     };
     let text = format!("{name}: {violation}\nNo further schedules were run.\n{replay}");
     if format == Format::Json {

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use consensus_bench_compare::answer::{Answer, Cell};
 use consensus_bench_compare::{
-    ComparedRow, Comparison, JudgedComparison, compare_rows, name_of, rows_of_both,
+    ComparedRow, Comparison, JudgedComparison, common_rows, compare_rows, name_of,
 };
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK};
 use consensus_bench_data::plan::{RecordedRows, RowOfRun};
@@ -24,7 +24,7 @@ use consensus_bench_data::store::{Recorded, Store};
 use consensus_bench_data::task::Difference;
 use protocol_core::Descriptor;
 
-pub use questions::{why_not_judged, why_work_is_not_judged};
+pub use questions::{reason_work_is_not_judged, why_not_judged};
 use rerun::Rerun;
 pub use subjects::Deferred;
 
@@ -97,7 +97,7 @@ pub fn answer(
         outages.iter().any(|cell| cell.line == protocol && cell.column == questions::OUTAGE_COLUMN)
     };
     let (mut subjects, mut lacking) = subjects::from_deferred(a, deferred, how.store, is_simulated);
-    let of_both = rows_of_both(a.recorded, b.recorded);
+    let of_both = common_rows(a.recorded, b.recorded);
     let gutted = of_both.iter().filter(|(_, old, new)| has_lost_counts(old.row, new.row));
     lacking.extend(gutted.map(|(name, ..)| format!("the counts of {name}")));
     if !lacking.is_empty() {
@@ -113,11 +113,11 @@ pub fn answer(
         !old.row.work.is_virtual() && old.run.manifest.machine.fingerprint != how.store.fingerprint
     };
     let is_foreign = b.reference.is_none() && of_both.iter().any(is_foreign);
-    let least_exit_code = if lacking.is_empty() && !is_foreign { EXIT_OK } else { EXIT_BASELINE };
+    let min_exit_code = if lacking.is_empty() && !is_foreign { EXIT_OK } else { EXIT_BASELINE };
     comparison.only_in_b.extend(lacking);
     let judged = JudgedComparison { comparison, side_by_side: Vec::new() };
     let mut answer =
-        Answer { judged, cells: Vec::new(), curves: Vec::new(), notes: Vec::new(), least_exit_code };
+        Answer { judged, cells: Vec::new(), curves: Vec::new(), notes: Vec::new(), min_exit_code };
     let (policy, _) = workspace_policy(how.store, None)?;
     let mut rerun = Rerun::new(how, &policy);
     for subject in subjects {
@@ -167,7 +167,11 @@ fn virtual_time_cells(
 
 /// Returns the reason why the timings of a baseline's `wanted` rows cannot be judged, with the remedy, or `None` if
 /// they can.
-pub fn why_unusable(store: &Store, baseline: &RecordedRows, wanted: impl Fn(&Row) -> bool) -> Option<String> {
+pub fn reason_unusable(
+    store: &Store,
+    baseline: &RecordedRows,
+    wanted: impl Fn(&Row) -> bool,
+) -> Option<String> {
     let mut real = baseline.rows().filter(|one| !one.row.work.is_virtual() && wanted(one.row));
     real.find_map(|RowOfRun { run, row }| match &run.manifest.machine.fingerprint {
         other if *other != store.fingerprint => Some(format!(

@@ -53,11 +53,11 @@ pub(super) struct QuantityColumn {
 /// compared exactly. In real time both programs run again in short blocks of load on one cluster, which cannot
 /// represent other kinds of work.
 pub fn why_not_judged(scenario: &Scenario) -> Option<&'static str> {
-    why_work_is_not_judged(scenario, &scenario.into())
+    reason_work_is_not_judged(scenario, &scenario.into())
 }
 
 /// Returns the same as [`why_not_judged`], for a scenario with the given work.
-pub fn why_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'static str> {
+pub fn reason_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'static str> {
     Some(match work {
         Work::Load | Work::Latency | Work::Resources => {
             constant_rate(scenario).filter(|&rate| rate < MIN_JUDGED_RATE_PER_S)?;
@@ -91,7 +91,7 @@ pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, 
             "a replica program is not kept with its results; use `gate --base`, or compare two manifests",
         );
     }
-    why_work_is_not_judged(&row.scenario, &row.work).map_or(Ok(()), Err)?;
+    reason_work_is_not_judged(&row.scenario, &row.work).map_or(Ok(()), Err)?;
     Ok(match &row.work {
         Work::Throughput(_) => {
             [highest_rate_question(row)].into_iter().chain(durability_questions(row)).collect()

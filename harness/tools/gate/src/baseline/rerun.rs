@@ -209,7 +209,7 @@ fn add_cells(
         ran.metrics.extend(metric);
     }
     answer.notes.extend(played.and_then(|played| Some(format!("{line}: {}.", played.caveat.as_ref()?))));
-    answer.least_exit_code = answer.least_exit_code.max(played.map_or(0, |played| played.exit_code));
+    answer.min_exit_code = answer.min_exit_code.max(played.map_or(0, |played| played.exit_code));
     ran.why_not = ran.why_not.take().or_else(|| played?.failure.clone());
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use consensus_bench_compare::{Comparison, name_of, rows_of_both};
+use consensus_bench_compare::{Comparison, common_rows, name_of};
 use consensus_bench_data::plan::{RowOfRun, Work};
 use consensus_bench_data::row::Row;
 use consensus_bench_data::store::{ProgramError, Store};
@@ -39,7 +39,7 @@ pub(super) fn from_measured<'a>(
     how: &Rematch<'_>,
 ) -> Vec<RerunRow<'a>> {
     let compared = BTreeSet::from_iter(comparison.rows.iter().map(|row| &row.name));
-    let mut rows = rows_of_both(a.recorded, b.recorded);
+    let mut rows = common_rows(a.recorded, b.recorded);
     rows.retain(|(name, old, _)| compared.contains(name) && !old.row.work.is_virtual());
     let subject = |(name, old, new): (String, RowOfRun<'a>, RowOfRun<'a>)| RerunRow {
         line: name.clone(),

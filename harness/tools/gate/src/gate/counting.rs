@@ -13,11 +13,11 @@ use consensus_bench_data::row::Row;
 use consensus_bench_data::scenario::{Scenario, ScenarioError};
 use consensus_bench_data::store::reason_not_to_compare;
 use consensus_bench_data::topology;
-use consensus_bench_explore::{ExploreError, first_difference_of};
+use consensus_bench_explore::{ExploreError, check_determinism_of};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::progress::Progress;
 use consensus_bench_run::job::{Job, jobs_of};
-use consensus_bench_run::reading::ways_of_reading;
+use consensus_bench_run::reading::read_modes;
 use consensus_bench_run::run::{Limits, stoppable, time_limit};
 use consensus_bench_run::suite::{Registration, Suite, SuiteError};
 use protocol_core::{LaunchError, locked};
@@ -137,7 +137,7 @@ fn with_seeds(
 /// Returns the plans that a suite can run, and a note for each other plan. For example, a gate may judge a single
 /// protocol without reads under a policy that has read scenarios for other protocols.
 pub(super) fn runnable_plans(suite: &Suite, plans: Vec<Plan>) -> (Vec<Plan>, Vec<String>) {
-    let has_reads = suite.all().iter().any(|one| !ways_of_reading(&one.protocol.descriptor()).is_empty());
+    let has_reads = suite.all().iter().any(|one| !read_modes(&one.protocol.descriptor()).is_empty());
     let (run, left_out): (Vec<Plan>, Vec<Plan>) =
         plans.into_iter().partition(|plan| has_reads || plan.read_percent.is_none());
     let note =
@@ -206,8 +206,8 @@ pub(super) fn reason_not_simulated(registration: &Registration) -> Option<String
 
 /// Returns the reason why a protocol's counts would be meaningless: it is not deterministic, or its library fails to
 /// start.
-pub fn why_not_countable(registration: &Registration) -> Option<String> {
-    match stoppable(None, || first_difference_of(registration)) {
+pub fn reason_not_countable(registration: &Registration) -> Option<String> {
+    match stoppable(None, || check_determinism_of(registration)) {
         Ok(Ok(Some(why)) | Err(ExploreError::Launch(LaunchError::Library(why)))) => Some(why),
         // Counting itself reports Ctrl-C, a protocol without virtual time, and refused settings.
         _ => None,

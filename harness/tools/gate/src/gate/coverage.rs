@@ -6,7 +6,7 @@ mod lines;
 
 use std::path::PathBuf;
 
-use consensus_bench_data::child::PartError;
+use consensus_bench_data::child::ChildError;
 use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNCHECKED, EXIT_USAGE};
 use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
@@ -46,7 +46,7 @@ pub(crate) enum CoverageError {
     #[error(transparent)]
     Source(#[from] SourceError),
     #[error(transparent)]
-    Part(#[from] PartError),
+    Part(#[from] ChildError),
 }
 
 impl CoverageError {
@@ -54,7 +54,7 @@ impl CoverageError {
         match self {
             Self::NoSchedules | Self::NoCrate(_) | Self::NoCode(_) | Self::Launch(_) => EXIT_USAGE,
             Self::Stopped(_) => EXIT_UNCHECKED,
-            Self::Interrupted | Self::Part(PartError::Interrupted) => EXIT_INTERRUPTED,
+            Self::Interrupted | Self::Part(ChildError::Interrupted) => EXIT_INTERRUPTED,
             _ => EXIT_TOOL,
         }
     }

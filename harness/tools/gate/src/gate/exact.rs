@@ -10,7 +10,7 @@ use consensus_bench_data::store::StoreError;
 use consensus_bench_run::suite::Suite;
 
 use super::counting::{
-    Counted, Counts, counted_plans, reason_not_simulated, runnable_plans, why_not_countable,
+    Counted, Counts, counted_plans, reason_not_countable, reason_not_simulated, runnable_plans,
 };
 use super::error::GateError;
 use super::tiers::{Gate, empty_report, not_run};
@@ -119,7 +119,7 @@ fn fail_if_uncountable(mut report: TierReport, suite: &Suite) -> TierReport {
     for one in suite.all() {
         let differs =
             |found: &Finding| is_row_of(&found.row, &one.name) && found.verdict != FindingVerdict::Unsafe;
-        if let Some(why) = report.findings.iter().any(differs).then(|| why_not_countable(one)).flatten() {
+        if let Some(why) = report.findings.iter().any(differs).then(|| reason_not_countable(one)).flatten() {
             report.findings.retain(|found| !differs(found));
             reasons.push(format!("{} is not counted: {why}", one.name));
         }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use consensus_bench_data::child::PartError;
+use consensus_bench_data::child::ChildError;
 use thiserror::Error;
 
 /// The message for a missing valgrind, with the remedy.
@@ -56,10 +56,10 @@ impl InstructionsError {
     }
 
     /// Converts the error of a program that was asked to run commits.
-    pub(super) fn from_part_error(error: PartError) -> InstructionsError {
+    pub(super) fn from_part_error(error: ChildError) -> InstructionsError {
         match error {
-            PartError::Unsafe { reason } => InstructionsError::Unsafe { reason },
-            PartError::NotStarted { program, source } => {
+            ChildError::Unsafe { reason } => InstructionsError::Unsafe { reason },
+            ChildError::NotStarted { program, source } => {
                 InstructionsError::NotStarted { program: program.display().to_string(), source }
             }
             error => {

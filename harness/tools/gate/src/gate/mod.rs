@@ -41,7 +41,7 @@ mod values;
 pub use crate::pair::PAIRED_METRICS;
 pub use crate::{policy, report};
 pub use consensus_bench_data::output::as_typed;
-pub use counting::{Counted, Counts, count, counted_plans, scenarios_of, why_not_countable};
+pub use counting::{Counted, Counts, count, counted_plans, reason_not_countable, scenarios_of};
 pub(crate) use coverage::{CoverageError, measure_coverage};
 pub use error::GateError;
 pub use exact::judge_counts;

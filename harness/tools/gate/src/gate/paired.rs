@@ -269,7 +269,7 @@ pub fn judge_contest(contest: &Contest<'_>, progress: impl Fn(&str)) -> Result<O
         comparisons: specs.len(),
         seed: contest.seed,
         screen_rounds: policy.screen_pairs,
-        most_screen_rounds: policy.screen_pairs,
+        max_screen_rounds: policy.screen_pairs,
         confirm_rounds: policy.confirm_pairs,
         warms_up: true,
         until: time_limit(),

@@ -12,7 +12,7 @@ mod verdict;
 
 use std::path::PathBuf;
 
-use consensus_bench_data::child::PartError;
+use consensus_bench_data::child::ChildError;
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL, EXIT_USAGE};
 use consensus_bench_data::machine;
 use consensus_bench_data::output::{printable, with_own_command};
@@ -72,7 +72,7 @@ pub enum ProveError {
     #[error(transparent)]
     Patch(#[from] PatchError),
     #[error("the head's program: {0}")]
-    Part(#[from] PartError),
+    Part(#[from] ChildError),
     /// The protocol has no virtual time.
     #[error("{0}: nothing can be proven without fault schedules, which need virtual time")]
     NotSimulated(LaunchError),
@@ -101,7 +101,7 @@ impl ProveError {
     pub fn exit_code(&self) -> u8 {
         match self {
             ProveError::Gate(error) => error.exit_code(),
-            ProveError::Part(PartError::Interrupted) => EXIT_INTERRUPTED,
+            ProveError::Part(ChildError::Interrupted) => EXIT_INTERRUPTED,
             ProveError::NotBuilt { side, .. } if side.starts_with(BASE) => EXIT_BASELINE,
             ProveError::NothingCounted => EXIT_BASELINE,
             ProveError::Patch(PatchError::Io { .. })

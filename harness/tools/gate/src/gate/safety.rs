@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use consensus_bench_data::child::{PartError, ask_within};
+use consensus_bench_data::child::{ChildError, ask_within};
 use consensus_bench_explore::{
-    self as explore, ExploreError, FINDINGS, Plan, Search, Series, Survey, Sweep, first_difference_of,
+    self as explore, ExploreError, FINDINGS, Plan, Search, Series, Survey, Sweep, check_determinism_of,
     out_of_reach,
 };
 use consensus_bench_run::run::stoppable;
@@ -213,13 +213,13 @@ impl Batch {
         program: &Path,
         protocol: &str,
         progress: impl Fn(&str),
-    ) -> Result<BatchResult, PartError> {
+    ) -> Result<BatchResult, ChildError> {
         self.run_with_command(|| Command::new(program), protocol, progress)
     }
 
     /// Runs the batch in another program. Only the first finding for which `counts` returns true is kept, and it ends
     /// the batch.
-    pub(super) fn run_filtered<E: From<PartError>>(
+    pub(super) fn run_filtered<E: From<ChildError>>(
         self,
         program: &Path,
         protocol: &str,
@@ -243,11 +243,11 @@ impl Batch {
         command: impl Fn() -> Command,
         protocol: &str,
         progress: impl Fn(&str),
-    ) -> Result<BatchResult, PartError> {
+    ) -> Result<BatchResult, ChildError> {
         self.run(protocol, progress, |asked| self.request(command(), asked))
     }
 
-    fn request(self, command: Command, asked: Schedules) -> Result<BatchResult, PartError> {
+    fn request(self, command: Command, asked: Schedules) -> Result<BatchResult, ChildError> {
         let program = PathBuf::from(command.get_program());
         let part = match self.series {
             Series::Plain => Part::Schedules,
@@ -352,7 +352,7 @@ impl SeedRunner<'_> {
         progress: &impl Fn(&str),
     ) -> Result<u64, ExploreError> {
         // Without determinism, neither a pass nor a finding would be meaningful.
-        if let Some(what) = first_difference_of(registration)? {
+        if let Some(what) = check_determinism_of(registration)? {
             let about = Finding::about(&format!("safety/{}", registration.name), self.policy.effect);
             let reason = Some(format!("{}: {what}", registration.name));
             findings.push(Finding { verdict: FindingVerdict::Inconclusive, reason, ..about });

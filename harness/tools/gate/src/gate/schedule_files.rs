@@ -151,7 +151,7 @@ pub(super) fn hang_finding(hang: &Hang, folder: &Path, effect: Effect) -> Option
         Err(error) => vec![format!("its schedule was not written: {error}")],
     };
     let finding = violation_finding(
-        &format!("safety/{name}/{}", hang.case.seed_in_words()),
+        &format!("safety/{name}/{}", hang.case.seed_label()),
         std::slice::from_ref(&hang.violation),
         &command,
         effect,

@@ -10,7 +10,7 @@ use consensus_bench_data::child::ask;
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::quantity::{count, in_unit};
-use consensus_bench_profile::{ThreadSampling, samples_within, stacks_of, take_profile};
+use consensus_bench_profile::{ThreadSampling, inclusive_samples, stacks_of, take_profile};
 use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_run::run::RunError;
 use consensus_bench_run::suite::Suite;
@@ -55,7 +55,7 @@ pub(crate) fn sample_block(suite: &Suite, block: &RowBlock, seconds: f64) -> Res
     let (pair, folder) = block.prepare(suite)?;
     let taken = take_profile(&pair, load.into(), Duration::from_secs_f64(seconds), folder.path());
     let taken = taken.map_err(|error| RunError::Failed(error.to_string()))?;
-    let (within, profile) = (samples_within(stacks_of(&taken)), taken.attribution);
+    let (within, profile) = (inclusive_samples(stacks_of(&taken)), taken.attribution);
     let functions = profile.functions.into_iter().map(|share| (share.of, share.samples)).collect();
     Ok(Samples { all: profile.sampling.samples, functions, within })
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use consensus_bench_compare::interleave::{self, Look};
-use consensus_bench_data::child::PartError;
+use consensus_bench_data::child::ChildError;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE};
 use consensus_bench_run::life::{Life, Pause};
 use consensus_bench_stats::median;
@@ -67,14 +67,14 @@ pub(crate) struct MatchResult {
 
 impl MatchResult {
     /// Returns the outcome of a match in which a side could not be run.
-    pub(super) fn failed(side: usize, error: &PartError) -> MatchResult {
+    pub(super) fn failed(side: usize, error: &ChildError) -> MatchResult {
         let why = match error {
-            PartError::Interrupted => INTERRUPTED.into(),
+            ChildError::Interrupted => INTERRUPTED.into(),
             error => format!("{} can't be run: {}", if side == HEAD { "B" } else { "A" }, error.reason()),
         };
         let exit_code = match error {
-            PartError::Unsafe { .. } if side == HEAD => EXIT_UNSAFE,
-            PartError::Failed { .. } | PartError::NotStarted { .. } if side == HEAD => EXIT_TOOL,
+            ChildError::Unsafe { .. } if side == HEAD => EXIT_UNSAFE,
+            ChildError::Failed { .. } | ChildError::NotStarted { .. } if side == HEAD => EXIT_TOOL,
             _ => EXIT_OK,
         };
         MatchResult { failure: Some(why), exit_code, ..MatchResult::default() }

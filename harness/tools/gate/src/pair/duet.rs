@@ -2,7 +2,7 @@
 //! milliseconds, so a change of the core's speed affects all of them equally (Bulej et al., "Duet Benchmarking", ICPE
 //! 2020).
 
-use consensus_bench_load::machine::keep_to_core;
+use consensus_bench_load::machine::pin_to_core;
 
 /// Calls `measure` for all sides concurrently, and returns the results in order. Any processes that it starts are
 /// pinned to `core`.
@@ -12,7 +12,7 @@ pub(super) fn run_concurrently<T: Send>(
     measure: impl Fn(usize) -> T + Sync,
 ) -> Vec<T> {
     let on_core = |side| {
-        core.into_iter().for_each(keep_to_core);
+        core.into_iter().for_each(pin_to_core);
         measure(side)
     };
     std::thread::scope(|scope| {

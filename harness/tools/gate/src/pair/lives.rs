@@ -5,7 +5,7 @@
 
 use std::sync::Mutex;
 
-use consensus_bench_data::child::PartError;
+use consensus_bench_data::child::ChildError;
 use consensus_bench_data::plan::Lifespan;
 use consensus_bench_load::machine::allowed_cores;
 use consensus_bench_load::quantity::count;
@@ -48,17 +48,17 @@ fn run_both_lives(
     spec: &Match,
     span: Lifespan,
     core: Option<usize>,
-) -> Result<[Life; 2], (usize, PartError)> {
+) -> Result<[Life; 2], (usize, ChildError)> {
     let live = |side| {
         let player = if side == HEAD { &spec.head } else { &spec.base };
         let life = request_life(&player.program, spec.life_request(player, span, None))
             .map_err(|error| (side, error))?
             .life;
         match life.safety.violations.first() {
-            Some(reason) => Err((side, PartError::Unsafe { reason: reason.clone() })),
+            Some(reason) => Err((side, ChildError::Unsafe { reason: reason.clone() })),
             None if life.was_overloaded => {
                 let reason = "it cannot keep up with the load of a simulated long life".into();
-                Err((side, PartError::Failed { program: player.program.clone(), reason }))
+                Err((side, ChildError::Failed { program: player.program.clone(), reason }))
             }
             None => Ok(life),
         }
@@ -67,7 +67,7 @@ fn run_both_lives(
     match (lives.remove(HEAD), lives.remove(BASE)) {
         (Ok(new), Ok(old)) => Ok([old, new]),
         // Any other failure counts against the head only if the base runs.
-        (Err(failure @ (_, PartError::Unsafe { .. })), _) | (_, Err(failure)) | (Err(failure), _) => {
+        (Err(failure @ (_, ChildError::Unsafe { .. })), _) | (_, Err(failure)) | (Err(failure), _) => {
             Err(failure)
         }
     }
@@ -75,7 +75,7 @@ fn run_both_lives(
 
 fn run_match(
     quantities: &[Quantity],
-    mut round: impl FnMut() -> Result<[Life; 2], (usize, PartError)>,
+    mut round: impl FnMut() -> Result<[Life; 2], (usize, ChildError)>,
 ) -> MatchResult {
     let (mut played, mut rounds) = (MatchResult::default(), Vec::new());
     while rounds.len() < ROUNDS

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use consensus_bench_compare::interleave::{
     self, Design, Look, Screening, Sides, Stage, interleave, screen_and_confirm,
 };
-use consensus_bench_data::child::{PartError, ask};
+use consensus_bench_data::child::{ChildError, ask};
 use consensus_bench_load::load_kind::LoadKind;
 use consensus_bench_load::machine::allowed_cores;
 use consensus_bench_stats::median;
@@ -105,7 +105,7 @@ fn run_until_decided(
         comparisons: running.len(),
         seed: plan.seed,
         screen_rounds: policy.screen_pairs,
-        most_screen_rounds: plan.max_screen_pairs(true),
+        max_screen_rounds: plan.max_screen_pairs(true),
         confirm_rounds: policy.confirm_pairs,
         warms_up: false,
         until: None,
@@ -247,10 +247,10 @@ fn calibrate<'a>(spec: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) ->
 /// loops one after the other instead.
 fn supports_duets(spec: &Match, side: usize) -> bool {
     let answer = request_block(spec, side, BlockLoad::Saturated { clients: 1, commits: 0 }, 0);
-    !matches!(answer, Err(PartError::NotUnderstood { .. }))
+    !matches!(answer, Err(ChildError::NotUnderstood { .. }))
 }
 
-fn request_block(spec: &Match, side: usize, load: BlockLoad, burn: u64) -> Result<Readings, PartError> {
+fn request_block(spec: &Match, side: usize, load: BlockLoad, burn: u64) -> Result<Readings, ChildError> {
     let player = if side == HEAD { &spec.head } else { &spec.base };
     let program = if side == COPY { &spec.copy } else { &player.program };
     let block = RowBlock { burn: if side == HEAD { burn } else { 0 }, ..spec.block_request(player, load) };

@@ -15,7 +15,7 @@ use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 
 use consensus_bench_command::failure::Failure;
-use consensus_bench_command::lists::{Trimmed, unless_all};
+use consensus_bench_command::lists::{Trimmed, empty_if_all};
 use consensus_bench_command::step_line;
 
 /// The name of the file with a validation's results, in its run's folder.
@@ -98,7 +98,7 @@ impl Validate {
 
     fn chosen_loads(&self) -> Result<Vec<Load>, Failure> {
         let all = loads();
-        let names = unless_all(&self.load, |name| all.iter().any(|load| load.name == name));
+        let names = empty_if_all(&self.load, |name| all.iter().any(|load| load.name == name));
         if names.is_empty() {
             return Ok(all);
         }

@@ -34,7 +34,7 @@ pub struct Doubled {
 ///
 /// In real time, a number has to follow the knob in two pairs of runs. A violation in any run counts as a violation of
 /// the row.
-pub fn mark_followers(
+pub fn mark_knob_dependent_metrics(
     job: &Job,
     result: &mut ScenarioResult,
     knobs: &[Knob],

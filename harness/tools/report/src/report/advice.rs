@@ -1,7 +1,7 @@
 //! The page's recommendations, each with its evidence and a link to the chart that shows the evidence.
 
 use consensus_bench_advise::advice::is_defect;
-use consensus_bench_advise::measured::{change_in_words, gain_and_price, is_measured, is_of_trial};
+use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_from_trial, is_measured};
 use consensus_bench_data::metric::{Key, Kind};
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Confidence, Effect, Evidence, Recommendation, Status};
@@ -84,7 +84,7 @@ fn render_recommendation(one: &Recommendation, links: &LinkTargets) -> Markup {
         @if let Some(effect) = one.expected.as_ref().filter(|_| !is_measured(one)) {
             p { "Expected: " (format_effect(effect)) "." }
         }
-        @if let Some(outcome) = gain_and_price(one) { p { "Effect: " strong { (outcome) } "." } }
+        @if let Some(outcome) = describe_trade_off(one) { p { "Effect: " strong { (outcome) } "." } }
         p {
             (render_status(&one.status)) " "
             @for (reason, blocks) in one.status.disturbed().into_iter().flatten() {
@@ -105,7 +105,7 @@ fn render_evidence(evidence: &Evidence, links: &LinkTargets) -> Markup {
         code { (evidence.what) } ": " (number(evidence.value))
         @if let Some(threshold) = evidence.threshold { " against " (number(threshold)) }
         span.muted { ", " (evidence.source) }
-        @if let Some(title) = links.title_of(card).filter(|_| !is_of_trial(evidence)) { " – " a href={ "#" (card) } { (title) } }
+        @if let Some(title) = links.title_of(card).filter(|_| !is_from_trial(evidence)) { " – " a href={ "#" (card) } { (title) } }
     }
 }
 

@@ -8,9 +8,9 @@ use consensus_bench_data::results::{FaultResult, OF_PROGRAMS, Outcome, THROUGH_P
 use consensus_bench_data::row::Row;
 use consensus_bench_table::quantity::{self, NOTHING};
 use consensus_bench_table::{
-    Layout, OTHER_WORK, QUEUEING_MARK, Table, fault_lengths, faults_not_measured, held_back, in_terminal,
-    is_rising, legend, limit_of_search, machines_note, missing_numbers, read_notes, response_notes,
-    results_of, timeline_departures,
+    Layout, NAME_CLASH_WARNING, QUEUEING_MARK, Table, fault_lengths, faults_not_measured, held_back,
+    is_rising, legend, limit_of_search, machines_note, missing_numbers, read_notes, render_sheet,
+    response_notes, results_of, timeline_departures,
 };
 
 use super::material::{Rows, by_scenario};
@@ -21,11 +21,14 @@ const MAX_TABLE_WIDTH: usize = 120;
 
 /// Renders a short table for each scenario, in order of first appearance.
 pub fn brief_tables<'a>(results: impl IntoIterator<Item = &'a Row>) -> String {
-    new_tables(results, &mut BTreeSet::new())
+    tables_with_new_notes(results, &mut BTreeSet::new())
 }
 
 /// Renders the short tables without the notes that are already in `said`, and adds the new notes to `said`.
-pub fn new_tables<'a>(results: impl IntoIterator<Item = &'a Row>, said: &mut BTreeSet<String>) -> String {
+pub fn tables_with_new_notes<'a>(
+    results: impl IntoIterator<Item = &'a Row>,
+    said: &mut BTreeSet<String>,
+) -> String {
     let mut once = |(mut lines, legend, notes): (Vec<String>, Vec<String>, Vec<String>)| {
         // The first line of a legend may explain several kinds of bounds.
         let mut fresh = |line: &String| {
@@ -43,7 +46,7 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
     let Layout { about, short: columns, notes: of_columns, sheet, episodes, .. } = Layout::of(&rows.all);
     if let Some(sheet) = sheet {
         let head = format!("{}: {}", rows.title, sheet.title.to_lowercase());
-        let table = in_terminal(sheet, &rows.shown().collect::<Vec<_>>());
+        let table = render_sheet(sheet, &rows.shown().collect::<Vec<_>>());
         let numbers = rows.shown().flat_map(|row| row.sound_metrics().map(|metric| row.number_of(metric)));
         let legend = legend(&Vec::from_iter(numbers));
         return ([head].into_iter().chain(table).collect(), legend, notes(rows));
@@ -168,7 +171,7 @@ fn notes<'a>(rows: &Rows<'a>) -> Vec<String> {
     notes.extend(
         merge_reasons(said).into_iter().map(|(names, reason)| format!("{}: {reason}", names.join(", "))),
     );
-    notes.extend(rows.reuses_scenario_name().then(|| OTHER_WORK.into()));
+    notes.extend(rows.reuses_scenario_name().then(|| NAME_CLASH_WARNING.into()));
     notes
 }
 

@@ -1,6 +1,6 @@
 //! The tables of the built-in series: disk faults, membership changes, joining replicas, and many groups.
 
-use consensus_bench_table::{Cell, Sheet, Table, filled, sheets_about};
+use consensus_bench_table::{Cell, Sheet, Table, filled, sheets_for_topic};
 use maud::{Markup, html};
 
 use super::identity::Looks;
@@ -15,7 +15,7 @@ pub(super) fn section(material: &Material, looks: &Looks) -> Option<Markup> {
         .scenarios()
         .iter()
         .flat_map(|rows| {
-            sheets_about(rows.all[0].topic()).into_iter().filter_map(|sheet| table(sheet, rows, looks))
+            sheets_for_topic(rows.all[0].topic()).into_iter().filter_map(|sheet| table(sheet, rows, looks))
         })
         .collect();
     (!tables.is_empty()).then(|| html! { @for table in tables { (table) } })

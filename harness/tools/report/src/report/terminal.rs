@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal;
 
-use consensus_bench_advise::measured::{change_in_words, gain_and_price, is_measured};
+use consensus_bench_advise::measured::{change_in_words, describe_trade_off, is_measured};
 use consensus_bench_data::output::{printable, with_own_command};
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Recommendation, Status};
@@ -333,7 +333,7 @@ fn next_step_lines(material: &Material, paint: &Painter) -> Vec<String> {
             one.protocol,
             one.scenario,
             one.reason,
-            gain_and_price(one).map_or_else(String::new, |outcome| format!("; {outcome}")),
+            describe_trade_off(one).map_or_else(String::new, |outcome| format!("; {outcome}")),
             match is_measured(one) {
                 true => "`cargo consensus-bench recommend` has all advice",
                 false => "this is untested; `cargo consensus-bench recommend` has the evidence",

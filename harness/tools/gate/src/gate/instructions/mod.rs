@@ -16,11 +16,11 @@ pub(crate) use program::count_work;
 pub use summary::{Counted, Per};
 
 use consensus_bench_compare::ExactValues;
-use consensus_bench_data::child::PartError;
+use consensus_bench_data::child::ChildError;
 use consensus_bench_data::exit::EXIT_UNSAFE;
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
-use consensus_bench_explore::first_difference_of;
+use consensus_bench_explore::check_determinism_of;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::suite::Suite;
 
@@ -112,8 +112,8 @@ impl Gate<'_> {
         // Each protocol is counted on both sides.
         let each = left / (2 * protocols.len().max(1) as u32);
         let asked = match CountRequests::calibrate(head, &protocols, each) {
-            Err(PartError::Interrupted) => return Err(GateError::Interrupted),
-            Err(PartError::Unsafe { reason }) => {
+            Err(ChildError::Interrupted) => return Err(GateError::Interrupted),
+            Err(ChildError::Unsafe { reason }) => {
                 return Ok(violation_report(
                     Tier::Instructions,
                     "instructions",
@@ -131,7 +131,7 @@ impl Gate<'_> {
             (None, None) => return self.nothing_committed(),
             (None, Some(built)) => match asked.supported_by(&built.base) {
                 // The base's program may be too old to understand the request.
-                Err(PartError::NotUnderstood { reason, .. }) => {
+                Err(ChildError::NotUnderstood { reason, .. }) => {
                     let reason = format!("the base's program can't be counted: {reason}");
                     let required = self.options.policy.instructions.required;
                     return Ok(tier_not_run(Tier::Instructions, reason, required));
@@ -194,7 +194,7 @@ pub fn measure_suite(suite: &Suite, progress: impl Fn(&str)) -> Result<ExactValu
 /// be launched.
 fn check_determinism(suite: &Suite) -> Result<(), InstructionsError> {
     let mut counted = suite.all().iter().filter(|one| !is_program(&*one.protocol));
-    counted.try_for_each(|one| match first_difference_of(one) {
+    counted.try_for_each(|one| match check_determinism_of(one) {
         Ok(Some(what)) => Err(InstructionsError::not_counted(&one.name, what)),
         Err(error) if one.simulates().is_ok() => {
             Err(InstructionsError::not_counted(&one.name, error.to_string()))

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use consensus_bench_compare::ExactValues;
-use consensus_bench_data::child::{PartError, QUICK, ask, ask_within};
+use consensus_bench_data::child::{ChildError, QUICK, ask, ask_within};
 use consensus_bench_run::run::{COUNTED_FUNCTION, CountedCommits, RunError, count_commits};
 use consensus_bench_run::suite::{Suite, SuiteError};
 use protocol_core::{LaunchError, Settings};
@@ -67,7 +67,7 @@ impl CountRequests {
         program: &Path,
         protocols: &[String],
         time: Duration,
-    ) -> Result<CountRequests, PartError> {
+    ) -> Result<CountRequests, ChildError> {
         let mut asked = CountRequests::default();
         for protocol in protocols {
             match commits_within(program, protocol, time)? {
@@ -85,7 +85,7 @@ impl CountRequests {
     }
 
     /// Returns the requests that another program supports. That program may come from a commit with fewer protocols.
-    pub(super) fn supported_by(&self, program: &Path) -> Result<CountRequests, PartError> {
+    pub(super) fn supported_by(&self, program: &Path) -> Result<CountRequests, ChildError> {
         let known: Vec<String> = ask(program, &Part::Protocols, QUICK)?;
         let work =
             self.work.iter().filter(|work| known.contains(&work.protocol)).cloned().collect::<Vec<_>>();
@@ -127,7 +127,7 @@ impl CountRequests {
 }
 
 /// Returns the number of commits that can be counted within `time`, or the reason why the protocol can't be counted.
-fn commits_within(program: &Path, protocol: &str, time: Duration) -> Result<Result<u64, String>, PartError> {
+fn commits_within(program: &Path, protocol: &str, time: Duration) -> Result<Result<u64, String>, ChildError> {
     let pilot = CountRequest { protocol: protocol.into(), commits: MIN_COMMITS };
     let counted = match ask(program, &Part::Count(pilot), COUNT_TIMEOUT)? {
         CountResponse::Counted(counted) => counted,
@@ -188,7 +188,7 @@ fn count_once(
         .arg(program);
     let answer = ask_within(command, program, &Part::Count(work.clone()), COUNT_TIMEOUT).map_err(
         |error| match error {
-            PartError::Unsafe { reason } => InstructionsError::Unsafe { reason },
+            ChildError::Unsafe { reason } => InstructionsError::Unsafe { reason },
             error => failed(error.reason()),
         },
     )?;

@@ -385,7 +385,7 @@ mod tests {
         fn any_text_becomes_one_line(text in any::<String>()) {
             let clean = sanitize(&text);
             prop_assert!(!clean.chars().any(consensus_bench_data::output::is_unseen));
-            prop_assert_eq!(&super::sanitize(&clean), &clean);
+            prop_assert_eq!(&sanitize(&clean), &clean);
         }
     }
 }

@@ -90,7 +90,7 @@ fn chart_by_replicas(rows: &Rows) -> ChartData {
             .filter_map(|size| {
                 let here = found.cells.iter().filter(|cell| cell.replicas == size);
                 let best = here.max_by(|a, b| a.throughput_per_s.total_cmp(&b.throughput_per_s))?;
-                Some(Point { note: format!("with {} clients", best.clients), ..measured(best, size) })
+                Some(Point { note: format!("with {} clients", best.clients), ..measured_point(best, size) })
             })
             .collect(),
     });

@@ -6,7 +6,7 @@ use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::Number;
 use consensus_bench_data::row::Row;
 use consensus_bench_data::summary::{is_durable, young_rate};
-use consensus_bench_table::{lowered_by_age, quantity, shows_numbers};
+use consensus_bench_table::{quantity, shows_numbers, young_rate_note};
 
 use super::families::Family;
 use crate::report::material::Material;
@@ -79,7 +79,7 @@ pub fn disagreements(material: &Material, families: &[Family]) -> Vec<String> {
 pub(crate) fn describe_lowered_rates(material: &Material, families: &[Family]) -> Option<String> {
     let is_of_family =
         |row: &&Row| families.iter().any(|family| family.protocol == row.protocol) && !is_durable(row);
-    Some(lowered_by_age(material.results().filter(is_of_family))? + ".")
+    Some(young_rate_note(material.results().filter(is_of_family))? + ".")
 }
 
 /// Returns whether two rows have the same network, storage and payload size, so that their rates are comparable.

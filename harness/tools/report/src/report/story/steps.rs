@@ -1,7 +1,7 @@
 //! The next steps for a protocol, which the summary and the page show below the table of families. Every step is
 //! measured: it is either a location in the code with its cost, or a setting that a trial has confirmed.
 
-use consensus_bench_advise::measured::{change_in_words, gain_and_price, hotspot_in_words, is_measured};
+use consensus_bench_advise::measured::{change_in_words, describe_hotspot, describe_trade_off, is_measured};
 use consensus_bench_data::findings::LONG_LIFE;
 use consensus_bench_data::output::with_own_command;
 use consensus_bench_data::results::{Advice, Change, Recommendation, Status, THROUGH_PIPE};
@@ -45,10 +45,10 @@ pub fn step_in_words(material: &Material, step: &Recommendation) -> (String, Opt
         return (format!("{}, {change}", step.reason), None);
     }
     if is_code_change(step) {
-        let words = hotspot_in_words(step).unwrap_or_else(|| format!("{change} ({})", step.reason));
+        let words = describe_hotspot(step).unwrap_or_else(|| format!("{change} ({})", step.reason));
         return (words, prove_command(material, &step.protocol));
     }
-    let outcome = gain_and_price(step).map_or_else(String::new, |outcome| format!("; {outcome}"));
+    let outcome = describe_trade_off(step).map_or_else(String::new, |outcome| format!("; {outcome}"));
     (format!("{}, {change}{outcome}", describe_trial_load(material, step)), None)
 }
 

@@ -160,7 +160,7 @@ fn hotspot() -> Recommendation {
         source: String::new(),
     };
     let change = Change::Code { place: "raft/src/raft.rs:7 (step)".into(), action: String::new() };
-    Recommendation { evidence: vec![share], ..advised(change) }
+    Recommendation { evidence: vec![share], ..recommendation_for(change) }
 }
 
 fn linger(status: Status) -> Recommendation {
