@@ -1,4 +1,4 @@
-//! What every adapter promises. Checks that a protocol's descriptor rules out are not tried.
+//! The tests that every adapter must pass. Checks that a protocol's descriptor rules out are skipped.
 //! If a leader steps down when it hears no majority, add `leader_steps_down` behind the protocol.
 
 mod primary_backup {

@@ -34,7 +34,7 @@ pub enum Format {
     Json,
 }
 
-/// Where a command takes its scenarios from.
+/// The flags that select a preset or a scenario file.
 #[derive(clap::Args)]
 pub struct Source {
     /// Built-in set of scenarios: quick (seconds), full (minutes), calibrated (virtual time with this machine's

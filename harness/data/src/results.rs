@@ -67,50 +67,50 @@ pub const SCHEMA_VERSION: u32 = 3;
 /// One run: one manifest, and a result for every pair of protocol and scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RunResults {
-    /// [`SCHEMA_VERSION`] of the writer.
+    /// The [`SCHEMA_VERSION`] of the program that wrote the file.
     pub schema_version: u32,
-    /// Name of the run's folder; sorts by time.
+    /// The name of the run's folder. Run ids sort chronologically.
     pub run_id: String,
     /// Start, in seconds since 1970.
     pub started_unix_s: u64,
-    /// False while the run goes on, and after an interruption.
+    /// Whether the run finished. It is false during the run and after an interruption.
     pub complete: bool,
-    /// What is needed to repeat the run.
+    /// The information needed to repeat the run.
     pub manifest: Manifest,
-    /// One per protocol and scenario, in the order they ran.
+    /// One result per protocol and scenario, in the order in which they ran.
     pub results: Vec<ScenarioResult>,
-    /// The protocols against each other; none until the run ends.
+    /// The comparison of the protocols; none until the run ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub analysis: Option<Analysis>,
 }
 
-/// Everything about a run that is the same for all its results.
+/// The information that all results of a run share.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Manifest {
     /// Version of consensus-bench.
     pub harness_version: String,
-    /// Commit of the working tree, with `+` when it was changed; none outside git.
+    /// The git commit, with `+` if the working tree had changes; none outside git.
     pub commit: Option<String>,
     /// The command that ran.
     pub command: Vec<String>,
-    /// Where it ran.
+    /// The machine on which the run took place.
     pub machine: Machine,
-    /// Where clients are, and so which hops latency includes.
+    /// The location of the clients, which determines the network hops that latency includes.
     pub client_placement: String,
     /// The contents of custom topology files at the time of the run, keyed by the references that scenarios use.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub topologies: BTreeMap<String, Topology>,
 }
 
-/// A machine, as far as it decides what wall-clock numbers mean.
+/// The properties of a machine that affect wall-clock measurements.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Machine {
-    /// Short digest of CPU model, cores, quota, kernel and compiler: wall-clock numbers are only compared
-    /// under the same one.
+    /// A short digest of the CPU model, cores, quota, kernel and compiler. Wall-clock numbers are compared only if
+    /// their fingerprints are equal.
     pub fingerprint: String,
     /// CPU model, with the CPU quota of the container or service that the run was in.
     pub cpu_model: String,
-    /// Logical cores, as far as the quota lets them be used.
+    /// The number of logical cores, limited by the CPU quota.
     pub cores: usize,
     /// Memory in bytes.
     pub memory_bytes: u64,
@@ -122,58 +122,58 @@ pub struct Machine {
     pub rustc: String,
 }
 
-/// One protocol under one scenario.
+/// The result of one protocol in one scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ScenarioResult {
     /// Protocol.
     pub protocol: String,
-    /// Library behind it, with its version.
+    /// The library that implements the protocol, with its version.
     pub implementation: String,
-    /// Family, by how it works.
+    /// The protocol's family, which groups protocols by design.
     pub family: String,
     /// The guarantee that clients get. Only rows with the same guarantee are ranked against each other. Empty in older
     /// results.
     #[serde(default)]
     pub promise: String,
-    /// What a commit means for this protocol.
+    /// The definition of a commit for this protocol.
     pub commit_means: String,
     /// The quorum sizes of the protocol's steps, for each cluster size of the scenario. Empty in older results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quorums: Vec<ClusterQuorums>,
-    /// The scenario as it ran, complete.
+    /// The complete scenario as it ran.
     pub scenario: Scenario,
     /// Settings that differ from the protocol's defaults.
     pub settings: BTreeMap<String, f64>,
-    /// Failure-detection times in force.
+    /// The failure-detection times that were used.
     pub timing: TimingUsed,
-    /// How it ended.
+    /// The outcome of the measurement.
     pub outcome: Outcome,
-    /// Why its wall-clock numbers are not to be trusted; empty when nothing disturbed it.
+    /// The reasons why the wall-clock numbers are unreliable; empty if the run was undisturbed.
     pub disturbed: Vec<String>,
     /// The safety check.
     pub safety: Safety,
-    /// The measured phase's numbers, or none when the outcome withholds them.
+    /// The metrics of the measured phase; empty if the outcome withholds them.
     pub metrics: Vec<Metric>,
     /// All phases, in order.
     pub phases: Vec<PhaseResult>,
-    /// Time of one `fdatasync` of a small append where the logs are; none without logs.
+    /// The duration of one `fdatasync` of a small append on the logs' disk; none without logs.
     pub fsync: Option<FsyncCalibration>,
-    /// What the throughput measurement found.
+    /// The results of the throughput measurement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub throughput: Option<ThroughputSummary>,
-    /// What the scalability measurement found.
+    /// The results of the scalability measurement.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scalability: Option<Scalability>,
-    /// How the cluster behaved in the measured phase.
+    /// The behaviour of the cluster in the measured phase.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conduct: Option<ClusterConduct>,
-    /// What was counted in virtual time.
+    /// The exact counts from virtual time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exact: Option<ExactResult>,
-    /// What the fault-tolerance measurement found.
+    /// The results of the fault-tolerance measurement.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<FaultResult>,
-    /// What the run took from its machine, and what held it back.
+    /// The run's resource use and bottlenecks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<ResourceUse>,
 }
@@ -181,11 +181,11 @@ pub struct ScenarioResult {
 /// Failure-detection times, in milliseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct TimingUsed {
-    /// Between heartbeats.
+    /// The interval between heartbeats.
     pub heartbeat_ms: f64,
-    /// Shortest silence before an election.
+    /// The minimum election timeout.
     pub election_min_ms: f64,
-    /// Longest silence before an election.
+    /// The maximum election timeout.
     pub election_max_ms: f64,
 }
 
@@ -201,17 +201,17 @@ impl TimingUsed {
     }
 }
 
-/// How a result came to its end.
+/// The outcome of a measurement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "status", rename_all = "snake_case")]
 pub enum Outcome {
     /// All phases ran.
     Completed,
-    /// Someone stopped it; what was measured until then is kept.
+    /// The run was interrupted. The measurements up to that point are kept.
     Interrupted,
-    /// It did not run to its end.
+    /// The run failed before its end.
     Failed {
-        /// Why.
+        /// The reason for the failure.
         reason: String,
     },
     /// The safety check failed; the numbers are withheld.
@@ -221,26 +221,26 @@ pub enum Outcome {
 /// One phase of a scenario.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PhaseResult {
-    /// Which phase.
+    /// The kind of phase.
     pub phase: PhaseKind,
-    /// How long it lasted, in seconds.
+    /// The duration in seconds.
     pub duration_s: f64,
-    /// What happened in each interval.
+    /// The measurements of each interval.
     pub intervals: Vec<Interval>,
-    /// Its numbers.
+    /// The metrics of the phase.
     pub metrics: Vec<Metric>,
-    /// Histogram files of this phase in the run's folder, by what they hold.
+    /// The phase's histogram files in the run's folder, keyed by the quantity that they record.
     pub histograms: BTreeMap<String, String>,
 }
 
-/// A stretch of a phase under one offered rate.
+/// A period of a phase with a constant offered rate.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Interval {
     /// Start within the phase, in seconds.
     pub start_s: f64,
     /// Length in seconds.
     pub duration_s: f64,
-    /// Requests per second that were to be sent.
+    /// The offered rate in requests per second.
     pub offered_per_s: f64,
     /// Requests sent.
     pub sent: u64,
@@ -248,7 +248,7 @@ pub struct Interval {
     pub succeeded: u64,
     /// Requests refused, timed out or lost.
     pub failed: u64,
-    /// Mean response time in nanoseconds, failures included; 0 when nothing ended.
+    /// The mean response time in nanoseconds, including failures; 0 if no request ended.
     pub mean_ns: f64,
     /// 95th percentile of the response time.
     pub p95_ns: u64,
@@ -264,7 +264,7 @@ pub struct Interval {
     /// Protocol messages that replicas sent.
     #[serde(default)]
     pub messages: u64,
-    /// Their bytes.
+    /// The bytes of those messages.
     #[serde(default)]
     pub bytes: u64,
     /// Flushes to stable storage.
@@ -280,31 +280,32 @@ fn all_of_it() -> f64 {
     1.0
 }
 
-/// A number with its interval.
+/// A measured value with its interval.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Metric {
     /// Name, ending in its unit: `response_ns_p99`.
     pub name: String,
     /// The estimate.
     pub value: f64,
-    /// Lower end of the 95 % interval or of the range, as its [`Number`] says; none when there is no basis for one.
+    /// The lower end of the 95 % interval or of the range, depending on the metric's [`Number`]; none if it cannot be
+    /// computed.
     pub lower: Option<f64>,
     /// Upper end.
     pub upper: Option<f64>,
     /// The unit's usual symbol: `ns`, `1/s`, `bytes`.
     pub unit: String,
-    /// Which way is better.
+    /// The direction in which the metric is better.
     pub better: Better,
-    /// What kind of number it is, and so which test may judge it.
+    /// The metric's class, which determines the test that may judge it.
     pub class: Class,
-    /// Observations behind it.
+    /// The number of observations.
     pub n: u64,
 }
 
 /// The metric names of the minimum and the maximum of the election window.
 pub const ELECTION_WINDOW: [&str; 2] = ["election_window_ns_min", "election_window_ns_max"];
 
-/// Which way a metric is better.
+/// The direction in which a metric is better.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Better {
@@ -316,17 +317,17 @@ pub enum Better {
     Neither,
 }
 
-/// What kind of number a metric is.
+/// The class of a metric, which determines how it is compared.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Class {
-    /// The same in every repetition; compared for equality.
+    /// A value that is the same in every repetition, and is compared for equality.
     Exact,
     /// CPU time.
     Cpu,
-    /// Depends on the clock, counts of a real-time run included.
+    /// A value that depends on wall-clock time. This includes the counts of a real-time run.
     Wall,
-    /// A target that is met or not.
+    /// A service-level objective, which is either met or missed.
     Slo,
 }
 
@@ -337,7 +338,7 @@ pub struct FsyncCalibration {
     pub p50_ns: u64,
     /// 99th percentile.
     pub p99_ns: u64,
-    /// Flushes measured.
+    /// The number of flushes measured.
     pub n: u64,
 }
 

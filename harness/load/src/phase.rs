@@ -3,13 +3,13 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// How requests arrive.
+/// The arrival process of requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Arrivals {
     /// Requests arrive at fixed intervals.
     Constant,
-    /// Independently of each other.
+    /// Requests arrive independently of each other.
     #[default]
     Poisson,
 }
@@ -18,27 +18,27 @@ pub enum Arrivals {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Phase {
-    /// What the phase is for.
+    /// The purpose of the phase.
     pub kind: PhaseKind,
-    /// How long it lasts; given by `requests` when it is left out.
+    /// The duration. If it is omitted, it is derived from `requests`.
     #[serde(default)]
     pub duration_s: f64,
-    /// How many requests are due in it, instead of a duration.
+    /// The number of requests that are due in the phase, as an alternative to a duration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub requests: Option<u64>,
-    /// Requests per second, at its start.
+    /// Requests per second at the start of the phase.
     pub rate_per_s: f64,
-    /// How the rate changes; none keeps it.
+    /// The ramp that changes the rate. Without one, the rate is constant.
     #[serde(default)]
     pub ramp: Option<Ramp>,
 }
 
-/// What a phase is for. The numbers of a scenario are those of its steady phase, or of its stress
-/// phase when it has no steady one.
+/// The purpose of a phase. A scenario's metrics come from its steady phase, or from its stress phase if it has no
+/// steady phase.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum PhaseKind {
-    /// Fills caches, elects a leader; not shown.
+    /// Fills caches and lets the cluster elect a leader. Its results are not shown.
     WarmUp,
     /// Raises the load.
     RampUp,
@@ -46,7 +46,7 @@ pub enum PhaseKind {
     Steady,
     /// Looks for the breaking point.
     Stress,
-    /// Shows how the system comes back.
+    /// Measures the recovery from overload.
     Recovery,
 }
 
@@ -63,9 +63,9 @@ impl PhaseKind {
     }
 }
 
-/// The adaptive ramp: after each interval the rate rises while more than 95 % of what was sent
-/// succeeded, and falls when less than 80 % did, never below 1/s. In a stress phase it always rises, and the phase ends
-/// after three intervals in a row with at most 95 %.
+/// The adaptive ramp. After each interval, the rate rises if more than 95 % of the sent requests succeeded, and falls
+/// if less than 80 % did, but never below 1/s. In a stress phase the rate always rises, and the phase ends after three
+/// consecutive intervals with at most 95 % success.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Ramp {

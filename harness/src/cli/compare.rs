@@ -33,7 +33,7 @@ pub(super) struct Compare {
     /// A baseline, a run id, `latest` (the newest run; after `cargo bench`, its last target), the path of a run,
     /// `exact` for the committed virtual-time counts, the path of a build of this program, or a protocol
     pub(super) a: String,
-    /// What to compare with A; it must be of the same kind
+    /// The side to compare with A, of the same kind
     pub(super) b: String,
     /// Also shows all stored numbers, with or without a verdict
     #[arg(long, help_heading = RUNS_HEADING)]

@@ -79,8 +79,8 @@ pub(super) struct New {
     /// Writes a replica program in this language, with its manifest, instead of a Rust package
     #[arg(long, value_enum, conflicts_with = "protocol")]
     language: Option<Language>,
-    /// Where the package finds consensus-bench: the folder of a clone, or the address of a git repository, with `#` and a
-    /// commit or tag appended; by default the source that this program was built from
+    /// Source of consensus-bench for the package: the folder of a clone, or the address of a git repository, with `#`
+    /// and a commit or tag appended; by default the one this program was built from
     #[arg(long, value_name = "FOLDER|ADDRESS#COMMIT")]
     source: Option<String>,
 }

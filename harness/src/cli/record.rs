@@ -32,7 +32,7 @@ pub(super) struct RecordCommand {
     /// Local port of the proxy; by default a free one
     #[arg(long, default_value_t = 0)]
     port: u16,
-    /// How long to record, as in 10m; by default until Ctrl-C
+    /// Recording time, as in 10m; by default until Ctrl-C
     #[arg(long = "for", value_name = "AGE")]
     lasts: Option<String>,
     /// Output file for the scenario

@@ -31,7 +31,7 @@ pub(super) struct Run {
     /// Scenarios to run, by name; by default all in the preset
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()), help_heading = help::SELECTION)]
     pub(super) scenario: Vec<String>,
-    /// Where the replicas run; by default all in this process
+    /// Replica placement; by default all in this process
     #[arg(long, value_enum, help_heading = help::PLACEMENT)]
     place: Option<Place>,
     /// Comma-separated hosts for `--place ssh` and `--place kubernetes`, each NAME or NAME=ADDRESS
@@ -82,7 +82,7 @@ pub(super) struct Run {
     /// Namespace of the results in the history; by default CONSENSUS_BENCH_NAMESPACE, or `default`
     #[arg(long, value_name = "NAME", help_heading = help::HISTORY)]
     namespace: Option<String>,
-    /// How long the history keeps the results, as in 365d; by default CONSENSUS_BENCH_KEEP_FOR, or 90d
+    /// Lifetime of the results in the history, as in 365d; by default CONSENSUS_BENCH_KEEP_FOR, or 90d
     #[arg(long, value_name = "AGE", conflicts_with = "pin", help_heading = help::HISTORY)]
     keep_for: Option<String>,
     /// Keeps the results in the history permanently

@@ -23,8 +23,7 @@ pub fn nearest_rank(ascending: &[u64], quantile: f64) -> Option<u64> {
 pub struct Spread {
     /// The number of samples.
     pub n: u64,
-    /// Probabilities from 0 to 1 and the times, in nanoseconds, that are not exceeded with them; both
-    /// ascend.
+    /// Pairs of a probability from 0 to 1 and its quantile in nanoseconds, both in ascending order.
     pub quantiles_ns: Vec<(f64, f64)>,
 }
 

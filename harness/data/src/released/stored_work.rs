@@ -7,14 +7,14 @@ use crate::row::Row;
 use crate::scenario::Scenario;
 use crate::scenario::plan::{Deployment, Event, Lifespan, Work};
 
-/// What is done to a cluster.
+/// The work that is run on a cluster, as stored in a results file.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "work", rename_all = "snake_case")]
 #[schemars(rename = "Work")]
 pub enum StoredWork {
-    /// Nothing but the loads of the scenario: phases, sweeps or counts.
+    /// Only the scenario's load runs, without events: phases, sweeps or exact counts.
     Loads {
-        /// The machines of its simulated clusters.
+        /// The machines of the simulated clusters.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         deployment: Option<Deployment>,
     },
@@ -23,18 +23,18 @@ pub enum StoredWork {
         /// The numbers of groups that are measured.
         counts: Vec<u64>,
     },
-    /// One cluster has a long life.
+    /// One cluster runs for a long time, to measure ageing.
     LongLife {
-        /// The length of that life.
+        /// The length of the run.
         span: Lifespan,
     },
     /// Events happen under a constant load.
     Events {
-        /// Events that each have a cluster of their own.
+        /// Events that each run on a separate cluster.
         faults: Vec<Event>,
-        /// Events that happen to one cluster, each at its time.
+        /// Events that run on one cluster, each at its start time.
         timeline: Vec<Event>,
-        /// The machines of its simulated clusters.
+        /// The machines of the simulated clusters.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         deployment: Option<Deployment>,
     },

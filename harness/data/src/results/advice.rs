@@ -13,7 +13,7 @@ use crate::output::printable;
 /// Advice on the results of a run, the most promising first.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Advice {
-    /// What to change, ranked; empty when nothing is worth it.
+    /// The recommended changes, ranked; empty if no change is worthwhile.
     pub recommendations: Vec<Recommendation>,
     /// Observed bottlenecks for which no fix is known, in the order of the results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -25,55 +25,55 @@ pub struct Advice {
 /// One change that should help.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Recommendation {
-    /// Rule that found it, which has a page of explanation: `batch-too-small`.
+    /// The rule that made the recommendation, such as `batch-too-small`. Each rule has a page that explains it.
     pub rule: String,
     /// Protocol.
     pub protocol: String,
     /// Scenario.
     pub scenario: String,
-    /// Which combination of the scenario's plan it is about; none of a scenario without a plan.
+    /// The combination of the scenario's plan that the recommendation applies to; none if the scenario has no plan.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cell: Option<Cell>,
-    /// How much it matters.
+    /// The severity of the problem.
     pub severity: Severity,
     /// The share (0 to 1) of the throughput, response time or cost that the problem accounts for. A fix can gain at
     /// most this much.
     pub impact: f64,
-    /// What to do.
+    /// The recommended change.
     pub change: Change,
-    /// Other settings that have to change with it, by name.
+    /// Other settings that must change at the same time, by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub with: BTreeMap<String, f64>,
-    /// Why, in a sentence.
+    /// The reason for the change, in one sentence.
     pub reason: String,
-    /// Numbers that the reason rests on.
+    /// The numbers that support the reason.
     pub evidence: Vec<Evidence>,
-    /// What it should bring; none where nothing predicts it.
+    /// The expected effect; none if there is no prediction.
     pub expected: Option<Effect>,
-    /// How sure the rule is of the cause.
+    /// The rule's confidence in the cause.
     pub confidence: Confidence,
-    /// Whether it was tried.
+    /// The result of testing the change.
     pub status: Status,
 }
 
-/// One combination of a plan of virtual time.
+/// One combination of topology, cluster size and load in a virtual-time plan.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Cell {
-    /// Where replicas and clients are.
+    /// The topology, which places replicas and clients.
     pub topology: String,
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
-    /// How it is loaded.
+    /// The load.
     pub load: CellLoad,
 }
 
-/// How a combination is loaded.
+/// The load of a combination.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum CellLoad {
-    /// This many clients, each with one request in flight.
+    /// A closed loop with this many clients, each with one request in flight.
     Clients(usize),
-    /// So many requests per second, whatever is answered.
+    /// An open loop with this many requests per second.
     RatePerS(f64),
 }
 
@@ -86,139 +86,139 @@ impl From<CellLoad> for LoadKind {
     }
 }
 
-/// What to do.
+/// A recommended change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Change {
-    /// Another value of a tunable.
+    /// A new value for a tunable.
     Setting {
-        /// Tunable, its unit at the end of the name.
+        /// The tunable's name, which ends in its unit.
         name: String,
-        /// Value now.
+        /// The current value.
         from: f64,
         /// Value to try.
         to: f64,
     },
-    /// Something in code, which no setting changes.
+    /// A change to the code, for a problem that no setting fixes.
     Code {
-        /// Where: a crate, a function, a kind of work.
+        /// The crate, function or kind of work to change.
         place: String,
-        /// What to do there.
+        /// The action to take.
         action: String,
     },
-    /// Something about the machine, the network or the load, and not the protocol.
+    /// A change to the machine, the network or the load, rather than to the protocol.
     Surroundings {
-        /// What to do.
+        /// The action to take.
         action: String,
     },
 }
 
-/// A number that advice rests on.
+/// A number that supports a recommendation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Evidence {
-    /// What was measured, by its metric's name where it has one.
+    /// The measured quantity, given as a metric's name if it has one.
     pub what: String,
     /// Value.
     pub value: f64,
-    /// Its threshold; none for a number that only explains.
+    /// The threshold for the value; none if the value only provides context.
     pub threshold: Option<f64>,
-    /// Unit of both.
+    /// The unit of the value and the threshold.
     pub unit: String,
-    /// Where it is from: a metric of a phase, a profile, a tunable.
+    /// The source of the value: a metric of a phase, a profile or a tunable.
     pub source: String,
 }
 
-/// What a change does to a metric.
+/// The effect of a change on a metric.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Effect {
     /// Metric.
     pub metric: String,
-    /// After over before: 1.2 is a fifth more.
+    /// The value after the change divided by the value before it: 1.2 means 20 % more.
     pub ratio: f64,
-    /// Lower end of its 95 % interval; equal to the ratio where arithmetic gives a single number.
+    /// The lower end of the ratio's 95 % interval; equal to the ratio if a calculation gives a single number.
     pub lower: f64,
     /// Upper end.
     pub upper: f64,
-    /// What it was taken from: a model, or pairs of runs and how many.
+    /// The basis of the estimate: a model, or paired runs and their number.
     pub basis: String,
 }
 
-/// How sure a rule is of the cause.
+/// A rule's confidence in the cause that it reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Confidence {
-    /// One of several causes that would look the same.
+    /// Several causes would give the same numbers.
     Low,
-    /// The likely cause.
+    /// The cause is likely.
     Medium,
     /// Nothing else explains the numbers.
     High,
 }
 
-/// Whether a recommendation was tried.
+/// The result of testing a recommendation.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "status", rename_all = "snake_case")]
 pub enum Status {
-    /// Not tried, or its trial ended without a result.
+    /// The change was not tested, or its trial ended without a result.
     Untested,
-    /// Tried side by side with the current settings, and better in undisturbed blocks.
+    /// The change was tested side by side with the current settings, and was better in undisturbed blocks.
     Verified {
-        /// What was measured.
+        /// The measured effect.
         effect: Effect,
-        /// How many of the blocks that it rests on were disturbed, by why.
+        /// The number of disturbed blocks in the trial, by cause.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         disturbed: BTreeMap<String, usize>,
     },
-    /// Tried, and not better.
+    /// The change was tested and was not better.
     Refuted {
-        /// What was measured.
+        /// The measured effect.
         effect: Effect,
-        /// How many of the blocks that it rests on were disturbed, by why.
+        /// The number of disturbed blocks in the trial, by cause.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         disturbed: BTreeMap<String, usize>,
     },
-    /// Tested, and the interval includes no change, or too few blocks were undisturbed.
+    /// The change was tested, but the interval includes a ratio of 1, or too few blocks were undisturbed.
     Inconclusive {
-        /// What was measured.
+        /// The measured effect.
         effect: Effect,
-        /// How many of the blocks that it rests on were disturbed, by why.
+        /// The number of disturbed blocks in the trial, by cause.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         disturbed: BTreeMap<String, usize>,
     },
-    /// Tried, and the cluster serves requests where it served none before, so there is no ratio.
+    /// The cluster served requests with the change and none without it, so there is no ratio.
     Rescued {
-        /// Rounds that were served with it, all of them.
+        /// The number of rounds. With the change, the cluster served requests in all of them.
         rounds: usize,
-        /// How many of the blocks that it rests on were disturbed, by why.
+        /// The number of disturbed blocks in the trial, by cause.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         disturbed: BTreeMap<String, usize>,
     },
-    /// Tried, and it violates the guarantee, does not run, or can't be measured.
+    /// The change violates the guarantee, does not run, or can't be measured.
     Refused {
-        /// Why.
+        /// The reason for the refusal.
         reason: String,
     },
 }
 
-/// Something that was observed in a result, for which no rule has a fix.
+/// An observed bottleneck for which no rule has a fix.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Symptom {
     /// Protocol.
     pub protocol: String,
     /// Scenario.
     pub scenario: String,
-    /// What it ran up against.
+    /// The bottleneck.
     pub bottleneck: Bottleneck,
 }
 
-/// A result that no advice is given on.
+/// A result that gets no advice.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Withheld {
     /// Protocol.
     pub protocol: String,
     /// Scenario.
     pub scenario: String,
-    /// Why.
+    /// The reason why advice is withheld.
     pub reason: String,
 }
 

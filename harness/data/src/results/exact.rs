@@ -8,26 +8,26 @@ use serde::{Deserialize, Serialize};
 use super::key::{Key, Part};
 use super::{CellLoad, ClusterConduct, Metric, ScenarioResult};
 
-/// Counts and latencies of every combination; the same on every machine.
+/// The counts and latencies of every combination in virtual time. They are the same on every machine.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ExactResult {
-    /// Why the protocol was not simulated; none when it was.
+    /// The reason why the protocol was not simulated; none if it was.
     pub not_simulated: Option<String>,
-    /// Every combination, topologies first, then sizes.
+    /// All combinations, ordered by topology and then by cluster size.
     pub cells: Vec<ExactCell>,
-    /// How costs grow with the cluster, where there are three sizes or more.
+    /// The growth of costs with the cluster size, if there are at least three sizes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub growth: Vec<GrowthFit>,
-    /// Events of the simulator for all of them.
+    /// The number of simulator events in all combinations.
     pub events: u64,
 }
 
-/// A closed loop of some clients on a cluster of some size in some place.
+/// The results for one combination of topology, cluster size and load.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ExactCell {
-    /// Where replicas and clients are.
+    /// The topology, which places replicas and clients.
     pub topology: String,
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
     /// Clients, each with one request in flight; 0 in an open loop.
     pub clients: usize,
@@ -36,30 +36,30 @@ pub struct ExactCell {
     pub offered_per_s: Option<f64>,
     /// Commits that were counted.
     pub commits: u64,
-    /// What they cost and how long they took.
+    /// The costs and latencies of the counted commits.
     pub metrics: Vec<Metric>,
-    /// How the cluster behaved meanwhile.
+    /// The behaviour of the cluster during the counted commits.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conduct: Option<ClusterConduct>,
 }
 
-/// How one cost grows with the number of replicas n: as n^exponent, by least squares on logarithms over the
-/// sizes of one topology and number of clients.
+/// The growth of one cost with the number of replicas n, modelled as n^exponent. It is fitted by least squares on
+/// logarithms, over the cluster sizes of one topology and client count.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GrowthFit {
-    /// Where replicas and clients are.
+    /// The topology, which places replicas and clients.
     pub topology: String,
-    /// Clients.
+    /// The number of clients.
     pub clients: usize,
-    /// Which cost: `messages_per_batch` or `bytes_per_commit`.
+    /// The name of the cost: `messages_per_batch` or `bytes_per_commit`.
     pub cost: String,
-    /// Sizes it was fitted to.
+    /// The number of cluster sizes in the fit.
     pub sizes: usize,
-    /// The exponent, to six decimals: logarithms of different machines differ in the last digits.
+    /// The exponent, rounded to six decimals because the last digits of logarithms differ between machines.
     pub exponent: f64,
-    /// Share of the variance of the cost's logarithm that the law explains, to six decimals.
+    /// The share of the variance of the cost's logarithm that the fit explains, rounded to six decimals.
     pub r_squared: f64,
-    /// The exponent that the floor has over the same sizes; none where there is no floor.
+    /// The exponent of the protocol's floor over the same sizes; none if there is no floor.
     pub floor_exponent: Option<f64>,
 }
 

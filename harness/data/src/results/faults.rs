@@ -5,18 +5,20 @@ use serde::{Deserialize, Serialize};
 
 use super::{Metric, Safety};
 
-/// One fault, given again and again under load: each time to a new cluster, except for servers with a log.
+/// The results of injecting one fault repeatedly under load. Each injection gets a new cluster, except for servers with
+/// a log.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultResult {
-    /// Name: `crash_leader`.
+    /// The fault's name, such as `crash_leader`.
     pub fault: String,
-    /// Whether the cluster tolerates it. One beyond tolerance must stop it, without false acknowledgements.
+    /// Whether the cluster tolerates the fault. If not, the cluster must stop without false acknowledgements.
     pub tolerated: bool,
-    /// Why it was not given, or did not finish; none when it did.
+    /// The reason why the fault was not injected or its measurement did not finish; none otherwise.
     pub not_measured: Option<String>,
-    /// Medians over the cycles, with intervals in real time; in virtual time with the least and the most.
+    /// The medians over the cycles, with confidence intervals in real time, and with minimum and maximum in virtual
+    /// time.
     pub metrics: Vec<Metric>,
-    /// Each time it was given.
+    /// One cycle for each injection.
     pub cycles: Vec<FaultCycle>,
     /// Acknowledged commands that a replica did not apply. Anything but 0 is a violation.
     pub lost: u64,
@@ -55,52 +57,54 @@ impl FaultResult {
     }
 }
 
-/// One time that a fault was given: before, during and after. Times in nanoseconds.
+/// The measurements before, during and after one injection of a fault. Times are in nanoseconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultCycle {
-    /// Replicas that were hit.
+    /// The affected replicas.
     pub replicas: Vec<u32>,
-    /// How long the fault lasted.
+    /// The duration of the fault.
     pub fault_ns: u64,
-    /// Commits per second before it.
+    /// Commits per second before the fault.
     pub rate_before_per_s: f64,
-    /// The longest time without a commit, counted from the fault.
+    /// The longest time without a commit after the fault began.
     pub unavailability_ns: u64,
-    /// From the fault (of one beyond tolerance: from its end) to the first commit of a command
-    /// that was due after it; none when none came.
+    /// The time from the fault's start to the first commit of a command that was due after that start. For a fault that
+    /// is not tolerated, it is the time from the fault's end to the next commit. It is missing if there was no such
+    /// commit.
     pub first_commit_ns: Option<u64>,
-    /// From the fault to when commits are back at 95 % of the rate before; none when they did not
-    /// come back while it was watched.
+    /// The time until the commit rate is back at 95 % of the rate before the fault, from the same start as
+    /// `first_commit_ns`; none if the rate did not recover during the observation.
     pub recovered_ns: Option<u64>,
-    /// From the first commit until no more requests are open than before the fault.
+    /// The time from the first commit until the backlog is no larger than before the fault.
     pub backlog_drain_ns: Option<u64>,
     /// 99th percentile of the response time before the fault.
     pub p99_before_ns: u64,
-    /// Of requests due during the fault.
+    /// 99th percentile of the response time of requests that were due during the fault.
     pub p99_during_ns: u64,
-    /// Requests that failed, from the fault on.
+    /// The number of failed requests since the fault began.
     pub failed: u64,
-    /// Commands due during the fault that were acknowledged while it lasted. With a fault beyond
-    /// tolerance, anything but 0 violates safety.
+    /// The number of commands that were both due and acknowledged during the fault. If the fault is not tolerated,
+    /// anything but 0 violates safety.
     pub acknowledged_during: u64,
-    /// Times that the cluster entered a new view (term) from the fault on.
+    /// The number of new views (terms) since the fault began.
     pub views: u64,
-    /// Seed of its cluster and load, in virtual time; none in real time.
+    /// The seed of the cluster and the load in virtual time; none in real time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seed: Option<u64>,
-    /// In virtual time, from the fault's end until every replica had applied what any of them had applied
-    /// then.
+    /// The time from the fault's end until every replica had applied all commands that any replica had applied at that
+    /// moment. It is measured only in virtual time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub caught_up_ns: Option<u64>,
-    /// Commits around the fault. Kept for one cycle of a fault: the one whose outage is the middle of all.
+    /// The commits around the fault. They are kept only for the cycle with the median outage.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeline: Option<FaultTimeline>,
 }
 
-/// Commits around a fault, counted in bins of one length.
+/// The commits around a fault, counted in bins of equal length.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FaultTimeline {
-    /// Start of the first bin in seconds from the fault on: negative, as it lies before the fault.
+    /// The start of the first bin, in seconds relative to the fault. It is negative because the bins start before the
+    /// fault.
     pub from_s: f64,
     /// Length of a bin in seconds.
     pub bin_s: f64,

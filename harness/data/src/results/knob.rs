@@ -10,15 +10,15 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Knob {
-    /// How long faults last
+    /// Fault duration
     FaultLength,
-    /// The requests per second that are offered
+    /// Offered requests per second
     Rate,
-    /// How long a client waits for an answer
+    /// Client timeout
     Timeout,
-    /// How long the cluster is measured
+    /// Duration of the measurement
     Duration,
-    /// How much is written to a log between two compactions
+    /// Amount written to a log between two compactions
     Compaction,
 }
 

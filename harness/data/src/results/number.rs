@@ -30,16 +30,17 @@ const SATURATED_UTILISATION: f64 = 0.7;
 /// The mark after a number that changed when a benchmark setting was doubled.
 pub const FOLLOWS_MARK: &str = "‡";
 
-/// What kind of statement a number is.
+/// The kind of a number: an exact count, an estimate, a range, a bound or a missing value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum NumberKind {
-    /// Counted, and equal in every repetition.
+    /// A count that is equal in every repetition.
     Exact,
     /// An estimate. Its bounds, where it has any, are a 95 % interval.
     Measured,
-    /// The median of too few repetitions for a 95 % interval, or of seeds. Its bounds are the lowest and the highest.
+    /// The median over seeds, or over too few repetitions for a 95 % interval. Its bounds are the minimum and the
+    /// maximum.
     Range,
     /// A limit of the benchmark ended the observation, so the true value is this or more.
     AtLeast,
@@ -188,15 +189,15 @@ impl fmt::Display for Number {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[non_exhaustive]
 pub struct Qualified {
-    /// What kind of statement it is.
+    /// The kind of number.
     pub kind: NumberKind,
-    /// The bound, where it is one.
+    /// The bound, if the number is a bound.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bound: Option<f64>,
-    /// Why it is a bound or absent.
+    /// The reason why the number is a bound or absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The settings of the benchmark that changed it when they were doubled.
+    /// The benchmark settings that changed the number when they were doubled.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub follows: Vec<Knob>,
 }

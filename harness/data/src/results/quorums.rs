@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub struct ClusterQuorums {
     /// Size of the cluster.
     pub replicas: usize,
-    /// Replicas that each step takes, by its name; none where a commit waits for every live replica.
+    /// The quorum size of each step, keyed by the step's name; empty if a commit waits for every live replica.
     pub steps: BTreeMap<String, usize>,
 }
 

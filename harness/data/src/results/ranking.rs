@@ -9,9 +9,9 @@ use super::Better;
 /// guarantee, and only if there are at least two.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Analysis {
-    /// One for every scenario and metric that has a better side, unless it is 0 for all.
+    /// One ranking for each scenario and each metric that has a better direction, unless the metric is 0 in all rows.
     pub rankings: Vec<Ranking>,
-    /// What a commit costs, for every row.
+    /// The costs per commit of every row.
     pub costs: Vec<Costs>,
     /// Latency against offered rate, for every pair of rows that have such curves.
     pub crossings: Vec<CurveComparison>,
@@ -22,15 +22,15 @@ pub struct Analysis {
 pub struct Ranking {
     /// Scenario.
     pub scenario: String,
-    /// How messages moved.
+    /// The transport between replicas.
     pub network: String,
-    /// Where logs were kept.
+    /// The log storage.
     pub storage: String,
     /// Name of the metric, ending in its unit.
     pub metric: String,
     /// Unit.
     pub unit: String,
-    /// Which way is better.
+    /// The direction in which the metric is better.
     pub better: Better,
     /// The basis on which ties were decided; the weakest one, if several were used.
     pub basis: Basis,
@@ -39,80 +39,80 @@ pub struct Ranking {
     pub promise: String,
     /// Rows from best to worst.
     pub places: Vec<Place>,
-    /// Rows that have no place.
+    /// The rows that are not ranked.
     pub not_ranked: Vec<NotRanked>,
-    /// What a reader must know about the order; none when there is nothing.
+    /// A caveat about the ranking, if there is one.
     pub note: Option<String>,
 }
 
-/// How it was decided whether two rows differ.
+/// The method that decided whether two rows differ.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Basis {
-    /// Block by block: the same requests at the same offset in both. A tie when the 95 % interval of
-    /// the blocks' ratio includes 1, or when the blocks say the opposite of the totals.
+    /// The rows are compared in pairs of blocks, which have the same requests at the same offset. They tie if the 95 %
+    /// interval of the blocks' ratio includes 1, or if the blocks contradict the totals.
     Paired,
-    /// By each row's own 95 % interval: a tie when they overlap.
+    /// The rows are compared by their own 95 % intervals, and tie if these overlap.
     Intervals,
-    /// By the bare values, for want of intervals: a tie when they are equal. Chance is not ruled out.
+    /// The rows have no intervals, so they tie only if their values are equal. A difference may be due to chance.
     Values,
 }
 
-/// A row's place.
+/// A row's rank in a ranking.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Place {
-    /// From 1. A new place begins where every row before differs significantly from every row after; it counts all
-    /// rows before it.
+    /// The rank, starting at 1. A new rank begins where every earlier row differs significantly from every later row,
+    /// and is one more than the number of earlier rows.
     pub place: usize,
     /// Name of the row: protocol, network and storage.
     pub protocol: String,
     /// The metric's value.
     pub value: f64,
-    /// Lower end of its 95 % interval, or of the bracket that holds it.
+    /// The lower end of the value's 95 % interval, or of the bracket that contains the value.
     pub lower: Option<f64>,
-    /// Upper end; none as well when there is a lower end and the interval is open above.
+    /// The upper end; also none if the interval has a lower end but is unbounded above.
     pub upper: Option<f64>,
-    /// This row over the first one; none for the first one, and when there is no such number.
+    /// This row's value divided by the best row's; none for the best row, or if the ratio is undefined.
     pub ratio_to_best: Option<Ratio>,
     /// Whether the row does not differ significantly from the one before.
     pub tied_with_previous: bool,
 }
 
-/// One value over another.
+/// The ratio of two rows' values.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Ratio {
-    /// The ratio: of paired rows the geometric mean over the blocks, otherwise of the values.
+    /// The geometric mean of the blocks' ratios for paired rows, and otherwise the ratio of the values.
     pub value: f64,
-    /// Lower end of its 95 % interval; of rows that are not paired, what the intervals of both
-    /// leave possible.
+    /// The lower end of the ratio's 95 % interval. For unpaired rows, it is the lowest ratio that their two intervals
+    /// allow.
     pub lower: Option<f64>,
     /// Upper end.
     pub upper: Option<f64>,
-    /// Two-sided p of the signed-rank test over the blocks; none when the rows are not paired.
+    /// The two-sided p-value of the signed-rank test over the blocks; none if the rows are not paired.
     pub p: Option<f64>,
 }
 
-/// A row without a place.
+/// A row that is not ranked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NotRanked {
     /// Name of the row.
     pub protocol: String,
-    /// Why, on one line.
+    /// The reason, on one line.
     pub reason: String,
 }
 
-/// What a commit costs in one row.
+/// The costs per commit of one row.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Costs {
     /// Scenario.
     pub scenario: String,
-    /// How messages moved.
+    /// The transport between replicas.
     pub network: String,
-    /// Where logs were kept.
+    /// The log storage.
     pub storage: String,
     /// Name of the row.
     pub protocol: String,
-    /// CPU time, messages, bytes, flushes and allocations per commit, as far as they were measured.
+    /// The measured costs per commit: CPU time, messages, bytes, flushes and allocations.
     pub costs: Vec<Cost>,
 }
 
@@ -129,7 +129,7 @@ pub struct Cost {
     pub lower: Option<f64>,
     /// Upper end.
     pub upper: Option<f64>,
-    /// Over the cheapest row's; none when that costs nothing.
+    /// The cost divided by the cheapest row's cost; none if that is zero.
     pub ratio_to_cheapest: Option<f64>,
 }
 
@@ -138,14 +138,14 @@ pub struct Cost {
 pub struct CurveComparison {
     /// Scenario.
     pub scenario: String,
-    /// How messages moved.
+    /// The transport between replicas.
     pub network: String,
-    /// Where logs were kept.
+    /// The log storage.
     pub storage: String,
     /// The guarantee that both rows share.
     #[serde(default)]
     pub promise: String,
-    /// Which latency: `response_ns_p50` or `response_ns_p99`.
+    /// The latency metric: `response_ns_p50` or `response_ns_p99`.
     pub metric: String,
     /// Name of the first row.
     pub a: String,
@@ -155,37 +155,37 @@ pub struct CurveComparison {
     pub from_per_s: f64,
     /// Highest rate that both curves cover.
     pub to_per_s: f64,
-    /// What is seen between the two.
+    /// The result of the comparison in that range of rates.
     pub outcome: CurveOutcome,
 }
 
-/// Which of two curves is lower.
+/// The result of comparing two latency curves.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "outcome", rename_all = "snake_case")]
 pub enum CurveOutcome {
-    /// They cross, in ascending order of rates.
+    /// The curves cross.
     Crosses {
-        /// Where.
+        /// The crossings, in ascending order of rate.
         crossings: Vec<Crossing>,
     },
-    /// One has the lower latency wherever they differ.
+    /// One curve has the lower latency wherever the curves differ.
     Throughout {
-        /// Name of its row.
+        /// The name of the row with the lower latency.
         lower: String,
     },
-    /// They differ nowhere by more than probes can resolve.
+    /// The curves never differ by more than the probes can resolve.
     Alike,
-    /// There is no range of rates that both cover with two probes.
+    /// The curves have no common range of rates, or one has fewer than two usable probes.
     NotComparable,
 }
 
-/// Where two curves cross.
+/// A point at which two curves cross.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Crossing {
     /// Offered requests per second.
     pub rate_per_s: f64,
     /// Name of the row with the lower latency below that rate.
     pub lower_below: String,
-    /// And above it.
+    /// Name of the row with the lower latency above that rate.
     pub lower_above: String,
 }

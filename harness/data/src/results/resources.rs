@@ -5,16 +5,15 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Samples of a run, and what they point to.
+/// The resource samples of a run, and the bottlenecks that they indicate.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ResourceUse {
-    /// One for each stretch of time, of all phases.
+    /// One sample for each sampling interval, over all phases.
     pub samples: Vec<ResourceSample>,
-    /// What held the measured phase back, the gravest first; empty when nothing did that the rules
-    /// know of.
+    /// The bottlenecks of the measured phase, the most severe first; empty if no rule found one.
     #[serde(default)]
     pub bottlenecks: Vec<Bottleneck>,
-    /// What the metric `memory_growth_bytes_per_s` was taken from; none without that metric.
+    /// The measure of memory that `memory_growth_bytes_per_s` was computed from; none without that metric.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory_growth_of: Option<MemoryLevel>,
 }
@@ -23,36 +22,37 @@ pub struct ResourceUse {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum MemoryLevel {
-    /// Bytes that are allocated. The better sign: it falls when memory is given back.
+    /// Allocated heap bytes. This is the better measure, because it falls when memory is freed.
     Heap,
-    /// Resident memory of the process, which the allocator may keep after it was given back.
+    /// Resident memory of the process, which may include freed memory that the allocator keeps.
     Rss,
 }
 
-/// What happened in one stretch of time. Rates and shares are differences of counts over its length;
-/// levels are those at its end. None where the system does not report it.
+/// The resource use in one sampling interval. Rates and shares are averages over the interval, and levels are read at
+/// its end. A value is missing if the system does not report it.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ResourceSample {
-    /// Its end, in seconds since the sampler's epoch.
+    /// The end of the interval, in seconds since the sampler's epoch.
     pub at_s: f64,
-    /// Its length in seconds.
+    /// The length of the interval in seconds.
     pub interval_s: f64,
-    /// Share of all cores of the machine that were busy, with whatever else runs there, 0 to 1. Linux
-    /// counts it in steps of 10 ms for each core, so one sample is coarse.
+    /// The utilisation of all the machine's cores, including other programs, from 0 to 1. Linux counts it in steps of
+    /// 10 ms for each core, so one sample is coarse.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu_machine: Option<f64>,
-    /// CPU time of this process over time: 1.3 is one core and a third of another.
+    /// The CPU time of this process divided by elapsed time: 1.3 means that 1.3 cores were busy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cpu_process: Option<f64>,
-    /// The same for each name of threads; threads that share a name add up. Empty where the system does not
-    /// report it. A few milliseconds of a thread that runs on may appear in the next sample.
+    /// CPU time divided by elapsed time, summed by thread name; empty if the system does not report it. A few
+    /// milliseconds of a running thread may appear in the next sample.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub cpu_threads: BTreeMap<String, f64>,
-    /// Time that threads of this process were ready to run and had no core, over time; several that
-    /// wait at once can make it more than 1.
+    /// The time that runnable threads of this process waited for a core, divided by elapsed time. It can exceed 1 if
+    /// several threads wait at once.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub run_delay: Option<f64>,
-    /// Threads of the machine that run or wait, mean of about a minute: slower than most phases.
+    /// The machine's load average: the number of running or waiting threads, averaged over about a minute. That is
+    /// longer than most phases.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub load_average_1m: Option<f64>,
     /// Memory of the machine in use, in bytes.
@@ -61,12 +61,11 @@ pub struct ResourceSample {
     /// Resident memory of this process, in bytes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rss_bytes: Option<u64>,
-    /// Bytes that this process has allocated and not given back; none unless its allocator counts.
+    /// The bytes that this process has allocated and not freed; none unless its allocator counts them.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub heap_live_bytes: Option<u64>,
-    /// Bytes per second through all network interfaces, in and out. They are those of the network
-    /// namespace, so other programs are in it; bytes over the loopback interface count twice, and
-    /// messages over channels not at all.
+    /// Bytes per second received and sent on all interfaces of the network namespace, including by other programs.
+    /// Loopback bytes count twice, and messages over channels do not count.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub os_network_bytes_per_s: Option<f64>,
     /// Bytes per second that all replicas sent each other, messages of every kind.
@@ -77,11 +76,11 @@ pub struct ResourceSample {
     pub log_bytes_per_s: f64,
     /// Flushes to stable storage per second of all replicas.
     pub syncs_per_s: f64,
-    /// Bytes per second that this process made the system write to storage. 0 on a file system in
-    /// memory (tmpfs), whatever was written there.
+    /// Bytes per second that this process caused to be written to storage. It is always 0 on an in-memory file system
+    /// (tmpfs).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub storage_write_bytes_per_s: Option<f64>,
-    /// Share of time in which some task of the machine was ready and had no core.
+    /// Share of time in which some runnable task of the machine waited for a core.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pressure_cpu: Option<f64>,
     /// Share of time in which some task of the machine waited for storage.
@@ -95,19 +94,19 @@ pub struct ResourceSample {
 /// A resource that limited a run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Bottleneck {
-    /// Of what there was not enough.
+    /// The limiting resource.
     pub resource: Resource,
-    /// How much it matters.
+    /// The severity of the bottleneck.
     pub severity: Severity,
-    /// What was measured.
+    /// The measured value.
     pub value: f64,
     /// The threshold that the value had to exceed (for the generator: fall below) to count as a bottleneck.
     pub threshold: f64,
-    /// Unit of both.
+    /// The unit of the value and the threshold.
     pub unit: String,
-    /// What was seen and what it means, in words.
+    /// A description of the observation and its meaning.
     pub evidence: String,
-    /// The rule that found it, which has a page of explanation; empty in results of before there were any.
+    /// The rule that found the bottleneck. Each rule has a page that explains it. Empty in older results.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub rule: String,
     /// The share (0 to 1) of the throughput, response time or cost that the bottleneck accounts for.
@@ -115,7 +114,7 @@ pub struct Bottleneck {
     pub impact: Option<f64>,
 }
 
-/// Of what there was not enough.
+/// A resource that can limit a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Resource {
@@ -123,29 +122,29 @@ pub enum Resource {
     Cpu,
     /// The one thread that runs all replicas.
     ClusterThread,
-    /// Memory, in the long run.
+    /// Memory, which would run out in a long run.
     Memory,
     /// Links between replicas: their delay, or their bandwidth.
     Network,
     /// Flushes to stable storage.
     Fsync,
-    /// A free core at the moment when a thread was ready.
+    /// The run queue: runnable threads had to wait for a core.
     RunQueue,
-    /// The load generator: not the system, but what drove it.
+    /// The load generator, rather than the system under test.
     Generator,
-    /// None that is known: the system as a whole.
+    /// The system as a whole, if no specific resource is known.
     System,
 }
 
-/// How much a bottleneck matters, from least to most.
+/// The severity of a bottleneck, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Worth knowing.
+    /// The bottleneck is worth knowing about.
     Low,
-    /// It shapes the numbers.
+    /// The bottleneck affects the numbers.
     Medium,
-    /// The numbers say more about this than about the protocol.
+    /// The numbers depend more on the bottleneck than on the protocol.
     High,
 }
 

@@ -6,11 +6,11 @@ use serde::{Deserialize, Serialize};
 /// Throughput by size of the cluster and number of clients.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Scalability {
-    /// Every combination that was measured, sizes first.
+    /// All measured combinations, ordered by cluster size first.
     pub cells: Vec<ScalabilityCell>,
     /// The Universal Scalability Law over the number of clients, for each size.
     pub fits: Vec<UslFit>,
-    /// Sizes that the law was not fitted to.
+    /// The cluster sizes that have no fit.
     pub not_fitted: Vec<NotFitted>,
 }
 
@@ -26,16 +26,16 @@ impl Scalability {
 /// A size of the cluster without a fit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct NotFitted {
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
-    /// Why, on one line.
+    /// The reason why there is no fit, on one line.
     pub reason: String,
 }
 
-/// A closed loop of some clients on a cluster of some size.
+/// The closed-loop throughput for one cluster size and client count.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ScalabilityCell {
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
     /// Clients, each with one request in flight.
     pub clients: usize,
@@ -46,21 +46,21 @@ pub struct ScalabilityCell {
     pub lower: Option<f64>,
     /// Upper end.
     pub upper: Option<f64>,
-    /// Throughput of each round: the blocks of the intervals.
+    /// The throughput of each round. The rounds are the blocks of the confidence interval.
     pub rounds_per_s: Vec<f64>,
-    /// Throughput over that of the fewest clients at the same size; none when that is zero.
+    /// The throughput divided by that of the fewest clients at the same cluster size; none if the divisor is zero.
     pub speed_up: Option<f64>,
-    /// Speed-up over the ratio of clients: 1 when every client adds as much as the first.
+    /// The speed-up divided by the ratio of the client counts. It is 1 if every client adds as much as the first.
     pub efficiency: Option<f64>,
-    /// Throughput over that of the smallest cluster with as many clients: what more replicas cost.
-    /// None when that is zero.
+    /// The throughput divided by that of the smallest cluster with the same number of clients, which shows the cost of
+    /// more replicas; none if the divisor is zero.
     pub against_smallest: Option<f64>,
 }
 
-/// X(c) = λc / (1 + σ(c − 1) + κc(c − 1)), fitted to the cells of one size.
+/// The Universal Scalability Law X(c) = λc / (1 + σ(c − 1) + κc(c − 1)), fitted to the cells of one cluster size.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct UslFit {
-    /// Replicas of the cells.
+    /// The number of replicas.
     pub replicas: usize,
     /// λ, commits per second of one client.
     pub lambda_per_s: Estimate,
@@ -68,11 +68,11 @@ pub struct UslFit {
     pub sigma: Estimate,
     /// κ, the cost of agreement between clients: coherency.
     pub kappa: Estimate,
-    /// Clients at which throughput peaks; none when it rises on: without end (κ = 0), or to more
-    /// than 100 times the most clients measured.
+    /// The number of clients at which throughput peaks; none if there is no peak (κ = 0), or if it lies beyond 100
+    /// times the highest measured client count.
     pub peak_clients: Option<Estimate>,
-    /// Throughput there, or what it rises towards; none when that is more than 100 times the highest
-    /// throughput measured, of which the data say nothing.
+    /// The peak throughput, or the limit that the throughput approaches; none if it exceeds 100 times the highest
+    /// measured throughput, because the data cannot support such an estimate.
     pub peak_per_s: Option<Estimate>,
     /// Share of the variance that the law explains; negative when the mean would explain more.
     pub r_squared: f64,
@@ -85,6 +85,6 @@ pub struct Estimate {
     pub value: f64,
     /// Lower end; none unless every cell has two rounds, and none if the end itself is implausibly large.
     pub lower: Option<f64>,
-    /// Upper end; none as well when there is a lower end and the interval is open above.
+    /// The upper end; also none if the interval has a lower end but is unbounded above.
     pub upper: Option<f64>,
 }

@@ -10,7 +10,7 @@ use super::Better;
 /// Values of tunables by name. Tunables that are missing have their defaults.
 pub type SettingValues = BTreeMap<String, f64>;
 
-/// What settings are to be good at.
+/// The goal that settings are optimised for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub enum Goal {
@@ -18,7 +18,7 @@ pub enum Goal {
     MaxThroughput,
     /// The 99th percentile of the response time.
     MinP99,
-    /// CPU time per commit; in virtual time, what the cost model says it is.
+    /// CPU time per commit, from the cost model in virtual time.
     MinCost,
 }
 
@@ -50,21 +50,21 @@ impl Goal {
     }
 }
 
-/// What one block found.
+/// The measurements of one block.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Sample {
     /// Commits per second.
     pub throughput_per_s: f64,
-    /// Median response time in nanoseconds; in an open loop requests that failed count with the time-out.
+    /// The median response time in nanoseconds. In an open loop, a failed request counts as the timeout.
     pub response_ns_p50: f64,
     /// 99th percentile of the response time.
     pub response_ns_p99: f64,
-    /// CPU time per commit in nanoseconds, without that of the load's own thread; in virtual time what the cost
-    /// model says. None where the system does not report it, or nothing costs anything.
+    /// CPU time per commit in nanoseconds, excluding the load generator's thread. In virtual time it comes from the
+    /// cost model. It is missing if the system does not report it, or if all costs are zero.
     pub cpu_ns_per_commit: Option<f64>,
     /// Share of the requests that were acknowledged in time.
     pub success: f64,
-    /// Why the clock's numbers are not to be trusted by themselves; never in virtual time.
+    /// The reasons why the wall-clock numbers are unreliable on their own; always empty in virtual time.
     pub disturbed: Vec<String>,
 }
 

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::scenario::plan::Event;
 
-/// What happened to the clusters of a row.
+/// The record of the events that happened to a row's clusters.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Record {
     /// The episodes that were measured.
@@ -22,35 +22,35 @@ pub struct Record {
     pub life_planned: Option<u64>,
 }
 
-/// What happened in one episode.
+/// The record of one episode: a single event or a timeline, repeated in cycles.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct EpisodeRecord {
-    /// The name of its entry in the result's `faults`.
+    /// The name of the episode's entry in the result's `faults`.
     pub name: String,
-    /// In the order of that entry's `cycles`.
+    /// The cycles, in the same order as that entry's `cycles`.
     pub cycles: Vec<CycleRecord>,
 }
 
-/// What happened in one cycle or under one seed. Times are nanoseconds after the undisturbed time.
+/// The record of one cycle or seed. Times are in nanoseconds since the end of the undisturbed period.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CycleRecord {
     /// The events that took place, in the order in which they began.
     pub strikes: Vec<Strike>,
-    /// The faults that never found a replica to hit.
+    /// The faults that were never injected, because no suitable replica was available.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missed: Vec<Event>,
     /// The states of the cluster, without gaps, until the last event is over.
     pub moments: Vec<Moment>,
 }
 
-/// An event as it ran.
+/// An event as it actually ran, with its affected replicas and times.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Strike {
     /// The event as it was planned.
     pub event: Event,
-    /// The replicas that a fault hit, or the one that joined, left or took the lead.
+    /// The replicas that a fault affected, or the replica that joined, left or became the leader.
     pub replicas: Vec<u32>,
-    /// Whether one of them led when a fault began.
+    /// Whether an affected replica was the leader when the fault began.
     pub hit_leader: bool,
     /// The time just before the event was injected.
     pub began_ns: u64,
@@ -60,19 +60,19 @@ pub struct Strike {
     pub lifted_ns: u64,
     /// The time at which the event was over.
     pub ended_ns: u64,
-    /// Whether it is a fault of disks that met no flush, and so had no effect.
+    /// Whether the event is a disk fault during which no flush occurred, so that it had no effect.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub met_no_flush: bool,
 }
 
-/// A time in which the same replicas took part.
+/// A period in which the same replicas took part in the protocol.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Moment {
-    /// Its start.
+    /// The start of the period.
     pub from_ns: u64,
-    /// Its end.
+    /// The end of the period.
     pub until_ns: u64,
-    /// The members; during a change, the old ones and the new ones.
+    /// The members. During a membership change, both the old and the new members are listed.
     pub members: Vec<u32>,
     /// The members that were down, paused, cut off or Byzantine, or had no working disk.
     pub faulty: Vec<u32>,
@@ -86,7 +86,7 @@ pub struct Moment {
 pub enum Demand {
     /// The protocol tolerates this number of faulty replicas, so the cluster must continue.
     GoOn,
-    /// More are faulty than it tolerates, but a quorum may still take part.
+    /// More replicas are faulty than the protocol tolerates, but a quorum may still take part.
     MayStop,
     /// No quorum can take part, so an acknowledgement would be false.
     MustStop,

@@ -4,7 +4,7 @@ use protocol_core::Costs;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Where the costs of work come from: `"none"`, `"calibrated"`, or a table of them.
+/// The source of the simulated costs of work: `"none"`, `"calibrated"`, or a table of costs.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(
     untagged,
@@ -13,17 +13,17 @@ use serde::{Deserialize, Serialize};
 pub enum CostsConfig {
     /// A named set of costs.
     Named(NamedCosts),
-    /// The same for every protocol, in nanoseconds.
+    /// A table of costs in nanoseconds, which applies to every protocol.
     Table(WorkCosts),
 }
 
-/// Costs that have a name.
+/// A named set of costs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum NamedCosts {
     /// All work is free, so only the protocol itself is measured.
     None,
-    /// As `consensus-bench calibrate` measured them on this machine, for each protocol its own.
+    /// The costs that `consensus-bench calibrate` measured for each protocol on this machine.
     Calibrated,
 }
 
@@ -51,21 +51,21 @@ impl CostsConfig {
 pub struct WorkCosts {
     /// The cost of each wake-up.
     pub wake_up_ns: f64,
-    /// Each message sent or received.
+    /// The cost of each message sent or received.
     pub message_ns: f64,
-    /// Each byte of a message sent or received.
+    /// The cost of each byte of a message sent or received.
     pub byte_ns: f64,
-    /// Each client command that the replica accepts.
+    /// The cost of each client command that the replica accepts.
     pub request_ns: f64,
-    /// Each command applied.
+    /// The cost of applying a command.
     pub delivery_ns: f64,
-    /// Each signature made.
+    /// The cost of creating a signature.
     pub sign_ns: f64,
-    /// Each signature checked.
+    /// The cost of verifying a signature.
     pub verify_ns: f64,
-    /// Each message authentication code made or checked.
+    /// The cost of creating or verifying a message authentication code.
     pub mac_ns: f64,
-    /// Each flush of the log. A calibration stores this cost per machine and omits it here.
+    /// The cost of each flush of the log. A calibration stores this cost per machine and omits it here.
     #[serde(skip_serializing_if = "is_nothing")]
     pub fsync_ns: f64,
 }

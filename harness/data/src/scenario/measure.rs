@@ -15,13 +15,13 @@ pub(crate) fn no_more_keys<'de, D: Deserializer<'de>>(deserializer: D) -> Result
     Nothing::deserialize(deserializer).map(|Nothing {}| ())
 }
 
-/// What a rate has to hold to count as sustained.
+/// The latency target that a rate must meet to count as sustained.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Target {
-    /// 99th percentile of the response time, at most.
+    /// The upper limit on the 99th percentile of the response time.
     pub response_p99_ms: f64,
-    /// Share of requests that succeed within their interval, at least.
+    /// The minimum share of requests that must succeed within their interval.
     pub success: f64,
 }
 
@@ -38,11 +38,11 @@ impl Target {
     }
 }
 
-/// The search for the highest rate that holds the target.
+/// The search for the highest rate that meets the latency target.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct KneeSearch {
-    /// First rate to probe; doubled until it breaks, to estimate the capacity.
+    /// The first rate to probe. To estimate the capacity, it is doubled until a probe fails.
     pub start_per_s: f64,
     /// Highest rate to probe.
     pub highest_per_s: f64,
@@ -50,7 +50,7 @@ pub struct KneeSearch {
     pub probe_s: f64,
     /// Length of the probes near the knee, which confirm the result.
     pub confirm_s: f64,
-    /// The bracket is narrowed until its ends differ by less than this share.
+    /// The relative precision. The bracket around the knee is narrowed until its ends differ by less than this share.
     pub precision: f64,
 }
 
@@ -78,17 +78,17 @@ impl KneeSearch {
     }
 }
 
-/// Closed loops over sizes and clients.
+/// A sweep of closed loops over cluster sizes and client counts.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Sweep {
     /// Sizes of the cluster; the scenario's own `replicas` is not used.
     pub replicas: Vec<usize>,
-    /// Clients, each with one request in flight.
+    /// The client counts. Each client has one request in flight.
     pub clients: Vec<usize>,
     /// The number of rounds of each combination. Each round is one block of the confidence interval.
     pub rounds: usize,
-    /// Length of a round, about.
+    /// The approximate length of a round.
     pub round_s: f64,
 }
 
@@ -98,7 +98,7 @@ impl Default for Sweep {
     }
 }
 
-/// Loads in virtual time, over topologies, sizes, and clients or rates.
+/// The loads to run in virtual time: every combination of topology, cluster size, and client count or rate.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ExactPlan {
@@ -106,22 +106,21 @@ pub struct ExactPlan {
     pub topologies: Vec<String>,
     /// Sizes of the cluster; the scenario's own `replicas` and network are not used.
     pub replicas: Vec<usize>,
-    /// Clients, each with one request in flight.
+    /// The client counts. Each client has one request in flight.
     pub clients: Vec<usize>,
-    /// Commits before anything is counted.
+    /// The number of commits before counting starts.
     pub warm_up_commits: u64,
     /// Commits that are counted.
     pub commits: u64,
-    /// Whether the leader then crashes, to see how long no request is served.
+    /// Whether the leader is crashed afterwards to measure the outage.
     pub recovery: bool,
-    /// What work costs. Without costs nothing ever saturates.
+    /// The simulated costs of work. Without costs, the cluster never saturates.
     #[serde(skip_serializing_if = "CostsConfig::is_none")]
     pub costs: CostsConfig,
-    /// Cores that all replicas share; 0 gives each its own.
+    /// The number of cores that all replicas share. With 0, each replica has its own core.
     #[serde(skip_serializing_if = "is_zero")]
     pub cores: usize,
-    /// Offered rates of open loops, in requests per second, besides the closed ones. Each sends as many
-    /// requests as `commits`.
+    /// The offered rates of additional open loops, in requests per second. Each loop sends `commits` requests.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub rates_per_s: Vec<f64>,
 }
@@ -156,16 +155,16 @@ pub struct FaultPlan {
     /// Undisturbed time before each fault.
     #[serde(default = "default_before")]
     pub before_s: f64,
-    /// How long a fault lasts, unless it says otherwise.
+    /// The duration of a fault that does not set its own.
     #[serde(default = "default_for")]
     pub for_s: f64,
-    /// Time after each fault's end in which the cluster is watched.
+    /// The observation time after each fault ends.
     #[serde(default = "default_after")]
     pub after_s: f64,
-    /// How often each fault is given, the basis of intervals.
+    /// The number of injections of each fault, from which confidence intervals are computed.
     #[serde(default = "default_cycles")]
     pub cycles: usize,
-    /// The faults; without any, those of disks.
+    /// The faults to inject. If the list is empty, the disk faults are injected.
     #[serde(rename = "fault", default)]
     pub faults: Vec<FaultConfig>,
 }
@@ -190,7 +189,7 @@ pub(super) fn default_cycles() -> usize {
     3
 }
 
-/// Faults under a constant load in virtual time. Each is given once per seed, to its own cluster.
+/// Faults under a constant load in virtual time. Each fault is injected once per seed, into its own cluster.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct VirtualFaultPlan {
@@ -206,16 +205,16 @@ pub struct VirtualFaultPlan {
     /// Undisturbed time before each fault.
     #[serde(default = "default_before")]
     pub before_s: f64,
-    /// How long a fault lasts, unless it says otherwise.
+    /// The duration of a fault that does not set its own.
     #[serde(default = "default_for")]
     pub for_s: f64,
-    /// Time after each fault's end in which the cluster is watched.
+    /// The observation time after each fault ends.
     #[serde(default = "default_after")]
     pub after_s: f64,
     /// The number of seeds, starting at the scenario's seed.
     #[serde(default = "default_seeds")]
     pub seeds: usize,
-    /// The faults; without any, those of disks.
+    /// The faults to inject. If the list is empty, the disk faults are injected.
     #[serde(rename = "fault", default)]
     pub faults: Vec<FaultConfig>,
 }
@@ -240,25 +239,25 @@ pub(super) fn default_seeds() -> usize {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FaultConfig {
-    /// What happens.
+    /// The kind of fault.
     #[serde(deserialize_with = "named_kind")]
     pub kind: FaultKind,
-    /// Its target. The leader is the one when the fault begins.
+    /// The affected replicas, chosen by their roles when the fault begins.
     #[serde(deserialize_with = "named_target")]
     pub target: FaultTarget,
-    /// How long, instead of the plan's time.
+    /// The duration of the fault, which overrides the plan's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_s: Option<f64>,
-    /// Size of the cluster, instead of the scenario's.
+    /// The cluster size, which overrides the scenario's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<usize>,
-    /// How often, instead of the plan's number.
+    /// The number of injections, which overrides the plan's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cycles: Option<usize>,
-    /// `loss`: share of messages lost, both ways.
+    /// `loss`: the share of messages that are lost, in both directions.
     #[serde(default = "default_loss")]
     pub loss: f64,
-    /// `slow`: how much later each message to and from the replica arrives.
+    /// `slow`: the delay that is added to each message to and from the replica.
     #[serde(default = "default_extra_delay")]
     pub extra_delay_ms: f64,
 }
@@ -285,35 +284,35 @@ fn default_extra_delay() -> f64 {
     DEFAULT_EXTRA_DELAY_MS
 }
 
-/// What happens to a replica.
+/// A kind of fault that affects a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultKind {
-    /// Its process dies; at the fault's end it restarts from its log.
+    /// The replica's process dies. When the fault ends, the replica restarts from its log.
     Crash,
-    /// It is cut off from all others, both ways.
+    /// The replica is cut off from all others, in both directions.
     Cut,
-    /// Its outgoing messages are lost, but it still receives messages.
+    /// The replica's outgoing messages are lost, but it still receives messages.
     CutOutgoing,
-    /// Its incoming messages are lost, but the others still receive its messages.
+    /// The replica's incoming messages are lost, but the others still receive its messages.
     CutIncoming,
-    /// Every link is cut but those of one other replica, the hub: only the hub sees a quorum.
+    /// All links are cut except those of one other replica, the hub, so only the hub can reach a quorum.
     PartialConnectivity,
-    /// A share of the messages from and to it is lost.
+    /// A share of the messages to and from the replica is lost.
     Loss,
-    /// Gray failure: messages from and to it take longer.
+    /// Gray failure: messages to and from the replica are delayed.
     Slow,
-    /// Its process is paused, and so is its clock. It resumes when the fault ends.
+    /// The replica's process and clock are paused until the fault ends.
     Pause,
     /// Byzantine: see [`Behaviour::Silent`](protocol_core::Behaviour). The behaviour ends with the fault.
     Silent,
     /// Byzantine: delays every message by most of the timeout after which the others would suspect it.
     Late,
-    /// Byzantine: sends one half of the replicas other messages than the other half.
+    /// Byzantine: sends different messages to the two halves of the replicas.
     Equivocate,
-    /// Byzantine: its signatures and codes are invalid.
+    /// Byzantine: sends invalid signatures and authentication codes.
     CorruptSignatures,
-    /// Byzantine: gives a false history when views change.
+    /// Byzantine: reports a false history during a view change.
     LyingViewChange,
     /// Byzantine: repeats old messages.
     Replay,
@@ -379,17 +378,17 @@ impl FaultKind {
     }
 }
 
-/// Which replicas a fault hits.
+/// The replicas that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FaultTarget {
     /// The leader.
     Leader,
-    /// One that does not lead.
+    /// One replica that is not the leader.
     Follower,
-    /// As many as the protocol tolerates, none of them the leader.
+    /// As many replicas as the protocol tolerates, excluding the leader.
     Minority,
-    /// One more than the protocol tolerates, the leader among them.
+    /// One replica more than the protocol tolerates, including the leader.
     Majority,
 }
 
@@ -412,18 +411,17 @@ impl FaultConfig {
     }
 }
 
-/// Commands that run before and after each protocol of a scenario, through the system's shell, with
-/// these in their environment: `CONSENSUS_BENCH_RUN_FOLDER`, `CONSENSUS_BENCH_SCENARIO`,
-/// `CONSENSUS_BENCH_PROTOCOL`, and after the run `CONSENSUS_BENCH_RESULTS` (the path of
-/// `results.json`) and `CONSENSUS_BENCH_OUTCOME`.
+/// Shell commands that run before and after each protocol of a scenario. They receive the environment variables
+/// `CONSENSUS_BENCH_RUN_FOLDER`, `CONSENSUS_BENCH_SCENARIO` and `CONSENSUS_BENCH_PROTOCOL`, and after the run also
+/// `CONSENSUS_BENCH_RESULTS` (the path of `results.json`) and `CONSENSUS_BENCH_OUTCOME`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Hooks {
-    /// Before the launch, in order. One that fails stops the run.
+    /// The commands to run before the launch, in order. A failing command stops the run.
     pub pre: Vec<String>,
-    /// After the results are written, in order, whatever the outcome.
+    /// The commands to run after the results are written, in order and regardless of the outcome.
     pub post: Vec<String>,
-    /// A command that takes longer is killed, and has failed.
+    /// The timeout of each command. A command that exceeds it is killed and counts as failed.
     pub timeout_s: f64,
 }
 

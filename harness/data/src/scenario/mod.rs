@@ -43,13 +43,13 @@ pub use procedure::Procedure;
 /// The default seed of a scenario.
 pub const USUAL_SEED: u64 = 1;
 
-/// A load, on a cluster, over links, in phases.
+/// The definition of a benchmark: a cluster, its network, its load and the kind of measurement.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
     /// Name, as given to `--scenario`.
     pub name: String,
-    /// What it shows.
+    /// A description of the scenario's purpose.
     #[serde(default, deserialize_with = "read_printable")]
     pub about: String,
     /// Size of the cluster.
@@ -58,16 +58,16 @@ pub struct Scenario {
     /// Bytes of every command's payload.
     #[serde(default = "default_payload")]
     pub payload_bytes: usize,
-    /// Clients of the closed loop that Criterion times.
+    /// The number of clients in the closed loop that Criterion times.
     #[serde(default = "default_clients")]
     pub clients: usize,
-    /// How requests arrive in the open loop.
+    /// The arrival process of the open loop.
     #[serde(default)]
     pub arrivals: Arrivals,
-    /// A request unanswered for this long has failed.
+    /// The timeout after which an unanswered request counts as failed.
     #[serde(default = "default_timeout")]
     pub timeout_ms: f64,
-    /// Requests in flight at once, at most; those beyond count as failed.
+    /// The maximum number of requests in flight. Further requests count as failed.
     #[serde(default = "default_in_flight")]
     pub max_in_flight: usize,
     /// Seed of arrivals, links and statistics.
@@ -76,19 +76,19 @@ pub struct Scenario {
     /// Links between replicas.
     #[serde(default)]
     pub network: NetworkConfig,
-    /// Where logs are kept.
+    /// The log storage.
     #[serde(default)]
     pub storage: StorageConfig,
-    /// Failure detection; by default stretched to the links' delay.
+    /// The failure-detection times. By default they grow with the link delay.
     #[serde(default)]
     pub timing: Option<TimingConfig>,
-    /// What is measured.
+    /// The kind of measurement.
     #[serde(default)]
     pub measure: Measure,
-    /// What a rate has to hold to count as sustained.
+    /// The latency target that a rate must meet to count as sustained.
     #[serde(default)]
     pub target: Target,
-    /// Commands before and after.
+    /// The shell commands to run before and after each protocol.
     #[serde(default, skip_serializing_if = "Hooks::is_empty")]
     pub hooks: Hooks,
     /// Phases of the open loop, in order.
@@ -100,23 +100,23 @@ pub struct Scenario {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct NetworkConfig {
-    /// How messages move.
+    /// The transport between replicas.
     pub kind: TransportKind,
     /// One-way delay.
     pub delay_ms: f64,
-    /// Added to the delay, uniform from 0 to this.
+    /// The maximum jitter. A uniformly random time from 0 to this value is added to the delay.
     pub jitter_ms: f64,
     /// Share of messages lost.
     pub loss: f64,
     /// Share of messages that arrive twice.
     pub duplication: f64,
-    /// Bytes per second of each link; none is unlimited.
+    /// The bandwidth of each link in bytes per second; unlimited if omitted.
     pub bandwidth_bytes_per_s: Option<f64>,
-    /// With tcp, replica i listens on this port plus i; none lets the system choose.
+    /// The first TCP port: replica i listens on this port plus i. If it is omitted, the system chooses the ports.
     pub base_port: Option<u16>,
 }
 
-/// How messages move between replicas.
+/// The transport between replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub enum TransportKind {
@@ -137,14 +137,14 @@ impl TransportKind {
     }
 }
 
-/// Where logs are kept.
+/// The storage of the replicas' logs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub enum StorageConfig {
-    /// Nowhere.
+    /// In RAM.
     #[default]
     Memory,
-    /// In files, flushed before they are acknowledged.
+    /// In files, flushed before acknowledging.
     Wal,
 }
 
@@ -162,11 +162,11 @@ impl StorageConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TimingConfig {
-    /// Between heartbeats.
+    /// The interval between heartbeats.
     pub heartbeat_ms: f64,
-    /// Shortest silence before an election.
+    /// The minimum election timeout.
     pub election_min_ms: f64,
-    /// Longest silence before an election.
+    /// The maximum election timeout.
     pub election_max_ms: f64,
 }
 

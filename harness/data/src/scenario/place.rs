@@ -7,11 +7,11 @@ use serde::Deserialize;
 /// The separator between the name of a protocol and its place.
 pub(crate) const PLACE_SEPARATOR: char = '@';
 
-/// Where replicas run, when not all in this process.
+/// The placement of replicas that do not all run in this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Place {
-    /// In a process each, on this machine
+    /// One process each, on this machine
     Processes,
     /// On the hosts of `--hosts`, reached by ssh
     Ssh,

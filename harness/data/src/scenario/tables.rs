@@ -77,7 +77,7 @@ struct GroupsTable {
     groups: Option<Vec<u64>>,
 }
 
-/// The keys of all kinds with events, in either clock.
+/// The keys of all kinds of measurement that have events, in real or virtual time.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct EventsTable {

@@ -12,16 +12,17 @@ use crate::results::{Knob, Metric, Qualified, RunResults, ScenarioResult};
 use crate::row::{Record, Row};
 use crate::scenario::plan::Work;
 
-/// What was planned for a run, beyond what the scenarios of its results say.
+/// The parts of a run's plans and records that its results cannot represent.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct RunPlans {
-    /// What was done in each row, by its scenario and its name. Older files have none: their scenarios say it.
+    /// The work of each row, keyed by scenario and row name. In older files it is missing and follows from the
+    /// scenario.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub plans: BTreeMap<String, StoredWork>,
-    /// What happened in each row that has events.
+    /// The record of each row that has events.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub records: BTreeMap<String, Record>,
-    /// The rows that failed because nothing was served.
+    /// The rows that failed because no request was served.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub served_nothing: BTreeSet<String>,
     /// The requested runs that were refused.
@@ -30,7 +31,7 @@ pub struct RunPlans {
     /// The classification of each row's metrics that are not simply exact or measured.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub numbers: BTreeMap<String, BTreeMap<String, Qualified>>,
-    /// The settings of the benchmark with which each row was run again, doubled.
+    /// The benchmark settings that were doubled in reruns of each row.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub doubled: BTreeMap<String, Vec<Knob>>,
 }
@@ -42,7 +43,7 @@ pub struct Refused {
     pub scenario: String,
     /// The protocol's name.
     pub protocol: String,
-    /// Why, on one line.
+    /// The reason for the refusal, on one line.
     pub reason: String,
 }
 
@@ -53,7 +54,7 @@ pub struct PlannedRun<'a> {
     /// The results.
     #[serde(flatten)]
     pub run: &'a RunResults,
-    /// Their plans.
+    /// The plans of the results.
     #[serde(flatten)]
     pub plans: &'a RunPlans,
 }

@@ -38,17 +38,17 @@ const BUILT_IN: [(&str, &str); 7] = [
 pub struct Topology {
     /// Name, as given on the command line and shown in results.
     pub name: String,
-    /// What it stands for.
+    /// A description of the network that the topology models.
     #[serde(default, deserialize_with = "read_printable")]
     pub about: String,
-    /// Where its numbers come from, of which date, and how they were halved.
+    /// The source and date of the numbers, and the method by which one-way delays were derived from round trips.
     #[serde(default, deserialize_with = "read_printable")]
     pub source: String,
     /// Names of the regions.
     pub regions: Vec<String>,
     /// One-way delays in milliseconds, from row to column.
     pub one_way_ms: Vec<Vec<f64>>,
-    /// Added to the delay, uniform from 0 to this, in milliseconds.
+    /// The maximum jitter in milliseconds. A uniformly random time from 0 to this value is added to the delay.
     #[serde(default)]
     pub jitter_ms: PerLink,
     /// Share of messages lost, 0 to 1.
@@ -57,28 +57,27 @@ pub struct Topology {
     /// Share of messages that arrive twice, 0 to 1.
     #[serde(default)]
     pub duplication: PerLink,
-    /// Bytes per second of each link between two replicas; none is unlimited.
+    /// The bandwidth of each link between two replicas, in bytes per second; unlimited if omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth_bytes_per_s: Option<PerLink>,
-    /// Whether messages of one link may overtake each other, which jitter then makes them do.
-    /// Without it links are FIFO, as a TCP connection is.
+    /// Whether jitter may reorder the messages of a link. Otherwise links are FIFO, like a TCP connection.
     #[serde(default)]
     pub reorder: bool,
-    /// The region of every replica; none places them round-robin over `regions`.
+    /// The region of each replica. By default, replicas are placed round-robin over `regions`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub placement: Option<Vec<String>>,
-    /// The clients' region; none is the region of replica 0.
+    /// The clients' region; by default the region of replica 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client: Option<String>,
 }
 
-/// A property of links: the same for all, or a matrix of them.
+/// A property of links: one value for all links, or a matrix of values.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "expected a number for all links, or a matrix with a row for each region")]
 pub enum PerLink {
-    /// Of every link.
+    /// One value for all links.
     Every(f64),
-    /// Of each link, from row to column.
+    /// A value for each link, from row to column.
     Each(Vec<Vec<f64>>),
 }
 

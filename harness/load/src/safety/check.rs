@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 /// The safety check of a run.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Safety {
-    /// Whether the check ran. Numbers are never given without it.
+    /// Whether the check ran. No numbers are reported without it.
     pub checked: bool,
     /// A description of each violation.
     pub violations: Vec<String>,
@@ -14,16 +14,16 @@ pub struct Safety {
     pub submitted: u64,
     /// Commands acknowledged to clients.
     pub acknowledged: u64,
-    /// Commands applied, on the replica that applied most.
+    /// The highest number of commands that any replica applied.
     pub applied: u64,
-    /// Deliveries without effect, because a client had sent a command again.
+    /// Deliveries that had no effect because they repeated a command that a client had resent.
     pub duplicates: u64,
     /// Replicas that were compared.
     pub replicas: usize,
-    /// Acknowledged commands that a replica did not apply, on the replica that missed most.
+    /// The highest number of acknowledged commands that any one replica did not apply.
     #[serde(default)]
     pub lost: u64,
-    /// Commands delivered again without a client having sent them again.
+    /// Commands that were delivered again although no client had resent them.
     #[serde(default)]
     pub applied_twice: u64,
     /// The result of the linearizability check, for a protocol with registers.
@@ -50,7 +50,7 @@ impl Safety {
     }
 }
 
-/// Every answered operation on every register, checked for linearizability.
+/// The result of checking every answered operation on every register for linearizability.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct RegisterCheck {
     /// Whether the protocol guarantees linearizability. If it does, a violated key makes the run unsafe.
@@ -61,7 +61,7 @@ pub struct RegisterCheck {
     pub keys: u64,
     /// The number of registers that are not linearizable.
     pub violated_keys: u64,
-    /// Reads, at the least, that returned an old value although a newer write had been answered before
+    /// A lower bound on the number of reads that returned an old value although a newer write had been answered before
     /// they began.
     pub stale_reads: u64,
 }

@@ -7,15 +7,15 @@ use protocol_core::LinkSpec;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What threads, links and the disk add on this machine.
+/// The delays that threads, links and the disk add on this machine.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MachineTimes {
-    /// From a hand-over by the generator's thread until a task on the cluster's sleeping thread has it,
-    /// where that is all that either does.
+    /// The time from the generator's thread sending a request until a task on the cluster's sleeping thread receives
+    /// it, while both threads are otherwise idle.
     pub resume: Spread,
-    /// From the moment that a request is due until an idle cluster has it, less the median of `resume`:
-    /// how late the generator's own sleep ends.
+    /// The time from a request being due until an idle cluster receives it, minus the median of `resume`. This is the
+    /// time by which the generator oversleeps.
     pub hand_over: Spread,
     /// The time by which a message exceeds its link's delay, minus the median of `resume`.
     pub link_lateness: Spread,

@@ -28,58 +28,57 @@ use crate::pair::Pair;
 /// upgraded when they are read.
 pub const SCHEMA_VERSION: u32 = 3;
 
-/// Everything that was measured.
+/// The measured costs of a machine and its protocols.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Calibration {
-    /// [`SCHEMA_VERSION`] of the writer.
+    /// The [`SCHEMA_VERSION`] of the program that wrote the file.
     pub schema_version: u32,
-    /// When it was measured, in seconds since 1970.
+    /// The time of the measurement, in seconds since 1970.
     pub calibrated_unix_s: u64,
     /// Version of consensus-bench.
     pub harness_version: String,
-    /// Where it was measured.
+    /// The machine that was measured.
     pub machine: Machine,
-    /// Why the machine's times are not to be trusted; empty when nothing disturbed them.
+    /// The reasons why the machine's times are unreliable; empty if the measurement was undisturbed.
     pub disturbed: Vec<String>,
-    /// What threads, links and the disk add, whatever the protocol.
+    /// The delays that threads, links and the disk add for every protocol.
     pub machine_times: MachineTimes,
-    /// What work costs, by protocol.
+    /// The costs of work for each protocol.
     pub protocols: Vec<ProtocolCosts>,
 }
 
-/// What work costs one protocol.
+/// The costs of work for one protocol.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ProtocolCosts {
-    /// The name under which it runs.
+    /// The protocol's name.
     pub protocol: String,
-    /// The library behind it, with its version.
+    /// The library that implements the protocol, with its version.
     pub implementation: String,
-    /// When it was measured, in seconds since 1970.
+    /// The time of the measurement, in seconds since 1970.
     pub calibrated_unix_s: u64,
-    /// Why the costs are not to be trusted; empty when nothing disturbed them.
+    /// The reasons why the costs are unreliable; empty if the measurement was undisturbed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub disturbed: Vec<String>,
     /// The costs.
     pub costs: WorkCosts,
-    /// How long the cluster's thread takes, in nanoseconds, from being handed a request in its sleep until
-    /// it is at work with warm caches.
+    /// The time in nanoseconds from handing a request to the cluster's sleeping thread until that thread runs with warm
+    /// caches.
     pub resume_ns: f64,
     /// The closed loops that the costs were fitted to.
     pub cells: Vec<FittedCell>,
-    /// Median size of fitted ÷ measured − 1 over the cells.
+    /// The median absolute relative error of the fit (fitted ÷ measured − 1) over the cells.
     pub fit_error_median: f64,
     /// The largest absolute relative error of the fit over the cells.
     pub fit_error_max: f64,
 }
 
-/// One closed loop: what a commit cost in it, and how much of each kind of work that was. Work is that of
-/// all replicas together.
+/// The CPU time and the amount of each kind of work per commit in one closed loop, summed over all replicas.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FittedCell {
-    /// Replicas.
+    /// The number of replicas.
     pub replicas: usize,
     /// Clients, each with one request in flight.
     pub clients: usize,
@@ -97,7 +96,7 @@ pub struct FittedCell {
     pub messages: f64,
     /// The bytes sent and received per commit.
     pub bytes: f64,
-    /// Commands taken up per commit.
+    /// Commands accepted per commit.
     pub requests: f64,
     /// Commands applied per commit.
     pub deliveries: f64,

@@ -30,18 +30,18 @@ pub struct LiveLoad {
     pub interval_s: f64,
 }
 
-/// An interval with the value that held in it.
+/// The measurements of one interval, with the tunable's value during it.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LiveInterval {
-    /// Start, in seconds since the first.
+    /// The start, in seconds since the first interval began.
     pub from_s: f64,
     /// Value of the tunable.
     pub value: f64,
     /// Commits per second.
     pub throughput_per_s: f64,
-    /// Median response time in nanoseconds; not a number when nothing ended.
+    /// The median response time in nanoseconds; NaN if no request ended.
     pub response_ns_p50: f64,
-    /// 99th percentile of the response time, failures counted with the time-out.
+    /// 99th percentile of the response time. A failed request counts as the timeout.
     pub response_ns_p99: f64,
 }
 

@@ -17,37 +17,37 @@ use consensus_bench_table::quantity::NOTHING;
 /// If more rows than this exist on only one side, they are counted instead of named.
 const MAX_ROWS_NAMED: usize = 8;
 
-/// What [`compare_exact`] found.
+/// The result of [`compare_exact`].
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ExactComparison {
-    /// Metrics that both sides have.
+    /// The number of metrics that both sides have.
     pub compared: usize,
-    /// Those that are not the same.
+    /// The metrics that differ.
     pub changed: Vec<ExactChange>,
-    /// Metrics of a row of both sides that only the old one has, as `row: metric`.
+    /// The metrics that only the base has, in rows that both sides have, as `row: metric`.
     pub gone: Vec<String>,
-    /// Metrics of a row of both sides that only the new one has.
+    /// The metrics that only the head has, in rows that both sides have.
     pub new: Vec<String>,
-    /// Rows that only the old side has.
+    /// Rows that only the base has.
     pub rows_gone: Vec<String>,
-    /// Rows that only the new side has.
+    /// Rows that only the head has.
     pub rows_new: Vec<String>,
     /// Rows of a run that were measured under other conditions than the committed ones.
     pub refused: Vec<RefusedRow>,
 }
 
-/// A metric that is not what it was.
+/// A metric whose value changed.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ExactChange {
     /// Scenario and protocol.
     pub row: String,
     /// Name.
     pub metric: String,
-    /// Value before.
+    /// The base's value.
     pub old: f64,
-    /// Value now.
+    /// The head's value.
     pub new: f64,
-    /// New over old; none when there is no such number.
+    /// `new` divided by `old`; none if the ratio is undefined.
     pub ratio: Option<f64>,
 }
 

@@ -31,7 +31,7 @@ pub use released::{Row, compare, compare_run_exact, paired_rows, same_scenario};
 
 pub use consensus_bench_data::store::{ExactValues, row_of};
 
-/// What [`compare`] found.
+/// The result of [`compare`].
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Comparison {
     /// Name of the first side.
@@ -48,12 +48,12 @@ pub struct Comparison {
     pub only_in_b: Vec<String>,
 }
 
-/// One row of both sides.
+/// The comparison of a row that both sides have.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ComparedRow {
     /// Scenario and row.
     pub name: String,
-    /// What disturbed either side; empty when nothing did.
+    /// The disturbances of either side; empty if both were undisturbed.
     pub disturbed: Vec<String>,
     /// Settings that differ; they are the subject of the comparison.
     pub settings: Vec<SettingDifference>,
@@ -68,39 +68,39 @@ pub struct ComparedRow {
 pub struct RefusedRow {
     /// Scenario and row.
     pub name: String,
-    /// Why, on one line.
+    /// The reason, on one line.
     pub reason: String,
 }
 
-/// A setting that the sides don't share.
+/// A setting that differs between the sides.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SettingDifference {
     /// Name of the tunable.
     pub name: String,
-    /// Its value on the first side; none is the protocol's default.
+    /// The value on the first side; none means the protocol's default.
     pub a: Option<f64>,
     /// Its value on the second side.
     pub b: Option<f64>,
 }
 
-/// One metric of both sides.
+/// The comparison of a metric that both sides have.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ComparedMetric {
     /// Name, ending in its unit.
     pub name: String,
     /// Unit.
     pub unit: String,
-    /// What kind of number it is.
+    /// The metric's class.
     pub class: Class,
-    /// Which way is better.
+    /// The direction in which the metric is better.
     pub better: Better,
     /// The first side.
     pub a: Reading,
     /// The second side.
     pub b: Reading,
-    /// b over a; none when there is no such number.
+    /// `b` divided by `a`; none if the ratio is undefined.
     pub ratio: Option<f64>,
-    /// 95 % interval of the relative change from a to b; none when there is no basis for one.
+    /// The 95 % interval of the relative change from `a` to `b`; none if it cannot be computed.
     pub change: Option<Change>,
     /// The verdict on the change.
     pub verdict: Verdict,
@@ -117,7 +117,7 @@ pub struct Reading {
     pub upper: Option<f64>,
 }
 
-/// Ends of an interval of a relative change: 0.1 is ten per cent more.
+/// The interval of a relative change, where 0.1 means 10 % more.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Change {
     /// Lower end.
@@ -135,11 +135,11 @@ pub enum Verdict {
     Better,
     /// The second side is worse.
     Worse,
-    /// The sides differ, in a metric that has no better side.
+    /// The sides differ in a metric that has no better direction.
     Differs,
     /// No difference was seen; with an exact metric, there is none.
     Same,
-    /// Nothing sure is known: stored numbers that depend on the clock, or too much noise.
+    /// There is no verdict, because the numbers are stored wall-clock measurements or are too noisy.
     Unknown,
 }
 

@@ -46,7 +46,7 @@ pub struct Explore {
     /// Also randomises cluster size, settings and load, and times faults to hit elections, fsyncs and commits
     #[arg(long, conflicts_with_all = ["byzantine", "commands", "horizon_ms"], help_heading = help::SCHEDULES)]
     varied: bool,
-    /// As --varied, and also turns on rare settings such as joint consensus and learners, demands progress of a bare majority, and watches memory in a long run
+    /// Like --varied, but also uses rare settings such as joint consensus and learners, requires a bare majority to progress, and checks memory in a long run
     #[arg(long, conflicts_with_all = ["varied", "byzantine", "commands", "horizon_ms"], help_heading = help::SCHEDULES)]
     wide: bool,
     /// Size of the cluster; by default 3, or the smallest that the protocol supports

@@ -79,7 +79,7 @@ pub struct BuildPolicy {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct BudgetPolicy {
-    /// Minutes of the tiers that measure, without builds.
+    /// The minutes available to the tiers that measure, excluding builds.
     pub(crate) minutes: f64,
 }
 
@@ -89,7 +89,7 @@ pub(crate) struct BudgetPolicy {
 pub struct SafetyPolicy {
     /// The effect of a violation.
     pub effect: Effect,
-    /// Schedules of faults per protocol, and as many with a Byzantine replica.
+    /// The number of fault schedules per protocol. The same number runs again with a Byzantine replica.
     pub schedules: u64,
 }
 
@@ -101,7 +101,7 @@ pub struct ExactPolicy {
     pub effect: Effect,
     /// The scenarios to count.
     pub scenarios: Vec<String>,
-    /// Seeds beside the scenarios' own.
+    /// Additional seeds, besides the scenarios' own.
     pub seeds: Vec<u64>,
     /// The scenarios that are also counted under `seeds`.
     pub seeded_scenarios: Vec<String>,
@@ -131,11 +131,11 @@ pub struct PairedPolicy {
     pub tolerance: f64,
     /// The family-wise rate of false positives among confirmed suspects.
     pub significance: f64,
-    /// Pairs of processes for every benchmark.
+    /// The number of process pairs that screen each benchmark.
     pub screen_pairs: usize,
-    /// Fresh pairs for every suspect.
+    /// The number of fresh pairs that confirm each suspected change.
     pub confirm_pairs: usize,
-    /// CPU time that a process measures, in milliseconds.
+    /// The CPU time of the block that each process measures, in milliseconds.
     pub block_ms: f64,
     /// The limit on the fraction of time that threads wait for a core. Above it, only CPU time is judged.
     pub run_delay: f64,

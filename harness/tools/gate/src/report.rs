@@ -20,7 +20,7 @@ pub(crate) const STORY_MARKER: &str = "\n\nWhat happened:\n";
 /// The gate's report on a change.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GateReport {
-    /// [`GATE_SCHEMA_VERSION`] of the writer.
+    /// The [`GATE_SCHEMA_VERSION`] of the program that wrote the report.
     pub schema_version: u32,
     /// The overall verdict.
     pub verdict: GateVerdict,
@@ -102,7 +102,7 @@ impl fmt::Display for Tier {
 pub struct TierReport {
     /// The tier.
     pub tier: Tier,
-    /// Whether it ran.
+    /// Whether the tier ran.
     pub status: TierStatus,
     /// The duration, in seconds.
     pub seconds: f64,
@@ -110,7 +110,7 @@ pub struct TierReport {
     pub judged: usize,
     /// The findings. Unchanged exact metrics are omitted.
     pub findings: Vec<Finding>,
-    /// The base against a copy of itself; paired tier only.
+    /// The comparison of the base with a copy of itself; paired tier only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub control: Option<Control>,
     /// Additional notes, one sentence each.
@@ -151,10 +151,10 @@ pub enum TierStatus {
     NotRun {
         /// The reason for skipping it.
         reason: String,
-        /// Whether the policy forbids that.
+        /// Whether the policy forbids skipping the tier.
         forbidden: bool,
     },
-    /// It did not finish.
+    /// The tier did not finish.
     Failed {
         /// The reason for the failure.
         reason: String,
@@ -168,7 +168,7 @@ pub enum TierStatus {
 pub struct Finding {
     /// Scenario and protocol, as `scenario/protocol`.
     pub row: String,
-    /// Name, ending in its unit; empty when it is about the row as a whole.
+    /// The metric's name, ending in its unit; empty if the finding applies to the whole row.
     pub metric: String,
     /// Unit; empty when it has none.
     pub unit: String,
@@ -176,11 +176,11 @@ pub struct Finding {
     pub better: Better,
     /// The verdict.
     pub verdict: FindingVerdict,
-    /// Whether it may block.
+    /// Whether the finding may block the change.
     pub effect: Effect,
-    /// Value before.
+    /// The base's value.
     pub base: Option<f64>,
-    /// Value now.
+    /// The head's value.
     pub head: Option<f64>,
     /// The change with its interval, where there is one.
     pub shift: Option<Shift>,
@@ -220,21 +220,21 @@ impl Finding {
 pub enum FindingVerdict {
     /// A guarantee is violated.
     Unsafe,
-    /// Worse than is tolerated.
+    /// Worse than before by more than the tolerance.
     Regressed,
     /// Better than before by more than the tolerance.
     Improved,
     /// Different from the committed value and not worse, so the committed value is out of date.
     Changed,
-    /// The change updates the committed counts too: the reviewer decides.
+    /// The change declares the difference, for example by updating the committed counts, so the reviewer decides.
     Declared,
     /// Not worse.
     Passed,
     /// Inconclusive.
     Inconclusive,
-    /// There is nothing to compare with, or it is gone.
+    /// There is nothing to compare with, or the row or metric failed or no longer exists.
     Missing,
-    /// The head has it and the base does not.
+    /// Only the head has the row or metric.
     New,
 }
 
@@ -271,13 +271,13 @@ pub enum Effect {
 /// A relative change, measured block by block.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Shift {
-    /// Head over base, less 1: the Hodges-Lehmann estimate over the pairs' logarithms.
+    /// Head divided by base, minus 1: the Hodges-Lehmann estimate over the logarithms of the pairs' ratios.
     pub relative: f64,
     /// Lower end of its 95 % interval.
     pub lower: f64,
     /// Upper end.
     pub upper: f64,
-    /// Two-sided p of the signed-rank test, adjusted for all suspects.
+    /// The two-sided p-value of the signed-rank test, adjusted for the number of suspected changes.
     pub p: f64,
     /// Pairs of blocks.
     pub pairs: usize,
@@ -285,14 +285,14 @@ pub struct Shift {
     pub detectable: f64,
 }
 
-/// The base against a byte copy of itself, in the same run.
+/// The comparison of the base with a byte-identical copy of itself, in the same run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Control {
     /// The number of metrics compared.
     pub judged: usize,
     /// The metrics that differ between identical programs. If there are any, no paired verdict is valid.
     pub alarms: Vec<Finding>,
-    /// The largest shift among them all, as a share.
+    /// The largest relative change among the compared metrics.
     pub largest_shift: f64,
 }
 

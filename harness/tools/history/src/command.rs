@@ -23,7 +23,7 @@ pub enum HistoryCommand {
     /// Lists entries, newest first
     #[command(after_help = "Example: cargo consensus-bench history list --namespace default --limit 10")]
     List {
-        /// Which entries are meant.
+        /// The filters that select entries.
         #[command(flatten)]
         filters: Filters,
         /// Maximum number of entries to list
@@ -49,7 +49,7 @@ pub enum HistoryCommand {
         /// Name of the metric, as `show` prints it
         #[arg(long)]
         metric: String,
-        /// Which entries are meant.
+        /// The filters that select entries.
         #[command(flatten)]
         filters: Filters,
         /// Maximum number of entries to show (the newest are taken); by default all
@@ -86,7 +86,7 @@ pub enum HistoryCommand {
     Unpin {
         /// Id of the entry, as `list` shows it
         id: String,
-        /// How long to keep it from now on; by default 90d
+        /// Time to keep it from now on; by default 90d
         #[arg(long, value_name = "AGE")]
         keep_for: Option<String>,
     },
@@ -115,7 +115,7 @@ pub enum HistoryCommand {
         /// Output file; by default standard output, as with `-`
         #[arg(long, value_name = "FILE")]
         output: Option<PathBuf>,
-        /// Which entries are meant.
+        /// The filters that select entries.
         #[command(flatten)]
         filters: Filters,
         /// Maximum number of entries to write (the newest are taken); by default all
@@ -124,7 +124,7 @@ pub enum HistoryCommand {
     },
 }
 
-/// Which entries a command is about.
+/// The filters that select the entries for a command.
 #[derive(clap::Args)]
 pub struct Filters {
     /// Only entries of this namespace

@@ -58,7 +58,7 @@ pub struct AllocationSites {
     pub schema_version: u32,
     /// The workload that ran during the profile.
     pub profiled: Profiled,
-    /// Commands committed meanwhile.
+    /// The number of commands committed during the profile.
     pub commits: u64,
     /// Allocations per commit, of the whole process.
     pub allocations_per_commit: f64,

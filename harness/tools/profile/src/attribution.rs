@@ -38,7 +38,7 @@ const DOCUMENT: Document = Document { what: "profile", version: PROFILE_SCHEMA_V
 /// A profile's numbers: `profile.json`. Intervals are 95 % intervals.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Attribution {
-    /// [`PROFILE_SCHEMA_VERSION`] of the writer.
+    /// The [`PROFILE_SCHEMA_VERSION`] of the program that wrote the file.
     pub schema_version: u32,
     /// The workload that ran during the profile.
     pub profiled: Profiled,
@@ -46,17 +46,17 @@ pub struct Attribution {
     pub sampling: SamplingFacts,
     /// CPU time of the whole process per commit; none where commits or CPU time are not known.
     pub cpu_ns_per_commit: Option<Bounded>,
-    /// Every kind of work, the most expensive first; they add up to everything.
+    /// The share of each kind of work, the most expensive first. The shares add up to 1.
     pub kinds: Vec<Share<Kind>>,
-    /// Crates, the most expensive first; they add up to everything.
+    /// The share of each crate, the most expensive first. The shares add up to 1.
     pub crates: Vec<Share<String>>,
     /// The functions with the most time in their own code and in their calls to the standard library.
     pub functions: Vec<Share<String>>,
-    /// Threads by name, the most expensive first; they add up to everything.
+    /// The share of each thread name, the most expensive first. The shares add up to 1.
     pub threads: Vec<Share<String>>,
     /// The breakdown of the requests' time, on and off the CPU, if it was recorded.
     pub waits: Option<Waits>,
-    /// The runtime of the cluster's thread; none if it was not measured.
+    /// The activity of the async runtime on the cluster's thread; none if it was not measured.
     pub runtime: Option<RuntimeUse>,
     /// The reasons why the numbers are unreliable, if any.
     pub disturbed: Vec<String>,
@@ -74,12 +74,12 @@ pub struct Profiled {
     pub settings: BTreeMap<String, f64>,
     /// The load.
     pub load: ProfiledLoad,
-    /// Commands committed while it was sampled; none if they were not counted.
+    /// The number of commands committed during sampling; none if they were not counted.
     pub commits: Option<u64>,
-    /// Fingerprint of the machine: times are only compared under the same one.
+    /// The machine's fingerprint. Times are compared only if their fingerprints are equal.
     #[serde(default)]
     pub machine: String,
-    /// Commit of the working tree, with `+` when it was changed; none outside git.
+    /// The git commit, with `+` if the working tree had changes; none outside git.
     #[serde(default)]
     pub commit: Option<String>,
 }
@@ -110,7 +110,7 @@ pub struct SamplingFacts {
     pub samples: u64,
     /// CPU time of the process, in seconds; none where the system does not report it.
     pub cpu_s: Option<f64>,
-    /// Time that passed, in seconds.
+    /// The elapsed time in seconds.
     pub wall_s: f64,
     /// The requested samples per CPU second.
     pub asked_per_s: f64,
@@ -120,7 +120,7 @@ pub struct SamplingFacts {
     pub capped: bool,
 }
 
-/// A number with its 95 % interval; its ends are the number itself where its error is not known.
+/// A number with its 95 % interval. If the error is unknown, both ends equal the number.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Bounded {
     /// The number.

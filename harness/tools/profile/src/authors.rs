@@ -30,7 +30,7 @@ pub struct Authors {
     libraries: BTreeMap<String, String>,
 }
 
-/// The part of a `Cargo.toml` that is looked at.
+/// The part of a `Cargo.toml` that is parsed.
 #[derive(Deserialize, JsonSchema)]
 struct Manifest {
     package: Option<Package>,

@@ -45,7 +45,7 @@ const DIFFERENCE_GRAPH_FILE: &str = "flamegraph-diff.svg";
 pub struct Profile {
     #[command(subcommand)]
     command: Option<ProfileCommand>,
-    /// What to profile, without a subcommand.
+    /// The arguments that apply without a subcommand.
     #[command(flatten)]
     pub make: MakeProfile,
 }
@@ -58,7 +58,7 @@ enum ProfileCommand {
     Diff(ProfileDifference),
 }
 
-/// What to profile.
+/// The arguments for recording a profile.
 #[derive(Args)]
 pub struct MakeProfile {
     /// Scenario that defines the cluster and its commands
@@ -102,7 +102,7 @@ struct ProfileDifference {
     a: String,
     /// The profile to compare it with
     b: String,
-    /// Where to write the differential flame graph; by default in B's folder
+    /// Output file of the differential flame graph; by default in B's folder
     #[arg(long, value_name = "SVG")]
     output: Option<PathBuf>,
     /// Output format

@@ -68,8 +68,8 @@ pub struct CodePlace {
     pub path: Vec<String>,
     /// The callee in which nearly all of this function's time is spent, if there is one.
     pub passes_on_to: Option<String>,
-    /// The index of the function that calls this one through several others and does almost nothing else. One change
-    /// there saves as much, for all of those calls.
+    /// The index of a function that calls this one through several others and does almost nothing else. One change in
+    /// that caller can save the cost of all those calls.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub serves: Option<usize>,
     /// The kinds of work in `alone`, as shares of it.
@@ -82,8 +82,8 @@ pub struct CodePlace {
     /// and samples.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub growth: Option<Bounded>,
-    /// The ratio of the cost per commit with four times the clients, and with more replicas beyond the expected growth.
-    /// It is empty if such clusters were not profiled.
+    /// The factor by which the cost per commit grows with four times as many clients, and the factor by which it
+    /// exceeds the expected growth with more replicas. It is empty if such clusters were not profiled.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub growth_with: BTreeMap<Size, Bounded>,
 }

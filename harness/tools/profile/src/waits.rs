@@ -19,7 +19,7 @@ pub struct Waits {
     /// A lower bound on the off-CPU time in nanoseconds: the service time minus the CPU time per commit, if that is
     /// known.
     pub off_cpu_ns_at_least: Option<f64>,
-    /// The parts of the service time, in the order of time; they add up to it.
+    /// The parts of the service time, in chronological order. They add up to the service time.
     pub phases: Vec<PhaseWait>,
 }
 

@@ -14,11 +14,11 @@ use super::{Frame, Kind, Origin};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Work {
-    /// Its own instructions, with small helpers of the standard library.
+    /// The function's own instructions, including small helpers of the standard library.
     Own,
-    /// Copies of values and bytes, with the memory for them.
+    /// Copying values and bytes, including allocations for the copies.
     Copies,
-    /// Other memory from the heap.
+    /// Other heap allocations.
     Allocation,
     /// Serializing and parsing messages and records.
     Encoding,

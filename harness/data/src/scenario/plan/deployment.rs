@@ -13,24 +13,24 @@ pub struct Deployment {
     /// The cores of each machine.
     #[serde(default = "one")]
     pub cores: usize,
-    /// The rate of each machine's network card; none is unlimited.
+    /// The bandwidth of each machine's network card; unlimited if omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub card_bytes_per_s: Option<CardRate>,
-    /// The regions that send equal shares of the requests; none leaves the clients where the topology has them.
+    /// The regions that send equal shares of the requests. If the list is empty, the topology places the clients.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub client_regions: Vec<String>,
-    /// Where its file has the regions.
+    /// The line of `client_regions` in the scenario file.
     #[serde(skip)]
     pub line: Line,
 }
 
-/// The bytes per second of a network card.
+/// The bandwidth of a network card in bytes per second.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, deny_unknown_fields, expecting = "expected a number, or `{ in = NUMBER, out = NUMBER }`")]
 pub enum CardRate {
-    /// In each direction.
+    /// The same rate in each direction.
     Both(f64),
-    /// With a difference between the directions.
+    /// A separate rate for each direction.
     Each {
         /// The rate at which the replica receives.
         r#in: f64,

@@ -17,32 +17,32 @@ const DEFAULT_STATE_MB: u64 = 10;
 /// The default size of a clock jump.
 const DEFAULT_JUMP_MS: f64 = 10_000.0;
 
-/// One thing that happens to a cluster.
+/// A fault or procedure that is applied to a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Event {
-    /// What happens.
+    /// The kind of event.
     #[schemars(with = "String")]
     pub kind: EventKind,
-    /// The replicas that a fault hits, by their roles when it begins. A procedure has no target.
+    /// The replicas that a fault affects, chosen by their roles when it begins. A procedure has no `target`.
     #[serde(default, deserialize_with = "named_target", skip_serializing_if = "Option::is_none")]
     pub target: Option<FaultTarget>,
-    /// On a timeline, the one replica that a fault hits, instead of a target.
+    /// On a timeline, the single replica that a fault affects, instead of a `target`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replica: Option<Named>,
-    /// On a timeline, the two ends of the one link that a fault hits, instead of a target.
+    /// On a timeline, the two ends of the single link that a fault affects, instead of a `target`.
     #[serde(default, deserialize_with = "two_ends", skip_serializing_if = "Option::is_none")]
     pub link: Option<[Named; 2]>,
-    /// When it begins on a timeline, in seconds after the undisturbed time.
+    /// The start time on a timeline, in seconds after the undisturbed period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_s: Option<f64>,
-    /// How long a fault lasts, instead of the scenario's time.
+    /// The duration of a fault, which overrides the scenario's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_s: Option<f64>,
-    /// The size of its own cluster, instead of the scenario's.
+    /// The size of the event's cluster, which overrides the scenario's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replicas: Option<usize>,
-    /// How often it is repeated, instead of the scenario's number.
+    /// The number of repetitions, which overrides the scenario's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cycles: Option<usize>,
     /// `loss`: the share of messages that are lost, in both directions.
@@ -54,10 +54,10 @@ pub struct Event {
     /// `join` and `return`: the size of the application's state.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_mb: Option<u64>,
-    /// `clock_jump`: how far the clock jumps ahead.
+    /// `clock_jump`: the time by which the clock jumps ahead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jump_ms: Option<f64>,
-    /// Where its file has it.
+    /// The line of the event in the scenario file.
     #[serde(skip)]
     pub line: Line,
 }

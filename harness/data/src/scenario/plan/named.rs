@@ -9,11 +9,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::output::escape_value;
 
-/// One replica. A role means the same replica throughout a cycle: the one that had it when the timeline began.
+/// A reference to one replica. Roles are resolved when the timeline begins, so a role means the same replica throughout
+/// a cycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, JsonSchema)]
 #[schemars(with = "Written")]
 pub enum Named {
-    /// By its place among the first members, from 0.
+    /// A replica's index among the initial members, counted from 0.
     Number(u32),
     /// The leader.
     Leader,

@@ -50,7 +50,7 @@ pub struct Lifespan {
     /// The number of commands; by default enough for three compactions, and at least 400,000.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub commands: Option<u64>,
-    /// The seconds after which a life ends in any case.
+    /// The time limit in seconds, after which the run ends even if commands remain.
     pub limit_s: f64,
 }
 

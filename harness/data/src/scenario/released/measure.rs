@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::scenario::measure::no_more_keys;
 use crate::scenario::{ExactPlan, FaultPlan, KneeSearch, PhaseKind, Scenario, Sweep, VirtualFaultPlan};
 
-/// What is measured. Every kind runs the scenario's phases first, if there are any, and its tables
-/// show what it is about.
+/// The kind of measurement, which also selects the tables that are shown. Every kind first runs the scenario's phases,
+/// if there are any.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum Measure {
@@ -17,17 +17,17 @@ pub enum Measure {
     #[default]
     #[serde(deserialize_with = "no_more_keys")]
     Load,
-    /// Then the highest rate that holds the target, by bisection.
+    /// The phases, followed by a bisection search for the highest rate that meets the latency target.
     Throughput(KneeSearch),
-    /// Latency in detail, and where it goes inside the cluster.
+    /// Detailed latency, with a breakdown of the time spent inside the cluster.
     #[serde(deserialize_with = "no_more_keys")]
     Latency,
-    /// What the load costs in CPU, memory, network and storage, and what limits it.
+    /// The load's use of CPU, memory, network and storage, and its bottlenecks.
     #[serde(deserialize_with = "no_more_keys")]
     Resources,
     /// Closed loops over sizes of the cluster and numbers of clients.
     Scalability(Sweep),
-    /// Faults under load, one after the other. Files also call it `disks`, when it lists no fault.
+    /// Faults under load, one after the other. A file may also use the name `disks` if it lists no faults.
     #[serde(alias = "disks")]
     FaultTolerance(FaultPlan),
     /// Counts and latencies in virtual time: the same on every machine.

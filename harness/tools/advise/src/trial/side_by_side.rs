@@ -62,7 +62,7 @@ pub enum Verdict {
     },
 }
 
-/// Two settings side by side.
+/// The result of running the current and the changed settings side by side.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SideBySide {
     /// The verdict on the change.
@@ -72,15 +72,15 @@ pub struct SideBySide {
     pub effect: Option<Effect>,
     /// The effects on all metrics that both sides have, including the goal's.
     pub effects: Vec<Effect>,
-    /// Two-sided p of the signed-rank test of the goal's metric; 1 without pairs.
+    /// The two-sided p-value of the signed-rank test of the goal's metric; 1 if there are no pairs.
     pub p: f64,
     /// Rounds that ran.
     pub rounds: usize,
-    /// Blocks in which the cluster did not serve, without the change and with it.
+    /// The number of blocks in which the cluster served no requests, first without the change and then with it.
     pub failed: [usize; 2],
     /// The number of disturbed blocks by cause. Their rounds are left out of all numbers if six others remain.
     pub disturbed: BTreeMap<String, usize>,
-    /// The blocks without the change, a failed one left out.
+    /// The blocks without the change, excluding failed blocks.
     pub base: Vec<Sample>,
     /// The blocks with the change.
     pub changed: Vec<Sample>,

@@ -30,7 +30,7 @@ pub struct LiveOptions {
     pub interval_s: f64,
 }
 
-/// A run whose tunable followed a target.
+/// A run in which a tunable was adapted to a latency target.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LiveRun {
     /// Protocol.
@@ -48,7 +48,7 @@ pub struct LiveRun {
     /// Whether the values of the last third of the intervals lie within a factor of 1.8, which one decrease and the
     /// following increases explain.
     pub settled: bool,
-    /// Share of the last third's intervals in which the target held.
+    /// The share of the last third of the intervals in which the latency target was met.
     pub held: f64,
 }
 

@@ -47,7 +47,7 @@ const REAL_TIME_BLOCKS: usize = 3;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, clap::ValueEnum)]
 #[serde(rename_all = "snake_case")]
 pub enum SearchClock {
-    /// Virtual time where the protocol has it, real time else.
+    /// Virtual time if supported, otherwise real time.
     #[default]
     Simulated,
     /// The scenario's own.
@@ -89,15 +89,15 @@ impl Default for TuneOptions {
 pub struct Tried {
     /// The settings that were tried, on top of the earlier ones.
     pub settings: SettingValues,
-    /// Whether its clock was virtual.
+    /// Whether the trial ran in virtual time.
     pub is_virtual: bool,
-    /// Blocks that were run for it.
+    /// The number of blocks that the trial ran.
     pub blocks: usize,
     /// The block with the median value of the goal's metric, if the cluster committed.
     pub sample: Option<Sample>,
     /// The reason why there is no sample.
     pub failure: Option<String>,
-    /// Whether it was given up after a block that was worse than most.
+    /// Whether the trial was stopped early, after a block that was worse than most.
     pub pruned: bool,
 }
 
@@ -106,7 +106,7 @@ pub struct Tried {
 pub struct Changed {
     /// Tunable.
     pub name: String,
-    /// Value in force now.
+    /// The current value.
     pub from: f64,
     /// Value to set.
     pub to: f64,
@@ -149,11 +149,11 @@ pub struct Tuning {
     pub searched_in: String,
     /// The tunables that were searched.
     pub tunables: Vec<String>,
-    /// Trials of earlier tunings that it started from.
+    /// The number of trials from earlier tunings that the search started from.
     pub known: usize,
     /// Trials of the search.
     pub trials: usize,
-    /// Blocks that they took.
+    /// The number of blocks that the trials ran.
     pub blocks: usize,
     /// The number of trials that were pruned early.
     pub pruned: usize,
@@ -161,14 +161,14 @@ pub struct Tuning {
     pub failed: usize,
     /// Settings that the search changed and that made no difference.
     pub dropped: Vec<String>,
-    /// The best few, as they did in their first blocks, the best first.
+    /// The best few candidates with the results of their first blocks, best first.
     pub finalists: Vec<Finalist>,
     /// The best finalist as measured on fresh blocks, unless the current settings are kept.
     pub best: Option<Finalist>,
     /// The reason why the current settings are kept, if they are.
     pub stands: Option<String>,
-    /// 99th percentile of the response time with the current settings, in nanoseconds, where it misses the
-    /// target; of the last blocks that it was measured in.
+    /// The p99 response time of the current settings in their most recent blocks, in nanoseconds, if it misses the
+    /// latency target.
     pub now_p99_ns: Option<f64>,
     /// The disturbances of the side-by-side blocks.
     pub disturbed: Vec<String>,

@@ -47,7 +47,7 @@ struct Memory {
     /// Namespace of the entries
     #[arg(long, value_name = "NAME", default_value = "performance_benchmarks", requires = "mcp")]
     mcp_namespace: String,
-    /// How long entries are kept, as in 7d
+    /// Lifetime of the entries, as in 7d
     #[arg(long, value_name = "AGE", default_value = "7d", requires = "mcp")]
     mcp_keep_for: String,
 }

@@ -23,7 +23,7 @@ use thiserror::Error;
 pub enum ToolFormat {
     /// Bencher's metric format, for its adapter `json`
     Bencher,
-    /// github-action-benchmark: a file of which less is better, and one of which more is
+    /// github-action-benchmark: one smaller-is-better and one bigger-is-better file
     ActionBenchmark,
     /// critcmp: times and throughputs, each with its standard error
     Critcmp,

@@ -23,7 +23,7 @@ pub struct MeasureBlock {
     /// Commits to measure
     #[arg(long)]
     commits: u64,
-    /// Iterations of an empty loop that every commit costs more
+    /// Empty loop iterations to add to every commit
     #[arg(long, default_value_t = 0)]
     burn: u64,
 }

@@ -49,7 +49,7 @@ pub struct Gate {
     /// Runs only this part of the seeds of `safety`, as in 2/4, so that the jobs of a CI matrix can share them
     #[arg(long, value_name = "K/N", value_parser = parse_shard, conflicts_with = "head", help_heading = help::SELECTION)]
     shard: Option<Shard>,
-    /// How the sides are judged.
+    /// The flags that control the verdict.
     #[command(flatten)]
     pub judging: Judging,
 }
@@ -71,7 +71,7 @@ pub struct PairPrograms {
     base: PathBuf,
     /// The changed build or protocol
     head: PathBuf,
-    /// How the sides are judged.
+    /// The flags that control the verdict.
     #[command(flatten)]
     pub judging: Judging,
 }

@@ -24,7 +24,7 @@ const MIN_ROUNDS: usize = 200;
 /// The noise of one machine.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Noise {
-    /// [`NOISE_SCHEMA_VERSION`] of the writer.
+    /// The [`NOISE_SCHEMA_VERSION`] of the program that wrote the file.
     pub schema_version: u32,
     /// The fingerprint of the machine.
     pub fingerprint: String,
@@ -49,7 +49,7 @@ pub struct BenchNoise {
     pub tolerance: f64,
     /// Rounds of processes that were recorded.
     pub rounds: usize,
-    /// Windows that were drawn from them.
+    /// The number of windows (simulated comparisons) that were resampled from the rounds.
     pub windows: usize,
     /// The number of windows in which a program was judged worse or better than its own copy.
     pub false_alarms: usize,
@@ -62,7 +62,7 @@ pub struct BenchNoise {
 /// An injected slow-down.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct DetectedEffect {
-    /// Relative slow-down of CPU time per commit that was asked for.
+    /// The requested relative slow-down of the CPU time per commit.
     pub asked: f64,
     /// The measured change of this metric over all rounds.
     pub measured: f64,

@@ -13,7 +13,7 @@ use super::Policy;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct ScenariosPolicy {
-    /// Files of scenarios, as paths from the folder of the policy.
+    /// The scenario files, as paths relative to the policy's folder.
     files: Vec<PathBuf>,
     /// The folder of the policy, or an empty path if no file is named.
     #[serde(skip)]

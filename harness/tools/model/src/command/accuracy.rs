@@ -13,7 +13,7 @@ use consensus_bench_command::{settings, step_line};
 /// The arguments of `calibrate accuracy`.
 #[derive(Args)]
 pub struct Accuracy {
-    /// Plants another value, as NAME=VALUE: work_us, delay_us, tail_us, tail_percent, kept_bytes, silence_ms,
+    /// Sets a known value, as NAME=VALUE: work_us, delay_us, tail_us, tail_percent, kept_bytes, silence_ms,
     /// silence_period_ms, pause_ms, ageing_percent or flushes
     #[arg(long, value_name = "NAME=VALUE")]
     set: Vec<String>,

@@ -38,7 +38,7 @@ pub struct Check {
     /// Protocols to make predictions for; all by default
     #[arg(long, value_delimiter = ',', value_parser = Trimmed(StringValueParser::new()))]
     protocol: Vec<String>,
-    /// Where the cluster will run; by default on this machine
+    /// Cluster placement; by default on this machine
     #[arg(long, value_enum)]
     place: Option<Place>,
     /// Comma-separated hosts for `--place ssh` and `--place kubernetes`, each NAME or NAME=ADDRESS
@@ -47,7 +47,7 @@ pub struct Check {
     /// Data folder on every host; by default the temporary folder
     #[arg(long, value_name = "FOLDER")]
     folder: Option<PathBuf>,
-    /// How long to measure
+    /// Measurement time
     #[arg(long, value_name = "SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u64).range(1..=3600))]
     seconds: u64,
     /// Output format

@@ -37,8 +37,8 @@ pub struct ModelCommand {
     /// Runs to fit the model to: ids, `latest`, baselines or paths
     #[arg(default_value = "latest")]
     runs: Vec<String>,
-    /// What to predict: clients=C or rate=R, with replicas=N and topology=T or delay_ms=D if they differ from
-    /// the runs. CPU time per commit comes from the simulator with the costs of `consensus-bench calibrate`
+    /// Load to predict: clients=C or rate=R, with replicas=N and topology=T or delay_ms=D if they differ from the runs.
+    /// CPU time per commit comes from the simulator with the costs of `consensus-bench calibrate`
     #[arg(long, value_name = "KEY=VALUE,…")]
     predict: Vec<PredictionRequest>,
     /// Predicts for another value of a protocol's setting, by simulation

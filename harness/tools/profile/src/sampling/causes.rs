@@ -22,9 +22,9 @@ pub enum Counted {
     AllocatedBytes,
     /// Messages to peers, one for each receiver.
     Messages,
-    /// Flushes of a log that were asked for.
+    /// Requested flushes of a log.
     Flushes,
-    /// Signatures and authentication codes, made or checked at once.
+    /// Creations or verifications of signatures and authentication codes. A batch counts once.
     Signatures,
 }
 

@@ -26,7 +26,7 @@ pub use json::ReportError;
 pub use markdown::{LONGEST_COMMENT, MARKER};
 pub use proof::{ProofFormat, render_proof, write_proof};
 
-/// How a report is written.
+/// The output format of a report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum OutputFormat {
     /// For a terminal

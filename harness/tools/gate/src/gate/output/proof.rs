@@ -15,7 +15,7 @@ use super::wording::sanitize;
 use crate::gate::prove::{Proof, ProofVerdict};
 use crate::report::{Side, Tier};
 
-/// How a proof is written.
+/// The output format of a proof.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ProofFormat {
     /// A paragraph for a terminal
