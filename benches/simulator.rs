@@ -8,17 +8,17 @@ use protocol_core::{Command, CommandId, Simulation, SimulationSpec, Time};
 
 const NEVER: Time = Time(u64::MAX);
 /// The clients' timeout. Gossip may miss a replica, and the answer would then never come.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A closed loop of clients, each with one request in flight.
-struct Loop {
+struct ClosedLoop {
     simulation: Box<dyn Simulation>,
     next_id: u64,
 }
 
-impl Loop {
+impl ClosedLoop {
     fn send(&mut self, at: Time) {
-        self.simulation.submit(at, Command::new(CommandId(self.next_id), &[0x5A; 128]), at + PATIENCE);
+        self.simulation.submit(at, Command::new(CommandId(self.next_id), &[0x5A; 128]), at + CLIENT_TIMEOUT);
         self.next_id += 1;
     }
 
@@ -45,7 +45,7 @@ fn main() {
             let spec = SimulationSpec::uniform(replicas, Duration::from_micros(250), 1);
             // The bench targets `cost` and `wan` already report protocols without virtual time.
             let Ok(simulation) = protocol.protocol.simulate(&spec) else { continue };
-            let mut closed = Loop { simulation, next_id: 0 };
+            let mut closed = ClosedLoop { simulation, next_id: 0 };
             (0..clients).for_each(|_| closed.send(Time(0)));
             let id = BenchmarkId::new(&protocol.name, format!("replicas={replicas}/clients={clients}"));
             group.bench_function(id, |bencher| {

@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::driven::Driven;
 
 const NODES: u64 = 3;
-const DRAIN: usize = 1024;
+const MAX_EVENTS_PER_ROUND: usize = 1024;
 const COMPACT_EVERY: u64 = 20_000;
 
 enum Event {
@@ -119,8 +119,8 @@ impl Node {
     }
 
     async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Event>) {
-        let (mut events, mut entries, mut clients) = (Vec::with_capacity(DRAIN), Vec::new(), Vec::new());
-        while inbox.recv_many(&mut events, DRAIN).await > 0 {
+        let (mut events, mut entries, mut clients) = (Vec::with_capacity(MAX_EVENTS_PER_ROUND), Vec::new(), Vec::new());
+        while inbox.recv_many(&mut events, MAX_EVENTS_PER_ROUND).await > 0 {
             for event in events.drain(..) {
                 match event {
                     Event::Message(message) => drop(self.raft.step(message)),

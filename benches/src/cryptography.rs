@@ -8,20 +8,20 @@ use protocol_core::ReplicaId;
 use protocol_pbft::{KeySource, Keyring, SignatureScheme};
 
 /// The protocols that authenticate their messages. All use Ed25519 signatures and keyed BLAKE3 hashes.
-const PROVING: [&str; 4] = ["pbft", "pbft-signed", "tendermint-mac", "tendermint"];
+const AUTHENTICATED_PROTOCOLS: [&str; 4] = ["pbft", "pbft-signed", "tendermint-mac", "tendermint"];
 
 const PRIMITIVES: [Microbenchmark; 3] = [
     Microbenchmark { primitive: Primitive::Sign, run: sign },
     Microbenchmark { primitive: Primitive::Verify, run: verify },
-    Microbenchmark { primitive: Primitive::Mac, run: make_codes },
+    Microbenchmark { primitive: Primitive::Mac, run: compute_macs },
 ];
 
 /// A statement of the size of a vote, the most frequently authenticated message.
 const STATEMENT: [u8; 56] = [0x5A; 56];
 
 /// Adds the microbenchmarks of cryptography to the suite's protocols.
-pub(crate) fn timed(mut suite: Suite) -> Result<Suite, SuiteError> {
-    for name in PROVING {
+pub(crate) fn with_microbenchmarks(mut suite: Suite) -> Result<Suite, SuiteError> {
+    for name in AUTHENTICATED_PROTOCOLS {
         suite.time_primitives(name, &PRIMITIVES)?;
     }
     Ok(suite)
@@ -46,7 +46,7 @@ fn verify(times: u64) {
     }
 }
 
-fn make_codes(times: u64) {
+fn compute_macs(times: u64) {
     let keys = keys();
     for _ in 0..times {
         black_box(keys.tag(ReplicaId(1), black_box(&STATEMENT)));

@@ -18,11 +18,11 @@ use bug::Bug;
 /// The exit codes that refuse a change: a regression, changed counts, or a violated guarantee.
 const REFUSED_BY_GATE: [i32; 3] = [3, 5, 6];
 const REFUSED_BY_PROOF: [i32; 2] = [3, 6];
-const WRONG_USAGE: i32 = 2;
+const EXIT_USAGE: i32 = 2;
 /// A shell wrapper that limits the gate to 8 GiB and 5 minutes, because a mutant may loop forever.
-const LIMITED: &str = r#"ulimit -v 8388608 && timeout --signal=KILL 300 "$@"; exit $?"#;
+const LIMIT_WRAPPER: &str = r#"ulimit -v 8388608 && timeout --signal=KILL 300 "$@"; exit $?"#;
 /// The exit codes that count as catching a mutant: the gate's refusals, a failed run, and exhausted memory or time.
-const REFUSED_MUTANT: [i32; 6] = [3, 5, 6, 1, 134, 137];
+const MUTANT_CAUGHT_CODES: [i32; 6] = [3, 5, 6, 1, 134, 137];
 
 /// A checkout that may be changed, with copies of the libraries beside it.
 struct Study {
@@ -55,7 +55,7 @@ fn run(judge: &str, tree: PathBuf, work: PathBuf, names: &[String]) -> Result<Ex
     bugs.sort_by_key(|bug| names.iter().position(|name| *name == bug.name));
     fs::create_dir_all(&study.work)?;
     for (name, folder) in study.libraries.iter().filter(|(name, _)| !study.work.join(name).exists()) {
-        succeed(Command::new("cp").arg("-R").arg(folder).arg(study.work.join(name)))?;
+        run_checked(Command::new("cp").arg("-R").arg(folder).arg(study.work.join(name)))?;
     }
     let ((caught, all), wanted_percent) = match judge {
         "gate" => {
@@ -79,7 +79,7 @@ impl Study {
     fn stories(&self, bugs: &[Bug]) -> Result<usize> {
         const SERIES: [&str; 3] = ["--seeds=100", "--varied", "--wide"];
         let mut told = 0;
-        for planted in sharing_builds(bugs) {
+        for planted in group_by_build(bugs) {
             let head = self.build(&planted, "head")?;
             for bug in planted {
                 for (index, series) in SERIES.into_iter().enumerate() {
@@ -115,13 +115,13 @@ impl Study {
             let bug = Bug { name, protocol: "raft-rs".into(), kind: String::new(), edit: Vec::new() };
             let tier = |tier, policy: Option<&Path>| {
                 let mut gate = Command::new("sh");
-                gate.args(["-c", LIMITED, "sh"]).arg(&program).args(["gate", "--tier", tier]);
+                gate.args(["-c", LIMIT_WRAPPER, "sh"]).arg(&program).args(["gate", "--tier", tier]);
                 gate.args(policy.map(|policy| format!("--policy={}", policy.display())));
                 self.refuses(
                     &bug,
                     &mut gate,
                     if policy.is_some() { "first-seeds" } else { tier },
-                    &REFUSED_MUTANT,
+                    &MUTANT_CAUGHT_CODES,
                 )
             };
             Ok(tier("safety", Some(&first_seeds))? || tier("exact", None)? || tier("safety", None)?)
@@ -167,7 +167,7 @@ impl Study {
             libraries_of(bug).map(|name| format!("{name}.path = {:?}\n", self.work.join(name))),
         );
         fs::write(&manifest, fs::read_to_string(&manifest)? + "[patch.crates-io]\n" + &patches)?;
-        succeed(Command::new("cargo").current_dir(&self.tree).args(["update", "--quiet", "--workspace"]))?;
+        run_checked(Command::new("cargo").current_dir(&self.tree).args(["update", "--quiet", "--workspace"]))?;
         self.git(&["commit", "--quiet", "--all", "--message", &bug.name])
     }
 
@@ -180,7 +180,7 @@ impl Study {
         let report = self.work.join(format!("{}.{what}.txt", bug.name));
         fs::write(&report, [output.stdout, output.stderr].concat())?;
         ensure!(
-            output.status.code() != Some(WRONG_USAGE),
+            output.status.code() != Some(EXIT_USAGE),
             "{}: no verdict; see {}",
             bug.name,
             report.display()
@@ -209,7 +209,7 @@ impl Study {
         for library in self.libraries.keys() {
             cargo.arg(format!("--config=patch.crates-io.{library}.path={:?}", self.work.join(library)));
         }
-        succeed(&mut cargo)?;
+        run_checked(&mut cargo)?;
         fs::copy(built_program()?, self.work.join(name))?;
         Ok(self.work.join(name))
     }
@@ -222,7 +222,7 @@ impl Study {
             edit.package.as_ref().map_or(self.tree.clone(), |name| self.work.join(name)).join(&edit.file)
         };
         for edit in Bug::all(&self.tree)?.iter().flat_map(|bug| &bug.edit) {
-            texts.insert(place(edit), self.original(edit.package.as_ref(), &edit.file)?);
+            texts.insert(place(edit), self.original_source(edit.package.as_ref(), &edit.file)?);
         }
         for edit in bugs.iter().flat_map(|bug| &bug.edit) {
             texts.insert(place(edit), edit.applied_to(&texts[&place(edit)])?);
@@ -235,10 +235,10 @@ impl Study {
         Ok(())
     }
 
-    fn original(&self, package: Option<&String>, file: &Path) -> Result<String> {
+    fn original_source(&self, package: Option<&String>, file: &Path) -> Result<String> {
         match package {
             Some(name) => Ok(fs::read_to_string(self.libraries[name].join(file))?),
-            None => succeed(
+            None => run_checked(
                 Command::new("git")
                     .current_dir(&self.tree)
                     .arg("show")
@@ -253,7 +253,7 @@ impl Study {
 }
 
 /// Splits the bugs into groups that can share a build, because each bug of a group is in a different protocol.
-fn sharing_builds(bugs: &[Bug]) -> Vec<Vec<&Bug>> {
+fn group_by_build(bugs: &[Bug]) -> Vec<Vec<&Bug>> {
     let mut builds: Vec<Vec<&Bug>> = Vec::new();
     for bug in bugs {
         match builds.iter_mut().find(|planted| planted.iter().all(|other| other.protocol != bug.protocol)) {
@@ -277,11 +277,11 @@ fn built_program() -> Result<PathBuf> {
 
 fn git(tree: &Path, arguments: &[&str]) -> Result<()> {
     let author = ["-c", "user.name=study", "-c", "user.email=study@localhost"];
-    succeed(Command::new("git").current_dir(tree).args(author).args(arguments)).map(drop)
+    run_checked(Command::new("git").current_dir(tree).args(author).args(arguments)).map(drop)
 }
 
 /// Runs a command, and returns its standard output. Fails if the command does.
-fn succeed(command: &mut Command) -> Result<String> {
+fn run_checked(command: &mut Command) -> Result<String> {
     let output = command.output().with_context(|| format!("{command:?}"))?;
     ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
     Ok(String::from_utf8(output.stdout)?)

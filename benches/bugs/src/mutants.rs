@@ -54,7 +54,7 @@ pub fn draw(library: &Path) -> Result<Vec<Mutant>> {
             source.lines().map(str::trim).take_while(|line| !line.starts_with("mod test")).enumerate()
         {
             let mutant = |(what, changed)| Mutant { file, line: index + 1, what, changed };
-            lines.push(Vec::from_iter(changes_of(before, line).into_iter().map(mutant)));
+            lines.push(Vec::from_iter(mutations_of(before, line).into_iter().map(mutant)));
             before = line;
         }
     }
@@ -67,7 +67,7 @@ pub fn draw(library: &Path) -> Result<Vec<Mutant>> {
 }
 
 /// Returns the possible mutations of a line, each as a description and as code.
-fn changes_of(before: &str, line: &str) -> Vec<(String, String)> {
+fn mutations_of(before: &str, line: &str) -> Vec<(String, String)> {
     let mut changes = Vec::new();
     if line.starts_with("//") {
         return changes;
@@ -132,7 +132,7 @@ mod tests {
 
     #[test]
     fn mutates_conditions_statements_and_plus_or_minus_one() {
-        let code = |before, line| Vec::from_iter(changes_of(before, line).into_iter().map(|(_, code)| code));
+        let code = |before, line| Vec::from_iter(mutations_of(before, line).into_iter().map(|(_, code)| code));
         assert_eq!(
             code("", "} else if a < b {"),
             ["} else if (a < b) != IS_CHOSEN {", "} else if (if IS_CHOSEN { a <= b } else { a < b }) {"]

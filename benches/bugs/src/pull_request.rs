@@ -10,7 +10,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use crate::bug::Bug;
-use crate::{REFUSED_BY_GATE, built_program, git, succeed};
+use crate::{REFUSED_BY_GATE, built_program, git, run_checked};
 
 /// The folder of the checkout that holds the libraries.
 const LIBRARIES: &str = "libraries";
@@ -49,17 +49,17 @@ fn commit_libraries(tree: &Path, libraries: &BTreeMap<String, PathBuf>) -> Resul
     let mut manifest =
         fs::read_to_string(&path)?.replacen("exclude = [", &excluded, 1) + "[patch.crates-io]\n";
     for (name, source) in libraries {
-        succeed(Command::new("cp").arg("-R").arg(source).arg(tree.join(LIBRARIES).join(name)))?;
+        run_checked(Command::new("cp").arg("-R").arg(source).arg(tree.join(LIBRARIES).join(name)))?;
         manifest += &format!("{name}.path = \"{LIBRARIES}/{name}\"\n");
     }
     fs::write(path, manifest)?;
-    succeed(Command::new("cargo").current_dir(tree).args(["update", "--quiet", "--workspace"]))?;
+    run_checked(Command::new("cargo").current_dir(tree).args(["update", "--quiet", "--workspace"]))?;
     git(tree, &["add", "--force", "Cargo.toml", "Cargo.lock", LIBRARIES])?;
     git(tree, &["commit", "--quiet", "--message", "Hold the sources of the libraries"])
 }
 
 fn judge(tree: &Path, work: &Path, bug: &Bug) -> Result<bool> {
-    succeed(Command::new("cargo").current_dir(tree).args([
+    run_checked(Command::new("cargo").current_dir(tree).args([
         "build",
         "--quiet",
         "--release",

@@ -31,21 +31,21 @@ struct Axis {
 }
 
 impl Axis {
-    fn over(values: impl Iterator<Item = f64>, positions: (f64, f64)) -> Axis {
+    fn spanning(values: impl Iterator<Item = f64>, positions: (f64, f64)) -> Axis {
         let values = values.filter(|value| value.is_finite() && *value > 0.0);
         let ends = |(low, high): (f64, f64), value: f64| (low.min(value), high.max(value));
         Axis { values: values.fold((f64::INFINITY, 0.0), ends), positions }
     }
 
     /// Returns the position of a value, rounded to a tenth of a pixel.
-    fn at(&self, value: f64) -> f64 {
+    fn position(&self, value: f64) -> f64 {
         let ((low, high), (from, to)) = (self.values, self.positions);
         let along = (value.max(low).min(high) / low).ln() / (high / low).ln().max(f64::MIN_POSITIVE);
         (10.0 * (from + along * (to - from))).round() / 10.0
     }
 
     /// Returns round values for the ticks. A shorter range gets finer steps.
-    fn marks(&self) -> impl Iterator<Item = f64> {
+    fn ticks(&self) -> impl Iterator<Item = f64> {
         let steps: &[f64] = match self.values.1 / self.values.0 {
             ..4.0 => &[1.0, 1.2, 1.5, 2.0, 3.0, 5.0, 7.0],
             4.0..300.0 => &[1.0, 2.0, 5.0],
@@ -56,7 +56,7 @@ impl Axis {
     }
 }
 
-fn picture(title: &str, height: f64, content: Markup) -> Markup {
+fn svg_document(title: &str, height: f64, content: Markup) -> Markup {
     html! {
         svg xmlns="http://www.w3.org/2000/svg" viewBox={ "0 0 " (WIDTH) " " (height) } width=(WIDTH) role="img" {
             title { (title) }
@@ -75,20 +75,20 @@ pub fn times(title: &str, rows: &[Row]) -> Markup {
         Row::Time(_, number) => vec![number.metric.value, number.ends().0, number.ends().1],
         Row::Heading(_) => Vec::new(),
     });
-    let x = Axis::over(ends, (NAMES + 16.0, WIDTH - 80.0));
+    let x = Axis::spanning(ends, (NAMES + 16.0, WIDTH - 80.0));
     let bottom = ROW * rows.len() as f64 + 6.0;
     let content = html! {
-        @for mark in x.marks() {
-            line.grid x1=(x.at(mark)) x2=(x.at(mark)) y1="0" y2=(bottom) {}
-            text x=(x.at(mark)) y=(bottom + 14.0) text-anchor="middle" { (power_as_time(mark)) }
+        @for mark in x.ticks() {
+            line.grid x1=(x.position(mark)) x2=(x.position(mark)) y1="0" y2=(bottom) {}
+            text x=(x.position(mark)) y=(bottom + 14.0) text-anchor="middle" { (power_as_time(mark)) }
         }
         @for (index, row) in rows.iter().enumerate() {
             @let y = ROW * index as f64 + 12.0;
             @match row {
                 Row::Heading(text) => text.heading x="4" y=(y + 4.0) { (text) }
                 Row::Time(name, number) => {
-                    @let at = x.at(number.metric.value);
-                    @let (from, to) = if number.kind.is_value() { (x.at(number.ends().0), x.at(number.ends().1)) } else { (at, at) };
+                    @let at = x.position(number.metric.value);
+                    @let (from, to) = if number.kind.is_value() { (x.position(number.ends().0), x.position(number.ends().1)) } else { (at, at) };
                     text x=(NAMES) y=(y + 4.0) text-anchor="end" { (name) }
                     line.range x1=(from) x2=(to) y1=(y) y2=(y) {}
                     circle.bound[!number.kind.is_value()] cx=(at) cy=(y) r="4" {}
@@ -97,7 +97,7 @@ pub fn times(title: &str, rows: &[Row]) -> Markup {
             }
         }
     };
-    picture(title, bottom + 22.0, content)
+    svg_document(title, bottom + 22.0, content)
 }
 
 /// Returns whether a number can be drawn in a chart of times.
@@ -132,17 +132,17 @@ pub fn lines(
     const HEIGHT: f64 = 300.0;
     const COLOURS: [&str; 6] = ["#1f5fa8", "#c2570c", "#1a7f4b", "#a3308f", "#7a6a00", "#4b5563"];
     let all = || lines.iter().flat_map(|line| &line.points);
-    let x = Axis::over(all().map(|point| point.0), (70.0, WIDTH - 130.0));
-    let y = Axis::over(all().map(|point| point.1), (HEIGHT - 36.0, 26.0));
+    let x = Axis::spanning(all().map(|point| point.0), (70.0, WIDTH - 130.0));
+    let y = Axis::spanning(all().map(|point| point.1), (HEIGHT - 36.0, 26.0));
     let path = |line: &Line| {
-        Vec::from_iter(line.points.iter().map(|&(at, value)| format!("{},{}", x.at(at), y.at(value))))
+        Vec::from_iter(line.points.iter().map(|&(at, value)| format!("{},{}", x.position(at), y.position(value))))
             .join(" ")
     };
     let mut names = Vec::from_iter(
         lines
             .iter()
             .zip(COLOURS.iter().cycle())
-            .filter_map(|(line, colour)| Some((y.at(line.points.last()?.1), line, colour))),
+            .filter_map(|(line, colour)| Some((y.position(line.points.last()?.1), line, colour))),
     );
     names.sort_by(|one, other| one.0.total_cmp(&other.0));
     for index in 1..names.len() {
@@ -150,18 +150,18 @@ pub fn lines(
     }
     let content = html! {
         @for &mark in x_marks.iter().filter(|mark| (x.values.0..=x.values.1).contains(mark)) {
-            text x=(x.at(mark)) y=(HEIGHT - 18.0) text-anchor="middle" { (as_count(mark)) }
+            text x=(x.position(mark)) y=(HEIGHT - 18.0) text-anchor="middle" { (as_count(mark)) }
         }
         text.heading x=(WIDTH / 2.0) y=(HEIGHT - 3.0) text-anchor="middle" { (x_name) }
         text.heading x="4" y="12" { (y_name) }
-        @for mark in y.marks() {
-            line.grid x1=(x.positions.0) x2=(x.positions.1) y1=(y.at(mark)) y2=(y.at(mark)) {}
-            text x=(x.positions.0 - 8.0) y=(y.at(mark) + 4.0) text-anchor="end" { (y_mark(mark)) }
+        @for mark in y.ticks() {
+            line.grid x1=(x.positions.0) x2=(x.positions.1) y1=(y.position(mark)) y2=(y.position(mark)) {}
+            text x=(x.positions.0 - 8.0) y=(y.position(mark) + 4.0) text-anchor="end" { (y_mark(mark)) }
         }
         @for (at, line, colour) in names {
             polyline points=(path(line)) style={ "stroke:" (colour) } {}
             text x=(x.positions.1 + 16.0) y=(at + 4.0) style={ "fill:" (colour) } { (line.name) }
         }
     };
-    picture(title, HEIGHT, content)
+    svg_document(title, HEIGHT, content)
 }

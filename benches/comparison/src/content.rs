@@ -13,10 +13,10 @@ use crate::parts::{PARTS, Part};
 use crate::tables::{self, FAULTS_OF_LIBRARIES, FAULTS_OF_SERVERS};
 
 /// The protocols in the chart of messages. One per family is enough, because a family sends the same messages.
-const DRAWN: [&str; 4] = ["raft-rs", "pbft", "dynamo", "plumtree"];
+const CHARTED_PROTOCOLS: [&str; 4] = ["raft-rs", "pbft", "dynamo", "plumtree"];
 
 /// The length of an abbreviated commit hash, enough to be unique.
-const COMMIT_LETTERS: usize = 9;
+const SHORT_HASH_LEN: usize = 9;
 
 /// A section of the page.
 pub struct Section {
@@ -28,7 +28,7 @@ pub struct Section {
 
 /// All sections, in the order of the page.
 pub static SECTIONS: &[Section] = &[
-    Section { heading: "Throughput and tail latency", parts: &["curves"], body: deployments },
+    Section { heading: "Throughput and tail latency", parts: &["curves"], body: throughput_and_latency },
     Section { heading: "Response time", parts: &["latency"], body: response_time },
     Section { heading: "Outages of libraries", parts: &["outages"], body: outages_of_libraries },
     Section { heading: "Outages of servers", parts: &["servers"], body: outages_of_servers },
@@ -79,17 +79,17 @@ pub fn about(receipts: &[(&str, Receipt)]) -> Vec<Block> {
         Heading("How to read the numbers"),
         List(terms.map(|(term, text)| (term.into(), text.into())).into()),
         text("The subcommand reproduce runs a receipt again, and says which of its numbers hold."),
-        Folded("Dates, commits and machines", sittings(receipts)),
+        Folded("Dates, commits and machines", provenance_table(receipts)),
     ]
 }
 
 /// Returns the table of dates, commits and machines. A run's id begins with its start time, as in
 /// `20261222T195622.123Z-run`.
-fn sittings(receipts: &[(&str, Receipt)]) -> Table {
+fn provenance_table(receipts: &[(&str, Receipt)]) -> Table {
     let mut rows: Vec<Vec<String>> = Vec::new();
     for (part, Receipt { run_id, manifest, .. }) in receipts {
         let day = [0..4, 4..6, 6..8].map(|part| run_id.get(part).unwrap_or_default()).join("-");
-        let commit = manifest.commit.as_deref().and_then(|commit| commit.get(..COMMIT_LETTERS));
+        let commit = manifest.commit.as_deref().and_then(|commit| commit.get(..SHORT_HASH_LEN));
         let machine = format!("{}, {} cores", manifest.machine.cpu_model, manifest.machine.cores);
         let row = vec![part.to_string(), day, commit.unwrap_or("unknown").into(), machine];
         match rows.iter_mut().find(|known| known[1..] == row[1..]) {
@@ -100,7 +100,7 @@ fn sittings(receipts: &[(&str, Receipt)]) -> Table {
     Table::new(&["receipts", "measured on", "commit", "machine"]).with_rows(rows)
 }
 
-fn deployments(measured: &Measured) -> Option<Vec<Block>> {
+fn throughput_and_latency(measured: &Measured) -> Option<Vec<Block>> {
     let of = |scenario| {
         Vec::from_iter(measured.rows("curves").into_iter().filter(|row| row.scenario.name == scenario))
     };
@@ -227,7 +227,7 @@ fn messages(measured: &Measured) -> Option<Vec<Block>> {
         let points = tables::by_size(measured.row("growth", name)?, "messages_per_commit");
         (!points.is_empty()).then(|| Line { name: name.to_string(), points })
     };
-    let lines: Vec<Line> = DRAWN.iter().filter_map(line).collect();
+    let lines: Vec<Line> = CHARTED_PROTOCOLS.iter().filter_map(line).collect();
     lines.first()?;
     let title = "Messages for each commit, by the number of replicas";
     Some(vec![

@@ -14,30 +14,30 @@ pub const RATES: &str = "offered_rates";
 pub const SIZES: &str = "sizes";
 /// A rate counts as sustained if this share of the requests is acknowledged before the last one is due. Requests that
 /// are sent too late for that even without load are excluded.
-const SUSTAINED: f64 = 0.98;
+const MIN_SUSTAINED_RATIO: f64 = 0.98;
 
 fn cells(row: &ScenarioResult) -> impl Iterator<Item = &ExactCell> {
     row.exact.iter().flat_map(|exact| &exact.cells)
 }
 
 /// Returns a metric of one cell, or `None` if it depends on a knob other than the rate, which is the curve's axis.
-fn value(row: &ScenarioResult, cell: &ExactCell, name: &str) -> Option<f64> {
+fn cell_value(row: &ScenarioResult, cell: &ExactCell, name: &str) -> Option<f64> {
     let number = row.number(&format!("{}_{name}", row.prefix_of(cell)))?;
     number.follows.iter().all(|knob| *knob == Knob::Rate).then_some(number.metric.value)
 }
 
 /// Returns the offered rates below the first one that was not sustained, each with its median and its p99.
-fn sustained(row: &ScenarioResult) -> Vec<[f64; 3]> {
+fn sustained_points(row: &ScenarioResult) -> Vec<[f64; 3]> {
     let unloaded_s =
-        cells(row).find_map(|cell| value(row, cell, "client_latency_ns_p99")).unwrap_or(0.0) / 1e9;
+        cells(row).find_map(|cell| cell_value(row, cell, "client_latency_ns_p99")).unwrap_or(0.0) / 1e9;
     let point = |(cell, rate): (&ExactCell, f64)| {
         let had_time = 1.0 - unloaded_s * rate / cell.commits as f64;
         let lowest =
-            cells(row).find_map(|cell| Some(value(row, cell, "throughput_per_s")? / cell.offered_per_s?))?;
+            cells(row).find_map(|cell| Some(cell_value(row, cell, "throughput_per_s")? / cell.offered_per_s?))?;
         // The same seed draws the same number of arrivals at every rate.
-        value(row, cell, "throughput_per_s")
-            .filter(|served| *served >= SUSTAINED * had_time * lowest * rate)?;
-        Some([rate, value(row, cell, "client_latency_ns_p50")?, value(row, cell, "client_latency_ns_p99")?])
+        cell_value(row, cell, "throughput_per_s")
+            .filter(|served| *served >= MIN_SUSTAINED_RATIO * had_time * lowest * rate)?;
+        Some([rate, cell_value(row, cell, "client_latency_ns_p50")?, cell_value(row, cell, "client_latency_ns_p99")?])
     };
     cells(row).filter_map(|cell| Some((cell, cell.offered_per_s?))).map_while(point).collect()
 }
@@ -46,20 +46,20 @@ fn sustained(row: &ScenarioResult) -> Vec<[f64; 3]> {
 pub fn tail_by_rate(row: &ScenarioResult) -> Line {
     Line {
         name: row.protocol.clone(),
-        points: sustained(row).iter().map(|&[rate, _, p99]| (rate, p99)).collect(),
+        points: sustained_points(row).iter().map(|&[rate, _, p99]| (rate, p99)).collect(),
     }
 }
 
 /// Returns the line of the commits per second at each cluster size.
 pub fn rate_by_size(row: &ScenarioResult) -> Line {
-    let point = |cell: &ExactCell| Some((cell.replicas as f64, value(row, cell, "throughput_per_s")?));
+    let point = |cell: &ExactCell| Some((cell.replicas as f64, cell_value(row, cell, "throughput_per_s")?));
     Line { name: row.protocol.clone(), points: cells(row).filter_map(point).collect() }
 }
 
 /// Returns the table of response times at the lowest and the highest sustained rate.
 pub fn ends(rows: &[&ScenarioResult]) -> Table {
     let line = |row: &&ScenarioResult| {
-        let points = sustained(row);
+        let points = sustained_points(row);
         let highest_tried = cells(row).filter_map(|cell| cell.offered_per_s).last();
         let shown = |point: Option<&[f64; 3]>| {
             point.map_or(NOTHING.into(), |&[rate, p50, p99]| {
@@ -99,7 +99,7 @@ pub fn by_size(rows: &[&ScenarioResult], card_bytes_per_s: f64) -> Table {
         let cell = cells(row).find(|cell| cell.replicas >= size)?;
         let own_size =
             if cell.replicas == size { String::new() } else { format!("\n{} replicas", cell.replicas) };
-        let rate = value(row, cell, "throughput_per_s")?;
+        let rate = cell_value(row, cell, "throughput_per_s")?;
         let bytes = |way| Some(cell.metric(&format!("busiest_card_{way}_bytes_per_commit"))?.value);
         let used = rate * bytes("in")?.max(bytes("out")?) / card_bytes_per_s;
         Some(format!("{}/s\ncard {:.0} %{own_size}", count(rate), 100.0 * used))

@@ -96,8 +96,8 @@ impl Block {
             Block::List(items) => {
                 html! { ul { @for (term, text) in items { li { b { (term) } ": " (text) } } } }
             }
-            Block::Table(table) => scrolling(table),
-            Block::Folded(name, table) => html! { details { summary { (name) } (scrolling(table)) } },
+            Block::Table(table) => scrollable_table(table),
+            Block::Folded(name, table) => html! { details { summary { (name) } (scrollable_table(table)) } },
             Block::Picture(name, title, _) => html! { img src={ (name) ".svg" } alt=(title); },
             Block::Findings(findings) => html! {
                 ul {
@@ -145,6 +145,6 @@ impl Block {
 }
 
 /// Renders a table that scrolls if it is wider than the page.
-fn scrolling(table: &Table) -> Markup {
+fn scrollable_table(table: &Table) -> Markup {
     html! { div.scroll { (table.html()) } }
 }

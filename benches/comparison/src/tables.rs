@@ -33,7 +33,7 @@ pub fn by_promise(mut rows: Vec<&ScenarioResult>) -> Vec<Vec<&ScenarioResult>> {
     rows.chunk_by(|a, b| a.promise == b.promise).map(<[_]>::to_vec).collect()
 }
 
-fn shown(row: &ScenarioResult, name: &str) -> String {
+fn format_number(row: &ScenarioResult, name: &str) -> String {
     let published = |number: Number| match number.doubt().filter(|_| !number.follows.is_empty()) {
         Some(doubt) => format!("{FOLLOWS_MARK}\n{doubt}"),
         None => number.text_with("\n"),
@@ -41,14 +41,14 @@ fn shown(row: &ScenarioResult, name: &str) -> String {
     row.number(name).map(published).or_else(|| withheld(row)).unwrap_or(NOTHING.into())
 }
 
-fn time(row: &ScenarioResult, name: &str) -> Option<Row> {
+fn time_row(row: &ScenarioResult, name: &str) -> Option<Row> {
     row.number(name).filter(is_drawn).map(|number| Row::Time(row.protocol.clone(), Box::new(number)))
 }
 
 /// Returns the chart rows of the median response times, grouped by guarantee.
 pub fn medians(groups: &[Vec<&ScenarioResult>]) -> Vec<Row> {
     let of_group = |group: &Vec<&ScenarioResult>| {
-        let times = Vec::from_iter(group.iter().filter_map(|row| time(row, "response_ns_p50")));
+        let times = Vec::from_iter(group.iter().filter_map(|row| time_row(row, "response_ns_p50")));
         let heading = (!times.is_empty()).then(|| Row::Heading(guarantee_in_words(&group[0].promise)));
         heading.into_iter().chain(times)
     };
@@ -62,21 +62,21 @@ pub fn latency(groups: &[Vec<&ScenarioResult>]) -> Table {
         table.add_heading(guarantee_in_words(&group[0].promise));
         table.add_rows(group.iter().map(|row| {
             let name = with_version(&row.protocol, &row.implementation);
-            vec![name, shown(row, "response_ns_p50"), shown(row, "cpu_ns_per_commit")]
+            vec![name, format_number(row, "response_ns_p50"), format_number(row, "cpu_ns_per_commit")]
         }));
     }
     table
 }
 
-fn outage_of(fault: &str) -> String {
+fn outage_metric_name(fault: &str) -> String {
     format!("{fault}_unavailability_ns")
 }
 
 /// Returns the chart rows of the outages, grouped by fault.
 pub fn outage_times(rows: &[&ScenarioResult], faults: &[Fault]) -> Vec<Row> {
     let of_fault = |(fault, head): &Fault| {
-        let name = outage_of(fault);
-        let times = rows.iter().filter_map(move |row| time(row, &name));
+        let name = outage_metric_name(fault);
+        let times = rows.iter().filter_map(move |row| time_row(row, &name));
         [Row::Heading(head.to_string())].into_iter().chain(times)
     };
     faults.iter().flat_map(of_fault).collect()
@@ -98,7 +98,7 @@ pub fn outages(rows: &[&ScenarioResult], faults: &[Fault]) -> Table {
         let name = with_version(&row.protocol, &row.implementation);
         let cells = faults
             .iter()
-            .map(|(fault, _)| shown(row, &outage_of(fault)) + &availability(row, fault).unwrap_or_default());
+            .map(|(fault, _)| format_number(row, &outage_metric_name(fault)) + &availability(row, fault).unwrap_or_default());
         Vec::from_iter([name, election_time_out(row).unwrap_or(NOTHING.into())].into_iter().chain(cells))
     };
     let heads = ["system", "election time-out"].into_iter().chain(faults.iter().map(|(_, head)| *head));
@@ -135,7 +135,7 @@ pub fn sheet(measured: &Measured, part: &str) -> Option<(Table, String)> {
 }
 
 /// Returns the cells with one client, from the smallest cluster to the largest.
-fn alone(row: &ScenarioResult) -> impl Iterator<Item = &ExactCell> {
+fn single_client_cells(row: &ScenarioResult) -> impl Iterator<Item = &ExactCell> {
     row.exact.iter().flat_map(|exact| &exact.cells).filter(|cell| cell.clients == 1)
 }
 
@@ -154,8 +154,8 @@ pub fn messages(rows: &[&ScenarioResult]) -> Table {
         ("log_messages_per_read", "read through the log"),
     ];
     let line = |row: &&ScenarioResult| {
-        let cell = alone(row).next()?;
-        let of = |(name, _)| counted(row, cell, name).map_or(NOTHING.into(), |metric| count(metric.value));
+        let cell = single_client_cells(row).next()?;
+        let of = |(name, _)| stable_metric(row, cell, name).map_or(NOTHING.into(), |metric| count(metric.value));
         Some(Vec::from_iter(
             [row.protocol.clone(), cell.replicas.to_string()].into_iter().chain(COLUMNS.map(of)),
         ))
@@ -166,7 +166,7 @@ pub fn messages(rows: &[&ScenarioResult]) -> Table {
 
 /// Returns a metric for every cluster size, with one client.
 pub fn by_size(row: &ScenarioResult, name: &str) -> Vec<(f64, f64)> {
-    alone(row).filter_map(|cell| Some((cell.replicas as f64, counted(row, cell, name)?.value))).collect()
+    single_client_cells(row).filter_map(|cell| Some((cell.replicas as f64, stable_metric(row, cell, name)?.value))).collect()
 }
 
 #[cfg(test)]
@@ -180,10 +180,10 @@ mod tests {
     fn knob_dependent_numbers_are_omitted_from_tables_and_charts() {
         let mut row = serde_json::from_slice::<RunResults>(SAMPLE).unwrap().results.remove(0);
         let median = row.number("response_ns_p50").unwrap();
-        assert!(shown(&row, "response_ns_p50").starts_with(&median.value_text()));
+        assert!(format_number(&row, "response_ns_p50").starts_with(&median.value_text()));
         assert_eq!(medians(&[vec![&row]]).len(), 2);
         row.metrics.push(Metric { name: Knob::Timeout.name_of("response_ns_p50"), ..median.metric });
-        assert_eq!(shown(&row, "response_ns_p50"), "‡\nit follows the client's time-out");
+        assert_eq!(format_number(&row, "response_ns_p50"), "‡\nit follows the client's time-out");
         assert!(medians(&[vec![&row]]).is_empty());
     }
 }

@@ -15,7 +15,7 @@ const SUPERSEDED: [(&str, &str, u32); 9] = [
 ];
 
 /// The prefix of the descriptions of this project's own implementations.
-const OWN: &str = "our own";
+const OWN_PREFIX: &str = "our own";
 
 /// Returns a protocol's name with its version on a second line, preceded by the library's name if that differs.
 pub fn with_version(protocol: &str, implementation: &str) -> String {
@@ -26,7 +26,7 @@ pub fn with_version(protocol: &str, implementation: &str) -> String {
     let of_program = || implementation.rsplit_once(' ').filter(|(name, _)| name.ends_with(')'));
     let Some((name, version)) = words.split_once(' ').filter(is_version).or(of_program().filter(is_version))
     else {
-        return if words.starts_with(OWN) { format!("{protocol}\n{OWN}") } else { protocol.into() };
+        return if words.starts_with(OWN_PREFIX) { format!("{protocol}\n{OWN_PREFIX}") } else { protocol.into() };
     };
     let old = SUPERSEDED
         .iter()

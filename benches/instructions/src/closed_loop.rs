@@ -20,11 +20,11 @@ const COMMITS: usize = 1024;
 const ONE_WAY: Duration = Duration::from_micros(250);
 const SEED: u64 = 1;
 /// The clients' timeout. Gossip may miss a replica, and the answer would then never come.
-const PATIENCE: Duration = Duration::from_secs(10);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time without any answer after which the run counts as stalled.
-const STALLED_AFTER: Duration = Duration::from_secs(600);
+const STALL_TIMEOUT: Duration = Duration::from_secs(600);
 /// The time that replicas have to catch up before they are compared.
-const SETTLING: Duration = Duration::from_secs(10);
+const SETTLE_TIME: Duration = Duration::from_secs(10);
 
 /// A closed loop past its warm-up. One operation is one commit.
 pub struct ClosedLoop {
@@ -67,7 +67,7 @@ impl ClosedLoop {
         let command = self.commands.command(CommandId(self.next_id), &[0x5A; PAYLOAD_BYTES]);
         self.next_id += 1;
         self.sent.push(at);
-        self.simulation.submit(at, command, at + PATIENCE);
+        self.simulation.submit(at, command, at + CLIENT_TIMEOUT);
     }
 
     /// Commits at least `commits` commands, and returns the actual number. Other commands are still in flight at the
@@ -75,7 +75,7 @@ impl ClosedLoop {
     fn commit(&mut self, commits: usize) -> usize {
         let before = self.acknowledged;
         while self.acknowledged - before < commits && !self.stalled {
-            self.stalled = !self.simulation.run_until_answer(self.simulation.now() + STALLED_AFTER);
+            self.stalled = !self.simulation.run_until_answer(self.simulation.now() + STALL_TIMEOUT);
             for answered in self.simulation.take_answers() {
                 self.answers.push(answered);
                 self.acknowledged += usize::from(answered.outcome.is_ok());
@@ -86,7 +86,7 @@ impl ClosedLoop {
     }
 
     /// Replays the requests and answers to the register checker in order of time, and returns its violations.
-    fn judge_registers(&self, registers: Registers) -> Vec<String> {
+    fn check_registers(&self, registers: Registers) -> Vec<String> {
         let mut registers = registers;
         let mut sent = (0..).map(CommandId).zip(&self.sent).peekable();
         for answered in &self.answers {
@@ -107,9 +107,9 @@ impl Workload for ClosedLoop {
 
     fn check(&mut self) -> Result<(), String> {
         if self.stalled {
-            return Err(format!("no answer for {STALLED_AFTER:?} of virtual time"));
+            return Err(format!("no answer for {STALL_TIMEOUT:?} of virtual time"));
         }
-        self.simulation.run_until(self.simulation.now() + SETTLING);
+        self.simulation.run_until(self.simulation.now() + SETTLE_TIME);
         self.answers.extend(self.simulation.take_answers());
         let mut acknowledged = IdSet::default();
         let answers = self.answers.iter().filter(|answered| answered.outcome.is_ok());
@@ -119,7 +119,7 @@ impl Workload for ClosedLoop {
         let claims = Claims { submitted: self.next_id, acknowledged };
         let mut broken = check(&self.simulation.audit(), &self.simulation.observe(), &claims).violations;
         if let Some(registers) = self.registers.take() {
-            broken.extend(self.judge_registers(registers));
+            broken.extend(self.check_registers(registers));
         }
         if broken.is_empty() { Ok(()) } else { Err(broken.join("; ")) }
     }

@@ -23,24 +23,24 @@ const NO_TIMEOUT: Duration = Duration::from_secs(86_400);
 const NEVER: Time = Time(u64::MAX);
 
 /// The constructor of a workload.
-type Make = fn() -> Result<Box<dyn Workload>, LaunchError>;
+type Constructor = fn() -> Result<Box<dyn Workload>, LaunchError>;
 
 /// All hot paths, in the order of the tables.
-pub const ALL: [(&str, Make); 6] = [
-    ("record", || Ok(Box::new(Record { recorder: Recorder::new(TIMEOUT) }))),
-    ("answer", || Ok(Box::new(Answer { book: Book::new(Instant::now(), NO_TIMEOUT, CLIENTS) }))),
-    ("schedule", || Ok(Box::new(Arrive { due: poisson(), last: 0 }))),
-    ("encode", || Ok(Box::new(Encode { message: append(), buffer: Vec::with_capacity(64 << 10) }))),
-    ("decode", || Ok(Box::new(Decode { encoded: encoded(&append()), same: true }))),
-    ("simulator", || Ok(Box::new(Events::start()?))),
+pub const ALL: [(&str, Constructor); 6] = [
+    ("record", || Ok(Box::new(RecordSamples { recorder: Recorder::new(TIMEOUT) }))),
+    ("answer", || Ok(Box::new(AnswerRequests { book: Book::new(Instant::now(), NO_TIMEOUT, CLIENTS) }))),
+    ("schedule", || Ok(Box::new(DrawArrivals { due: poisson_schedule(), last: 0 }))),
+    ("encode", || Ok(Box::new(Encode { message: append_message(), buffer: Vec::with_capacity(64 << 10) }))),
+    ("decode", || Ok(Box::new(Decode { encoded: encoded(&append_message()), same: true }))),
+    ("simulator", || Ok(Box::new(SimulatorEvents::start()?))),
 ];
 
 /// The workload that records samples in a recorder's histograms.
-struct Record {
+struct RecordSamples {
     recorder: Recorder,
 }
 
-impl Workload for Record {
+impl Workload for RecordSamples {
     fn run(&mut self) -> u64 {
         let mut latency = 1u64;
         for _ in 0..CALLS {
@@ -52,16 +52,16 @@ impl Workload for Record {
     }
 
     fn check(&mut self) -> Result<(), String> {
-        expect(self.recorder.response.len(), CALLS, "samples")
+        expect_count(self.recorder.response.len(), CALLS, "samples")
     }
 }
 
 /// The workload that registers requests in the `Book` and answers them at once. The `Book` reads the real clock.
-struct Answer {
+struct AnswerRequests {
     book: Book,
 }
 
-impl Workload for Answer {
+impl Workload for AnswerRequests {
     fn run(&mut self) -> u64 {
         let committed = Committed { slot: Slot(1), output: 0, phases: Phases::default() };
         for _ in 0..CALLS {
@@ -73,22 +73,22 @@ impl Workload for Answer {
     }
 
     fn check(&mut self) -> Result<(), String> {
-        expect(self.book.acknowledged().len(), CALLS, "answers")
+        expect_count(self.book.acknowledged().len(), CALLS, "answers")
     }
 }
 
 /// Returns a schedule of about [`CALLS`] requests within one second.
-fn poisson() -> Schedule {
+fn poisson_schedule() -> Schedule {
     Schedule::new(Arrivals::Poisson, CALLS as f64, 1.0, 1)
 }
 
 /// The workload that draws the arrival times of a Poisson process.
-struct Arrive {
+struct DrawArrivals {
     due: Schedule,
     last: u64,
 }
 
-impl Workload for Arrive {
+impl Workload for DrawArrivals {
     fn run(&mut self) -> u64 {
         let mut count = 0;
         for due in &mut self.due {
@@ -123,7 +123,7 @@ impl Workload for Encode {
     }
 
     fn check(&mut self) -> Result<(), String> {
-        expect(self.buffer.len() as u64, self.message.encoded_len() as u64, "bytes")
+        expect_count(self.buffer.len() as u64, self.message.encoded_len() as u64, "bytes")
     }
 }
 
@@ -150,7 +150,7 @@ impl Workload for Decode {
 const ENTRIES: usize = 16;
 
 /// Returns a leader's message with [`ENTRIES`] commands of 128 bytes.
-fn append() -> RaftMessage {
+fn append_message() -> RaftMessage {
     let mut message = Message::default();
     message.set_msg_type(MessageType::MsgAppend);
     (message.to, message.from, message.term, message.index) = (2, 1, 3, 1_000);
@@ -169,17 +169,17 @@ fn encoded(message: &RaftMessage) -> bytes::Bytes {
 }
 
 /// The workload that runs simulator events for a protocol that does almost nothing.
-struct Events {
+struct SimulatorEvents {
     simulation: Box<dyn Simulation>,
     next_id: u64,
 }
 
-impl Events {
-    fn start() -> Result<Events, LaunchError> {
+impl SimulatorEvents {
+    fn start() -> Result<SimulatorEvents, LaunchError> {
         let spec = SimulationSpec::uniform(3, Duration::from_micros(250), 1);
-        let mut events = Events { simulation: Relay::simulate(&spec)?, next_id: 0 };
+        let mut events = SimulatorEvents { simulation: Relay::simulate(&spec)?, next_id: 0 };
         (0..CLIENTS).for_each(|_| events.send(Time(0)));
-        events.pass(CALLS);
+        events.run_events(CALLS);
         Ok(events)
     }
 
@@ -188,7 +188,7 @@ impl Events {
         self.next_id += 1;
     }
 
-    fn pass(&mut self, count: u64) -> u64 {
+    fn run_events(&mut self, count: u64) -> u64 {
         let before = self.simulation.events();
         while self.simulation.events() - before < count && self.simulation.run_until_answer(NEVER) {
             for answered in self.simulation.take_answers() {
@@ -199,9 +199,9 @@ impl Events {
     }
 }
 
-impl Workload for Events {
+impl Workload for SimulatorEvents {
     fn run(&mut self) -> u64 {
-        self.pass(CALLS)
+        self.run_events(CALLS)
     }
 
     fn check(&mut self) -> Result<(), String> {
@@ -209,12 +209,12 @@ impl Workload for Events {
         let observed = self.simulation.observe();
         let delivered = observed.replicas.iter().map(|replica| replica.delivered);
         match delivered.min() {
-            Some(least) => expect(least, self.next_id, "commands on the slowest replica"),
+            Some(least) => expect_count(least, self.next_id, "commands on the slowest replica"),
             None => Err("there are no replicas".into()),
         }
     }
 }
 
-fn expect(found: u64, expected: u64, what: &str) -> Result<(), String> {
+fn expect_count(found: u64, expected: u64, what: &str) -> Result<(), String> {
     if found == expected { Ok(()) } else { Err(format!("{found} {what} instead of {expected}")) }
 }

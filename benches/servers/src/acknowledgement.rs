@@ -28,7 +28,7 @@ pub fn acknowledgement(suite: &Suite) -> ExitCode {
     for one in systems {
         match observe(&*one.protocol, commands) {
             Ok(seen) => {
-                println!("{:<12}{}", one.name, line(&seen));
+                println!("{:<12}{}", one.name, format_line(&seen));
                 let promised = seen.worth.promise().unwrap_or(one.protocol.descriptor().promise());
                 if promised != one.protocol.promise() {
                     println!("{:<12}it is ranked by another guarantee: {}", "", one.protocol.promise());
@@ -41,17 +41,17 @@ pub fn acknowledgement(suite: &Suite) -> ExitCode {
     if as_said { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn line(seen: &Seen) -> String {
+fn format_line(seen: &Seen) -> String {
     let flushes: Vec<String> = seen.flushes.iter().map(|flushes| format!("{flushes:.2}")).collect();
     let alone = if seen.alone { "acknowledges" } else { "waits" };
     let bytes = match seen.bytes {
         0.0 => "not seen".into(),
-        bytes => format!("{bytes:.0} = {:.1} × {}", bytes / fewest_bytes(), fewest_bytes()),
+        bytes => format!("{bytes:.0} = {:.1} × {}", bytes / min_bytes(), min_bytes()),
     };
     format!("{:<24}{bytes:<20}{alone:<18}{}", flushes.join(" "), seen.worth.name())
 }
 
 /// Returns the minimum bytes between nodes per command: one copy for every node except the one that receives it.
-fn fewest_bytes() -> f64 {
+fn min_bytes() -> f64 {
     ((NODES - 1) * Command::new(CommandId(0), &PAYLOAD).encoded().len()) as f64
 }

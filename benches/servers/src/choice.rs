@@ -18,7 +18,7 @@ use protocol_live::{Access, Running, endpoints};
 const PROGRAM: (&str, &str) = ("--program", PROGRAMS);
 const ENDPOINTS: (&str, &str) = ("--endpoints", "CONSENSUS_BENCH_ENDPOINTS_");
 /// The confirmation flag and its variable, which prevent loading a live cluster by accident.
-const YES: (&str, &str) = ("--yes-load-this-cluster", "CONSENSUS_BENCH_YES_LOAD_THIS_CLUSTER");
+const CONFIRMATION: (&str, &str) = ("--yes-load-this-cluster", "CONSENSUS_BENCH_YES_LOAD_THIS_CLUSTER");
 
 /// The flags that choose servers.
 #[derive(Debug, Parser)]
@@ -50,24 +50,24 @@ pub(crate) enum Source {
 
 /// The chosen servers, by name.
 #[derive(Default)]
-pub(crate) struct Choice {
+pub(crate) struct ServerChoice {
     pub(crate) chosen: Vec<(String, Source)>,
 }
 
-impl Choice {
+impl ServerChoice {
     /// Reads the choice from the environment. If the flags are not in the environment yet, re-executes the program with
     /// them.
-    pub(crate) fn of_command_line(flags: Vec<Flags>) -> Result<Choice, String> {
+    pub(crate) fn from_command_line(flags: Vec<Flags>) -> Result<ServerChoice, String> {
         let variables = variables(flags);
         if variables.iter().any(|(name, value)| std::env::var_os(name).as_ref() != Some(value)) {
             return Err(start_again(std::env::args_os().skip(1).collect(), variables));
         }
-        Choice::of_environment()
+        ServerChoice::from_env()
     }
 
     /// Reads the choice for a bench target. Criterion rejects unknown flags, so the program re-executes itself with our
     /// flags moved to the environment.
-    pub(crate) fn of_bench_target() -> Result<Choice, String> {
+    pub(crate) fn from_bench_args() -> Result<ServerChoice, String> {
         let (ours, others) = split(std::env::args_os().skip(1));
         if !ours.is_empty() {
             let mut variables = variables(vec![Flags::parse_from(ours)]);
@@ -75,28 +75,28 @@ impl Choice {
             variables.insert(ARGUMENTS.into(), typed.into());
             return Err(start_again(others, variables));
         }
-        Choice::of_environment()
+        ServerChoice::from_env()
     }
 
-    fn of_environment() -> Result<Choice, String> {
+    fn from_env() -> Result<ServerChoice, String> {
         let mut variables: Vec<(String, String)> = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .collect();
         variables.sort();
-        Choice::from(&variables)
+        ServerChoice::from(&variables)
     }
 
-    fn from(variables: &[(String, String)]) -> Result<Choice, String> {
+    fn from(variables: &[(String, String)]) -> Result<ServerChoice, String> {
         let mut chosen = Vec::new();
         for (variable, value) in variables {
             if let Some(name) = variable.strip_prefix(PROGRAM.1) {
                 chosen.push((name.to_lowercase(), Source::Program(value.into())));
             } else if let Some(name) = variable.strip_prefix(ENDPOINTS.1) {
-                let confirmed = variables.iter().any(|(name, _)| name == YES.1);
+                let confirmed = variables.iter().any(|(name, _)| name == CONFIRMATION.1);
                 if !confirmed {
                     return Err(format!(
                         "this writes to the running cluster {value}; add {} to confirm",
-                        YES.0
+                        CONFIRMATION.0
                     ));
                 }
                 let endpoints = endpoints(value).map_err(|error| format!("{}: {error}", ENDPOINTS.0))?;
@@ -104,7 +104,7 @@ impl Choice {
                 chosen.push((name.to_lowercase(), Source::Running(running)));
             }
         }
-        Ok(Choice { chosen })
+        Ok(ServerChoice { chosen })
     }
 
     pub(crate) fn get(&self, name: &str) -> Option<&Source> {
@@ -114,12 +114,12 @@ impl Choice {
     /// Returns the choices for `product` whose names have a suffix, such as `etcd-next`.
     pub(crate) fn beside<'a>(&'a self, product: &'a str) -> impl Iterator<Item = (&'a str, &'a Source)> {
         let named = self.chosen.iter().map(|(name, source)| (name.as_str(), source));
-        named.filter(move |(name, _)| *name != product && is_of(name, product))
+        named.filter(move |(name, _)| *name != product && is_variant_of(name, product))
     }
 }
 
 /// Returns whether `name` is `product`, with or without a suffix after a hyphen.
-fn is_of(name: &str, product: &str) -> bool {
+fn is_variant_of(name: &str, product: &str) -> bool {
     name.strip_prefix(product)
         .is_some_and(|rest| rest.is_empty() || (rest.starts_with('-') && rest.len() > 1))
 }
@@ -127,7 +127,7 @@ fn is_of(name: &str, product: &str) -> bool {
 /// Converts flags to environment variables. If a name is repeated, the last value wins.
 fn variables(flags: Vec<Flags>) -> BTreeMap<String, OsString> {
     let of = |flags: Flags| {
-        let yes = flags.yes_load_this_cluster.then(|| (YES.1.into(), "1".into()));
+        let yes = flags.yes_load_this_cluster.then(|| (CONFIRMATION.1.into(), "1".into()));
         flags.programs.into_iter().chain(flags.clusters).chain(yes)
     };
     flags.into_iter().flat_map(of).collect()
@@ -141,9 +141,9 @@ fn split(mut arguments: impl Iterator<Item = OsString>) -> (Vec<OsString>, Vec<O
         let flag = text.split('=').next().unwrap_or_default();
         if text == "--" {
             others.extend([argument].into_iter().chain(arguments.by_ref()));
-        } else if [PROGRAM.0, ENDPOINTS.0, YES.0].contains(&flag) {
+        } else if [PROGRAM.0, ENDPOINTS.0, CONFIRMATION.0].contains(&flag) {
             ours.push(argument);
-            if text == flag && flag != YES.0 {
+            if text == flag && flag != CONFIRMATION.0 {
                 ours.extend(arguments.next());
             }
         } else {
@@ -160,7 +160,7 @@ fn named<'a>(prefix: &str, text: &'a str) -> Result<(String, &'a str), String> {
         .split_once('=')
         .ok_or_else(|| format!("it must begin with a server's name and `=`, as in `{}=`", products[0]))?;
     let name = name.trim().to_lowercase();
-    if products.iter().any(|product| is_of(&name, product)) {
+    if products.iter().any(|product| is_variant_of(&name, product)) {
         return Ok((format!("{prefix}{}", name.to_uppercase()), value));
     }
     Err(format!(
@@ -171,7 +171,7 @@ fn named<'a>(prefix: &str, text: &'a str) -> Result<(String, &'a str), String> {
 }
 
 fn program(text: &str) -> Result<Variable, String> {
-    let (variable, file) = named(PROGRAM.1, text)?;
+    let (variable, file) = parse_assignment(PROGRAM.1, text)?;
     // The program may be started in another folder.
     let path = std::path::absolute(file).map_err(|error| error.to_string())?;
     if !path.is_file() {
@@ -181,7 +181,7 @@ fn program(text: &str) -> Result<Variable, String> {
 }
 
 fn cluster(text: &str) -> Result<Variable, String> {
-    let (variable, nodes) = named(ENDPOINTS.1, text)?;
+    let (variable, nodes) = parse_assignment(ENDPOINTS.1, text)?;
     // A clap error would print the credentials. They are refused later, without being shown.
     if !nodes.contains('@') {
         endpoints(nodes)?;
@@ -196,9 +196,9 @@ mod tests {
     #[test]
     fn a_bench_target_takes_the_flags_out_of_its_arguments_in_both_spellings() {
         let arguments =
-            ["low", "--program", "etcd=a", "--bench", "--endpoints=etcd=b:1", YES.0, "--", "--program"];
+            ["low", "--program", "etcd=a", "--bench", "--endpoints=etcd=b:1", CONFIRMATION.0, "--", "--program"];
         let (ours, others) = split(arguments.into_iter().map(OsString::from));
-        assert_eq!(ours, ["--program", "etcd=a", "--endpoints=etcd=b:1", YES.0]);
+        assert_eq!(ours, ["--program", "etcd=a", "--endpoints=etcd=b:1", CONFIRMATION.0]);
         assert_eq!(others, ["low", "--bench", "--", "--program"]);
     }
 
@@ -207,16 +207,16 @@ mod tests {
         let itself = std::env::current_exe().unwrap();
         let program = format!("ETCD={}", itself.display());
         let flags =
-            Flags::try_parse_from([PROGRAM.0, &program, "--endpoints=etcd-live=db1:2379,db2:2379", YES.0]);
+            Flags::try_parse_from([PROGRAM.0, &program, "--endpoints=etcd-live=db1:2379,db2:2379", CONFIRMATION.0]);
         let variables = variables(vec![flags.unwrap()]).into_iter();
         let variables = Vec::from_iter(variables.map(|(name, value)| (name, value.into_string().unwrap())));
-        let choice = Choice::from(&variables).unwrap();
+        let choice = ServerChoice::from(&variables).unwrap();
         assert!(matches!(choice.get("etcd"), Some(Source::Program(path)) if *path == itself));
         let Some(Source::Running(running)) = choice.get("etcd-live") else { panic!("no cluster") };
         assert_eq!(running.endpoints, [("db1".to_string(), 2379), ("db2".to_string(), 2379)]);
-        assert_eq!(choice.beside("etcd").count(), 1);
-        let error = Choice::from(&variables[..1]).err().unwrap();
-        assert!(error.contains(YES.0), "{error}");
+        assert_eq!(choice.variants_of("etcd").count(), 1);
+        let error = ServerChoice::from(&variables[..1]).err().unwrap();
+        assert!(error.contains(CONFIRMATION.0), "{error}");
     }
 
     #[test]

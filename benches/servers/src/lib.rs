@@ -17,7 +17,7 @@ use consensus_bench::suite::{Registration, Suite, SuiteError};
 use protocol_core::Order;
 use protocol_live::{ENDS_IN_ORDER, Server, Service};
 
-use choice::{Choice, Source};
+use choice::{ServerChoice, Source};
 
 /// The library that is a port of etcd's Raft.
 const LIBRARY: &str = "raft-rs";
@@ -27,33 +27,33 @@ static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Runs a bench target over all servers that are found or were named.
 pub fn main(run: impl FnOnce(&Suite) -> ExitCode) -> ExitCode {
-    introduce();
-    Choice::of_bench_target().and_then(suite_of).map_or_else(refuse, |suite| run(&suite))
+    set_profile_and_command();
+    ServerChoice::from_bench_args().and_then(build_suite).map_or_else(report_usage_error, |suite| run(&suite))
 }
 
 /// Runs the command line over all servers that are found or were named.
 pub fn command_line() -> ExitCode {
-    introduce();
-    consensus_bench::cli::main_with_flags(|flags| Choice::of_command_line(flags).and_then(suite_of))
+    set_profile_and_command();
+    consensus_bench::cli::main_with_flags(|flags| ServerChoice::from_command_line(flags).and_then(build_suite))
 }
 
-fn introduce() {
+fn set_profile_and_command() {
     use_profile("servers");
     use_command("cargo consensus-bench-servers");
 }
 
-fn suite_of(choice: Choice) -> Result<Suite, String> {
+fn build_suite(choice: ServerChoice) -> Result<Suite, String> {
     suite(&choice).map_err(|error| error.to_string())
 }
 
-fn refuse(error: String) -> ExitCode {
+fn report_usage_error(error: String) -> ExitCode {
     eprintln!("error: {error}");
     ExitCode::from(2)
 }
 
 /// Runs the bench target that compares the servers' own load generators with ours.
 pub fn own_tools() -> ExitCode {
-    let find = |choice: Choice| {
+    let find = |choice: ServerChoice| {
         // The tools would leave their keys behind in an externally managed cluster.
         let found =
             products().into_iter().filter_map(|(service, _)| match choice.get(service.product().name) {
@@ -62,13 +62,13 @@ pub fn own_tools() -> ExitCode {
             });
         own_tools::compare(&found.collect::<Vec<_>>())
     };
-    Choice::of_bench_target().map_or_else(refuse, find)
+    ServerChoice::from_bench_args().map_or_else(report_usage_error, find)
 }
 
 /// Runs the bench target of a scenario. Registers are measured only if they are named. With `takes_long`, so are
 /// libraries and gossip.
 pub fn scenario(name: &str, takes_long: bool) -> ExitCode {
-    main(|suite| scenario_on(name, takes_long, suite))
+    main(|suite| run_scenario(name, takes_long, suite))
 }
 
 /// Runs the bench target of rolling restarts, in which servers are shut down gracefully instead of being killed.
@@ -80,7 +80,7 @@ pub fn rolling_restart() -> ExitCode {
             // Libraries have no processes to shut down, and so lack this setting.
             suite.set(&one.name, &in_order).ok();
         }
-        scenario_on("rolling_restart", true, &suite)
+        run_scenario("rolling_restart", true, &suite)
     })
 }
 
@@ -94,11 +94,11 @@ pub fn disks() -> ExitCode {
             // The server may be missing from the suite, or an old version may lack this setting.
             suite.set(service.product().name, &BTreeMap::from([(setting.into(), value)])).ok();
         }
-        scenario_on("disks", true, &suite)
+        run_scenario("disks", true, &suite)
     })
 }
 
-fn scenario_on(name: &str, takes_long: bool, suite: &Suite) -> ExitCode {
+fn run_scenario(name: &str, takes_long: bool, suite: &Suite) -> ExitCode {
     let usual = |one: &&Registration| match one.protocol.descriptor().order {
         Order::Total => !takes_long || one.name != LIBRARY,
         Order::Set => !takes_long,
@@ -122,7 +122,7 @@ fn products() -> Vec<(Arc<dyn Service>, Option<&'static str>)> {
 
 /// Returns the suite of the installed servers, ignoring the flags that choose servers.
 pub fn installed() -> Result<Suite, SuiteError> {
-    suite(&Choice::default())
+    suite(&ServerChoice::default())
 }
 
 /// Returns the server for `source`: a running cluster, a chosen executable, or by default the installed one.
@@ -135,7 +135,7 @@ fn server(service: Arc<dyn Service>, source: Option<&Source>) -> Result<Server, 
 }
 
 /// Builds the suite of all servers that are found, and prints a line for each missing one.
-fn suite(choice: &Choice) -> Result<Suite, SuiteError> {
+fn suite(choice: &ServerChoice) -> Result<Suite, SuiteError> {
     let mut suite =
         Suite::default().with_clients(products().into_iter().map(|(service, _)| service).collect());
     for (service, registers) in products() {
@@ -150,7 +150,7 @@ fn suite(choice: &Choice) -> Result<Suite, SuiteError> {
             }
             Err(missing) => eprintln!("{missing}"),
         }
-        for (name, source) in choice.beside(name) {
+        for (name, source) in choice.variants_of(name) {
             match server(service.clone(), Some(source)) {
                 Ok(server) => drop(suite.register(name, Arc::new(server), BTreeMap::new())?),
                 Err(why) => eprintln!("{name}: {why}"),
@@ -176,7 +176,7 @@ mod tests {
         let program = folder.path().join("etcd");
         write(&program, "#!/bin/sh\necho etcd Version: 9.8.7\n").unwrap();
         std::fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
-        let suite = suite(&Choice { chosen: vec![("etcd-next".into(), Source::Program(program))] }).unwrap();
+        let suite = suite(&ServerChoice { chosen: vec![("etcd-next".into(), Source::Program(program))] }).unwrap();
         let next = suite.get("etcd-next").unwrap();
         assert_eq!(next.protocol.descriptor().implementation, "etcd 9.8.7");
         let usual = suite.get("etcd").map(|one| one.protocol.descriptor().implementation);

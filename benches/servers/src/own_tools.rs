@@ -12,18 +12,18 @@ use protocol_live::{CONNECTIONS, Server};
 
 use protocol_live::direct::{COMMANDS_OF_TRIAL, NODES, PAYLOAD};
 
-/// The client count that measures throughput. `ONE` measures latency without queueing in either generator. As in the
+/// The client count that measures throughput. `ONE_CLIENT` measures latency without queueing in either generator. As in the
 /// tools, each client has its own connection and one request in flight.
-const MANY: usize = 64;
-const ONE: usize = 1;
+const MANY_CLIENTS: usize = 64;
+const ONE_CLIENT: usize = 1;
 const ROUNDS: usize = 5;
-const PATIENCE: Duration = Duration::from_secs(60);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A load generator that comes with a server.
 struct Tool {
     server: &'static str,
     program: &'static str,
-    get_it: &'static str,
+    install_hint: &'static str,
     /// The number of commands per round, with many clients and with one.
     commands: [u64; 2],
     arguments: fn(host: &str, port: &str, clients: usize, commands: u64) -> String,
@@ -41,7 +41,7 @@ const TOOLS: [Tool; 2] = [
     Tool {
         server: "etcd",
         program: "benchmark",
-        get_it: "`go install go.etcd.io/etcd/tools/benchmark@latest`",
+        install_hint: "`go install go.etcd.io/etcd/tools/benchmark@latest`",
         commands: [5_000, 200],
         arguments: |host, port, clients, commands| {
             format!(
@@ -60,7 +60,7 @@ const TOOLS: [Tool; 2] = [
     Tool {
         server: "redis",
         program: "redis-benchmark",
-        get_it: "`apt install redis-tools`",
+        install_hint: "`apt install redis-tools`",
         commands: [50_000, 5_000],
         arguments: |host, port, clients, commands| {
             let bytes = PAYLOAD.len();
@@ -96,15 +96,15 @@ pub(crate) fn compare(servers: &[Server]) -> ExitCode {
     println!(
         "This benchmark beside the servers' own load generators, on one cluster: medians of {ROUNDS} rounds in turns\n"
     );
-    println!("{:<8}{:<36}response time with one client", "", format!("throughput with {MANY} clients"));
+    println!("{:<8}{:<36}response time with one client", "", format!("throughput with {MANY_CLIENTS} clients"));
     for (tool, server) in asked {
         if Command::new(tool.program).arg("--help").output().is_err() {
-            println!("{:<8}there is no `{}` on PATH; get it by {}", tool.server, tool.program, tool.get_it);
+            println!("{:<8}there is no `{}` on PATH; get it by {}", tool.server, tool.program, tool.install_hint);
             continue;
         }
         let commands =
-            if args.test { [COMMANDS_OF_TRIAL * MANY as u64, COMMANDS_OF_TRIAL] } else { tool.commands };
-        match in_turns(tool, server, commands) {
+            if args.test { [COMMANDS_OF_TRIAL * MANY_CLIENTS as u64, COMMANDS_OF_TRIAL] } else { tool.commands };
+        match measure_interleaved(tool, server, commands) {
             Ok([many, one]) => println!(
                 "{:<8}{:<36}{:.3} ms, {:.3} ms: × {:.2}",
                 tool.server,
@@ -125,7 +125,7 @@ pub(crate) fn compare(servers: &[Server]) -> ExitCode {
 }
 
 /// Measures interleaved rounds with many clients and with one. Each pair holds our speed and the tool's.
-fn in_turns(tool: &Tool, server: &Server, commands: [u64; 2]) -> Result<[[Speed; 2]; 2], String> {
+fn measure_interleaved(tool: &Tool, server: &Server, commands: [u64; 2]) -> Result<[[Speed; 2]; 2], String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
@@ -134,28 +134,28 @@ fn in_turns(tool: &Tool, server: &Server, commands: [u64; 2]) -> Result<[[Speed;
     let mut spec = LaunchSpec::in_memory(NODES);
     spec.network = NetworkSpec::tcp();
     spec.storage = StorageSpec::Wal { folder: folder.path().into() };
-    spec.settings = spec.settings.or(&CONNECTIONS, MANY as f64);
+    spec.settings = spec.settings.or(&CONNECTIONS, MANY_CLIENTS as f64);
     let (cluster, addresses) =
         runtime.block_on(server.launch_in_the_open(spec)).map_err(|error| error.to_string())?;
-    let ours = ClosedLoop::new(cluster.clone(), runtime.handle().clone(), PAYLOAD.len(), PATIENCE, None);
+    let ours = ClosedLoop::new(cluster.clone(), runtime.handle().clone(), PAYLOAD.len(), CLIENT_TIMEOUT, None);
     let measure = |(clients, commands): (usize, u64)| {
         let (mut of_ours, mut of_tool) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
-            let round = runtime.block_on(ours.timed_round(clients, commands, PATIENCE));
+            let round = runtime.block_on(ours.timed_round(clients, commands, CLIENT_TIMEOUT));
             let (took, each) = round.map_err(|error| error.to_string())?;
             let mut each: Vec<f64> = each.iter().map(|took| took.as_secs_f64() * 1e3).collect();
             let median_ms = median(&mut each).unwrap_or_default();
             of_ours.push(Speed { per_s: commands as f64 / took.as_secs_f64(), median_ms });
-            of_tool.push(of_own_tool(tool, &*cluster, &addresses, (clients, commands))?);
+            of_tool.push(run_tool(tool, &*cluster, &addresses, (clients, commands))?);
         }
-        Ok([typical(&of_ours), typical(&of_tool)])
+        Ok([median_speed(&of_ours), median_speed(&of_tool)])
     };
-    let both = measure((MANY, commands[0])).and_then(|many| Ok([many, measure((ONE, commands[1]))?]));
+    let both = measure((MANY_CLIENTS, commands[0])).and_then(|many| Ok([many, measure((ONE_CLIENT, commands[1]))?]));
     runtime.block_on(cluster.stop());
     both
 }
 
-fn of_own_tool(
+fn run_tool(
     tool: &Tool,
     cluster: &dyn Cluster,
     addresses: &[String],
@@ -174,7 +174,7 @@ fn of_own_tool(
     })
 }
 
-fn typical(rounds: &[Speed]) -> Speed {
+fn median_speed(rounds: &[Speed]) -> Speed {
     let of = |value: fn(&Speed) -> f64| {
         median(&mut rounds.iter().map(value).collect::<Vec<_>>()).unwrap_or_default()
     };

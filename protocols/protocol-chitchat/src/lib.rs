@@ -15,7 +15,7 @@ use protocol_core::{
 use node::{Node, Setup};
 
 /// The payload limit. A value must fit into one datagram as text, together with the digest of the largest cluster.
-const LARGEST_PAYLOAD_BYTES: usize = 32_000;
+const MAX_PAYLOAD_BYTES: usize = 32_000;
 
 const RETENTION: Tunable = Tunable::logarithmic("retention_heartbeats", (10.0, 100_000.0), 20.0)
     .about("heartbeats for which each replica keeps an update and passes it on")
@@ -39,7 +39,7 @@ impl Protocol for Chitchat {
             tunables: &[RETENTION, Timing::HEARTBEAT],
             constraints: &[Timing::WHOLE_HEARTBEAT],
             particulars: Particulars {
-                largest_payload_bytes: Some(LARGEST_PAYLOAD_BYTES),
+                largest_payload_bytes: Some(MAX_PAYLOAD_BYTES),
                 forgets_safely: true,
                 ..Particulars::default()
             },

@@ -14,7 +14,7 @@ use protocol_core::{Command, IdSet, LaunchError, ReplicaId, Slot, locked};
 use protocol_tokio::{Library, Port};
 use tokio::sync::{mpsc, watch};
 
-use crate::transport::{Datagram, OneSocket, PortSocket, address_of, replica_at};
+use crate::transport::{Datagram, SingleSocketTransport, PortSocket, address_of, replica_at};
 
 /// The times that every replica of a cluster is started with.
 #[derive(Clone, Copy)]
@@ -63,9 +63,9 @@ impl Node {
         replicas: usize,
         setup: Setup,
     ) -> Result<Node, LaunchError> {
-        let ((commands, of_clients), (inbox, of_peers)) =
+        let ((commands, from_clients), (inbox, from_peers)) =
             (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let transport = OneSocket(Mutex::new(Some(PortSocket { port: port.clone(), inbox: of_peers })));
+        let transport = SingleSocketTransport(Mutex::new(Some(PortSocket { port: port.clone(), inbox: from_peers })));
         let library = spawn_chitchat(setup.config(id, replicas), Vec::new(), &transport).await;
         let library = library.map_err(|error| LaunchError::Library(error.to_string()))?;
 
@@ -75,7 +75,7 @@ impl Node {
             .subscribe_event("", move |event| deliver(&of_listener.0, &of_listener.1, event.value))
             .forever();
         tokio::spawn(report_failures(port.clone(), state.live_nodes_watcher()));
-        tokio::spawn(publish(port, library, delivered, of_clients));
+        tokio::spawn(publish(port, library, delivered, from_clients));
         Ok(Node { commands, inbox })
     }
 }
@@ -101,10 +101,10 @@ async fn publish(
     port: Port<Node>,
     library: ChitchatHandle,
     delivered: Arc<Mutex<IdSet>>,
-    mut of_clients: mpsc::UnboundedReceiver<Vec<Command>>,
+    mut from_clients: mpsc::UnboundedReceiver<Vec<Command>>,
 ) {
     let state = library.chitchat();
-    while let Some(commands) = of_clients.recv().await {
+    while let Some(commands) = from_clients.recv().await {
         let mut state = state.lock().await;
         for command in commands {
             // The client first sent the command to another replica, which passed it on and then crashed.

@@ -36,7 +36,7 @@ pub(crate) struct Datagram {
 }
 
 impl Datagram {
-    fn of(message: &ChitchatMessage) -> Datagram {
+    fn from_message(message: &ChitchatMessage) -> Datagram {
         let (variant, delta_bytes) = match message {
             ChitchatMessage::Syn { .. } => ("Syn", 0),
             ChitchatMessage::SynAck { delta, .. } => ("SynAck", delta.serialized_len()),
@@ -81,7 +81,7 @@ pub(crate) struct PortSocket {
 #[async_trait]
 impl Socket for PortSocket {
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
-        self.port.send(replica_at(to), Datagram::of(&message));
+        self.port.send(replica_at(to), Datagram::from_message(&message));
         Ok(())
     }
 
@@ -97,10 +97,10 @@ impl Socket for PortSocket {
 }
 
 /// A transport that can open only one socket.
-pub(crate) struct OneSocket(pub(crate) Mutex<Option<PortSocket>>);
+pub(crate) struct SingleSocketTransport(pub(crate) Mutex<Option<PortSocket>>);
 
 #[async_trait]
-impl Transport for OneSocket {
+impl Transport for SingleSocketTransport {
     async fn open(&self, _: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
         Ok(Box::new(locked(&self.0).take().context("the library opens a second socket")?))
     }

@@ -13,7 +13,7 @@ use crate::messages::Proposal;
 
 /// The number of consecutive heartbeat rounds for which a replica must be stranded before its leader runs again. One
 /// round may pass while a new leader announces itself.
-const PATIENCE_ROUNDS: u32 = 2;
+const STRANDED_ROUNDS: u32 = 2;
 
 /// The promises that a replica has received in the last ballot in which it was a candidate.
 ///
@@ -91,7 +91,7 @@ impl Stranded {
     ) -> Option<Ballot> {
         let promised = promised_above(mine, write_quorum, heartbeats);
         self.rounds = if promised.is_some() { self.rounds + 1 } else { 0 };
-        if self.rounds < PATIENCE_ROUNDS {
+        if self.rounds < STRANDED_ROUNDS {
             return None;
         }
         self.rounds = 0;

@@ -46,7 +46,7 @@ const FORWARD_WRITES: Tunable = Tunable::flag("forward_writes_flag", false)
     .trades("the latency of clients that ask a follower");
 
 /// Requires intersecting quorums, because a new leader must see every commit of earlier leaders.
-const MEETING_QUORUMS: Constraint = Constraint {
+const INTERSECTING_QUORUMS: Constraint = Constraint {
     says: "read_quorum_replicas + write_quorum_replicas > n, both ≥ 2, the first no smaller",
     broken: |Situation { replicas, settings, .. }| match flexible_quorum(settings, *replicas) {
         Err(LaunchError::Settings(how)) => Some(how),
@@ -90,7 +90,7 @@ impl Protocol for Omnipaxos {
                 // Randomised schedules draw values in this order, so new tunables must come last.
                 FORWARD_WRITES,
             ],
-            constraints: &[MEETING_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
+            constraints: &[INTERSECTING_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             ..Descriptor::new("omnipaxos", Family::Paxos)
         }
     }

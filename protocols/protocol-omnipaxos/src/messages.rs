@@ -14,7 +14,7 @@ use serde::de::{DeserializeOwned, Error as _};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// The encoded size of an enum's tag. Every enum here has fewer than 128 variants.
-const TAG: usize = 1;
+const TAG_BYTES: usize = 1;
 
 /// A command as an entry of the library's log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl Wire for OmniMessage {
         match &self.0 {
             Message::SequencePaxos(PaxosMessage { from, to, msg: PaxosMsg::AcceptDecide(accept) }) => {
                 let AcceptDecide { n, seq_num, decided_idx, entries } = accept;
-                TAG + TAG + serde_len(&(from, to, n, seq_num, decided_idx)) + proposals_len(entries)
+                TAG_BYTES + TAG_BYTES + serde_len(&(from, to, n, seq_num, decided_idx)) + proposals_len(entries)
             }
             other => serde_len(other),
         }
@@ -183,7 +183,7 @@ impl Wire for Record {
 
     fn encoded_len(&self) -> usize {
         let change = |change: &Change| match change {
-            Change::Entries(from, entries) => TAG + serde_len(from) + proposals_len(entries),
+            Change::Entries(from, entries) => TAG_BYTES + serde_len(from) + proposals_len(entries),
             other => serde_len(other),
         };
         varint_len(self.0.len()) + self.0.iter().map(change).sum::<usize>()
@@ -255,7 +255,7 @@ mod tests {
     }
 
     /// Asserts that a message survives a round trip, and that `encoded_len` is correct.
-    fn travels(message: &OmniMessage) {
+    fn assert_round_trip(message: &OmniMessage) {
         let mut buffer = Vec::new();
         message.encode(&mut buffer);
         assert_eq!(buffer.len(), message.encoded_len(), "{message:?}");
@@ -273,13 +273,13 @@ mod tests {
             let seq_num = SequenceNumber { session: number, counter: number - 1 };
             let (decided_idx, entries) = (number as usize, proposals(&[0, 112, 119, 120, 20_000]));
             let accept = AcceptDecide { n, seq_num, decided_idx, entries };
-            travels(&paxos(number, PaxosMsg::AcceptDecide(accept)));
-            travels(&paxos(1, PaxosMsg::Accepted(Accepted { n, accepted_idx: decided_idx })));
-            travels(&paxos(1, PaxosMsg::Decide(Decide { n, seq_num, decided_idx })));
+            assert_round_trip(&paxos(number, PaxosMsg::AcceptDecide(accept)));
+            assert_round_trip(&paxos(1, PaxosMsg::Accepted(Accepted { n, accepted_idx: decided_idx })));
+            assert_round_trip(&paxos(1, PaxosMsg::Decide(Decide { n, seq_num, decided_idx })));
         }
-        travels(&accept_sync(Some(SnapshotType::Delta(State::create(&proposals(&[1, 2]))))));
+        assert_round_trip(&accept_sync(Some(SnapshotType::Delta(State::create(&proposals(&[1, 2]))))));
         let round = HeartbeatMsg::Request(HeartbeatRequest { round: 300 });
-        travels(&OmniMessage(Message::BLE(BLEMessage { from: 1, to: 2, msg: round })));
+        assert_round_trip(&OmniMessage(Message::BLE(BLEMessage { from: 1, to: 2, msg: round })));
     }
 
     #[test]

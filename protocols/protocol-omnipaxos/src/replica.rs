@@ -26,7 +26,7 @@ const TICK: TimerId = TimerId(0);
 /// The number of library ticks per heartbeat interval.
 const TICKS_PER_HEARTBEAT: u32 = 5;
 /// The number of heartbeat rounds without a write quorum after which a leader gives way.
-const DEAF_ROUNDS: u32 = 2;
+const MAX_ROUNDS_WITHOUT_QUORUM: u32 = 2;
 /// The initial capacity of the library's message buffer.
 const BUFFERED_MESSAGES: usize = 1_024;
 /// The number of entries that are applied between two compactions of the in-memory log.
@@ -55,7 +55,7 @@ pub struct OmniReplica {
     /// The number of ticks per heartbeat round, and the number so far in the current round.
     round: (u64, u64),
     /// The number of consecutive rounds in which too few replicas responded for a commit.
-    deaf_rounds: u32,
+    rounds_without_quorum: u32,
     write_quorum: usize,
     promises: Promises,
     stranded: Stranded,
@@ -71,7 +71,7 @@ pub struct OmniReplica {
     heartbeats_wait: bool,
     /// The timeout for commands that a follower forwards to the leader, or `None` if followers redirect clients
     /// instead.
-    patience: Option<Duration>,
+    forward_timeout: Option<Duration>,
     /// The forwarded commands with their deadlines, the oldest first.
     forwarded: VecDeque<(Time, CommandId)>,
     application: Application,
@@ -126,7 +126,7 @@ impl OmniReplica {
             store,
             tick,
             round: (round, 0),
-            deaf_rounds: 0,
+            rounds_without_quorum: 0,
             write_quorum: crate::quorum_sizes(quorum, replicas).1,
             promises: Promises::default(),
             stranded: Stranded::default(),
@@ -138,7 +138,7 @@ impl OmniReplica {
             bytes_since_checkpoint: 0,
             compaction_bytes: StorageSpec::compaction_bytes(settings),
             heartbeats_wait: settings.get(&StorageSpec::MESSAGES_WAIT) != 0.0,
-            patience: (settings.get(&FORWARD_WRITES) != 0.0).then_some(timing.election_max),
+            forward_timeout: (settings.get(&FORWARD_WRITES) != 0.0).then_some(timing.election_max),
             forwarded: VecDeque::new(),
             application: boot.application,
         })
@@ -149,7 +149,7 @@ impl OmniReplica {
     fn leader(&self) -> Option<ReplicaId> {
         let (leader, accepting) = self.node.get_current_leader()?;
         let leader = replica_of(leader, self.replicas).filter(|_| accepting)?;
-        (leader != self.id || self.deaf_rounds < DEAF_ROUNDS).then_some(leader)
+        (leader != self.id || self.rounds_without_quorum < MAX_ROUNDS_WITHOUT_QUORUM).then_some(leader)
     }
 
     fn tick(&mut self) {
@@ -164,7 +164,7 @@ impl OmniReplica {
     fn end_round(&mut self) {
         let heartbeats = self.node.get_ui_states().heartbeats;
         let deaf = 1 + heartbeats.len() < self.write_quorum;
-        self.deaf_rounds = if deaf { self.deaf_rounds + 1 } else { 0 };
+        self.rounds_without_quorum = if deaf { self.rounds_without_quorum + 1 } else { 0 };
         if self.leader() != Some(self.id) {
             return self.stranded.clear();
         }
@@ -217,9 +217,9 @@ impl OmniReplica {
 
     fn propose(&mut self, now: Time, commands: Vec<Command>, effects: &mut Effects<Self>) {
         let (leader, ids) = (self.leader(), commands.iter().map(Command::id));
-        match leader.zip(self.patience) {
+        match leader.zip(self.forward_timeout) {
             _ if leader == Some(self.id) => effects.proposed(),
-            Some((_, patience)) => self.forwarded.extend(ids.map(|id| (now + patience, id))),
+            Some((_, forward_timeout)) => self.forwarded.extend(ids.map(|id| (now + forward_timeout, id))),
             None => return ids.for_each(|command| effects.reject(Rejection { command, leader })),
         }
         // The library's API appends one entry at a time, whereas a forwarded proposal holds many and is appended as one
@@ -300,7 +300,7 @@ impl OmniReplica {
         View(u64::from(ballot.n) * self.replicas as u64 + ballot.pid.saturating_sub(1))
     }
 
-    fn tell_view(&mut self, effects: &mut Effects<Self>) {
+    fn report_view(&mut self, effects: &mut Effects<Self>) {
         let (ballot, leader) = (self.node.get_promise(), self.leader());
         if (ballot, leader) != self.known_view {
             self.known_view = (ballot, leader);
@@ -361,7 +361,7 @@ impl Replica for OmniReplica {
     fn flush(&mut self, _now: Time, effects: &mut Effects<Self>) {
         self.persist(effects);
         self.send(effects);
-        self.tell_view(effects);
+        self.report_view(effects);
         self.deliver(effects);
         self.compact(effects);
     }

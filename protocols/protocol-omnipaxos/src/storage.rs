@@ -124,7 +124,7 @@ impl Log {
     /// Returns the entries in `from..to`, each with its index set. If the log ends before `to`, the library expects no
     /// entries at all. It would then merge a snapshot that lacks entries, so the existing ones are returned instead
     /// (see [`State`]).
-    fn between(&self, from: usize, to: usize) -> Vec<Proposal> {
+    fn entries_in(&self, from: usize, to: usize) -> Vec<Proposal> {
         let to = to.min(self.end());
         if from < self.compacted || from > to {
             return Vec::new();
@@ -135,7 +135,7 @@ impl Log {
 }
 
 /// Returns the error for a reconfiguration, which the adapter never requests.
-fn fixed_membership<T>() -> StorageResult<T> {
+fn reconfiguration_error<T>() -> StorageResult<T> {
     Err("the membership of a cluster is fixed".into())
 }
 
@@ -168,7 +168,7 @@ impl Storage<Proposal> for LogStore {
                     continue;
                 }
                 StorageOp::Trim(_) | StorageOp::SetSnapshot(None) | StorageOp::SetStopsign(None) => continue,
-                StorageOp::SetStopsign(Some(_)) => return fixed_membership(),
+                StorageOp::SetStopsign(Some(_)) => return reconfiguration_error(),
             });
         }
         match compacting {
@@ -224,7 +224,7 @@ impl Storage<Proposal> for LogStore {
         let log = self.log();
         // During a compaction the entries are not needed, because the application's state replaces the library's
         // snapshot.
-        if log.compacting.is_some() { Ok(Vec::new()) } else { Ok(log.between(from, to)) }
+        if log.compacting.is_some() { Ok(Vec::new()) } else { Ok(log.entries_in(from, to)) }
     }
 
     fn get_log_len(&self) -> StorageResult<usize> {
@@ -233,7 +233,7 @@ impl Storage<Proposal> for LogStore {
 
     fn get_suffix(&self, from: usize) -> StorageResult<Vec<Proposal>> {
         let log = self.log();
-        Ok(log.between(from, log.end()))
+        Ok(log.entries_in(from, log.end()))
     }
 
     fn get_promise(&self) -> StorageResult<Option<Ballot>> {
@@ -241,7 +241,7 @@ impl Storage<Proposal> for LogStore {
     }
 
     fn set_stopsign(&mut self, stop_sign: Option<StopSign>) -> StorageResult<()> {
-        if stop_sign.is_some() { fixed_membership() } else { Ok(()) }
+        if stop_sign.is_some() { reconfiguration_error() } else { Ok(()) }
     }
 
     fn get_stopsign(&self) -> StorageResult<Option<StopSign>> {

@@ -30,7 +30,7 @@ type Moment = InstantOf<TypeConfig>;
 type Sleep = SleepOf<TypeConfig>;
 
 /// The number of later requests that may overtake a missing one before it counts as lost.
-const HELD_BACK: usize = 16;
+const MAX_OUT_OF_ORDER: usize = 16;
 
 /// A reply to the sender of a stream.
 pub(crate) enum Reply {
@@ -110,22 +110,22 @@ where
                         return Some(Err(error.into()));
                     }
                 },
-                request = self.input.next(), if !self.input_ended && waiting < self.endpoint.carriage.window => {
+                request = self.input.next(), if !self.input_ended && waiting < self.endpoint.transport.window => {
                     match request {
                         Some(request) => self.send(request),
                         None => self.input_ended = true,
                     }
                 }
                 () = &mut self.alarm, if waiting > 0 => {
-                    let patience = self.endpoint.carriage.patience;
-                    if self.progress.elapsed() >= patience {
-                        let timeout = timed_out(self.endpoint.id, self.to, RPCTypes::AppendEntries, patience);
+                    let response_timeout = self.endpoint.transport.response_timeout;
+                    if self.progress.elapsed() >= response_timeout {
+                        let timeout = timed_out(self.endpoint.id, self.to, RPCTypes::AppendEntries, response_timeout);
                         return Some(Err(timeout.into()));
                     }
                     // The timer is reset only when it fires, because resetting tokio's timers is costly. `GatedRuntime`
                     // is not used, because it would skip a very short sleep in virtual time and this loop would never
                     // end.
-                    self.alarm.set(TokioRuntime::sleep_until(self.progress + patience));
+                    self.alarm.set(TokioRuntime::sleep_until(self.progress + response_timeout));
                 }
             }
         }
@@ -181,7 +181,7 @@ impl Incoming {
             if sequence > self.next {
                 self.ahead.insert(sequence, request);
             }
-            return self.ahead.len() <= HELD_BACK;
+            return self.ahead.len() <= MAX_OUT_OF_ORDER;
         }
         self.feed(request);
         while let Some(request) = self.ahead.remove(&self.next) {
@@ -206,7 +206,7 @@ mod tests {
 
     use super::*;
     use crate::gate::GatedTasks;
-    use crate::network::{Carriage, Carrier};
+    use crate::network::{TransportConfig, Carrier};
     use crate::types::{LogId, Vote};
 
     fn log_id(index: u64) -> LogId {
@@ -231,7 +231,7 @@ mod tests {
         }
         assert_eq!(indices(&mut fed), [0, 1, 2, 3, 4]);
         let unbroken: Vec<bool> = (6..30).map(|next| incoming.take(next, request(next))).collect();
-        assert_eq!(unbroken.iter().filter(|&&unbroken| unbroken).count(), HELD_BACK);
+        assert_eq!(unbroken.iter().filter(|&&unbroken| unbroken).count(), MAX_OUT_OF_ORDER);
         assert_eq!(indices(&mut fed), []);
     }
 
@@ -240,15 +240,15 @@ mod tests {
     type Sent = mpsc::UnboundedReceiver<Rpc>;
 
     /// Returns a leader's endpoint, and the messages that it sends to a peer. The test supplies the peer's responses.
-    async fn endpoint(patience: Duration) -> (Arc<Endpoint>, Sent) {
+    async fn endpoint(response_timeout: Duration) -> (Arc<Endpoint>, Sent) {
         let (sender, sent) = mpsc::unbounded_channel();
         let nobody: Inbox<Rpc> = Box::new(|_, _| {});
         let peer: Inbox<Rpc> = Box::new(move |_, message| drop(sender.send(message)));
         let counters = (0..2).map(|_| Arc::new(CounterCell::default())).collect();
         let network = Network::open(&NetworkSpec::channel(), vec![nobody, peer], counters, 1).await.unwrap();
-        let carriage = Carriage {
-            patience,
-            pause: patience,
+        let transport = TransportConfig {
+            response_timeout,
+            pause: response_timeout,
             window: 4,
             bandwidth: None,
             numbers: Arc::new(AtomicU64::new(1)),
@@ -258,7 +258,7 @@ mod tests {
                 ReplicaId(0),
                 Carrier::Network(network),
                 GatedTasks::on_current_runtime(),
-                carriage,
+                transport,
             )),
             sent,
         )

@@ -15,13 +15,13 @@ use crate::types::Raft;
 /// A learner that lags by at most this many entries has caught up.
 const CAUGHT_UP_ENTRIES: u64 = 1_000;
 /// The timeout for a learner to catch up. It is short, because the operator may have asked for other members meanwhile.
-const LEARNING: Duration = Duration::from_millis(500);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 /// The timeout for taking a snapshot, and for purging the log that it covers.
-const COMPACTING: Duration = Duration::from_secs(120);
+const COMPACTION_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The executor of changes for one replica, from its start to its crash.
 #[derive(Clone)]
-pub(crate) struct Changes {
+pub(crate) struct ChangeExecutor {
     raft: Raft,
     application: Application,
     log: LogStore,
@@ -30,10 +30,10 @@ pub(crate) struct Changes {
     keeps_learners: bool,
 }
 
-impl Changes {
+impl ChangeExecutor {
     pub(crate) fn new(raft: Raft, application: Application, log: LogStore, settings: &Settings) -> Self {
         let turns = Arc::new([Semaphore::new(1), Semaphore::new(1)]);
-        Changes {
+        ChangeExecutor {
             raft,
             application,
             log,
@@ -89,7 +89,7 @@ impl Changes {
                 self.raft.add_learner(new, (), false).await.ok()?;
             }
             // While the log is short, the library's own wait would consider a learner without any entries caught up.
-            let waiting = self.raft.wait(Some(LEARNING));
+            let waiting = self.raft.wait(Some(CATCH_UP_TIMEOUT));
             let caught_up = waiting.metrics(
                 |now| {
                     let matched = now.replication.as_ref().and_then(|all| *all.get(&new)?);
@@ -114,7 +114,7 @@ impl Changes {
     async fn compact(&self) -> Option<()> {
         let _turn = self.turns[1].try_acquire().ok()?;
         let applied = self.raft.data_metrics().borrow_watched().last_applied;
-        let waiting = self.raft.wait(Some(COMPACTING));
+        let waiting = self.raft.wait(Some(COMPACTION_TIMEOUT));
         self.log.compact_soon();
         self.raft.trigger().snapshot().await.ok()?;
         let taken =

@@ -15,19 +15,19 @@ use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 
 use crate::reads::Reads;
-use crate::replica::{Life, Node, Origin, offer_to};
+use crate::replica::{Incarnation, Node, ReplicaContext, offer_to};
 use crate::types::Rpc;
 
 /// A cluster whose replicas run on the current runtime.
 pub(crate) struct OpenraftCluster {
     nodes: Arc<Vec<Arc<Node>>>,
-    origin: Origin,
+    context: ReplicaContext,
     storage: StorageSpec,
     client: Arc<SharedClient>,
     client_task: JoinHandle<()>,
     /// Whether the other replicas run in other processes. Only their coordinator then knows which of them are up.
-    is_apart: bool,
-    lives: Mutex<Vec<Option<Life>>>,
+    is_multi_process: bool,
+    incarnations: Mutex<Vec<Option<Incarnation>>>,
 }
 
 impl OpenraftCluster {
@@ -38,23 +38,23 @@ impl OpenraftCluster {
         let network: Network<Rpc> = Network::open(&spec.network, inboxes, counters, spec.seed).await?;
         let (client, client_task) =
             SharedClient::start(spec.replicas, ClientRule::Leader, None, offer_to(nodes.clone()));
-        let carriage = crate::carriage(spec.timing, &spec.settings, spec.network.link.bandwidth);
+        let transport = crate::transport_config(spec.timing, &spec.settings, spec.network.link.bandwidth);
         let cluster = OpenraftCluster {
             nodes,
-            origin: Origin {
+            context: ReplicaContext {
                 config: Arc::new(config),
-                carriage,
+                transport,
                 network,
                 client: client.clone(),
                 group_commit: spec.settings.get(&StorageSpec::GROUP_COMMIT) != 0.0,
                 settings: spec.settings.clone(),
-                reads: Reads::of(&spec.settings),
+                reads: Reads::from_settings(&spec.settings),
             },
             storage: spec.storage.clone(),
             client,
             client_task,
-            is_apart: !ReplicaId::all(spec.replicas).all(Seat::is_here),
-            lives: Mutex::default(),
+            is_multi_process: !ReplicaId::all(spec.replicas).all(Seat::is_here),
+            incarnations: Mutex::default(),
         };
         match cluster.start_all().await {
             Ok(()) => Ok(cluster),
@@ -66,15 +66,15 @@ impl OpenraftCluster {
     }
 
     async fn start_all(&self) -> Result<(), LaunchError> {
-        let mut lives = self.lives.lock().await;
+        let mut incarnations = self.incarnations.lock().await;
         for id in ReplicaId::all(self.nodes.len()) {
-            let life = if Seat::is_here(id) { Some(self.start(id).await?) } else { None };
-            lives.push(life);
+            let incarnation = if Seat::is_here(id) { Some(self.start(id).await?) } else { None };
+            incarnations.push(incarnation);
         }
         // Only a new cluster is initialised with its members, because existing logs already contain them. The replica
         // that is initialised becomes the first leader.
-        match lives.first() {
-            Some(Some(first)) if lives.iter().flatten().all(|life| life.new) => {
+        match incarnations.first() {
+            Some(Some(first)) if incarnations.iter().flatten().all(|incarnation| incarnation.new) => {
                 let members: BTreeMap<u64, ()> = (0..self.nodes.len() as u64).map(|id| (id, ())).collect();
                 let initialized = first.raft.initialize(members).await;
                 initialized.map_err(|error| LaunchError::Library(error.to_string()))
@@ -83,15 +83,15 @@ impl OpenraftCluster {
         }
     }
 
-    async fn start(&self, id: ReplicaId) -> Result<Life, LaunchError> {
+    async fn start(&self, id: ReplicaId) -> Result<Incarnation, LaunchError> {
         let path = self.storage.log_of(id);
-        Life::start(id, &self.nodes[id.index()], &self.origin, path.as_deref()).await
+        Incarnation::start(id, &self.nodes[id.index()], &self.context, path.as_deref()).await
     }
 
     async fn crash(&self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
-        match self.lives.lock().await[id.index()].take() {
-            Some(life) => {
-                life.crash().await;
+        match self.incarnations.lock().await[id.index()].take() {
+            Some(incarnation) => {
+                incarnation.crash().await;
                 Ok(())
             }
             None => Err(FaultError::is_down(fault, id)),
@@ -102,29 +102,29 @@ impl OpenraftCluster {
         if self.storage == StorageSpec::Memory {
             return Err(FaultError::forgotten(fault));
         }
-        let mut lives = self.lives.lock().await;
+        let mut incarnations = self.incarnations.lock().await;
         if self.nodes[id.index()].live.load(Relaxed) {
             return Err(FaultError::is_running(fault, id));
         }
         // A replica that stopped on a failure still has to be cleaned up.
-        if let Some(life) = lives[id.index()].take() {
-            life.crash().await;
+        if let Some(incarnation) = incarnations[id.index()].take() {
+            incarnation.crash().await;
         }
         let started = self.start(id).await;
-        let life = started.map_err(|error| FaultError::NotApplicable { fault, why: error.to_string() })?;
-        lives[id.index()] = Some(life);
+        let incarnation = started.map_err(|error| FaultError::NotApplicable { fault, why: error.to_string() })?;
+        incarnations[id.index()] = Some(incarnation);
         Ok(())
     }
 
     /// Applies a fault to a replica, or fails if the replica is down.
-    async fn with_life(
+    async fn with_incarnation(
         &self,
         fault: Fault,
         id: ReplicaId,
-        act: impl FnOnce(&Life, Fault) -> Result<(), FaultError>,
+        act: impl FnOnce(&Incarnation, Fault) -> Result<(), FaultError>,
     ) -> Result<(), FaultError> {
-        match &self.lives.lock().await[id.index()] {
-            Some(life) => act(life, fault),
+        match &self.incarnations.lock().await[id.index()] {
+            Some(incarnation) => act(incarnation, fault),
             None => Err(FaultError::is_down(fault, id)),
         }
     }
@@ -142,19 +142,19 @@ impl Cluster for OpenraftCluster {
             Fault::Crash(id) => self.crash(fault, id).await,
             Fault::Restart(id) => self.restart(fault, id).await,
             Fault::Cut { from, to } => {
-                self.origin.network.cut(from, to);
+                self.context.network.cut(from, to);
                 Ok(())
             }
             Fault::Degrade { from, to, extra_delay, loss } => self
-                .origin
+                .context
                 .network
                 .degrade(from, to, Degradation { extra_delay, loss })
                 .map_err(|error| FaultError::no_delay_line(fault, &error)),
-            Fault::Pause(id) => self.with_life(fault, id, Life::pause).await,
-            Fault::Resume(id) => self.with_life(fault, id, Life::resume).await,
+            Fault::Pause(id) => self.with_incarnation(fault, id, Incarnation::pause).await,
+            Fault::Resume(id) => self.with_incarnation(fault, id, Incarnation::resume).await,
             Fault::Corrupt(_, behaviour) => FaultError::check_behaviour(fault, behaviour, &[]),
             Fault::Heal => {
-                self.origin.network.heal();
+                self.context.network.heal();
                 Ok(())
             }
         }
@@ -179,7 +179,7 @@ impl Cluster for OpenraftCluster {
     fn change(&self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
         change.check(
             at,
-            &Vec::from_iter(self.nodes.iter().map(|node| node.live.load(Relaxed) || self.is_apart)),
+            &Vec::from_iter(self.nodes.iter().map(|node| node.live.load(Relaxed) || self.is_multi_process)),
         )?;
         self.nodes[at.index()].change(change).ok_or(ChangeError::Down(at))
     }
@@ -207,16 +207,16 @@ impl Cluster for OpenraftCluster {
     }
 
     fn mix(&self) -> Option<Mix> {
-        self.origin.reads.mix
+        self.context.reads.mix
     }
 
     async fn stop(&self) {
         self.client_task.abort();
-        for life in self.lives.lock().await.iter_mut() {
-            if let Some(life) = life.take() {
-                life.crash().await;
+        for incarnation in self.incarnations.lock().await.iter_mut() {
+            if let Some(incarnation) = incarnation.take() {
+                incarnation.crash().await;
             }
         }
-        self.origin.network.close();
+        self.context.network.close();
     }
 }

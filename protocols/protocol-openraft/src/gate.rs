@@ -20,7 +20,7 @@ use rand_gossip::rngs::{StdRng, SysRng};
 use tokio::runtime::Handle;
 
 /// The interval within which the library batches its log's progress reports.
-const SHORTEST_SLEEP: Duration = Duration::from_micros(1);
+const MIN_SLEEP: Duration = Duration::from_micros(1);
 
 tokio::task_local! {
     static GATE: Arc<Gate>;
@@ -61,14 +61,14 @@ impl Gate {
         mut future: BoxFuture<'a, T>,
     ) -> impl Future<Output = T> + use<'a, T> {
         let gate = self.clone();
-        let gated = std::future::poll_fn(move |context| match gate.pass(context) {
+        let gated = std::future::poll_fn(move |context| match gate.poll_open(context) {
             Poll::Ready(()) => future.as_mut().poll(context),
             Poll::Pending => Poll::Pending,
         });
         GATE.scope(self.clone(), gated)
     }
 
-    fn pass(&self, context: &Context<'_>) -> Poll<()> {
+    fn poll_open(&self, context: &Context<'_>) -> Poll<()> {
         if !self.is_closed() {
             return Poll::Ready(());
         }
@@ -141,7 +141,7 @@ impl AsyncRuntime for GatedRuntime {
         // Tokio rounds a sleep up to the next millisecond. Real work takes longer than a microsecond, so the library
         // rarely asks for such a short sleep. Simulated work takes no time, so every other flush would be delayed by
         // the rounding.
-        if is_virtual_time() && deadline <= Self::Instant::now() + SHORTEST_SLEEP {
+        if is_virtual_time() && deadline <= Self::Instant::now() + MIN_SLEEP {
             return TokioRuntime::sleep_until(deadline - Duration::from_millis(2));
         }
         TokioRuntime::sleep_until(deadline)

@@ -16,12 +16,12 @@ use protocol_tokio::Library;
 use tokio::sync::mpsc;
 
 use crate::Openraft;
-use crate::changes::Changes;
+use crate::changes::ChangeExecutor;
 use crate::gate::GatedTasks;
 use crate::log_store::{LogStore, Record};
-use crate::network::{Carriage, Carrier, Endpoint, Links};
+use crate::network::{TransportConfig, Carrier, Endpoint, Links};
 use crate::reads::Reads;
-use crate::replica::{LOOK_AFTER, failure_of, has_lost_its_quorum};
+use crate::replica::{MONITOR_INTERVAL, stop_reason, has_lost_its_quorum};
 use crate::responder::{RequestTicket, Responder};
 use crate::state_machine::StateMachine;
 use crate::types::{Proposal, Raft, Rpc, TypeConfig};
@@ -35,7 +35,7 @@ pub(crate) struct Hosted {
     log: LogStore,
     commands: mpsc::UnboundedSender<Vec<Command>>,
     reads: Reads,
-    changes: Changes,
+    changes: ChangeExecutor,
     server: WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
     data: WatchReceiverOf<TypeConfig, RaftDataMetrics<TypeConfig>>,
 }
@@ -43,7 +43,7 @@ pub(crate) struct Hosted {
 /// The settings of all replicas.
 struct Setup {
     config: Arc<Config>,
-    carriage: Carriage,
+    transport: TransportConfig,
     settings: Settings,
     is_durable: bool,
 }
@@ -51,10 +51,10 @@ struct Setup {
 pub(crate) fn replicas(
     spec: &ClusterSpec,
     config: Config,
-    carriage: Carriage,
+    transport: TransportConfig,
 ) -> Result<Replicas, LaunchError> {
     let (descriptor, settings) = (Openraft.descriptor(), spec.settings.clone());
-    let setup = Arc::new(Setup { config: Arc::new(config), carriage, settings, is_durable: spec.durable });
+    let setup = Arc::new(Setup { config: Arc::new(config), transport, settings, is_durable: spec.durable });
     protocol_tokio::replicas(&descriptor, spec, DriverOptions::of(&descriptor), move |port, boot| {
         Hosted::start(port, boot, setup.clone())
     })
@@ -68,16 +68,16 @@ impl Hosted {
         // If the first replica crashed before the membership was durable, it has not requested votes yet and can start
         // over.
         let founds_cluster = id == ReplicaId(0) && log.is_pristine();
-        let machine = StateMachine::new(application.clone(), log.clone()).slowed(&setup.settings);
+        let machine = StateMachine::new(application.clone(), log.clone()).with_apply_delay(&setup.settings);
         let (carrier, tasks) = (Carrier::Host(port.clone()), GatedTasks::on_current_runtime());
-        let endpoint = Arc::new(Endpoint::new(id, carrier, tasks, setup.carriage.clone()));
+        let endpoint = Arc::new(Endpoint::new(id, carrier, tasks, setup.transport.clone()));
         let (config, links) = (setup.config.clone(), Links(endpoint.clone()));
         let built = Raft::build(id.0.into(), config, links, log.clone(), machine.on_host(port.clone())).await;
         let raft = built.map_err(|error| LaunchError::Library(error.to_string()))?;
         endpoint.serve_with(raft.clone());
         raft.run();
 
-        let changes = Changes::new(raft.clone(), application, log.clone(), &setup.settings);
+        let changes = ChangeExecutor::new(raft.clone(), application, log.clone(), &setup.settings);
         changes.compact_every(StorageSpec::compaction_bytes(&setup.settings), &endpoint.tasks);
         let (commands, queue) = mpsc::unbounded_channel();
         let lease = Duration::from_millis(setup.config.election_timeout_max);
@@ -89,7 +89,7 @@ impl Hosted {
             // This is refused only if another leader was elected first.
             endpoint.spawn(async move { drop(raft.initialize(members).await) });
         }
-        let (server, data, reads) = (raft.server_metrics(), raft.data_metrics(), Reads::of(&setup.settings));
+        let (server, data, reads) = (raft.server_metrics(), raft.data_metrics(), Reads::from_settings(&setup.settings));
         Ok(Hosted { port, raft, endpoint, log, commands, reads, changes, server, data })
     }
 }
@@ -110,7 +110,7 @@ impl Library for Hosted {
     }
 
     fn read(&mut self, mut reads: Vec<Command>) -> Vec<Command> {
-        let apart = reads.extract_if(.., |read| self.reads.is_apart(read.id()));
+        let apart = reads.extract_if(.., |read| self.reads.bypasses_log(read.id()));
         let tickets = Vec::from_iter(apart.map(|read| ticket(&self.port, read.id())));
         if !tickets.is_empty() {
             self.endpoint.spawn(self.reads.answer(self.raft.clone(), tickets));
@@ -125,7 +125,7 @@ impl Library for Hosted {
     /// Fills in the inner state. The library's metrics are stale while it waits for its log, so only the log is shown
     /// then.
     fn show_state(&self, state: &mut InnerState) {
-        let last = self.log.show(state);
+        let last = self.log.fill_state(state);
         let (server, data) = (self.server.borrow_watched(), self.data.borrow_watched());
         if data.last_log != last || server.vote.leader_id.term != state.term {
             state.is_leader = false;
@@ -160,7 +160,7 @@ async fn write_all(raft: Raft, port: Port, mut queue: mpsc::UnboundedReceiver<Ve
         // Tokio would make the task yield after 128 writes, and so limit the library's batches.
         tokio::task::unconstrained(async {
             for command in commands {
-                let responder = Responder::of(ticket(&port, command.id()));
+                let responder = Responder::from_ticket(ticket(&port, command.id()));
                 // It fails only when the library has stopped, and then the responder rejects the command.
                 raft.client_write_ff(Proposal(command), Some(responder)).await.ok();
             }
@@ -185,8 +185,8 @@ async fn report_views(raft: Raft, port: Port, log: LogStore, lease: Duration) {
         tokio::select! {
             biased;
             changed = metrics.changed() => if changed.is_err() { break },
-            () = tokio::time::sleep(LOOK_AFTER), if leads => {}
+            () = tokio::time::sleep(MONITOR_INTERVAL), if leads => {}
         }
     }
-    assert!(log.is_closed(), "openraft stopped by itself: {}", failure_of(&raft));
+    assert!(log.is_closed(), "openraft stopped by itself: {}", stop_reason(&raft));
 }

@@ -37,7 +37,7 @@ use protocol_core::{
     SimulationSpec, Situation, StorageSpec, Timing, Tunable, check_size,
 };
 
-use network::Carriage;
+use network::TransportConfig;
 
 pub use environment::{Environment, RealTime};
 pub use gate::GatedRuntime;
@@ -78,10 +78,10 @@ const CHECK_QUORUM: Tunable = Tunable::flag("check_quorum_flag", true)
 /// Requires a heartbeat within every lease. Followers grant a leader a lease of half the longest election timeout.
 const LEASE: Constraint = Constraint {
     says: "heartbeat_ms < election_min_ms / 2",
-    broken: |Situation { timing, .. }| lease_is_broken(*timing),
+    broken: |Situation { timing, .. }| lease_violation(*timing),
 };
 
-fn lease_is_broken(Timing { heartbeat, election_min, .. }: Timing) -> Option<String> {
+fn lease_violation(Timing { heartbeat, election_min, .. }: Timing) -> Option<String> {
     (heartbeat >= election_min / 2).then(|| {
         format!(
             "heartbeat = {heartbeat:?} has to be shorter than half the shortest election time-out, \
@@ -168,14 +168,14 @@ impl Protocol for Openraft {
         let slowest = links().map(|link| link.delay).max().unwrap_or_default();
         let config = configure(spec.timing, &spec.settings, slowest)?;
         let bandwidth = links().filter_map(|link| link.bandwidth).min_by(f64::total_cmp);
-        let carriage = carriage(spec.timing, &spec.settings, bandwidth);
-        hosted::replicas(&spec.into(), config, carriage)?.simulate(spec)
+        let transport = transport_config(spec.timing, &spec.settings, bandwidth);
+        hosted::replicas(&spec.into(), config, transport)?.simulate(spec)
     }
 
     // Unlike this function, `launch` and `simulate` know the links and check the timing against them.
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         let config = configure(spec.timing, &spec.settings, Duration::ZERO)?;
-        hosted::replicas(&spec, config, carriage(spec.timing, &spec.settings, None))
+        hosted::replicas(&spec, config, transport_config(spec.timing, &spec.settings, None))
     }
 }
 
@@ -185,10 +185,10 @@ pub fn config(spec: &LaunchSpec) -> Result<Config, LaunchError> {
 }
 
 /// Returns the transport settings for the library's RPCs. `bandwidth` is that of the slowest link, in bytes per second.
-fn carriage(timing: Timing, settings: &Settings, bandwidth: Option<f64>) -> Carriage {
-    Carriage {
+fn transport_config(timing: Timing, settings: &Settings, bandwidth: Option<f64>) -> TransportConfig {
+    TransportConfig {
         // This is much longer than a healthy response takes, and shorter than any follower's election timeout.
-        patience: timing.election_min / 2,
+        response_timeout: timing.election_min / 2,
         pause: timing.heartbeat,
         window: settings.get(&WINDOW_REQUESTS) as u64,
         bandwidth,
@@ -222,7 +222,7 @@ fn configure(timing: Timing, settings: &Settings, one_way: Duration) -> Result<C
              heartbeat, as of `Timing::for_delay`"
         )));
     }
-    if let Some(broken) = lease_is_broken(timing) {
+    if let Some(broken) = lease_violation(timing) {
         return Err(LaunchError::Settings(broken));
     }
     if election_min >= election_max {

@@ -23,7 +23,7 @@ use tokio::sync::{Notify, oneshot};
 use crate::disk::Disk;
 use crate::environment::{Environment, RealTime};
 use crate::hosted::Port;
-use crate::marks::Marks;
+use crate::marks::EntryTimes;
 use crate::types::{Entry, LogId, SnapshotMeta, TypeConfig, Vote, decode, encode, entries_len, serde_len};
 
 /// A snapshot in the form in which it is stored and sent.
@@ -66,7 +66,7 @@ pub struct LogStore<E: Environment = RealTime> {
     id: u64,
     log: Arc<Mutex<Log>>,
     /// The times at which the entries that this replica appended as leader became durable.
-    flushed: Arc<Marks>,
+    flushed: Arc<EntryTimes>,
     environment: PhantomData<E>,
 }
 
@@ -75,7 +75,7 @@ struct Log {
     entries: VecDeque<Entry>,
     /// The number of entries at the front that are purged but not yet freed. Each append frees a few, because freeing
     /// thousands at once would make the adapter stall the replica.
-    doomed: usize,
+    purged_len: usize,
     purged: Option<LogId>,
     vote: Option<Vote>,
     snapshot: Option<SavedSnapshot>,
@@ -90,7 +90,7 @@ struct Log {
 impl LogStore {
     /// Creates a log that loses everything in a crash. `counters` count the writes that a durable log would have made.
     pub fn in_memory(id: ReplicaId, counters: Arc<CounterCell>) -> Self {
-        LogStore::of(id, Log { disk: Disk::Memory(counters), ..Log::default() })
+        LogStore::from_log(id, Log { disk: Disk::Memory(counters), ..Log::default() })
     }
 
     /// Opens or creates the write-ahead log at `path`, and recovers its content.
@@ -122,10 +122,10 @@ impl LogStore {
     fn recovered(id: ReplicaId, disk: Disk, records: Vec<Record>) -> io::Result<Self> {
         let mut log = Log { disk, ..Log::default() };
         records.into_iter().try_for_each(|record| log.replay(record))?;
-        Ok(LogStore::of(id, log))
+        Ok(LogStore::from_log(id, log))
     }
 
-    fn of(id: ReplicaId, log: Log) -> Self {
+    fn from_log(id: ReplicaId, log: Log) -> Self {
         let log = Arc::new(Mutex::new(log));
         LogStore { id: id.0.into(), log, flushed: Arc::default(), environment: PhantomData }
     }
@@ -146,7 +146,7 @@ impl<E: Environment> LogStore<E> {
     }
 
     /// Returns the times at which entries became durable, or `None` if the log is not on disk.
-    pub(crate) fn flushed(&self) -> Option<Arc<Marks>> {
+    pub(crate) fn flushed(&self) -> Option<Arc<EntryTimes>> {
         self.log().disk.is_durable().then(|| self.flushed.clone())
     }
 
@@ -180,7 +180,7 @@ impl<E: Environment> LogStore<E> {
     /// Returns whether the on-disk log needs a snapshot for a rewrite, or `None` once the log is closed.
     pub(crate) fn needs_snapshot(&self) -> Option<bool> {
         let log = self.log();
-        log.disk.is_durable().then(|| log.is_due())
+        log.disk.is_durable().then(|| log.is_rewrite_due())
     }
 
     pub(crate) fn snapshot(&self) -> Option<SavedSnapshot> {
@@ -188,11 +188,11 @@ impl<E: Environment> LogStore<E> {
     }
 
     /// Sets the term and the log of an inner state, and returns the last entry.
-    pub(crate) fn show(&self, state: &mut InnerState) -> Option<LogId> {
+    pub(crate) fn fill_state(&self, state: &mut InnerState) -> Option<LogId> {
         let log = self.log();
         let (first, next) = (log.first_index(), log.next_index());
         let id_at = |index: u64| match (first..next).contains(&index) {
-            true => Some(log.entries[log.doomed + (index - first) as usize].log_id),
+            true => Some(log.entries[log.purged_len + (index - first) as usize].log_id),
             false => log.purged.filter(|purged| purged.index == index),
         };
         // A snapshot from the leader is saved before the log that it replaces is purged.
@@ -217,7 +217,7 @@ impl<E: Environment> LogStore<E> {
                 return Ok(());
             }
             log.snapshot = Some(snapshot.clone());
-            if built_here && log.is_due() {
+            if built_here && log.is_rewrite_due() {
                 log.rewrite(snapshot.meta.last_log_id);
             } else {
                 log.disk.append(|| Record::Snapshot(snapshot));
@@ -261,14 +261,14 @@ impl<E: Environment> Debug for LogStore<E> {
 impl Log {
     /// Returns the index of the first retained entry, or of the next entry if there is none.
     fn first_index(&self) -> u64 {
-        match self.entries.get(self.doomed) {
+        match self.entries.get(self.purged_len) {
             Some(first) => first.log_id.index,
             None => self.purged.map_or(0, |purged| purged.index + 1),
         }
     }
 
     fn next_index(&self) -> u64 {
-        self.first_index() + (self.entries.len() - self.doomed) as u64
+        self.first_index() + (self.entries.len() - self.purged_len) as u64
     }
 
     /// Returns the positions in `entries` of the entries whose index is in the range.
@@ -284,18 +284,18 @@ impl Log {
             Bound::Unbounded => u64::MAX,
         };
         let (first, next) = (self.first_index(), self.next_index());
-        let position = |index: u64| self.doomed + (index.clamp(first, next) - first) as usize;
+        let position = |index: u64| self.purged_len + (index.clamp(first, next) - first) as usize;
         position(start)..position(end).max(position(start))
     }
 
     fn truncate_after(&mut self, last: Option<LogId>) {
         let kept = last.map_or(0, |last| last.index + 1).saturating_sub(self.first_index());
-        self.entries.truncate(self.doomed + kept as usize);
+        self.entries.truncate(self.purged_len + kept as usize);
     }
 
     fn purge(&mut self, upto: LogId) {
         let purged = (upto.index + 1).saturating_sub(self.first_index()) as usize;
-        self.doomed = self.entries.len().min(self.doomed + purged);
+        self.purged_len = self.entries.len().min(self.purged_len + purged);
         self.purged = self.purged.max(Some(upto));
     }
 
@@ -306,13 +306,13 @@ impl Log {
         self.entries.extend(entries);
         if let Some(first) = self.entries.get(known).map(|entry| entry.log_id.index)
             && first != next
-            && known > self.doomed
+            && known > self.purged_len
         {
             return Err((next - 1, first));
         }
-        let freed = self.doomed.min(2 * (self.entries.len() - known));
+        let freed = self.purged_len.min(2 * (self.entries.len() - known));
         self.entries.drain(..freed);
-        self.doomed -= freed;
+        self.purged_len -= freed;
         Ok(known - freed..self.entries.len())
     }
 
@@ -332,13 +332,13 @@ impl Log {
         Ok(())
     }
 
-    fn is_due(&self) -> bool {
+    fn is_rewrite_due(&self) -> bool {
         self.appended_bytes >= self.compaction_bytes
     }
 
     fn grew(&mut self, bytes: usize) {
         self.appended_bytes += bytes;
-        if self.is_due() {
+        if self.is_rewrite_due() {
             self.wake_watcher();
         }
     }
@@ -386,7 +386,7 @@ impl<E: Environment> RaftLogStorage<TypeConfig<E>> for LogStore<E> {
 
     async fn get_log_state(&mut self) -> Result<LogState<TypeConfig<E>>, io::Error> {
         let log = self.log();
-        let last = log.entries.range(log.doomed..).next_back().map(|entry| entry.log_id);
+        let last = log.entries.range(log.purged_len..).next_back().map(|entry| entry.log_id);
         Ok(LogState { last_purged_log_id: log.purged, last_log_id: last.or(log.purged) })
     }
 

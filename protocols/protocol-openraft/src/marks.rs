@@ -14,21 +14,21 @@ use crate::types::LogId;
 
 /// The maximum number of marks. It is reached when nothing looks them up, for example while nothing is committed. The
 /// oldest mark is dropped first, and its entries then get the time of the next mark.
-const KEPT_MARKS: usize = 16_384;
+const MAX_MARKS: usize = 16_384;
 
 /// Timestamps, each with the last entry that had passed by then. The entries of one leader pass in the order of their
 /// ids.
 #[derive(Debug, Default)]
-pub(crate) struct Marks(Mutex<VecDeque<(LogId, Instant)>>);
+pub(crate) struct EntryTimes(Mutex<VecDeque<(LogId, Instant)>>);
 
-impl Marks {
+impl EntryTimes {
     /// Records that all entries up to `last` have passed now. Does nothing if they had passed before.
     pub(crate) fn passed(&self, last: LogId) {
         let mut marks = locked(&self.0);
         if marks.back().is_some_and(|&(known, _)| known >= last) {
             return;
         }
-        if marks.len() >= KEPT_MARKS {
+        if marks.len() >= MAX_MARKS {
             marks.pop_front();
         }
         #[expect(clippy::disallowed_methods, reason = "the adapter measures real time")]
@@ -62,7 +62,7 @@ mod tests {
 
     #[test]
     fn entry_gets_the_time_of_the_first_covering_mark() {
-        let marks = Marks::default();
+        let marks = EntryTimes::default();
         assert_eq!(marks.time_of(log_id(1, 1)), None);
         marks.passed(log_id(1, 3));
         let first = marks.time_of(log_id(1, 1)).unwrap();
@@ -84,9 +84,9 @@ mod tests {
 
     #[test]
     fn number_of_marks_is_bounded() {
-        let marks = Marks::default();
-        (0..2 * KEPT_MARKS as u64).for_each(|index| marks.passed(log_id(1, index)));
-        assert_eq!(locked(&marks.0).len(), KEPT_MARKS);
-        assert!(marks.time_of(log_id(1, 2 * KEPT_MARKS as u64 - 1)).is_some());
+        let marks = EntryTimes::default();
+        (0..2 * MAX_MARKS as u64).for_each(|index| marks.passed(log_id(1, index)));
+        assert_eq!(locked(&marks.0).len(), MAX_MARKS);
+        assert!(marks.time_of(log_id(1, 2 * MAX_MARKS as u64 - 1)).is_some());
     }
 }

@@ -26,7 +26,7 @@ use tokio::sync::{mpsc, oneshot};
 use crate::append_stream::{Incoming, Outgoing, Reply};
 use crate::gate::{GatedRuntime, GatedTasks};
 use crate::hosted::Port;
-use crate::marks::Marks;
+use crate::marks::EntryTimes;
 use crate::types::{Answer, Question, Raft, Rpc, Snapshot, TypeConfig};
 
 /// The lowest assumed rate at which a follower saves a snapshot. The follower responds only after saving it.
@@ -36,9 +36,9 @@ pub(crate) type CallError = RPCError<TypeConfig>;
 
 /// The transport settings for the library's RPCs, which all replicas share.
 #[derive(Clone, Debug)]
-pub(crate) struct Carriage {
+pub(crate) struct TransportConfig {
     /// The timeout for a response in a replication stream.
-    pub(crate) patience: Duration,
+    pub(crate) response_timeout: Duration,
     /// The delay before the library retries an unreachable replica.
     pub(crate) pause: Duration,
     /// The maximum number of unanswered requests in a replication stream.
@@ -60,14 +60,14 @@ pub(crate) enum Carrier {
 pub(crate) struct Endpoint {
     pub(crate) id: ReplicaId,
     carrier: Carrier,
-    pub(crate) carriage: Carriage,
+    pub(crate) transport: TransportConfig,
     pub(crate) tasks: GatedTasks,
     /// Whether incoming messages are queued, because the replica is paused or has yet to handle its backlog.
     waits: AtomicBool,
     backlog: Mutex<VecDeque<(ReplicaId, Rpc)>>,
     raft: OnceLock<Raft>,
     /// The times at which entries were first sent to any peer.
-    pub(crate) sent: Arc<Marks>,
+    pub(crate) sent: Arc<EntryTimes>,
     open: AtomicBool,
     asked: Mutex<BTreeMap<u64, oneshot::Sender<Answer>>>,
     outgoing: Mutex<BTreeMap<u64, mpsc::UnboundedSender<Reply>>>,
@@ -76,11 +76,11 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Creates an endpoint. The replica is attached later with `serve_with`.
-    pub(crate) fn new(id: ReplicaId, carrier: Carrier, tasks: GatedTasks, carriage: Carriage) -> Self {
+    pub(crate) fn new(id: ReplicaId, carrier: Carrier, tasks: GatedTasks, transport: TransportConfig) -> Self {
         Endpoint {
             id,
             carrier,
-            carriage,
+            transport,
             tasks,
             waits: AtomicBool::new(false),
             backlog: Mutex::default(),
@@ -128,7 +128,7 @@ impl Endpoint {
     }
 
     pub(crate) fn next_number(&self) -> u64 {
-        self.carriage.numbers.fetch_add(1, Relaxed)
+        self.transport.numbers.fetch_add(1, Relaxed)
     }
 
     /// Accepts an incoming message. Called on the network's tasks and threads.
@@ -148,7 +148,7 @@ impl Endpoint {
         // call.
         match message {
             Rpc::Append { stream, sequence, request } => {
-                self.take_append(from, stream, sequence, request);
+                self.handle_append(from, stream, sequence, request);
             }
             Rpc::Appended { stream, sequence, result } => {
                 self.pass_to_stream(stream, Reply::Result(sequence, result));
@@ -172,7 +172,7 @@ impl Endpoint {
         }
     }
 
-    fn take_append(
+    fn handle_append(
         self: &Arc<Self>,
         from: ReplicaId,
         stream: u64,
@@ -283,12 +283,12 @@ pub(crate) struct Link {
 }
 
 impl Link {
-    /// Sends a request, and waits at most `patience` for the response.
+    /// Sends a request, and waits at most `response_timeout` for the response.
     async fn ask<T>(
         &self,
         question: Question,
         action: RPCTypes,
-        patience: Duration,
+        response_timeout: Duration,
         expected: impl FnOnce(Answer) -> Option<T>,
     ) -> Result<T, CallError> {
         let endpoint = &self.endpoint;
@@ -296,27 +296,27 @@ impl Link {
         let (asker, answer) = oneshot::channel();
         locked(&endpoint.asked).insert(number, asker);
         // The library may drop this future, so a guard removes the pending call.
-        let _forget = Forget { endpoint, number };
+        let _forget = PendingCallGuard { endpoint, number };
         endpoint.send(self.to, Rpc::Ask { number, question });
-        match GatedRuntime::timeout(patience, answer).await {
+        match GatedRuntime::timeout(response_timeout, answer).await {
             Ok(Ok(answer)) => expected(answer)
                 .ok_or_else(|| NetworkError::from_string("an answer to another question").into()),
             Ok(Err(_)) => Err(NetworkError::from_string("the replica crashed").into()),
-            Err(_) => Err(timed_out(endpoint.id, self.to, action, patience).into()),
+            Err(_) => Err(timed_out(endpoint.id, self.to, action, response_timeout).into()),
         }
     }
 
     async fn heartbeat(
         &self,
         request: AppendEntriesRequest<TypeConfig>,
-        patience: Duration,
+        response_timeout: Duration,
     ) -> Result<StreamAppendResult<TypeConfig>, CallError> {
         let known = request.prev_log_id;
         let expected = |answer| match answer {
             Answer::Heartbeat(response) => Some(response.into_stream_result(known, known)),
             _ => None,
         };
-        self.ask(Question::Heartbeat(request), RPCTypes::AppendEntries, patience, expected).await
+        self.ask(Question::Heartbeat(request), RPCTypes::AppendEntries, response_timeout, expected).await
     }
 }
 
@@ -329,12 +329,12 @@ pub(crate) fn timed_out(
     Timeout { action, id: u64::from(from.0), target: u64::from(to.0), timeout }
 }
 
-struct Forget<'a> {
+struct PendingCallGuard<'a> {
     endpoint: &'a Endpoint,
     number: u64,
 }
 
-impl Drop for Forget<'_> {
+impl Drop for PendingCallGuard<'_> {
     fn drop(&mut self) {
         locked(&self.endpoint.asked).remove(&self.number);
     }
@@ -383,7 +383,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, CallError> {
         // The library's hard timeout is the shortest election timeout, within which the voter must also flush its vote.
-        self.ask(Question::Vote(request), RPCTypes::Vote, option.hard_ttl(), vote_in).await
+        self.ask(Question::Vote(request), RPCTypes::Vote, option.hard_ttl(), vote_response).await
     }
 
     async fn pre_vote(
@@ -391,7 +391,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
         request: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, CallError> {
-        self.ask(Question::PreVote(request), RPCTypes::Vote, option.hard_ttl(), vote_in).await
+        self.ask(Question::PreVote(request), RPCTypes::Vote, option.hard_ttl(), vote_response).await
     }
 
     async fn full_snapshot(
@@ -403,7 +403,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let Snapshot { meta, snapshot: state } = snapshot;
         // Allow twice the transfer time, because replication uses the same link.
-        let transfer = match self.endpoint.carriage.bandwidth {
+        let transfer = match self.endpoint.transport.bandwidth {
             Some(rate) => Duration::from_secs_f64(2.0 * state.len() as f64 / rate),
             None => Duration::ZERO,
         };
@@ -413,13 +413,13 @@ impl RaftNetworkV2<TypeConfig> for Link {
         };
         let saving = Duration::from_secs(state.len() as u64 / SLOW_DISK_BYTES_PER_S);
         let question = Question::Snapshot { vote, meta, state };
-        let patience = option.soft_ttl() + transfer + saving;
+        let response_timeout = option.soft_ttl() + transfer + saving;
         let sending = async {
             // Probe first, because the library sends snapshots even to a follower that is down, and expects the
             // transport to fail quickly.
-            self.ask(Question::Connect, RPCTypes::InstallSnapshot, self.endpoint.carriage.patience, Some)
+            self.ask(Question::Connect, RPCTypes::InstallSnapshot, self.endpoint.transport.response_timeout, Some)
                 .await?;
-            self.ask(question, RPCTypes::InstallSnapshot, patience, expected).await
+            self.ask(question, RPCTypes::InstallSnapshot, response_timeout, expected).await
         };
         tokio::select! {
             biased;
@@ -442,11 +442,11 @@ impl RaftNetworkV2<TypeConfig> for Link {
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        Some(Backoff::new(std::iter::repeat(self.endpoint.carriage.pause)))
+        Some(Backoff::new(std::iter::repeat(self.endpoint.transport.pause)))
     }
 }
 
-fn vote_in(answer: Answer) -> Option<VoteResponse<TypeConfig>> {
+fn vote_response(answer: Answer) -> Option<VoteResponse<TypeConfig>> {
     match answer {
         Answer::Vote(response) => Some(response),
         _ => None,

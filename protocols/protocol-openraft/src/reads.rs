@@ -12,7 +12,7 @@ use crate::types::Raft;
 
 /// The timeout for a read that waits for a slow state machine, in addition to twice the state machine's delay. The
 /// library wakes every waiting read at each step, so reads that their clients have already retried must not pile up.
-const PATIENCE: Duration = Duration::from_secs(1);
+const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The configuration for answering reads.
 #[derive(Clone, Debug)]
@@ -22,17 +22,17 @@ pub(crate) struct Reads {
     /// The library's read policy, or `None` if reads go through the log.
     policy: Option<ReadPolicy>,
     /// The timeout of a read, or `None` if the state machine is not slowed down.
-    patience: Option<Duration>,
+    timeout: Option<Duration>,
 }
 
 impl Reads {
-    pub(crate) fn of(settings: &Settings) -> Self {
+    pub(crate) fn from_settings(settings: &Settings) -> Self {
         let is_set = |flag| settings.get(flag) != 0.0;
         let by_leader =
             if is_set(&Operation::LEASE_READS) { ReadPolicy::LeaseRead } else { ReadPolicy::ReadIndex };
         let delay = Duration::from_secs_f64(settings.get(&Application::DELAY) / 1e3);
         Reads {
-            patience: (!delay.is_zero()).then(|| PATIENCE + 2 * delay),
+            timeout: (!delay.is_zero()).then(|| READ_TIMEOUT + 2 * delay),
             mix: Mix::of_log(settings),
             policy: Some(by_leader).filter(|_| !is_set(&Operation::LOG_READS)),
         }
@@ -44,7 +44,7 @@ impl Reads {
     }
 
     /// Returns whether a command is a read that needs no log entry.
-    pub(crate) fn is_apart(&self, id: CommandId) -> bool {
+    pub(crate) fn bypasses_log(&self, id: CommandId) -> bool {
         self.policy.is_some() && self.mix.is_some_and(|mix| mix.is_read(id))
     }
 
@@ -55,7 +55,7 @@ impl Reads {
         raft: Raft,
         reads: Vec<RequestTicket>,
     ) -> impl Future<Output = ()> + Send + use<> {
-        let (policy, patience) = (self.policy.clone().unwrap_or(ReadPolicy::ReadIndex), self.patience);
+        let (policy, timeout) = (self.policy.clone().unwrap_or(ReadPolicy::ReadIndex), self.timeout);
         async move {
             let linearizer = match raft.get_read_linearizer(policy).await {
                 Ok(linearizer) => linearizer,
@@ -71,7 +71,7 @@ impl Reads {
                 }
             };
             // If the library has stopped or the wait times out, dropping the tickets returns the reads to the client.
-            if let Ok(Ok(_)) = linearizer.try_await_ready(&raft, patience).await {
+            if let Ok(Ok(_)) = linearizer.try_await_ready(&raft, timeout).await {
                 reads.into_iter().for_each(Ticket::read);
             }
         }

@@ -16,19 +16,19 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio::time::MissedTickBehavior;
 
-use crate::changes::Changes;
+use crate::changes::ChangeExecutor;
 use crate::gate::GatedTasks;
 use crate::log_store::LogStore;
-use crate::network::{Carriage, Carrier, Endpoint, Links};
+use crate::network::{TransportConfig, Carrier, Endpoint, Links};
 use crate::reads::Reads;
-use crate::responder::Waiting;
+use crate::responder::PendingRequests;
 use crate::state_machine::StateMachine;
 use crate::types::{Raft, Rpc, TypeConfig};
 
 /// The maximum number of requests that are accepted at once.
-const TAKE_UP: usize = 1024;
+const MAX_ACCEPT_BATCH: usize = 1024;
 /// The interval between checks for expired requests, and for a leader's loss of its quorum.
-pub(crate) const LOOK_AFTER: Duration = Duration::from_millis(50);
+pub(crate) const MONITOR_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The externally visible state of one replica, which persists across restarts.
 #[derive(Default)]
@@ -40,7 +40,7 @@ pub(crate) struct Node {
     requests: Mutex<Option<mpsc::UnboundedSender<Request>>>,
     endpoint: Mutex<Option<Arc<Endpoint>>>,
     raft: Mutex<Option<Raft>>,
-    changes: Mutex<Option<Changes>>,
+    changes: Mutex<Option<ChangeExecutor>>,
     application: Mutex<Application>,
     failure: Mutex<Option<String>>,
 }
@@ -101,7 +101,7 @@ impl Node {
     }
 
     /// Marks the replica as down, and disconnects it from clients and peers.
-    fn shut(&self) {
+    fn mark_down(&self) {
         self.live.store(false, Relaxed);
         *locked(&self.requests) = None;
         *locked(&self.raft) = None;
@@ -118,9 +118,9 @@ pub(crate) fn offer_to(nodes: Arc<Vec<Arc<Node>>>) -> Box<Offer> {
 }
 
 /// The shared configuration and resources with which every replica is started.
-pub(crate) struct Origin {
+pub(crate) struct ReplicaContext {
     pub(crate) config: Arc<Config>,
-    pub(crate) carriage: Carriage,
+    pub(crate) transport: TransportConfig,
     pub(crate) network: Network<Rpc>,
     pub(crate) client: Arc<SharedClient>,
     /// Whether logs use group commit.
@@ -130,44 +130,44 @@ pub(crate) struct Origin {
 }
 
 /// A running replica, from its start to its crash.
-pub(crate) struct Life {
+pub(crate) struct Incarnation {
     pub(crate) raft: Raft,
     /// Whether the log was empty at the start, as it is before a cluster's first launch.
     pub(crate) new: bool,
     log: LogStore,
     node: Arc<Node>,
     endpoint: Arc<Endpoint>,
-    waiting: Arc<Waiting>,
-    take_up: JoinHandle<()>,
-    look_after: JoinHandle<()>,
+    waiting: Arc<PendingRequests>,
+    submit_requests: JoinHandle<()>,
+    monitor: JoinHandle<()>,
 }
 
-impl Life {
+impl Incarnation {
     /// Starts a replica from its log at `path`, or with an in-memory log if there is no path.
     pub(crate) async fn start(
         id: ReplicaId,
         node: &Arc<Node>,
-        origin: &Origin,
+        context: &ReplicaContext,
         path: Option<&Path>,
-    ) -> Result<Life, LaunchError> {
+    ) -> Result<Incarnation, LaunchError> {
         let log = match path {
             None => LogStore::in_memory(id, node.counters.clone()),
             Some(path) => LogStore::open_on(&node.disk, id, node.counters.clone(), path)
                 .map_err(|source| LaunchError::Storage { path: path.to_path_buf(), source })?,
         };
-        log.commit_in_groups(origin.group_commit);
+        log.commit_in_groups(context.group_commit);
         let new = log.is_pristine();
-        let application = origin.reads.application();
-        let machine = StateMachine::new(application.clone(), log.clone()).slowed(&origin.settings);
+        let application = context.reads.application();
+        let machine = StateMachine::new(application.clone(), log.clone()).with_apply_delay(&context.settings);
         let tasks = GatedTasks::on_current_runtime();
         let endpoint = Arc::new(Endpoint::new(
             id,
-            Carrier::Network(origin.network.clone()),
+            Carrier::Network(context.network.clone()),
             tasks,
-            origin.carriage.clone(),
+            context.transport.clone(),
         ));
         let links = Links(endpoint.clone());
-        let (config, logged) = (origin.config.clone(), log.clone());
+        let (config, logged) = (context.config.clone(), log.clone());
         let built = endpoint.tasks.gate.guard(Box::pin(async {
             let raft = Raft::build(u64::from(id.0), config, links, logged, machine).await?;
             endpoint.serve_with(raft.clone());
@@ -176,16 +176,16 @@ impl Life {
         }));
         let raft = built.await.map_err(|error| LaunchError::Library(error.to_string()))?;
 
-        let waiting = Arc::new(Waiting::new(
+        let waiting = Arc::new(PendingRequests::new(
             id,
-            origin.client.clone(),
+            context.client.clone(),
             application.clone(),
             endpoint.sent.clone(),
             log.flushed(),
         ));
         let (sender, requests) = mpsc::unbounded_channel();
-        let changes = Changes::new(raft.clone(), application.clone(), log.clone(), &origin.settings);
-        changes.compact_every(StorageSpec::compaction_bytes(&origin.settings), &endpoint.tasks);
+        let changes = ChangeExecutor::new(raft.clone(), application.clone(), log.clone(), &context.settings);
+        changes.compact_every(StorageSpec::compaction_bytes(&context.settings), &endpoint.tasks);
         *locked(&node.changes) = Some(changes);
         *locked(&node.application) = application;
         *locked(&node.failure) = None;
@@ -194,24 +194,24 @@ impl Life {
         *locked(&node.requests) = Some(sender);
         node.starts.fetch_add(1, Relaxed);
         node.live.store(true, Relaxed);
-        let lease = Duration::from_millis(origin.config.election_timeout_max);
-        let look_after = LookAfter {
+        let lease = Duration::from_millis(context.config.election_timeout_max);
+        let monitor = Monitor {
             id,
             node: node.clone(),
             raft: raft.clone(),
             waiting: waiting.clone(),
-            client: origin.client.clone(),
+            client: context.client.clone(),
             lease,
         };
-        Ok(Life {
-            take_up: tokio::spawn(endpoint.tasks.gate.guard(Box::pin(take_up(
+        Ok(Incarnation {
+            submit_requests: tokio::spawn(endpoint.tasks.gate.guard(Box::pin(submit_requests(
                 raft.clone(),
                 waiting.clone(),
-                origin.reads.clone(),
+                context.reads.clone(),
                 endpoint.clone(),
                 requests,
             )))),
-            look_after: tokio::spawn(endpoint.tasks.gate.guard(Box::pin(look_after.run()))),
+            monitor: tokio::spawn(endpoint.tasks.gate.guard(Box::pin(monitor.run()))),
             endpoint,
             node: node.clone(),
             raft,
@@ -237,39 +237,39 @@ impl Life {
 
     /// Stops the replica as a crash does: its memory is lost, and its log keeps all writes that it was given.
     pub(crate) async fn crash(self) {
-        self.look_after.abort();
-        self.look_after.await.ok();
-        self.node.shut();
+        self.monitor.abort();
+        self.monitor.await.ok();
+        self.node.mark_down();
         // Close the log first, so that nothing is acknowledged during the shutdown.
         self.log.close();
         // A paused replica must run in order to shut down. Nothing that it does has an effect any more.
         self.endpoint.tasks.gate.open();
         self.raft.shutdown().await.ok();
         // This task ends once it has submitted the queued requests, which the stopped library returns to the client.
-        self.take_up.await.ok();
-        self.waiting.hand_back_all(None);
+        self.submit_requests.await.ok();
+        self.waiting.reject_all(None);
     }
 }
 
 /// Passes requests on to the library, in batches of all that are queued.
-async fn take_up(
+async fn submit_requests(
     raft: Raft,
-    waiting: Arc<Waiting>,
+    waiting: Arc<PendingRequests>,
     reads: Reads,
     endpoint: Arc<Endpoint>,
     mut queue: mpsc::UnboundedReceiver<Request>,
 ) {
-    let mut requests = Vec::with_capacity(TAKE_UP);
-    let mut proposals = Vec::with_capacity(TAKE_UP);
-    while queue.recv_many(&mut requests, TAKE_UP).await > 0 {
+    let mut requests = Vec::with_capacity(MAX_ACCEPT_BATCH);
+    let mut proposals = Vec::with_capacity(MAX_ACCEPT_BATCH);
+    while queue.recv_many(&mut requests, MAX_ACCEPT_BATCH).await > 0 {
         if reads.mix.is_some() {
-            let apart = requests.extract_if(.., |request| reads.is_apart(request.command.id()));
-            let tickets = waiting.take_up_reads(apart);
+            let apart = requests.extract_if(.., |request| reads.bypasses_log(request.command.id()));
+            let tickets = waiting.register_reads(apart);
             if !tickets.is_empty() {
                 endpoint.tasks.spawn(reads.answer(raft.clone(), tickets));
             }
         }
-        waiting.take_up(&mut requests, &mut proposals);
+        waiting.register(&mut requests, &mut proposals);
         // Tokio would make the task yield after 128 writes, and so limit the library's batches.
         tokio::task::unconstrained(async {
             for (proposal, responder) in proposals.drain(..) {
@@ -282,20 +282,20 @@ async fn take_up(
 }
 
 /// The monitor of one running replica, which handles the tasks that the library leaves to the application.
-struct LookAfter {
+struct Monitor {
     id: ReplicaId,
     node: Arc<Node>,
     raft: Raft,
-    waiting: Arc<Waiting>,
+    waiting: Arc<PendingRequests>,
     client: Arc<SharedClient>,
     /// The time without a quorum's acknowledgement after which a leader cannot commit.
     lease: Duration,
 }
 
-impl LookAfter {
+impl Monitor {
     async fn run(self) {
         let mut metrics = self.raft.server_metrics();
-        let mut interval = tokio::time::interval(LOOK_AFTER);
+        let mut interval = tokio::time::interval(MONITOR_INTERVAL);
         interval.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut leads = false;
         loop {
@@ -312,12 +312,12 @@ impl LookAfter {
                 _ = interval.tick() => {
                     self.waiting.expire();
                     if leads && has_lost_its_quorum(&self.raft, self.lease) {
-                        self.waiting.hand_back_all(None);
+                        self.waiting.reject_all(None);
                     }
                 }
             }
         }
-        self.stopped_by_itself();
+        self.handle_failure();
     }
 
     fn leadership_changed(&self, leads: bool, leader: Option<u64>) {
@@ -325,14 +325,14 @@ impl LookAfter {
             self.client.leader_is(self.id);
         } else {
             // This replica may never learn the outcome of its proposals, which the next leader decides.
-            self.waiting.hand_back_all(leader.map(|leader| ReplicaId(leader as u32)));
+            self.waiting.reject_all(leader.map(|leader| ReplicaId(leader as u32)));
         }
     }
 
-    fn stopped_by_itself(&self) {
-        self.node.shut();
-        *locked(&self.node.failure) = Some(failure_of(&self.raft));
-        self.waiting.hand_back_all(None);
+    fn handle_failure(&self) {
+        self.node.mark_down();
+        *locked(&self.node.failure) = Some(stop_reason(&self.raft));
+        self.waiting.reject_all(None);
     }
 }
 
@@ -345,7 +345,7 @@ pub(crate) fn has_lost_its_quorum(raft: &Raft, lease: Duration) -> bool {
 }
 
 /// Returns the reason why the library has stopped. It stops by itself when its log or the application fails.
-pub(crate) fn failure_of(raft: &Raft) -> String {
+pub(crate) fn stop_reason(raft: &Raft) -> String {
     match &raft.metrics().borrow_watched().running_state {
         Err(Fatal::Stopped) | Ok(()) => "the library stopped".to_string(),
         Err(fatal) => fatal.to_string(),

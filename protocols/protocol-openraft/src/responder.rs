@@ -19,29 +19,29 @@ use protocol_core::{
 
 use crate::environment::{Environment, RealTime, Ticket};
 use crate::hosted::Port;
-use crate::marks::Marks;
+use crate::marks::EntryTimes;
 use crate::types::{LogId, Proposal, TypeConfig};
 
 /// The pending requests of one running replica.
-pub(crate) struct Waiting {
+pub(crate) struct PendingRequests {
     id: ReplicaId,
     client: Arc<SharedClient>,
     application: Application,
     /// The times at which entries were first sent to any peer.
-    sent: Arc<Marks>,
+    sent: Arc<EntryTimes>,
     /// The times at which entries became durable in the replica's own log, if that log is on disk.
-    flushed: Option<Arc<Marks>>,
-    table: Mutex<Table>,
+    flushed: Option<Arc<EntryTimes>>,
+    table: Mutex<RequestTable>,
 }
 
 #[derive(Default)]
-struct Table {
-    places: Vec<Place>,
+struct RequestTable {
+    slots: Vec<TableSlot>,
     vacant: Vec<u32>,
 }
 
 #[derive(Default)]
-struct Place {
+struct TableSlot {
     /// The number of requests that have used this slot, by which a stale key is detected.
     generation: u32,
     waiter: Option<Waiter>,
@@ -58,19 +58,19 @@ struct Key {
     generation: u32,
 }
 
-impl Waiting {
+impl PendingRequests {
     pub(crate) fn new(
         id: ReplicaId,
         client: Arc<SharedClient>,
         application: Application,
-        sent: Arc<Marks>,
-        flushed: Option<Arc<Marks>>,
+        sent: Arc<EntryTimes>,
+        flushed: Option<Arc<EntryTimes>>,
     ) -> Self {
-        Waiting { id, client, application, sent, flushed, table: Mutex::default() }
+        PendingRequests { id, client, application, sent, flushed, table: Mutex::default() }
     }
 
     /// Registers the requests, and appends a proposal with its responder to `proposals` for each.
-    pub(crate) fn take_up<'a>(
+    pub(crate) fn register<'a>(
         self: &'a Arc<Self>,
         requests: &'a mut Vec<Request>,
         proposals: &mut Vec<(Proposal, WriteResponder)>,
@@ -81,12 +81,12 @@ impl Waiting {
             let proposal = Proposal(request.command.clone());
             let key = table.insert(Waiter { request, taken_up });
             let ticket = self.ticket(key);
-            proposals.push((proposal, Responder::of(ticket)));
+            proposals.push((proposal, Responder::from_ticket(ticket)));
         }
     }
 
     /// Registers reads that need no log entry, and returns their tickets.
-    pub(crate) fn take_up_reads(
+    pub(crate) fn register_reads(
         self: &Arc<Self>,
         reads: impl Iterator<Item = Request>,
     ) -> Vec<RequestTicket> {
@@ -97,11 +97,11 @@ impl Waiting {
     }
 
     fn ticket(self: &Arc<Self>, key: Key) -> RequestTicket {
-        RequestTicket::Waiting(WaitingTicket { waiting: self.clone(), key: Some(key), committed: None })
+        RequestTicket::Waiting(PendingTicket { waiting: self.clone(), key: Some(key), committed: None })
     }
 
     /// Returns all pending requests to the client, which retries them on another replica.
-    pub(crate) fn hand_back_all(&self, leader: Option<ReplicaId>) {
+    pub(crate) fn reject_all(&self, leader: Option<ReplicaId>) {
         for waiter in self.remove_where(|_| true) {
             self.client.refused(self.id, waiter.request, leader);
         }
@@ -133,31 +133,31 @@ impl Waiting {
     fn remove_where(&self, wanted: impl Fn(&Waiter) -> bool) -> Vec<Waiter> {
         let mut table = self.table();
         let keys: Vec<Key> = (0..)
-            .zip(&table.places)
+            .zip(&table.slots)
             .filter(|(_, place)| place.waiter.as_ref().is_some_and(&wanted))
             .map(|(index, place)| Key { place: index, generation: place.generation })
             .collect();
         keys.into_iter().filter_map(|key| table.remove(key)).collect()
     }
 
-    fn table(&self) -> MutexGuard<'_, Table> {
+    fn table(&self) -> MutexGuard<'_, RequestTable> {
         locked(&self.table)
     }
 }
 
-impl Table {
+impl RequestTable {
     fn insert(&mut self, waiter: Waiter) -> Key {
         let index = self.vacant.pop().unwrap_or_else(|| {
-            self.places.push(Place::default());
-            self.places.len() as u32 - 1
+            self.slots.push(TableSlot::default());
+            self.slots.len() as u32 - 1
         });
-        let place = &mut self.places[index as usize];
+        let place = &mut self.slots[index as usize];
         place.waiter = Some(waiter);
         Key { place: index, generation: place.generation }
     }
 
     fn remove(&mut self, key: Key) -> Option<Waiter> {
-        let place = &mut self.places[key.place as usize];
+        let place = &mut self.slots[key.place as usize];
         if place.generation != key.generation {
             return None;
         }
@@ -179,7 +179,7 @@ pub struct Responder<T, E: Environment = RealTime> {
 }
 
 impl<E: Environment> WriteResponder<E> {
-    pub(crate) fn of(ticket: E::Ticket) -> Self {
+    pub(crate) fn from_ticket(ticket: E::Ticket) -> Self {
         Responder { ticket, complete: Ticket::complete }
     }
 }
@@ -208,7 +208,7 @@ impl<T, E: Environment> std::fmt::Debug for Responder<T, E> {
 #[expect(private_interfaces, reason = "other crates can't name this type")]
 pub enum RequestTicket {
     /// A request of the real-time cluster.
-    Waiting(WaitingTicket),
+    Waiting(PendingTicket),
     /// A command on the tokio host. It becomes `None` once the command is answered.
     Hosted(Option<(Port, CommandId)>),
 }
@@ -266,13 +266,13 @@ impl Drop for RequestTicket {
 }
 
 /// The key of a request in the table of pending requests.
-pub(crate) struct WaitingTicket {
-    waiting: Arc<Waiting>,
+pub(crate) struct PendingTicket {
+    waiting: Arc<PendingRequests>,
     key: Option<Key>,
     committed: Option<Instant>,
 }
 
-impl WaitingTicket {
+impl PendingTicket {
     fn answer(&mut self, written: &ClientWriteResponse<TypeConfig>) {
         let Some(waiter) = self.claim() else { return };
         let applied = written.data.time.unwrap_or_else(Instant::now);
@@ -328,30 +328,30 @@ mod tests {
         }
     }
 
-    struct Bench {
-        waiting: Arc<Waiting>,
+    struct Fixture {
+        waiting: Arc<PendingRequests>,
         answers: Arc<Record>,
         outcomes: mpsc::UnboundedReceiver<Outcome>,
         offers: mpsc::UnboundedReceiver<(ReplicaId, Request)>,
     }
 
-    impl Bench {
+    impl Fixture {
         fn new() -> Self {
             let (offered, offers) = mpsc::unbounded_channel();
             let offer = move |to, request| offered.send((to, request)).map_err(|error| error.0.1);
             let (client, _) = SharedClient::start(3, ClientRule::Leader, None, Box::new(offer));
             let (sender, outcomes) = mpsc::unbounded_channel();
             let waiting =
-                Arc::new(Waiting::new(ReplicaId(0), client, Application::default(), Arc::default(), None));
-            Bench { waiting, answers: Arc::new(Record(sender)), outcomes, offers }
+                Arc::new(PendingRequests::new(ReplicaId(0), client, Application::default(), Arc::default(), None));
+            Fixture { waiting, answers: Arc::new(Record(sender)), outcomes, offers }
         }
 
-        fn take_up(&self, id: u64, patience: Duration) -> WriteResponder {
+        fn register(&self, id: u64, response_timeout: Duration) -> WriteResponder {
             let (id, sent) = (CommandId(id), Instant::now());
             let reply = Reply::new(id, self.answers.clone());
-            let request = Request::new(Command::new(id, b""), sent, sent + patience, reply);
+            let request = Request::new(Command::new(id, b""), sent, sent + response_timeout, reply);
             let mut proposals = Vec::new();
-            self.waiting.take_up(&mut vec![request], &mut proposals);
+            self.waiting.register(&mut vec![request], &mut proposals);
             proposals.remove(0).1
         }
     }
@@ -369,12 +369,12 @@ mod tests {
 
     #[tokio::test]
     async fn results_reach_their_request_and_stale_ones_are_ignored() {
-        let mut bench = Bench::new();
-        let late = bench.take_up(7, Duration::ZERO);
+        let mut bench = Fixture::new();
+        let late = bench.register(7, Duration::ZERO);
         bench.waiting.expire();
         assert_eq!(bench.outcomes.recv().await, Some((CommandId(7), Err(SubmitError::TimedOut))));
         // This request reuses the slot of request 7.
-        let mut current = bench.take_up(8, LONG);
+        let mut current = bench.register(8, LONG);
         late.on_complete(written(1));
         assert!(bench.outcomes.try_recv().is_err());
         current.on_commit(log_id(2));
@@ -385,11 +385,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_request_without_a_result_goes_back_to_the_client() {
-        let mut bench = Bench::new();
-        drop(bench.take_up(1, LONG));
+        let mut bench = Fixture::new();
+        drop(bench.register(1, LONG));
         assert_eq!(bench.offers.recv().await.unwrap().1.command.id(), CommandId(1));
-        let handed_back = bench.take_up(2, LONG);
-        bench.waiting.hand_back_all(Some(ReplicaId(2)));
+        let handed_back = bench.register(2, LONG);
+        bench.waiting.reject_all(Some(ReplicaId(2)));
         let (to, request) = bench.offers.recv().await.unwrap();
         assert_eq!((to, request.command.id()), (ReplicaId(2), CommandId(2)));
         drop(handed_back);

@@ -36,7 +36,7 @@ impl<E: Environment> StateMachine<E> {
     }
 
     /// Adds the delay that the settings specify.
-    pub(crate) fn slowed(self, settings: &Settings) -> Self {
+    pub(crate) fn with_apply_delay(self, settings: &Settings) -> Self {
         StateMachine { delay: Duration::from_secs_f64(settings.get(&Application::DELAY) / 1e3), ..self }
     }
 

@@ -243,7 +243,7 @@ impl Wire for Rpc {
         match self {
             Rpc::Append { stream, sequence, request } => {
                 let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;
-                TAG + varint_len(*stream)
+                TAG_BYTES + varint_len(*stream)
                     + varint_len(*sequence)
                     + vote_len(vote)
                     + option_len(prev_log_id.as_ref())
@@ -256,7 +256,7 @@ impl Wire for Rpc {
 }
 
 /// The encoded size of an enum's tag, of a flag, and of an `Option`'s tag.
-const TAG: usize = 1;
+const TAG_BYTES: usize = 1;
 
 /// Writes a value in postcard's encoding.
 pub(crate) fn encode<T: Serialize>(value: &T, buffer: &mut Vec<u8>) {
@@ -292,7 +292,7 @@ fn entry_len(entry: &Entry) -> usize {
         }
         EntryPayload::Membership(membership) => serde_len(membership),
     };
-    log_id_len(&entry.log_id) + TAG + payload
+    log_id_len(&entry.log_id) + TAG_BYTES + payload
 }
 
 fn log_id_len(id: &LogId) -> usize {
@@ -300,12 +300,12 @@ fn log_id_len(id: &LogId) -> usize {
 }
 
 fn option_len(id: Option<&LogId>) -> usize {
-    TAG + id.map_or(0, log_id_len)
+    TAG_BYTES + id.map_or(0, log_id_len)
 }
 
 fn vote_len(vote: &Vote) -> usize {
     // The library writes the node that was voted for as an optional value.
-    varint_len(vote.leader_id.term) + TAG + varint_len(vote.leader_id.voted_for) + TAG
+    varint_len(vote.leader_id.term) + TAG_BYTES + varint_len(vote.leader_id.voted_for) + TAG_BYTES
 }
 
 /// Returns the encoded size of an integer: seven bits per byte, and at least one byte.
@@ -338,7 +338,7 @@ mod tests {
     }
 
     /// Asserts that a message survives a round trip, and that `encoded_len` is correct.
-    fn travels(message: Rpc) {
+    fn assert_round_trip(message: Rpc) {
         let mut buffer = Vec::new();
         message.encode(&mut buffer);
         assert_eq!(buffer.len(), message.encoded_len(), "{message:?}");
@@ -358,18 +358,18 @@ mod tests {
                 entries: entries(number, &[0, 112, 119, 120, 20_000]),
                 leader_commit: (shift % 3 == 0).then(|| log_id(number, number)),
             };
-            travels(Rpc::Append { stream: number, sequence: number - 1, request: request.clone() });
-            travels(Rpc::Ask { number, question: Question::Heartbeat(request) });
-            travels(Rpc::Appended { stream: number, sequence: 0, result: Ok(Some(log_id(3, number))) });
+            assert_round_trip(Rpc::Append { stream: number, sequence: number - 1, request: request.clone() });
+            assert_round_trip(Rpc::Ask { number, question: Question::Heartbeat(request) });
+            assert_round_trip(Rpc::Appended { stream: number, sequence: 0, result: Ok(Some(log_id(3, number))) });
         }
         let refused = Err(StreamAppendError::HigherVote(Vote::new(4, 2)));
-        travels(Rpc::Appended { stream: 1, sequence: 9, result: refused });
+        assert_round_trip(Rpc::Appended { stream: 1, sequence: 9, result: refused });
         let snapshot = Question::Snapshot {
             vote: Vote::new_committed(1, 0),
             meta: SnapshotMeta { last_log_id: Some(log_id(1, 5)), ..SnapshotMeta::default() },
             state: Bytes::from(vec![1; 3000]),
         };
-        travels(Rpc::Ask { number: 1, question: snapshot });
+        assert_round_trip(Rpc::Ask { number: 1, question: snapshot });
     }
 
     #[test]

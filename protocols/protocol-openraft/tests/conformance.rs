@@ -16,7 +16,7 @@ protocol_conformance::crash_tolerant_log!(
 );
 
 /// A timing that allows no election after the first, however busy the machine is.
-const PATIENT: Timing = Timing {
+const NO_ELECTIONS: Timing = Timing {
     heartbeat: Duration::from_millis(50),
     election_min: Duration::from_secs(10),
     election_max: Duration::from_secs(20),
@@ -32,7 +32,7 @@ fn short_log() -> Settings {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_commit_on_several_threads() {
-    let spec = LaunchSpec { timing: PATIENT, network: NetworkSpec::tcp(), ..spec(&Openraft) };
+    let spec = LaunchSpec { timing: NO_ELECTIONS, network: NetworkSpec::tcp(), ..spec(&Openraft) };
     let bench = Bench::launch(&Openraft, spec).await;
     bench.commit(2_000).await;
     bench.agree(3).await;
@@ -59,7 +59,7 @@ async fn invalid_timings_are_refused() {
 
 #[tokio::test]
 async fn an_idle_cluster_sends_heartbeats_and_nothing_else() {
-    let bench = Bench::launch(&Openraft, LaunchSpec { timing: PATIENT, ..spec(&Openraft) }).await;
+    let bench = Bench::launch(&Openraft, LaunchSpec { timing: NO_ELECTIONS, ..spec(&Openraft) }).await;
     bench.commit(10).await;
     bench.agree(3).await;
     let total = |kind| bench.cluster.observe().total().of(kind).messages;

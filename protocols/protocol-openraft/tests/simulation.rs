@@ -12,33 +12,33 @@ use protocol_openraft::Openraft;
 
 const SECOND: u64 = 1_000_000_000;
 
-fn rest(simulation: &mut dyn Simulation, seconds: u64) {
+fn run_for(simulation: &mut dyn Simulation, seconds: u64) {
     let now = simulation.now().0;
     simulation.run_until(Time(now + seconds * SECOND));
 }
 
 /// Returns a cluster that has elected a leader, and has a very long heartbeat interval.
-fn quiet(replicas: usize) -> Box<dyn Simulation> {
+fn quiet_cluster(replicas: usize) -> Box<dyn Simulation> {
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(10), 1);
     spec.timing.heartbeat = Duration::from_secs(100);
     spec.timing.election_min = Duration::from_secs(1_000);
     spec.timing.election_max = Duration::from_secs(2_000);
     let mut simulation = Openraft.simulate(&spec).unwrap();
     closed_loop(&mut *simulation, 0..10);
-    rest(&mut *simulation, 1);
+    run_for(&mut *simulation, 1);
     simulation
 }
 
 #[test]
 fn a_commit_costs_one_round_trip_and_two_messages_per_follower_and_round() {
     for replicas in [3, 5] {
-        let mut simulation = quiet(replicas);
+        let mut simulation = quiet_cluster(replicas);
         let before = simulation.observe().total();
         let latencies: Vec<u64> = (10..110)
             .flat_map(|id| {
                 let latency = closed_loop(&mut *simulation, id..id + 1);
                 // Followers learn of the commit before the next command.
-                rest(&mut *simulation, 1);
+                run_for(&mut *simulation, 1);
                 latency
             })
             .collect();
@@ -51,11 +51,11 @@ fn a_commit_costs_one_round_trip_and_two_messages_per_follower_and_round() {
 
 #[test]
 fn a_batch_costs_as_many_messages_as_one_command() {
-    let mut simulation = quiet(5);
+    let mut simulation = quiet_cluster(5);
     let before = simulation.observe().total();
     let now = simulation.now();
     (10..110).for_each(|id| simulation.submit(now, command(id), NEVER));
-    rest(&mut *simulation, 1);
+    run_for(&mut *simulation, 1);
     let answers = simulation.take_answers();
     assert_eq!(answers.len(), 100);
     assert!(answers.iter().all(|answer| answer.answered.0 - answer.submitted.0 == 20_000_000));
@@ -78,7 +78,7 @@ fn a_crashed_leader_is_replaced_within_its_time_and_catches_up() {
     assert!((longest / 3..3 * longest).contains(&outage), "{outage} ns without a leader");
     simulation.inject(Fault::Restart(leader)).unwrap();
     closed_loop(&mut *simulation, 101..150);
-    rest(&mut *simulation, 5);
+    run_for(&mut *simulation, 5);
     assert_agree(&*simulation, 5, 150);
 }
 
@@ -124,7 +124,7 @@ fn only_what_a_flush_made_durable_survives_a_crash_of_all() {
     for id in ReplicaId::all(3) {
         simulation.inject(Fault::Restart(id)).unwrap();
     }
-    rest(&mut *simulation, 10);
+    run_for(&mut *simulation, 10);
     // The client has resent the lost command, and all previously acknowledged commands have survived.
     assert_eq!(simulation.take_answers().len(), 1);
     assert_agree(&*simulation, 3, 21);
@@ -177,7 +177,7 @@ fn lost_messages_delay_commands_but_lose_none() {
     }
     assert!(closed_loop(&mut *simulation, 300..320).iter().all(|&latency| latency >= 12_000_000));
     simulation.inject(Fault::Heal).unwrap();
-    rest(&mut *simulation, 30);
+    run_for(&mut *simulation, 30);
     assert_agree(&*simulation, 3, 320);
 }
 
@@ -195,13 +195,13 @@ fn a_follower_far_behind_is_given_a_snapshot() {
     simulation.inject(Fault::Crash(other)).unwrap();
     closed_loop(&mut *simulation, 10..300);
     simulation.inject(Fault::Restart(other)).unwrap();
-    rest(&mut *simulation, 10);
+    run_for(&mut *simulation, 10);
     assert_agree(&*simulation, 3, 300);
     assert!(simulation.observe().total().of(MessageKind::StateTransfer).messages > 0);
     // After this restart, the entries that the snapshot covers are not in the follower's log.
     simulation.inject(Fault::Crash(other)).unwrap();
     simulation.inject(Fault::Restart(other)).unwrap();
-    rest(&mut *simulation, 10);
+    run_for(&mut *simulation, 10);
     assert_agree(&*simulation, 3, 300);
 }
 
@@ -213,7 +213,7 @@ fn a_limit_on_events_stops_time() {
     let (events, now) = (simulation.events(), simulation.now());
     assert!(events > 0);
     simulation.limit_events(events + 5);
-    rest(&mut *simulation, 100);
+    run_for(&mut *simulation, 100);
     assert_eq!(simulation.events(), events + 5);
     assert!(simulation.now().0 < now.0 + 100 * SECOND);
 }

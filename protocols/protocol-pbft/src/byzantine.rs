@@ -12,13 +12,13 @@ use crate::messages::{Body, PbftMessage, Vote};
 use crate::replica::PbftReplica;
 
 /// The bytes whose digest refers to a batch or state that never existed.
-const MADE_UP: &[u8] = b"made up";
+const FAKE_CONTENT: &[u8] = b"made up";
 /// The number of sequence numbers for which a forged view change makes claims.
-const FALSE_CLAIMS: u64 = 4;
+const FORGED_CLAIMS: u64 = 4;
 
 impl PbftReplica {
     /// Returns `body` as an authenticated replacement for `message`, for the same receiver.
-    fn instead_of(&self, message: &PbftMessage, body: Body) -> Option<PbftMessage> {
+    fn authenticate_replacement(&self, message: &PbftMessage, body: Body) -> Option<PbftMessage> {
         let proof = match (&message.proof, self.options.authentication) {
             _ if body.proves_itself() => Proof::Inside,
             (Proof::Tag(tag), Authentication::Mac) => {
@@ -36,25 +36,25 @@ impl PbftReplica {
     }
 
     /// Returns the vote for the conflicting batch, which half of the peers received instead of the real one.
-    fn other_vote(&self, vote: &Vote) -> Vote {
+    fn conflicting_vote(&self, vote: &Vote) -> Vote {
         let content = self.log.get(vote.seq).and_then(|slot| slot.content(&vote.digest));
-        Vote { digest: content.map_or(Digest::of(MADE_UP), |content| twin(&content.batch).digest()), ..*vote }
+        Vote { digest: content.map_or(Digest::of(FAKE_CONTENT), |content| conflicting_batch(&content.batch).digest()), ..*vote }
     }
 
     /// Forges a view change that omits the prepared batches, or claims other batches in their place.
-    fn other_past(&self, change: &ViewChange) -> ViewChange {
-        let made_up = |seq| Seen { seq, view: change.view - 1, digest: Digest::of(MADE_UP) };
+    fn forge_view_change(&self, change: &ViewChange) -> ViewChange {
+        let made_up = |seq| Seen { seq, view: change.view - 1, digest: Digest::of(FAKE_CONTENT) };
         let low = change.low();
         // Alternates between claiming that nothing was prepared and claiming batches that no other replica knows.
         let silent = (change.view / self.replicas as u64).is_multiple_of(2);
-        let claims: Vec<Seen> = (low + 1..=low + FALSE_CLAIMS).filter(|_| !silent).map(made_up).collect();
+        let claims: Vec<Seen> = (low + 1..=low + FORGED_CLAIMS).filter(|_| !silent).map(made_up).collect();
         let forged = ViewChange { prepared: claims.clone(), preprepared: claims, ..change.clone() };
         forged.signed(&self.keys)
     }
 }
 
 /// Returns a conflicting batch: the requests in reverse order, or an empty batch if there is only one request.
-fn twin(batch: &Batch) -> Batch {
+fn conflicting_batch(batch: &Batch) -> Batch {
     let mut entries: Vec<_> = batch.entries().collect();
     entries.reverse();
     if entries.len() == 1 {
@@ -67,15 +67,15 @@ impl Corruptible for PbftReplica {
     fn contradict(&self, message: &PbftMessage) -> Option<PbftMessage> {
         let body = match &message.body {
             Body::PrePrepare { view, seq, batch } => {
-                Body::PrePrepare { view: *view, seq: *seq, batch: twin(batch) }
+                Body::PrePrepare { view: *view, seq: *seq, batch: conflicting_batch(batch) }
             }
-            Body::Prepare(vote) => Body::Prepare(self.other_vote(vote)),
-            Body::Commit(vote) => Body::Commit(self.other_vote(vote)),
+            Body::Prepare(vote) => Body::Prepare(self.conflicting_vote(vote)),
+            Body::Commit(vote) => Body::Commit(self.conflicting_vote(vote)),
             Body::Committed { seq, .. } => Body::Committed { seq: *seq, digest: Batch::null().digest() },
             Body::Checkpoint(vote) => {
-                Body::Checkpoint(CheckpointVote::new(vote.seq, Digest::of(MADE_UP), &self.keys))
+                Body::Checkpoint(CheckpointVote::new(vote.seq, Digest::of(FAKE_CONTENT), &self.keys))
             }
-            Body::ViewChange(change) => Body::ViewChange(Arc::new(self.other_past(change))),
+            Body::ViewChange(change) => Body::ViewChange(Arc::new(self.forge_view_change(change))),
             Body::NewView(new_view) if new_view.changes.len() > self.quorums.certificate() => {
                 let changes = new_view.changes[1..].to_vec();
                 Body::NewView(Arc::new(NewView { changes, ..(**new_view).clone() }.signed(&self.keys)))
@@ -96,7 +96,7 @@ impl Corruptible for PbftReplica {
             }
             _ => return None,
         };
-        self.instead_of(message, body)
+        self.authenticate_replacement(message, body)
     }
 
     fn spoil(&self, message: &PbftMessage) -> Option<PbftMessage> {
@@ -132,13 +132,13 @@ impl Corruptible for PbftReplica {
 
     fn rewrite_history(&self, message: &PbftMessage) -> Option<PbftMessage> {
         let body = match &message.body {
-            Body::ViewChange(change) => Body::ViewChange(Arc::new(self.other_past(change))),
+            Body::ViewChange(change) => Body::ViewChange(Arc::new(self.forge_view_change(change))),
             Body::NewView(new_view) => {
                 let forged = NewView { chosen: Vec::new(), ..(**new_view).clone() };
                 Body::NewView(Arc::new(forged.signed(&self.keys)))
             }
             _ => return None,
         };
-        self.instead_of(message, body)
+        self.authenticate_replacement(message, body)
     }
 }

@@ -41,15 +41,15 @@ impl CheckpointVote {
     }
 
     pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
-        buffer.number(self.seq);
+        buffer.u64(self.seq);
         buffer.digest(&self.state);
-        buffer.short(self.replica.0);
+        buffer.u32(self.replica.0);
         buffer.signature(&self.signature);
     }
 
     pub(crate) fn decode(reader: &mut Reader) -> Result<Self, WireError> {
         Ok(CheckpointVote {
-            seq: reader.number()?,
+            seq: reader.u64()?,
             state: reader.digest()?,
             replica: reader.replica()?,
             signature: reader.signature()?,
@@ -59,9 +59,9 @@ impl CheckpointVote {
 
 fn checkpoint_statement(seq: u64, state: &Digest) -> Statement {
     let mut bytes = vec![CHECKPOINT];
-    bytes.number(seq);
+    bytes.u64(seq);
     bytes.digest(state);
-    Statement::of(&bytes)
+    Statement::new(&bytes)
 }
 
 /// Proof that a checkpoint is stable: a quorum's signatures of the same state (OSDI '99 §4.3).
@@ -78,7 +78,7 @@ pub struct Certificate {
 impl Certificate {
     /// Returns whether exactly a quorum of replicas signed. The signatures are verified as one batch, so that all
     /// replicas get the same result.
-    pub(crate) fn is_proof(&self, quorums: &Quorums, keys: &Keyring) -> bool {
+    pub(crate) fn is_valid(&self, quorums: &Quorums, keys: &Keyring) -> bool {
         let ascending = self.votes.windows(2).all(|pair| pair[0].0 < pair[1].0);
         if self.votes.len() != quorums.certificate() || !ascending {
             return false;
@@ -93,11 +93,11 @@ impl Certificate {
     }
 
     pub(crate) fn encode(&self, buffer: &mut Vec<u8>) {
-        buffer.number(self.seq);
+        buffer.u64(self.seq);
         buffer.digest(&self.state);
-        buffer.short(self.votes.len() as u32);
+        buffer.u32(self.votes.len() as u32);
         for (replica, signature) in &self.votes {
-            buffer.short(replica.0);
+            buffer.u32(replica.0);
             buffer.signature(signature);
         }
     }
@@ -107,7 +107,7 @@ impl Certificate {
     }
 
     pub(crate) fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let (seq, state) = (reader.number()?, reader.digest()?);
+        let (seq, state) = (reader.u64()?, reader.digest()?);
         let votes = reader.list(68, |reader| Ok((reader.replica()?, reader.signature()?)))?;
         Ok(Certificate { seq, state, votes })
     }
@@ -167,28 +167,28 @@ impl ViewChange {
         let once = self.prepared.windows(2).all(|pair| pair[0].seq < pair[1].seq);
         let ascending = self.preprepared.windows(2).all(|pair| pair[0].seq <= pair[1].seq);
         let proved =
-            self.stable.as_ref().is_none_or(|stable| stable.seq > 0 && stable.is_proof(quorums, keys));
+            self.stable.as_ref().is_none_or(|stable| stable.seq > 0 && stable.is_valid(quorums, keys));
         once && ascending && self.prepared.iter().chain(&self.preprepared).all(within) && proved
     }
 
     fn statement(&self) -> Statement {
         let mut bytes = vec![VIEW_CHANGE];
         self.encode_content(&mut bytes);
-        Statement::of(&bytes)
+        Statement::new(&bytes)
     }
 
     fn encode_content(&self, buffer: &mut Vec<u8>) {
-        buffer.number(self.view);
-        buffer.short(self.replica.0);
+        buffer.u64(self.view);
+        buffer.u32(self.replica.0);
         buffer.push(u8::from(self.stable.is_some()));
         if let Some(stable) = &self.stable {
             stable.encode(buffer);
         }
         for set in [&self.prepared, &self.preprepared] {
-            buffer.short(set.len() as u32);
+            buffer.u32(set.len() as u32);
             for seen in set {
-                buffer.number(seen.seq);
-                buffer.number(seen.view);
+                buffer.u64(seen.seq);
+                buffer.u64(seen.view);
                 buffer.digest(&seen.digest);
             }
         }
@@ -205,14 +205,14 @@ impl ViewChange {
     }
 
     pub(crate) fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let (view, replica) = (reader.number()?, reader.replica()?);
+        let (view, replica) = (reader.u64()?, reader.replica()?);
         let stable = match reader.byte()? {
             0 => None,
             1 => Some(Arc::new(Certificate::decode(reader)?)),
             other => return Err(reader.malformed(format!("{other} is not a flag"))),
         };
         let seen = |reader: &mut Reader| {
-            Ok(Seen { seq: reader.number()?, view: reader.number()?, digest: reader.digest()? })
+            Ok(Seen { seq: reader.u64()?, view: reader.u64()?, digest: reader.digest()? })
         };
         let (prepared, preprepared) = (reader.list(48, seen)?, reader.list(48, seen)?);
         Ok(ViewChange { view, stable, prepared, preprepared, replica, signature: reader.signature()? })
@@ -245,16 +245,16 @@ impl NewView {
     fn statement(&self) -> Statement {
         let mut bytes = vec![NEW_VIEW];
         self.encode_content(&mut bytes);
-        Statement::of(&bytes)
+        Statement::new(&bytes)
     }
 
     fn encode_content(&self, buffer: &mut Vec<u8>) {
-        buffer.number(self.view);
-        buffer.short(self.changes.len() as u32);
+        buffer.u64(self.view);
+        buffer.u32(self.changes.len() as u32);
         self.changes.iter().for_each(|change| change.encode(buffer));
-        buffer.short(self.chosen.len() as u32);
+        buffer.u32(self.chosen.len() as u32);
         for (seq, digest) in &self.chosen {
-            buffer.number(*seq);
+            buffer.u64(*seq);
             buffer.digest(digest);
         }
     }
@@ -270,9 +270,9 @@ impl NewView {
     }
 
     pub(crate) fn decode(reader: &mut Reader) -> Result<Self, WireError> {
-        let view = reader.number()?;
+        let view = reader.u64()?;
         let changes = reader.list(80, |reader| ViewChange::decode(reader).map(Arc::new))?;
-        let chosen = reader.list(40, |reader| Ok((reader.number()?, reader.digest()?)))?;
+        let chosen = reader.list(40, |reader| Ok((reader.u64()?, reader.digest()?)))?;
         Ok(NewView { view, changes, chosen, signature: reader.signature()? })
     }
 }

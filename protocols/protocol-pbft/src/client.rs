@@ -43,7 +43,7 @@ pub(crate) fn seal(source: &KeySource, authentication: Authentication) -> Seal {
 }
 
 /// The result of verifying a request's seal.
-pub(crate) struct Opened {
+pub(crate) struct SealCheck {
     pub(crate) digest: Digest,
     pub(crate) authentic: bool,
 }
@@ -69,7 +69,7 @@ impl SealKind {
     }
 
     /// Computes the command's digest and verifies its seal. Returns `None` if it is too short to have a seal.
-    pub(crate) fn open(&self, sealed: &Command, keys: &Keyring) -> Option<Opened> {
+    pub(crate) fn open(&self, sealed: &Command, keys: &Keyring) -> Option<SealCheck> {
         let encoded = sealed.encoded();
         let end = encoded.len().checked_sub(self.bytes()).filter(|&end| end >= Command::HEADER_BYTES)?;
         let (command, seal) = encoded.split_at(end);
@@ -85,7 +85,7 @@ impl SealKind {
                 Signature::from_slice(seal).is_ok_and(|seal| keys.verify_client(&statement, &seal))
             }
         };
-        Some(Opened { digest, authentic })
+        Some(SealCheck { digest, authentic })
     }
 }
 

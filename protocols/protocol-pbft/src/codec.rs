@@ -16,15 +16,15 @@ impl Body {
         match self {
             Body::PrePrepare { view, seq, batch } => {
                 buffer.push(Self::PRE_PREPARE);
-                buffer.number(*view);
-                buffer.number(*seq);
+                buffer.u64(*view);
+                buffer.u64(*seq);
                 put_batch(batch, buffer);
             }
             Body::Prepare(vote) => put_vote(Self::PREPARE, vote, buffer),
             Body::Commit(vote) => put_vote(Self::COMMIT, vote, buffer),
             Body::Committed { seq, digest } => {
                 buffer.push(Self::COMMITTED);
-                buffer.number(*seq);
+                buffer.u64(*seq);
                 buffer.digest(digest);
             }
             Body::Checkpoint(vote) => {
@@ -41,9 +41,9 @@ impl Body {
             }
             Body::Status(status) => {
                 buffer.push(Self::STATUS);
-                buffer.number(status.view);
-                buffer.number(status.stable);
-                buffer.number(status.executed);
+                buffer.u64(status.view);
+                buffer.u64(status.stable);
+                buffer.u64(status.executed);
                 buffer.push(u8::from(status.active) | u8::from(status.stuck) << 1);
             }
             Body::Stable(certificate) => {
@@ -52,25 +52,25 @@ impl Body {
             }
             Body::Fetch { seq, digest, missing } => {
                 buffer.push(Self::FETCH);
-                buffer.number(*seq);
+                buffer.u64(*seq);
                 buffer.digest(digest);
-                buffer.short(missing.len() as u32);
-                missing.iter().for_each(|&place| buffer.short(place));
+                buffer.u32(missing.len() as u32);
+                missing.iter().for_each(|&place| buffer.u32(place));
             }
             Body::Content { seq, batch, requests } => {
                 buffer.push(Self::CONTENT);
-                buffer.number(*seq);
+                buffer.u64(*seq);
                 put_batch(batch, buffer);
-                buffer.short(requests.len() as u32);
+                buffer.u32(requests.len() as u32);
                 for (place, command) in requests {
-                    buffer.short(*place);
-                    buffer.short(command.encoded_len() as u32);
+                    buffer.u32(*place);
+                    buffer.u32(command.encoded_len() as u32);
                     command.encode(buffer);
                 }
             }
             Body::FetchState { seq } => {
                 buffer.push(Self::FETCH_STATE);
-                buffer.number(*seq);
+                buffer.u64(*seq);
             }
             Body::State { certificate, snapshot } => {
                 buffer.push(Self::STATE);
@@ -104,32 +104,32 @@ impl Body {
     fn decode(reader: &mut Reader) -> Result<Body, WireError> {
         Ok(match reader.byte()? {
             Self::PRE_PREPARE => {
-                Body::PrePrepare { view: reader.number()?, seq: reader.number()?, batch: get_batch(reader)? }
+                Body::PrePrepare { view: reader.u64()?, seq: reader.u64()?, batch: get_batch(reader)? }
             }
             Self::PREPARE => Body::Prepare(get_vote(reader)?),
             Self::COMMIT => Body::Commit(get_vote(reader)?),
-            Self::COMMITTED => Body::Committed { seq: reader.number()?, digest: reader.digest()? },
+            Self::COMMITTED => Body::Committed { seq: reader.u64()?, digest: reader.digest()? },
             Self::CHECKPOINT => Body::Checkpoint(CheckpointVote::decode(reader)?),
             Self::VIEW_CHANGE => Body::ViewChange(Arc::new(ViewChange::decode(reader)?)),
             Self::NEW_VIEW => Body::NewView(Arc::new(NewView::decode(reader)?)),
             Self::STATUS => {
-                let (view, stable, executed) = (reader.number()?, reader.number()?, reader.number()?);
+                let (view, stable, executed) = (reader.u64()?, reader.u64()?, reader.u64()?);
                 let flags = reader.byte()?;
                 let (active, stuck) = (flags & 1 != 0, flags & 2 != 0);
                 Body::Status(Status { view, active, stable, executed, stuck })
             }
             Self::STABLE => Body::Stable(Arc::new(Certificate::decode(reader)?)),
             Self::FETCH => Body::Fetch {
-                seq: reader.number()?,
+                seq: reader.u64()?,
                 digest: reader.digest()?,
-                missing: reader.list(4, Reader::short)?,
+                missing: reader.list(4, Reader::u32)?,
             },
             Self::CONTENT => {
-                let (seq, batch) = (reader.number()?, get_batch(reader)?);
-                let request = |reader: &mut Reader| Ok((reader.short()?, Command::decode(reader.block()?)?));
+                let (seq, batch) = (reader.u64()?, get_batch(reader)?);
+                let request = |reader: &mut Reader| Ok((reader.u32()?, Command::decode(reader.block()?)?));
                 Body::Content { seq, batch, requests: reader.list(8, request)? }
             }
-            Self::FETCH_STATE => Body::FetchState { seq: reader.number()? },
+            Self::FETCH_STATE => Body::FetchState { seq: reader.u64()? },
             Self::STATE => {
                 Body::State { certificate: Arc::new(Certificate::decode(reader)?), snapshot: reader.block()? }
             }
@@ -159,7 +159,7 @@ fn put_vote(tag: u8, vote: &Vote, buffer: &mut Vec<u8>) {
 }
 
 fn get_vote(reader: &mut Reader) -> Result<Vote, WireError> {
-    Ok(Vote { view: reader.number()?, seq: reader.number()?, digest: reader.digest()? })
+    Ok(Vote { view: reader.u64()?, seq: reader.u64()?, digest: reader.digest()? })
 }
 
 impl Wire for PbftMessage {

@@ -62,7 +62,7 @@ pub(crate) fn decide(changes: &[Arc<ViewChange>], quorums: &Quorums) -> Option<D
         let batch = candidates.copied().find(|&candidate| is_supported(seq, candidate, changes, quorums));
         let digest = match batch {
             Some((_, digest)) => digest,
-            None if nothing_prepared(seq, changes) >= quorums.certificate() => null,
+            None if count_unprepared(seq, changes) >= quorums.certificate() => null,
             None => return None,
         };
         chosen.push((seq, digest));
@@ -89,11 +89,11 @@ fn is_supported(
         here.into_iter().any(|seen| seen.digest == digest && seen.view >= view)
     };
     changes.iter().filter(nothing_against).count() >= quorums.certificate()
-        && changes.iter().filter(vouches).count() >= quorums.honest()
+        && changes.iter().filter(vouches).count() >= quorums.weak_certificate()
 }
 
 /// Counts the replicas that prepared nothing at `seq`, for condition B.
-fn nothing_prepared(seq: u64, changes: &[Arc<ViewChange>]) -> usize {
+fn count_unprepared(seq: u64, changes: &[Arc<ViewChange>]) -> usize {
     changes.iter().filter(|change| prepared_at(change, seq).is_none()).count()
 }
 
@@ -131,7 +131,7 @@ mod tests {
     }
 
     fn chosen(changes: &[Arc<ViewChange>]) -> Option<Vec<(u64, Digest)>> {
-        decide(changes, &Quorums::of(4)).map(|decision| decision.chosen)
+        decide(changes, &Quorums::for_replicas(4)).map(|decision| decision.chosen)
     }
 
     #[test]

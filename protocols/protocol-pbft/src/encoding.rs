@@ -7,8 +7,8 @@ use crate::authenticator::{Digest, Signature};
 
 /// Appends encoded values to a buffer.
 pub(crate) trait Put {
-    fn number(&mut self, value: u64);
-    fn short(&mut self, value: u32);
+    fn u64(&mut self, value: u64);
+    fn u32(&mut self, value: u32);
     fn digest(&mut self, digest: &Digest);
     fn signature(&mut self, signature: &Signature);
     /// Appends `bytes`, prefixed with their length.
@@ -16,11 +16,11 @@ pub(crate) trait Put {
 }
 
 impl Put for Vec<u8> {
-    fn number(&mut self, value: u64) {
+    fn u64(&mut self, value: u64) {
         self.extend_from_slice(&value.to_le_bytes());
     }
 
-    fn short(&mut self, value: u32) {
+    fn u32(&mut self, value: u32) {
         self.extend_from_slice(&value.to_le_bytes());
     }
 
@@ -33,7 +33,7 @@ impl Put for Vec<u8> {
     }
 
     fn block(&mut self, bytes: &[u8]) {
-        self.short(bytes.len() as u32);
+        self.u32(bytes.len() as u32);
         self.extend_from_slice(bytes);
     }
 }
@@ -49,7 +49,7 @@ impl Reader {
         Reader { what, bytes }
     }
 
-    fn need(&self, need: usize) -> Result<(), WireError> {
+    fn ensure_remaining(&self, need: usize) -> Result<(), WireError> {
         let have = self.bytes.len();
         if have < need {
             return Err(WireError::Truncated { what: self.what, need, have });
@@ -58,26 +58,26 @@ impl Reader {
     }
 
     pub(crate) fn byte(&mut self) -> Result<u8, WireError> {
-        self.need(1)?;
+        self.ensure_remaining(1)?;
         Ok(self.bytes.get_u8())
     }
 
-    pub(crate) fn number(&mut self) -> Result<u64, WireError> {
-        self.need(8)?;
+    pub(crate) fn u64(&mut self) -> Result<u64, WireError> {
+        self.ensure_remaining(8)?;
         Ok(self.bytes.get_u64_le())
     }
 
-    pub(crate) fn short(&mut self) -> Result<u32, WireError> {
-        self.need(4)?;
+    pub(crate) fn u32(&mut self) -> Result<u32, WireError> {
+        self.ensure_remaining(4)?;
         Ok(self.bytes.get_u32_le())
     }
 
     pub(crate) fn replica(&mut self) -> Result<ReplicaId, WireError> {
-        self.short().map(ReplicaId)
+        self.u32().map(ReplicaId)
     }
 
     pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], WireError> {
-        self.need(N)?;
+        self.ensure_remaining(N)?;
         let mut array = [0; N];
         self.bytes.copy_to_slice(&mut array);
         Ok(array)
@@ -92,8 +92,8 @@ impl Reader {
     }
 
     pub(crate) fn block(&mut self) -> Result<Bytes, WireError> {
-        let length = self.short()? as usize;
-        self.need(length)?;
+        let length = self.u32()? as usize;
+        self.ensure_remaining(length)?;
         Ok(self.bytes.split_to(length))
     }
 
@@ -104,8 +104,8 @@ impl Reader {
         least: usize,
         mut item: impl FnMut(&mut Self) -> Result<T, WireError>,
     ) -> Result<Vec<T>, WireError> {
-        let length = self.short()? as usize;
-        self.need(length.saturating_mul(least))?;
+        let length = self.u32()? as usize;
+        self.ensure_remaining(length.saturating_mul(least))?;
         (0..length).map(|_| item(self)).collect()
     }
 
@@ -125,30 +125,30 @@ impl Reader {
 /// The bytes that a proof authenticates: the message, or its digest if the message is long.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Statement {
-    bytes: [u8; Statement::LONGEST],
+    bytes: [u8; Statement::MAX_BYTES],
     length: usize,
 }
 
 impl Statement {
     /// The block size of the hash function.
-    const LONGEST: usize = 64;
+    const MAX_BYTES: usize = 64;
     /// The prefix of a digest. No message begins with this byte.
-    pub(crate) const DIGESTED: u8 = 255;
+    pub(crate) const DIGEST_PREFIX: u8 = 255;
 
-    pub(crate) fn of(encoded: &[u8]) -> Self {
-        let mut bytes = [0; Self::LONGEST];
-        if encoded.len() <= Self::LONGEST {
+    pub(crate) fn new(encoded: &[u8]) -> Self {
+        let mut bytes = [0; Self::MAX_BYTES];
+        if encoded.len() <= Self::MAX_BYTES {
             bytes[..encoded.len()].copy_from_slice(encoded);
             return Statement { bytes, length: encoded.len() };
         }
-        bytes[0] = Self::DIGESTED;
+        bytes[0] = Self::DIGEST_PREFIX;
         bytes[1..=Digest::BYTES].copy_from_slice(&Digest::of(encoded).0);
         Statement { bytes, length: 1 + Digest::BYTES }
     }
 
     /// Returns the statement for a view, a sequence number and a digest.
-    pub(crate) fn of_vote(tag: u8, [view, seq]: [u64; 2], digest: &Digest) -> Self {
-        let mut bytes = [0; Self::LONGEST];
+    pub(crate) fn for_vote(tag: u8, [view, seq]: [u64; 2], digest: &Digest) -> Self {
+        let mut bytes = [0; Self::MAX_BYTES];
         bytes[0] = tag;
         bytes[1..9].copy_from_slice(&view.to_le_bytes());
         bytes[9..17].copy_from_slice(&seq.to_le_bytes());

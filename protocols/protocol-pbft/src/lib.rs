@@ -125,10 +125,10 @@ impl Protocol for Pbft {
             cluster_sizes: (4, 103),
             commit_means: "2f + 1 replicas said that they prepared it, and f + 1 that they applied it",
             quorums: |replicas, settings| {
-                Ok(quorums::Quorums::of(replicas).sizes(settings.get(&setup::TENTATIVE) != 0.0))
+                Ok(quorums::Quorums::for_replicas(replicas).sizes(settings.get(&setup::TENTATIVE) != 0.0))
             },
             floors: match self.authentication {
-                Authentication::Mac => floors_with_codes,
+                Authentication::Mac => floors_with_macs,
                 Authentication::Signature => floors_with_signatures,
             },
             tunables: match self.authentication {
@@ -158,7 +158,7 @@ impl Protocol for Pbft {
 
 /// Returns the minimum number of vote proofs that all replicas together verify per batch. A backup verifies a
 /// PRE-PREPARE and 2f − 1 PREPAREs, the primary 2f PREPAREs, and every replica 2f COMMITs of others: 4f per replica.
-fn least_checks(replicas: usize) -> f64 {
+fn min_verifications(replicas: usize) -> f64 {
     let faults = replicas.saturating_sub(1) / 3;
     (4 * faults * replicas) as f64
 }
@@ -169,9 +169,9 @@ fn messages_per_batch(replicas: usize) -> f64 {
 
 /// Returns the floors with MACs. Every message needs a MAC, and each replica verifies the client's MAC on every
 /// request.
-fn floors_with_codes(replicas: usize) -> Floors {
+fn floors_with_macs(replicas: usize) -> Floors {
     let messages = messages_per_batch(replicas);
-    let macs_per_batch = messages + least_checks(replicas);
+    let macs_per_batch = messages + min_verifications(replicas);
     Floors {
         macs_per_batch,
         macs_per_command: replicas as f64,

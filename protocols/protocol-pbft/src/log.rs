@@ -10,7 +10,7 @@ use crate::records::Record;
 
 /// The result of recording a vote.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Cast {
+pub(crate) enum VoteOutcome {
     /// The vote is new and was counted.
     Counted,
     /// The vote is a duplicate, or its sender has voted in a later view.
@@ -35,14 +35,14 @@ struct Ballot {
 }
 
 impl Votes {
-    pub(crate) fn cast(&mut self, view: u64, digest: Digest, voter: ReplicaId) -> Cast {
+    pub(crate) fn cast(&mut self, view: u64, digest: Digest, voter: ReplicaId) -> VoteOutcome {
         let bit = 1 << voter.0;
         if let Some(earlier) = self.ballots.iter_mut().find(|ballot| ballot.voters & bit != 0) {
             if earlier.view == view && earlier.digest != digest {
-                return Cast::Contradiction;
+                return VoteOutcome::Contradiction;
             }
             if earlier.view >= view {
-                return Cast::Known;
+                return VoteOutcome::Known;
             }
             earlier.voters &= !bit;
             self.ballots.retain(|ballot| ballot.voters != 0);
@@ -51,7 +51,7 @@ impl Votes {
             Some(ballot) => ballot.voters |= bit,
             None => self.ballots.push(Ballot { view, digest, voters: bit }),
         }
-        Cast::Counted
+        VoteOutcome::Counted
     }
 
     /// Returns the number of votes for `digest` in `view`.
@@ -61,7 +61,7 @@ impl Votes {
     }
 
     /// Returns the batch that at least `quorum` replicas voted for in one view, if any.
-    pub(crate) fn elected(&self, quorum: usize) -> Option<Digest> {
+    pub(crate) fn quorum_choice(&self, quorum: usize) -> Option<Digest> {
         let elected = self.ballots.iter().find(|ballot| ballot.voters.count_ones() as usize >= quorum);
         elected.map(|ballot| ballot.digest)
     }
@@ -185,7 +185,7 @@ impl Slot {
     }
 
     /// Returns the digest of the committed batch, or else that of the proposed one.
-    pub(crate) fn wanted(&self) -> Option<Digest> {
+    pub(crate) fn expected_digest(&self) -> Option<Digest> {
         self.committed.or(self.proposal)
     }
 
@@ -279,15 +279,15 @@ mod tests {
     #[test]
     fn only_a_replicas_vote_in_its_latest_view_counts() {
         let mut votes = Votes::default();
-        assert_eq!(votes.cast(1, A, ReplicaId(0)), Cast::Counted);
-        assert_eq!(votes.cast(1, A, ReplicaId(0)), Cast::Known);
-        assert_eq!(votes.cast(1, B, ReplicaId(0)), Cast::Contradiction);
-        assert_eq!(votes.cast(0, B, ReplicaId(0)), Cast::Known);
+        assert_eq!(votes.cast(1, A, ReplicaId(0)), VoteOutcome::Counted);
+        assert_eq!(votes.cast(1, A, ReplicaId(0)), VoteOutcome::Known);
+        assert_eq!(votes.cast(1, B, ReplicaId(0)), VoteOutcome::Contradiction);
+        assert_eq!(votes.cast(0, B, ReplicaId(0)), VoteOutcome::Known);
         votes.cast(1, A, ReplicaId(1));
-        assert_eq!((votes.count(1, &A), votes.elected(2), votes.elected(3)), (2, Some(A), None));
-        assert_eq!(votes.cast(2, A, ReplicaId(1)), Cast::Counted);
+        assert_eq!((votes.count(1, &A), votes.quorum_choice(2), votes.quorum_choice(3)), (2, Some(A), None));
+        assert_eq!(votes.cast(2, A, ReplicaId(1)), VoteOutcome::Counted);
         assert_eq!((votes.count(1, &A), votes.count(2, &A)), (1, 1));
-        assert_eq!(votes.elected(2), None, "votes of two views make no quorum");
+        assert_eq!(votes.quorum_choice(2), None, "votes of two views make no quorum");
         assert_eq!(votes.backers(&A), 0b11);
     }
 

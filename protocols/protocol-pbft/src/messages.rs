@@ -114,7 +114,7 @@ pub enum Body {
 
 impl Vote {
     pub(crate) fn statement(&self, tag: u8) -> Statement {
-        Statement::of_vote(tag, [self.view, self.seq], &self.digest)
+        Statement::for_vote(tag, [self.view, self.seq], &self.digest)
     }
 }
 
@@ -161,7 +161,7 @@ impl Body {
             _ => {
                 let mut encoded = Vec::with_capacity(self.encoded_len());
                 self.encode(&mut encoded);
-                Statement::of(&encoded)
+                Statement::new(&encoded)
             }
         }
     }

@@ -10,7 +10,7 @@ use crate::log::Request;
 
 /// A request that has a valid client seal and has not been executed yet.
 #[derive(Clone, Debug)]
-struct Waiting {
+struct PendingRequest {
     command: Command,
     digest: Digest,
 }
@@ -18,7 +18,7 @@ struct Waiting {
 /// All requests that this replica knows of.
 #[derive(Debug)]
 pub(crate) struct Pool {
-    waiting: protocol_core::Pool<Waiting>,
+    waiting: protocol_core::Pool<PendingRequest>,
     /// Requests that this replica, as primary, has yet to propose. Some may be executed already.
     queue: VecDeque<CommandId>,
     /// The slots of recently executed requests, for replies to clients that ask late.
@@ -32,7 +32,7 @@ impl Pool {
 
     /// Adds a request. Returns `false` if one with the same id is already waiting.
     pub(crate) fn insert(&mut self, command: Command, digest: Digest) -> bool {
-        self.waiting.insert(command.id(), Waiting { command, digest })
+        self.waiting.insert(command.id(), PendingRequest { command, digest })
     }
 
     /// Returns the waiting request whose id and digest match `entry`.
@@ -55,7 +55,7 @@ impl Pool {
         self.waiting.retain(keep);
     }
 
-    pub(crate) fn waits(&self, id: CommandId) -> bool {
+    pub(crate) fn is_waiting(&self, id: CommandId) -> bool {
         self.waiting.contains(id)
     }
 

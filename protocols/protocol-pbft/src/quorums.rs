@@ -20,12 +20,12 @@ pub enum Flaw {
 }
 
 impl Quorums {
-    pub(crate) fn of(replicas: usize) -> Self {
+    pub(crate) fn for_replicas(replicas: usize) -> Self {
         Quorums { faults: replicas.saturating_sub(1) / 3, flaw: None }
     }
 
     /// Returns f + 1, the size of a set that contains at least one correct replica.
-    pub(crate) fn honest(&self) -> usize {
+    pub(crate) fn weak_certificate(&self) -> usize {
         self.faults + 1
     }
 
@@ -54,7 +54,7 @@ impl Quorums {
     /// Returns the number of matching replies that a client waits for: enough to include an honest one, or with
     /// tentative execution enough to make the result final (TOCS 2002 §5.1.2).
     pub(crate) fn answers(&self, tentative: bool) -> usize {
-        if tentative { self.certificate() } else { self.honest() }
+        if tentative { self.certificate() } else { self.weak_certificate() }
     }
 
     /// Returns all quorum sizes, for the descriptor. The PRE-PREPARE counts towards the prepare quorum.
@@ -68,7 +68,7 @@ impl Quorums {
         ])
     }
 
-    pub(crate) fn believes_everything(&self) -> bool {
+    pub(crate) fn skips_verification(&self) -> bool {
         self.flaw == Some(Flaw::ForgedCertificates)
     }
 }

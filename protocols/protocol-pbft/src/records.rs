@@ -41,8 +41,8 @@ impl Wire for Record {
     fn encode(&self, buffer: &mut Vec<u8>) {
         let vote = |tag, vote: &Vote, buffer: &mut Vec<u8>| {
             buffer.push(tag);
-            buffer.number(vote.view);
-            buffer.number(vote.seq);
+            buffer.u64(vote.view);
+            buffer.u64(vote.seq);
             buffer.digest(&vote.digest);
         };
         match self {
@@ -58,12 +58,12 @@ impl Wire for Record {
             Record::Prepared(prepared) => vote(Self::PREPARED, prepared, buffer),
             Record::Content(seq, batch, requests) => {
                 buffer.push(Self::CONTENT);
-                buffer.number(*seq);
+                buffer.u64(*seq);
                 put_batch(batch, buffer);
-                buffer.short(requests.len() as u32);
+                buffer.u32(requests.len() as u32);
                 for (place, command) in requests {
-                    buffer.short(*place);
-                    buffer.short(command.encoded_len() as u32);
+                    buffer.u32(*place);
+                    buffer.u32(command.encoded_len() as u32);
                     command.encode(buffer);
                 }
             }
@@ -79,8 +79,8 @@ impl Wire for Record {
         let mut reader = Reader::new("pbft log record", bytes);
         let vote = |reader: &mut Reader| {
             Ok::<_, WireError>(Vote {
-                view: reader.number()?,
-                seq: reader.number()?,
+                view: reader.u64()?,
+                seq: reader.u64()?,
                 digest: reader.digest()?,
             })
         };
@@ -90,8 +90,8 @@ impl Wire for Record {
             Self::PRE_PREPARED => Record::PrePrepared(vote(&mut reader)?),
             Self::PREPARED => Record::Prepared(vote(&mut reader)?),
             Self::CONTENT => {
-                let (seq, batch) = (reader.number()?, get_batch(&mut reader)?);
-                let request = |reader: &mut Reader| Ok((reader.short()?, Command::decode(reader.block()?)?));
+                let (seq, batch) = (reader.u64()?, get_batch(&mut reader)?);
+                let request = |reader: &mut Reader| Ok((reader.u32()?, Command::decode(reader.block()?)?));
                 Record::Content(seq, batch, reader.list(8, request)?)
             }
             Self::STABLE => Record::Stable(Arc::new(Certificate::decode(&mut reader)?), reader.block()?),

@@ -168,8 +168,8 @@ impl PbftReplica {
     }
 
     /// Returns the suspicion timeout, which doubles with every failed view (OSDI '99 §4.5.2).
-    pub(crate) fn patience(&self) -> Duration {
-        self.options.patience * 2u32.saturating_pow(self.failures.min(Options::MOST_DOUBLINGS))
+    pub(crate) fn suspicion_timeout(&self) -> Duration {
+        self.options.patience * 2u32.saturating_pow(self.failures.min(Options::MAX_DOUBLINGS))
     }
 
     /// Reports a peer's misbehaviour, once for each kind.
@@ -225,10 +225,10 @@ impl PbftReplica {
     }
 
     /// Sets the suspicion timer for the event that this replica is now waiting for (OSDI '99 §4.4, §4.5.2).
-    fn mind_suspicion(&mut self, out: &mut Out) {
+    fn update_suspicion_timer(&mut self, out: &mut Out) {
         let wanted = if self.active {
             let still = match self.suspicion {
-                Some(Suspicion::Request(id)) if self.pool.waits(id) => Some(id),
+                Some(Suspicion::Request(id)) if self.pool.is_waiting(id) => Some(id),
                 _ => self.pool.oldest(),
             };
             still.map(Suspicion::Request)
@@ -242,7 +242,7 @@ impl PbftReplica {
         }
         self.suspicion = wanted;
         match wanted {
-            Some(_) => out.set_timer(SUSPICION, self.patience()),
+            Some(_) => out.set_timer(SUSPICION, self.suspicion_timeout()),
             None => out.cancel_timer(SUSPICION),
         }
     }
@@ -290,10 +290,10 @@ impl Replica for PbftReplica {
         self.check_signatures(out);
         self.execute(out);
         self.propose(out);
-        self.mind_suspicion(out);
+        self.update_suspicion_timer(out);
         if self.durability.is_dirty() | self.awaits_application() {
             // Without a log the sync completes within this round. It always completes after the deliveries.
-            out.sync(self.durability.ask());
+            out.sync(self.durability.request_sync());
         }
     }
 }

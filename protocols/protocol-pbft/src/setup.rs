@@ -83,7 +83,7 @@ impl Options {
     }
 
     /// The number of failed views after which the suspicion timeout stops doubling.
-    pub(crate) const MOST_DOUBLINGS: u32 = 8;
+    pub(crate) const MAX_DOUBLINGS: u32 = 8;
 }
 
 /// The configuration that all replicas of a cluster share.
@@ -124,7 +124,7 @@ impl Setup {
         let clients_sign = settings.get(&client_signatures(authentication)) != 0.0;
         let client_authentication =
             if clients_sign { Authentication::Signature } else { Authentication::Mac };
-        Ok(Setup { options, quorums: Quorums::of(keys.replicas()), keys, client_authentication })
+        Ok(Setup { options, quorums: Quorums::for_replicas(keys.replicas()), keys, client_authentication })
     }
 
     /// Returns the number of matching replies that a client waits for.

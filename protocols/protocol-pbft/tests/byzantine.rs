@@ -48,7 +48,7 @@ impl Outcome {
     }
 }
 
-fn next(random: &mut u64) -> u64 {
+fn next_random(random: &mut u64) -> u64 {
     *random = random.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let mixed = (*random ^ (*random >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     mixed ^ (mixed >> 27)
@@ -69,22 +69,22 @@ fn run(protocol: Pbft, replicas: usize, behaviour: Behaviour, seed: u64, scheme:
     let settings = [
         ("checkpoint_interval_batches", 4.0),
         ("log_window_batches", 8.0),
-        ("largest_batch_commands", (1 + next(&mut random) % 4) as f64),
-        ("window_batches", (1 + next(&mut random) % 4) as f64),
+        ("largest_batch_commands", (1 + next_random(&mut random) % 4) as f64),
+        ("window_batches", (1 + next_random(&mut random) % 4) as f64),
     ];
     let settings = settings.map(|(name, value)| (name.to_string(), value)).into();
     spec.settings = Settings::checked(settings, &protocol.descriptor()).unwrap();
     let setup = protocol.simulated_setup(&spec, scheme).unwrap();
     let mut simulation = protocol.simulate_with(&spec, setup).unwrap();
     simulation.limit_events(3_000_000);
-    let first = (next(&mut random) % 2) as u32;
+    let first = (next_random(&mut random) % 2) as u32;
     let byzantine: BTreeSet<ReplicaId> = (first..first + (replicas as u32 - 1) / 3).map(ReplicaId).collect();
     for &corrupted in &byzantine {
         simulation.inject(Fault::Corrupt(corrupted, behaviour)).unwrap();
     }
     let asked = 40;
     for id in 0..asked as u64 {
-        let at = Time(next(&mut random) % 2_000_000_000);
+        let at = Time(next_random(&mut random) % 2_000_000_000);
         simulation.submit(at, Command::new(CommandId(id), &id.to_le_bytes()), Time(u64::MAX));
     }
     let victim = ReplicaId(replicas as u32 - 1);

@@ -12,7 +12,7 @@ use protocol_pbft::{Flaw, Pbft, SignatureScheme};
 /// The number of seeds within which a deliberate bug must be detected.
 const SEEDS: u64 = 2_000;
 
-fn next(random: &mut u64) -> u64 {
+fn next_random(random: &mut u64) -> u64 {
     *random = random.wrapping_add(0x9E37_79B9_7F4A_7C15);
     let mixed = (*random ^ (*random >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     mixed ^ (mixed >> 27)
@@ -46,19 +46,19 @@ fn disagreement(
     }
     let mut simulation = Pbft::MAC.simulate_with(&spec, setup).unwrap();
     simulation.limit_events(200_000);
-    let corrupted = ReplicaId((next(&mut random) % 4) as u32);
+    let corrupted = ReplicaId((next_random(&mut random) % 4) as u32);
     simulation
-        .inject(Fault::Corrupt(corrupted, behaviours[next(&mut random) as usize % behaviours.len()]))
+        .inject(Fault::Corrupt(corrupted, behaviours[next_random(&mut random) as usize % behaviours.len()]))
         .unwrap();
     for id in 0..12 {
-        let at = Time(next(&mut random) % 300_000_000);
+        let at = Time(next_random(&mut random) % 300_000_000);
         simulation.submit(at, Command::new(CommandId(id), &id.to_le_bytes()), Time(u64::MAX));
     }
     let mut down = None;
     for look in 1..=24 {
         let (from, to) =
-            (ReplicaId((next(&mut random) % 4) as u32), ReplicaId((next(&mut random) % 4) as u32));
-        match next(&mut random) % 6 {
+            (ReplicaId((next_random(&mut random) % 4) as u32), ReplicaId((next_random(&mut random) % 4) as u32));
+        match next_random(&mut random) % 6 {
             0 | 1 if from != to && look < 16 => simulation.inject(Fault::Cut { from, to }).unwrap(),
             2 | 3 => simulation.inject(Fault::Heal).unwrap(),
             // A crash would make the Byzantine replica honest, and a replica that is down cannot crash.
@@ -89,7 +89,7 @@ fn disagreement(
     None
 }
 
-fn found(flaw: Flaw, behaviours: &[Behaviour]) {
+fn assert_flaw_is_found(flaw: Flaw, behaviours: &[Behaviour]) {
     let fails = |flaw, seed, scheme| disagreement(flaw, behaviours, seed, scheme);
     let found = (0..SEEDS).find(|&seed| fails(Some(flaw), seed, SignatureScheme::Ideal).is_some());
     let seed = found.unwrap_or_else(|| panic!("{flaw:?} was not found within {SEEDS} seeds"));
@@ -102,12 +102,12 @@ fn found(flaw: Flaw, behaviours: &[Behaviour]) {
 
 #[test]
 fn quorums_that_are_one_too_small_are_found() {
-    found(Flaw::SmallQuorum, &[Behaviour::Equivocate]);
+    assert_flaw_is_found(Flaw::SmallQuorum, &[Behaviour::Equivocate]);
 }
 
 #[test]
 fn view_changes_that_drop_what_was_prepared_are_found() {
-    found(
+    assert_flaw_is_found(
         Flaw::ForgottenPrepared,
         &[Behaviour::SelectiveSending, Behaviour::Silent, Behaviour::LyingViewChange],
     );
@@ -115,7 +115,7 @@ fn view_changes_that_drop_what_was_prepared_are_found() {
 
 #[test]
 fn accepting_forged_certificates_is_detected() {
-    found(Flaw::ForgedCertificates, &[Behaviour::Equivocate]);
+    assert_flaw_is_found(Flaw::ForgedCertificates, &[Behaviour::Equivocate]);
 }
 
 #[test]

@@ -19,7 +19,7 @@ pub use replica::{GossipReplica, GossipSetup};
 
 /// The payload limit: the library's 4,096 bytes per message, minus the overhead of a broadcast (at most 72 bytes) and
 /// the command's id.
-const LARGEST_PAYLOAD_BYTES: usize = 4_096 - 72 - 8;
+const MAX_PAYLOAD_BYTES: usize = 4_096 - 72 - 8;
 
 const ACTIVE_VIEW: Tunable = Tunable::linear("active_view_replicas", (2.0, 100.0), 5.0)
     .about("neighbours of each replica, over which updates travel")
@@ -53,7 +53,7 @@ impl Protocol for Plumtree {
             tunables: &[ACTIVE_VIEW, PASSIVE_VIEW, DISPATCH_DELAY, OPTIMIZATION_THRESHOLD, Timing::HEARTBEAT],
             constraints: &[Timing::WHOLE_HEARTBEAT],
             particulars: Particulars {
-                largest_payload_bytes: Some(LARGEST_PAYLOAD_BYTES),
+                largest_payload_bytes: Some(MAX_PAYLOAD_BYTES),
                 forgets_safely: true,
                 heap_varies: true,
                 ..Particulars::default()

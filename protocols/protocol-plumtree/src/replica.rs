@@ -57,7 +57,7 @@ impl GossipSetup {
 
 /// The kinds of timers.
 #[derive(Debug)]
-enum Alarm {
+enum TimerKind {
     /// A timer of the library.
     Library(Timer<u32>),
     /// The time to ask another replica to become a neighbour, if this one has none.
@@ -76,10 +76,10 @@ pub struct GossipReplica {
     epoch: Instant,
     timing: Timing,
     view: usize,
-    timers: Timers<Alarm>,
+    timers: Timers<TimerKind>,
     application: Application,
     /// The time at which the replica restarted, if it did.
-    came_back: Option<Time>,
+    restarted_at: Option<Time>,
     formed: bool,
     /// The commands that arrived before there was an overlay to send them over.
     queue: Vec<Command>,
@@ -102,7 +102,7 @@ impl GossipReplica {
             view: setup.settings.get(&ACTIVE_VIEW) as usize,
             timers: Timers::default(),
             application: boot.application,
-            came_back: None,
+            restarted_at: None,
             formed: false,
             queue: Vec::new(),
             deliveries: 0,
@@ -118,20 +118,20 @@ impl GossipReplica {
         let joins = Time::default() + apart * self.id.0;
         let formed = Time::default() + apart * self.replicas as u32 + self.timing.heartbeat * 10;
         let came_back = now >= formed;
-        self.came_back = came_back.then_some(now);
+        self.restarted_at = came_back.then_some(now);
         match self.id {
-            _ if came_back => self.join_anyone(now, effects),
+            _ if came_back => self.join_random_peer(now, effects),
             // The first replica has no replica to join, and tries later in case none has joined it.
-            ReplicaId(0) => self.timers.set(formed, Alarm::Join),
-            _ => self.timers.set(joins.max(now), Alarm::Join),
+            ReplicaId(0) => self.timers.set(formed, TimerKind::Join),
+            _ => self.timers.set(joins.max(now), TimerKind::Join),
         }
         let settled = if came_back { now + self.timing.heartbeat * 10 } else { formed };
-        self.timers.set(settled, Alarm::Formed);
+        self.timers.set(settled, TimerKind::Formed);
     }
 
     /// Asks a random replica for a place in its view if this one has no neighbours, and schedules the next attempt.
-    fn join_anyone(&mut self, now: Time, effects: &mut Effects<Self>) {
-        self.timers.set(now + self.timing.heartbeat * 10, Alarm::Join);
+    fn join_random_peer(&mut self, now: Time, effects: &mut Effects<Self>) {
+        self.timers.set(now + self.timing.heartbeat * 10, TimerKind::Join);
         if self.has_neighbours() || self.replicas == 1 {
             return;
         }
@@ -156,9 +156,9 @@ impl GossipReplica {
     ///
     /// A replica that has just restarted is joined by the replicas that stayed up, and need not join them too. It does
     /// not know which others restarted with it, so it joins those with higher ids.
-    fn link_is_up(&mut self, now: Time, peer: ReplicaId, effects: &mut Effects<Self>) {
+    fn on_link_up(&mut self, now: Time, peer: ReplicaId, effects: &mut Effects<Self>) {
         self.handle(now, InEvent::PeerDisconnected(peer.0), effects);
-        let is_back = self.came_back.is_some_and(|came_back| now < came_back + self.timing.heartbeat);
+        let is_back = self.restarted_at.is_some_and(|restarted_at| now < restarted_at + self.timing.heartbeat);
         if is_back && peer < self.id {
             return;
         }
@@ -202,7 +202,7 @@ impl GossipReplica {
             match out {
                 OutEvent::SendMessage(to, message) => effects.send(ReplicaId(to), GossipMessage(message)),
                 OutEvent::ScheduleTimer(after, timer) => {
-                    self.timers.set(now + after, Alarm::Library(timer));
+                    self.timers.set(now + after, TimerKind::Library(timer));
                 }
                 OutEvent::EmitEvent(_, Event::Received(update)) => received.push(update.content),
                 // Neighbours are queried when needed, links stay open, and peers have no data.
@@ -245,9 +245,9 @@ impl Replica for GossipReplica {
                 self.timers.rang();
                 while let Some(alarm) = self.timers.take_due(now) {
                     match alarm {
-                        Alarm::Library(timer) => self.handle(now, InEvent::TimerExpired(timer), effects),
-                        Alarm::Join => self.join_anyone(now, effects),
-                        Alarm::Formed => self.formed = true,
+                        TimerKind::Library(timer) => self.handle(now, InEvent::TimerExpired(timer), effects),
+                        TimerKind::Join => self.join_random_peer(now, effects),
+                        TimerKind::Formed => self.formed = true,
                     }
                 }
             }
@@ -258,7 +258,7 @@ impl Replica for GossipReplica {
             Input::Link { peer, up: false } => {
                 self.handle(now, InEvent::PeerDisconnected(peer.0), effects);
             }
-            Input::Link { peer, up: true } => self.link_is_up(now, peer, effects),
+            Input::Link { peer, up: true } => self.on_link_up(now, peer, effects),
             Input::Synced(_) | Input::Corrupt(_) | Input::Tune { .. } => {}
         }
     }

@@ -18,7 +18,7 @@ use crate::{FOLLOWER_READS, FORWARD_WRITES};
 pub(crate) struct Forwarding {
     pub(crate) of_writes: bool,
     pub(crate) of_reads: bool,
-    patience: Duration,
+    timeout: Duration,
     /// The forwarded commands with their deadlines, oldest first.
     waiting: VecDeque<(Time, Vec<CommandId>)>,
     last_number: u64,
@@ -27,22 +27,22 @@ pub(crate) struct Forwarding {
 }
 
 impl Forwarding {
-    pub(crate) fn of(setup: &RaftSetup) -> Forwarding {
+    pub(crate) fn new(setup: &RaftSetup) -> Forwarding {
         Forwarding {
             of_writes: setup.is_on(&FORWARD_WRITES),
             of_reads: setup.is_on(&FOLLOWER_READS),
-            patience: setup.timing.election_max,
+            timeout: setup.timing.election_max,
             ..Forwarding::default()
         }
     }
 
     pub(crate) fn wait_for(&mut self, now: Time, commands: Vec<CommandId>) {
-        self.waiting.push_back((now + self.patience, commands));
+        self.waiting.push_back((now + self.timeout, commands));
     }
 
     /// Returns the oldest batch of commands whose deadline has passed. It may include commands that were answered, but
     /// rejecting those has no effect.
-    pub(crate) fn overdue(&mut self, now: Time) -> Option<Vec<CommandId>> {
+    pub(crate) fn pop_overdue(&mut self, now: Time) -> Option<Vec<CommandId>> {
         self.waiting.front().filter(|(due, _)| *due <= now)?;
         self.waiting.pop_front().map(|(_, commands)| commands)
     }
@@ -57,7 +57,7 @@ impl Forwarding {
     }
 
     /// Returns whether an incoming message is a duplicate, or was overtaken by a later one.
-    pub(crate) fn is_repeated(&mut self, message: &Message) -> bool {
+    pub(crate) fn is_stale(&mut self, message: &Message) -> bool {
         is_forwarded(message) && {
             let highest = self.heard.entry(message.from).or_default();
             std::mem::replace(highest, message.index.max(*highest)) >= message.index

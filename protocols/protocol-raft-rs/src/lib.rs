@@ -69,7 +69,7 @@ const HEARTBEAT_TICKS: Tunable = Tunable::logarithmic("heartbeat_ticks", (1.0, 1
 const ELECTION_TICKS: Constraint = Constraint {
     says: "election_min_ms ≥ heartbeat_ms + heartbeat_ms / heartbeat_ticks",
     broken: |Situation { timing, settings, .. }| {
-        let tick = Tick::of(*timing, settings);
+        let tick = Tick::new(*timing, settings);
         (tick.count(timing.election_min) <= tick.per_heartbeat).then(|| {
             format!(
                 "election_min_ms has to be longer than heartbeat_ms by at least {:?}, which is one of the library's \
@@ -83,7 +83,7 @@ const ELECTION_TICKS: Constraint = Constraint {
 const SPREAD_TICKS: Constraint = Constraint {
     says: "election_max_ms ≥ election_min_ms + heartbeat_ms / heartbeat_ticks",
     broken: |Situation { timing, settings, .. }| {
-        let tick = Tick::of(*timing, settings);
+        let tick = Tick::new(*timing, settings);
         (tick.count(timing.election_max) <= tick.count(timing.election_min)).then(|| {
             format!(
                 "election_max_ms has to be longer than election_min_ms by at least {:?}, which is one of the library's \
@@ -102,7 +102,7 @@ struct Tick {
 }
 
 impl Tick {
-    fn of(timing: Timing, settings: &Settings) -> Tick {
+    fn new(timing: Timing, settings: &Settings) -> Tick {
         let per_heartbeat = (settings.get(&HEARTBEAT_TICKS) as u32).max(1);
         Tick { length: timing.heartbeat / per_heartbeat, per_heartbeat: per_heartbeat as usize }
     }

@@ -7,12 +7,12 @@ use slog::{Drain, KV, Key, Logger, Never, OwnedKVList, Record, Serializer};
 
 /// Returns the logger of a replica.
 pub(crate) fn logger() -> Logger {
-    Logger::root(ToWitness, slog::o!())
+    Logger::root(WitnessDrain, slog::o!())
 }
 
-struct ToWitness;
+struct WitnessDrain;
 
-impl Drain for ToWitness {
+impl Drain for WitnessDrain {
     type Ok = ();
     type Err = Never;
 

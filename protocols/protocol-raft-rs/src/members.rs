@@ -18,7 +18,7 @@ const CAUGHT_UP_ENTRIES: u64 = 1_000;
 
 /// The options for membership changes.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Rules {
+pub(crate) struct MembershipRules {
     pub(crate) is_joint: bool,
     pub(crate) keeps_learners: bool,
 }
@@ -39,7 +39,7 @@ pub(crate) fn voters(configuration: &ConfState) -> Members {
 
 /// Takes the next step towards the `wanted` members, if one is possible now. Returns `false` if this replica has
 /// nothing more to do.
-pub(crate) fn step_towards(node: &mut RawNode<impl Storage>, wanted: &Members, rules: Rules) -> bool {
+pub(crate) fn step_towards(node: &mut RawNode<impl Storage>, wanted: &Members, rules: MembershipRules) -> bool {
     let raft = &node.raft;
     if raft.state != StateRole::Leader {
         return false;
@@ -90,7 +90,7 @@ pub(crate) fn step_towards(node: &mut RawNode<impl Storage>, wanted: &Members, r
 
 fn propose(node: &mut RawNode<impl Storage>, (change_type, id): (ConfChangeType, ReplicaId)) -> bool {
     let change = ConfChange { change_type, node_id: node_id(id), ..ConfChange::default() };
-    is_proposed(node, |node| node.propose_conf_change(Vec::new(), change))
+    try_propose(node, |node| node.propose_conf_change(Vec::new(), change))
 }
 
 fn propose_jointly(node: &mut RawNode<impl Storage>, changes: &[(ConfChangeType, ReplicaId)]) -> bool {
@@ -102,12 +102,12 @@ fn propose_jointly(node: &mut RawNode<impl Storage>, changes: &[(ConfChangeType,
     let changes = changes.iter().map(single).collect();
     let change =
         ConfChangeV2 { transition: ConfChangeTransition::Implicit, changes, ..ConfChangeV2::default() };
-    is_proposed(node, |node| node.propose_conf_change(Vec::new(), change))
+    try_propose(node, |node| node.propose_conf_change(Vec::new(), change))
 }
 
 /// Proposes a change, and returns whether it was accepted. On failure it resets the pending change: the library counts
 /// a change as pending even if the limit on uncommitted bytes rejects it, and would accept no other.
-fn is_proposed<S: Storage>(
+fn try_propose<S: Storage>(
     node: &mut RawNode<S>,
     propose: impl FnOnce(&mut RawNode<S>) -> raft::Result<()>,
 ) -> bool {

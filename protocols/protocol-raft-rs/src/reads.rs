@@ -51,7 +51,7 @@ impl Reads {
     }
 
     /// Removes and returns all pending reads, which cannot be answered after a change of term or leader.
-    pub(crate) fn lost(&mut self) -> impl Iterator<Item = CommandId> {
+    pub(crate) fn take_all(&mut self) -> impl Iterator<Item = CommandId> {
         let asked = std::mem::take(&mut self.asked);
         asked.into_iter().chain(std::mem::take(&mut self.confirmed)).flat_map(|(_, reads)| reads)
     }

@@ -16,12 +16,12 @@ use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{Config, INVALID_ID, INVALID_INDEX, RawNode, Ready, SnapshotStatus, StateRole};
 
 use crate::forwarding::Forwarding;
-use crate::members::{self, Rules, node_id, replica_of};
+use crate::members::{self, MembershipRules, node_id, replica_of};
 use crate::messages::{RaftMessage, Record};
 use crate::reads::Reads;
 use crate::setup::RaftSetup;
 use crate::storage::LogStore;
-use crate::transfers::Transfers;
+use crate::transfers::SnapshotTransfers;
 use crate::{KEPT_ENTRIES, MAX_INFLIGHT, MAX_SIZE_PER_MSG, REQUEST_SNAPSHOTS, SNAPSHOT_INTERVAL, Tick};
 
 const TICK: TimerId = TimerId(0);
@@ -30,11 +30,11 @@ const TICK: TimerId = TimerId(0);
 pub struct RaftReplica {
     id: ReplicaId,
     node: RawNode<LogStore>,
-    transfers: Transfers,
+    transfers: SnapshotTransfers,
     reads: Reads,
     /// The members that this replica works towards while it leads.
     wanted: Option<Members>,
-    rules: Rules,
+    rules: MembershipRules,
     forwarding: Forwarding,
     /// The time at which the latest round ended.
     now: Time,
@@ -75,7 +75,7 @@ impl RaftReplica {
     pub fn new(boot: Boot<Record>, setup: &RaftSetup) -> Result<Self, LaunchError> {
         let RaftSetup { timing, ref settings, durable, .. } = *setup;
         let fresh = boot.records.is_empty();
-        let tick = Tick::of(timing, settings);
+        let tick = Tick::new(timing, settings);
         let mut store = LogStore::new(boot.replicas, boot.application.clone());
         let boot_snapshot = store.recover(boot.records);
         let applied = store.snapshot_index();
@@ -89,11 +89,11 @@ impl RaftReplica {
         Ok(RaftReplica {
             id: boot.id,
             node,
-            transfers: Transfers::new(tick.count(timing.election_max)),
+            transfers: SnapshotTransfers::new(tick.count(timing.election_max)),
             reads: Reads::default(),
             wanted: None,
-            rules: setup.rules_of_members(),
-            forwarding: Forwarding::of(setup),
+            rules: setup.membership_rules(),
+            forwarding: Forwarding::new(setup),
             now: Time(0),
             apply_delay: Duration::from_secs_f64(settings.get(&Application::DELAY) / 1e3),
             unapplied: VecDeque::new(),
@@ -145,7 +145,7 @@ impl RaftReplica {
         if self.snapshot_sync.is_some() && message.msg_type == MessageType::MsgTimeoutNow {
             return;
         }
-        if self.forwarding.is_repeated(&message) {
+        if self.forwarding.is_stale(&message) {
             return;
         }
         if message.term == self.node.raft.term && self.transfers.received(&message) {
@@ -247,7 +247,7 @@ impl RaftReplica {
     }
 
     /// Applies the oldest entries whose delay is over. Returns `false` if there are none.
-    fn apply_late(&mut self, effects: &mut Effects<Self>) -> bool {
+    fn apply_delayed(&mut self, effects: &mut Effects<Self>) -> bool {
         let is_due = self.unapplied.front().is_some_and(|(due, _)| *due <= self.now);
         let Some((_, entries)) = is_due.then(|| self.unapplied.pop_front()).flatten() else { return false };
         self.deliver(entries, effects);
@@ -315,7 +315,7 @@ impl RaftReplica {
         }
     }
 
-    fn tell_view(&mut self, effects: &mut Effects<Self>) {
+    fn report_view(&mut self, effects: &mut Effects<Self>) {
         let view = (self.node.raft.term, self.node.raft.leader_id);
         if view != self.known_view {
             self.known_view = view;
@@ -324,7 +324,7 @@ impl RaftReplica {
             // leader may need this follower in order to commit.
             self.node.raft.pending_request_snapshot = INVALID_INDEX;
             effects.new_view(View(view.0), replica_of(view.1));
-            let lost: Vec<CommandId> = self.reads.lost().collect();
+            let lost: Vec<CommandId> = self.reads.take_all().collect();
             self.redirect(lost, effects);
         }
     }
@@ -358,7 +358,7 @@ impl Replica for RaftReplica {
     type Record = Record;
 
     fn step(&mut self, _now: Time, input: Input<RaftMessage>, effects: &mut Effects<Self>) {
-        self.node.mut_store().reached(self.applied);
+        self.node.mut_store().set_applied(self.applied);
         match input {
             Input::Start => {
                 if let Some(snapshot) = self.boot_snapshot.take() {
@@ -410,7 +410,7 @@ impl Replica for RaftReplica {
             // The library still reads entries that it does not count as applied.
             Change::Compact { .. } if self.snapshot_sync.is_none() => {
                 let store = self.node.mut_store();
-                store.reached(self.applied);
+                store.set_applied(self.applied);
                 store.compact(self.applied);
                 if self.durable
                     && let Some(records) = store.checkpoint()
@@ -430,22 +430,22 @@ impl Replica for RaftReplica {
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.now = now;
-        self.node.mut_store().reached(self.applied);
+        self.node.mut_store().set_applied(self.applied);
         // A received snapshot replaces the entries that wait to be applied, so it is handled first.
         loop {
             if self.has_ready() {
                 let ready = self.node.ready();
                 self.handle_ready(ready, effects);
-            } else if !self.apply_late(effects) {
+            } else if !self.apply_delayed(effects) {
                 break;
             }
         }
-        while let Some(overdue) = self.forwarding.overdue(now) {
+        while let Some(overdue) = self.forwarding.pop_overdue(now) {
             self.reads.forget(&overdue);
             self.redirect(overdue, effects);
         }
         self.reads.ready(self.applied).for_each(|read| effects.answer_read(read));
-        self.tell_view(effects);
+        self.report_view(effects);
         self.compact(effects);
     }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use protocol_core::{Change, Operation, ReplicaId, Settings, Timing, Tunable};
 use raft::{Config, NO_LIMIT, ReadOnlyOption};
 
-use crate::members::{Rules, node_id};
+use crate::members::{MembershipRules, node_id};
 use crate::{
     BATCH_APPEND, CHECK_QUORUM, JOINT_CONSENSUS, MAX_INFLIGHT, MAX_SIZE_PER_MSG, MAX_UNCOMMITTED,
     SKIP_BCAST_COMMIT, Tick,
@@ -41,7 +41,7 @@ impl RaftSetup {
     /// Returns the library's configuration for a replica that has applied nothing.
     pub(crate) fn config(&self, id: ReplicaId, replicas: usize) -> Config {
         let RaftSetup { timing, settings, .. } = self;
-        let tick = Tick::of(*timing, settings);
+        let tick = Tick::new(*timing, settings);
         let ticks = |time| tick.count(time);
         let (shortest, longest) = self.election_ticks(id, replicas, ticks);
         let max_uncommitted_size = match settings.get(&MAX_UNCOMMITTED) as u64 {
@@ -70,8 +70,8 @@ impl RaftSetup {
         }
     }
 
-    pub(crate) fn rules_of_members(&self) -> Rules {
-        Rules {
+    pub(crate) fn membership_rules(&self) -> MembershipRules {
+        MembershipRules {
             is_joint: self.is_on(&JOINT_CONSENSUS),
             keeps_learners: self.is_on(&Change::LASTING_LEARNERS),
         }

@@ -24,7 +24,7 @@ pub struct LogStore {
     hard_state: HardState,
     /// The index up to which the application has received everything. A snapshot covers this index, and `members` holds
     /// the members at it.
-    reached: u64,
+    applied: u64,
     members: ConfState,
     /// The members after this round's entries, which the application receives at the end of the round.
     next_members: Option<ConfState>,
@@ -39,7 +39,7 @@ impl LogStore {
             entries: VecDeque::new(),
             hard_state: HardState::default(),
             members: ConfState::from(((1..=replicas as u64).collect::<Vec<_>>(), Vec::new())),
-            reached: 0,
+            applied: 0,
             next_members: None,
             application,
         }
@@ -66,7 +66,7 @@ impl LogStore {
         let mut changes =
             self.entries.iter().rev().filter(|entry| entry.entry_type != EntryType::EntryNormal);
         self.hard_state.commit = self.hard_state.commit.max(changes.nth(1).map_or(0, |entry| entry.index));
-        self.reached(self.truncated.0);
+        self.set_applied(self.truncated.0);
         state
     }
 
@@ -79,8 +79,8 @@ impl LogStore {
     }
 
     /// Records that the application has everything up to this index. It is called between rounds.
-    pub(crate) fn reached(&mut self, index: u64) {
-        self.reached = index;
+    pub(crate) fn set_applied(&mut self, index: u64) {
+        self.applied = index;
         if let Some(members) = self.next_members.take() {
             self.members = members;
         }
@@ -119,7 +119,7 @@ impl LogStore {
 
     /// Drops entries up to `index`, but none that the application has not applied yet.
     pub(crate) fn compact(&mut self, index: u64) {
-        let index = index.min(self.reached);
+        let index = index.min(self.applied);
         while self.entries.front().is_some_and(|entry| entry.index <= index) {
             if let Some(entry) = self.entries.pop_front() {
                 self.truncated = (entry.index, entry.term);
@@ -142,7 +142,7 @@ impl LogStore {
 
     fn snapshot_now(&self) -> Option<Snapshot> {
         let (slot, data) = self.application.snapshot();
-        let index = Some(slot.map_or(0, |slot| slot.0).max(self.reached)).filter(|&index| index > 0)?;
+        let index = Some(slot.map_or(0, |slot| slot.0).max(self.applied)).filter(|&index| index > 0)?;
         let mut snapshot = Snapshot { data, ..Snapshot::default() };
         let metadata = snapshot.mut_metadata();
         metadata.index = index;

@@ -11,23 +11,23 @@ use raft::eraftpb::{Message, MessageType};
 
 /// The latest unacknowledged snapshot for each follower.
 #[derive(Debug)]
-pub(crate) struct Transfers {
+pub(crate) struct SnapshotTransfers {
     /// The initial timeout for an answer, in ticks.
-    patience: usize,
-    under_way: BTreeMap<u64, Transfer>,
+    timeout: usize,
+    in_flight: BTreeMap<u64, SnapshotTransfer>,
 }
 
 #[derive(Debug)]
-struct Transfer {
+struct SnapshotTransfer {
     /// The index of the snapshot's last entry.
     index: u64,
-    patience: usize,
+    timeout: usize,
     waited: usize,
 }
 
-impl Transfers {
-    pub(crate) fn new(patience: usize) -> Self {
-        Transfers { patience, under_way: BTreeMap::new() }
+impl SnapshotTransfers {
+    pub(crate) fn new(timeout: usize) -> Self {
+        SnapshotTransfers { timeout, in_flight: BTreeMap::new() }
     }
 
     /// Records an outgoing message if it is a snapshot.
@@ -36,34 +36,34 @@ impl Transfers {
             return;
         }
         // Double the timeout if the previous snapshot was late, because this one may be just as large.
-        let patience = self.under_way.get(&message.to).map_or(self.patience, |late| 2 * late.patience);
+        let timeout = self.in_flight.get(&message.to).map_or(self.timeout, |late| 2 * late.timeout);
         let index = message.get_snapshot().get_metadata().index;
-        self.under_way.insert(message.to, Transfer { index, patience, waited: 0 });
+        self.in_flight.insert(message.to, SnapshotTransfer { index, timeout, waited: 0 });
     }
 
     /// Returns whether a message of the current term acknowledges the snapshot that its sender was sent.
     pub(crate) fn received(&mut self, message: &Message) -> bool {
         let answers = message.get_msg_type() == MessageType::MsgAppendResponse && !message.reject;
-        let reaches = |transfer: &Transfer| answers && message.index >= transfer.index;
-        let received = self.under_way.get(&message.from).is_some_and(reaches);
-        received && self.under_way.remove(&message.from).is_some()
+        let reaches = |transfer: &SnapshotTransfer| answers && message.index >= transfer.index;
+        let received = self.in_flight.get(&message.from).is_some_and(reaches);
+        received && self.in_flight.remove(&message.from).is_some()
     }
 
     /// Forgets the snapshot in flight to a follower whose link went down.
     pub(crate) fn forget(&mut self, follower: u64) {
-        self.under_way.remove(&follower);
+        self.in_flight.remove(&follower);
     }
 
     /// Counts a tick, and returns the followers whose answer has just timed out.
     pub(crate) fn tick(&mut self) -> Vec<u64> {
-        self.under_way.values_mut().for_each(|transfer| transfer.waited += 1);
-        let late = self.under_way.iter().filter(|(_, transfer)| transfer.waited == transfer.patience);
+        self.in_flight.values_mut().for_each(|transfer| transfer.waited += 1);
+        let late = self.in_flight.iter().filter(|(_, transfer)| transfer.waited == transfer.timeout);
         late.map(|(&follower, _)| follower).collect()
     }
 
     /// Forgets all transfers, after a change of leader or term.
     pub(crate) fn clear(&mut self) {
-        self.under_way.clear();
+        self.in_flight.clear();
     }
 }
 
@@ -85,13 +85,13 @@ mod tests {
     }
 
     /// Returns the number of ticks until a snapshot counts as lost.
-    fn until_lost(transfers: &mut Transfers) -> usize {
+    fn until_lost(transfers: &mut SnapshotTransfers) -> usize {
         1 + (0..100).take_while(|_| transfers.tick().is_empty()).count()
     }
 
     #[test]
     fn snapshot_is_received_once_the_follower_reaches_its_index() {
-        let mut transfers = Transfers::new(3);
+        let mut transfers = SnapshotTransfers::new(3);
         transfers.sent(&snapshot(2, 50));
         transfers.sent(&answer(1, 50));
         assert!(!transfers.received(&answer(2, 49)), "an answer to an earlier append");
@@ -104,7 +104,7 @@ mod tests {
 
     #[test]
     fn unanswered_snapshot_times_out_once_and_doubles_the_timeout() {
-        let mut transfers = Transfers::new(3);
+        let mut transfers = SnapshotTransfers::new(3);
         transfers.sent(&snapshot(2, 50));
         assert_eq!(until_lost(&mut transfers), 3);
         assert_eq!(until_lost(&mut transfers), 101);

@@ -35,17 +35,17 @@ const READ_REPAIR: Tunable = Tunable::flag("read_repair_flag", true)
     .trades("how long replicas stay stale");
 
 /// The constraint that every read quorum includes a replica that took part in the latest write.
-const MEETING_QUORUMS: Constraint = Constraint {
+const INTERSECTING_QUORUMS: Constraint = Constraint {
     says: "read_quorum + write_quorum > n, neither more than n",
-    broken: |Situation { replicas, settings, .. }| how_broken(Abd::rules(settings, *replicas)),
+    broken: |Situation { replicas, settings, .. }| settings_violation(Abd::rules(settings, *replicas)),
 };
 /// The constraint that no quorum is larger than the cluster.
-const POSSIBLE_QUORUMS: Constraint = Constraint {
+const QUORUMS_FIT_CLUSTER: Constraint = Constraint {
     says: "read_quorum ≤ n and write_quorum ≤ n",
-    broken: |Situation { replicas, settings, .. }| how_broken(Dynamo::rules(settings, *replicas)),
+    broken: |Situation { replicas, settings, .. }| settings_violation(Dynamo::rules(settings, *replicas)),
 };
 
-fn how_broken(rules: Result<Rules, LaunchError>) -> Option<String> {
+fn settings_violation(rules: Result<Rules, LaunchError>) -> Option<String> {
     match rules {
         Err(LaunchError::Settings(how)) => Some(how),
         _ => None,
@@ -69,7 +69,7 @@ fn one_round_trip(replicas: usize) -> Floors {
 
 /// Returns the number of replicas that may fail while a read quorum and a write quorum remain. It is zero if a quorum
 /// is larger than the cluster, a setting that is refused.
-fn beyond_both_quorums(replicas: usize, settings: &Settings) -> usize {
+fn tolerated_failures(replicas: usize, settings: &Settings) -> usize {
     let largest =
         [READ_QUORUM, WRITE_QUORUM].map(|tunable| quorum(settings, &tunable, replicas).unwrap_or(replicas));
     replicas.saturating_sub(largest[0].max(largest[1]))
@@ -129,7 +129,7 @@ impl Protocol for Abd {
     fn descriptor(&self) -> Descriptor {
         Descriptor {
             implementation: "our own: multi-writer ABD (Attiya et al. 1995, Lynch and Shvartsman 1997)",
-            tolerates: beyond_both_quorums,
+            tolerates: tolerated_failures,
             order: Order::Reads,
             operation: Operation::on_register,
             commit_means: "a write: stored by a write quorum, durably when the storage is; a read: its value \
@@ -149,7 +149,7 @@ impl Protocol for Abd {
                 StorageSpec::GROUP_COMMIT,
                 StorageSpec::COMPACTION,
             ],
-            constraints: &[MEETING_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
+            constraints: &[INTERSECTING_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             ..Descriptor::new("abd", Family::Quorum)
         }
     }
@@ -164,7 +164,7 @@ impl Protocol for Dynamo {
     fn descriptor(&self) -> Descriptor {
         Descriptor {
             implementation: "our own: Dynamo's quorums and read repair (DeCandia et al. 2007)",
-            tolerates: beyond_both_quorums,
+            tolerates: tolerated_failures,
             order: Order::Eventual,
             operation: Operation::on_register,
             commit_means: "a write: stored by W replicas; a read: R answered. Not linearizable: a write can \
@@ -184,7 +184,7 @@ impl Protocol for Dynamo {
                 StorageSpec::GROUP_COMMIT,
                 StorageSpec::COMPACTION,
             ],
-            constraints: &[POSSIBLE_QUORUMS, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
+            constraints: &[QUORUMS_FIT_CLUSTER, Timing::WHOLE_HEARTBEAT, Timing::ELECTION_AFTER_HEARTBEAT],
             ..Descriptor::new("dynamo", Family::Quorum)
         }
     }

@@ -16,11 +16,11 @@ use crate::messages::{Found, Query, Record, RegisterMessage, Stored};
 use crate::setup::RegisterSetup;
 use crate::store::Store;
 use crate::tag::Tag;
-use crate::trip::{Finishing, Trip};
+use crate::trip::{Completion, RoundTrip};
 
 const RETRY: TimerId = TimerId(0);
 /// The longest retry interval, in heartbeats. The interval starts at one heartbeat and doubles with each retry.
-const LONGEST_RETRY_HEARTBEATS: u32 = 8;
+const MAX_RETRY_HEARTBEATS: u32 = 8;
 
 /// The latest answers from another replica.
 #[derive(Clone, Copy, Debug, Default)]
@@ -41,7 +41,7 @@ pub struct RegisterReplica {
     store: Store,
     /// The commands that arrive before the incarnation number is durable. `None` once it is.
     early: Option<Vec<Command>>,
-    trips: BTreeMap<u64, Trip>,
+    trips: BTreeMap<u64, RoundTrip>,
     peers: Vec<Peer>,
     last_trip: u32,
     retry_is_set: bool,
@@ -125,18 +125,18 @@ impl RegisterReplica {
         let places: BTreeMap<u64, usize> = wanted.keys().copied().zip(0..).collect();
         let place = |key: u64| places.get(&key).copied().unwrap_or(0);
         let queries = wanted.into_iter().map(|(key, value)| Query { key, value }).collect();
-        let (mut stores, mut finishing) = (Vec::new(), Vec::new());
+        let (mut stores, mut completions) = (Vec::new(), Vec::new());
         if !self.setup.rules.writes_query {
             // Dynamo section 6, reconciliation by timestamps: the last writer wins. They are logical (Lamport 1978).
             for (command, key) in writes.drain(..) {
                 let counter = self.store.highest_counter() + 1;
-                self.write(key, counter, command, &mut stores, &mut finishing, effects);
+                self.write(key, counter, command, &mut stores, &mut completions, effects);
             }
         }
-        let mut trip = self.trip(now, queries, stores);
+        let mut trip = self.new_trip(now, queries, stores);
         trip.reads = reads.into_iter().map(|(id, key)| (id, place(key))).collect();
         trip.writes = writes.into_iter().map(|(command, key)| (command, place(key))).collect();
-        trip.finishing = finishing;
+        trip.completions = completions;
         self.ask(now, trip, effects);
     }
 
@@ -147,7 +147,7 @@ impl RegisterReplica {
         counter: u64,
         command: Command,
         stores: &mut Vec<Stored>,
-        finishing: &mut Vec<Finishing>,
+        completions: &mut Vec<Completion>,
         effects: &mut Effects<Self>,
     ) {
         let tag = Tag { counter, writer: self.me.0, incarnation: self.incarnation };
@@ -155,19 +155,19 @@ impl RegisterReplica {
         self.put(stored.clone(), effects);
         stores.push(stored);
         // The coordinator delivers the write only when it completes, because a delivery answers the client.
-        finishing.push(Finishing::Write { slot: Slot(counter), command });
+        completions.push(Completion::Write { slot: Slot(counter), command });
     }
 
     /// Creates a trip with a unique id. The id includes the incarnation, because a request sent before a crash may be
     /// answered after it.
-    fn trip(&mut self, now: Time, queries: Vec<Query>, stores: Vec<Stored>) -> Trip {
+    fn new_trip(&mut self, now: Time, queries: Vec<Query>, stores: Vec<Stored>) -> RoundTrip {
         self.last_trip += 1;
         let trip = u64::from(self.incarnation) << 32 | u64::from(self.last_trip);
         let ask = RegisterMessage::Ask { trip, queries, stores };
-        Trip::new(ask, self.replicas, now, self.setup.timing.heartbeat)
+        RoundTrip::new(ask, self.replicas, now, self.setup.timing.heartbeat)
     }
 
-    fn ask(&mut self, now: Time, trip: Trip, effects: &mut Effects<Self>) {
+    fn ask(&mut self, now: Time, trip: RoundTrip, effects: &mut Effects<Self>) {
         let RegisterMessage::Ask { trip: name, queries, stores } = trip.ask.clone() else { return };
         effects.broadcast(self.me, self.replicas, &trip.ask);
         self.trips.insert(name, trip);
@@ -179,7 +179,7 @@ impl RegisterReplica {
         if token > self.durable {
             self.own.push_back((token, name, found));
         } else {
-            self.answered(now, self.me, name, found, effects);
+            self.on_answer(now, self.me, name, found, effects);
         }
     }
 
@@ -194,14 +194,14 @@ impl RegisterReplica {
     ) -> (Vec<Found>, SyncToken) {
         let asked_for = queries.iter().map(|query| query.key);
         let keys: Vec<u64> = asked_for.chain(stores.iter().map(|stored| stored.key)).collect();
-        self.take(stores, effects);
+        self.store_newer(stores, effects);
         let found = queries.iter().map(|query| self.store.find(query)).collect();
-        let token = keys.into_iter().map(|key| self.store.durable_with(key)).max();
+        let token = keys.into_iter().map(|key| self.store.sync_token(key)).max();
         (found, token.unwrap_or(SyncToken(0)))
     }
 
     /// Stores and delivers those values that are newer than the local ones.
-    fn take(&mut self, stores: Vec<Stored>, effects: &mut Effects<Self>) {
+    fn store_newer(&mut self, stores: Vec<Stored>, effects: &mut Effects<Self>) {
         for stored in stores {
             if self.put(stored.clone(), effects) {
                 effects.deliver(Slot(stored.tag.counter), stored.value);
@@ -236,12 +236,12 @@ impl RegisterReplica {
                     effects.send(from, answer);
                 }
             }
-            RegisterMessage::Answer { trip, found } => self.answered(now, from, trip, found, effects),
-            RegisterMessage::Repair { stores } => self.take(stores, effects),
+            RegisterMessage::Answer { trip, found } => self.on_answer(now, from, trip, found, effects),
+            RegisterMessage::Repair { stores } => self.store_newer(stores, effects),
         }
     }
 
-    fn answered(
+    fn on_answer(
         &mut self,
         now: Time,
         from: ReplicaId,
@@ -256,11 +256,11 @@ impl RegisterReplica {
         if trip.answer(from, found, rules.read_repair) {
             if !trip.queried && trip.answers >= rules.read_quorum {
                 trip.queried = true;
-                self.decide(now, &mut trip, effects);
+                self.on_read_quorum(now, &mut trip, effects);
             }
             if !trip.stored && trip.answers >= rules.write_quorum {
                 trip.stored = true;
-                trip.finishing.drain(..).for_each(|finishing| finish(finishing, effects));
+                trip.completions.drain(..).for_each(|completion| finish(completion, effects));
             }
             if trip.queried {
                 self.repair(&mut trip, effects);
@@ -274,17 +274,17 @@ impl RegisterReplica {
     }
 
     /// Continues a trip once a read quorum has answered.
-    fn decide(&mut self, now: Time, trip: &mut Trip, effects: &mut Effects<Self>) {
+    fn on_read_quorum(&mut self, now: Time, trip: &mut RoundTrip, effects: &mut Effects<Self>) {
         let rules = self.setup.rules;
         let RegisterMessage::Ask { queries, .. } = &trip.ask else { return };
         let mut back: BTreeMap<usize, Stored> = BTreeMap::new();
-        let mut finishing = Vec::new();
+        let mut completions = Vec::new();
         for (command, place) in trip.reads.drain(..) {
             let newest = &trip.newest[place];
             let slot = Slot(newest.tag().counter);
             let value = newest.found.as_ref().and_then(|found| found.value.as_ref());
             let output = value.map_or(0, |value| value.id().0 + 1);
-            let read = Finishing::Read { command, slot, output };
+            let read = Completion::Read { command, slot, output };
             match value {
                 // The reader's write-back (ABD), or a read's propagation phase (LS), ensures that no later read sees an
                 // older value. It is skipped if a write quorum already has the value, or if the register was never
@@ -295,7 +295,7 @@ impl RegisterReplica {
                 {
                     let key = queries[place].key;
                     back.insert(place, Stored { key, tag: newest.tag(), value: value.clone() });
-                    finishing.push(read);
+                    completions.push(read);
                 }
                 _ => finish(read, effects),
             }
@@ -309,17 +309,17 @@ impl RegisterReplica {
             .collect();
         for (command, key, newest) in writes {
             let counter = newest.max(self.store.tag(key).counter) + 1;
-            self.write(key, counter, command, &mut stores, &mut finishing, effects);
+            self.write(key, counter, command, &mut stores, &mut completions, effects);
         }
         if !stores.is_empty() {
-            let mut second = self.trip(now, Vec::new(), stores);
-            second.finishing = finishing;
+            let mut second = self.new_trip(now, Vec::new(), stores);
+            second.completions = completions;
             self.ask(now, second, effects);
         }
     }
 
     /// Sends the newest value to replicas that answered with a stale one (read repair, Dynamo section 5).
-    fn repair(&mut self, trip: &mut Trip, effects: &mut Effects<Self>) {
+    fn repair(&mut self, trip: &mut RoundTrip, effects: &mut Effects<Self>) {
         let RegisterMessage::Ask { queries, .. } = &trip.ask else { return };
         for (replica, tags) in trip.tags.drain(..) {
             let mut stores = Vec::new();
@@ -331,7 +331,7 @@ impl RegisterReplica {
             }
             match stores.is_empty() {
                 true => {}
-                false if replica == self.me => self.take(stores, effects),
+                false if replica == self.me => self.store_newer(stores, effects),
                 false => effects.send(replica, RegisterMessage::Repair { stores }),
             }
         }
@@ -349,14 +349,14 @@ impl RegisterReplica {
         self.trips.retain(|&name, trip| {
             if is_cut_off && now >= trip.begun + election_min {
                 let reject = |command: CommandId| effects.reject(Rejection { command, leader: None });
-                trip.give_back().into_iter().for_each(reject);
+                trip.take_retryable().into_iter().for_each(reject);
             }
             if trip.is_over() {
                 return false;
             }
-            if now >= trip.again_at {
-                trip.again_after = (trip.again_after * 2).min(heartbeat * LONGEST_RETRY_HEARTBEATS);
-                trip.again_at = now + trip.again_after;
+            if now >= trip.retry_at {
+                trip.retry_interval = (trip.retry_interval * 2).min(heartbeat * MAX_RETRY_HEARTBEATS);
+                trip.retry_at = now + trip.retry_interval;
                 let seems_lost = |&peer: &ReplicaId| {
                     let Peer { at, trip: latest } = peers[peer.index()];
                     !trip.has_answered(peer) && (latest > name || now >= at + heartbeat)
@@ -382,7 +382,7 @@ impl RegisterReplica {
         self.durable = self.durable.max(token);
         while self.own.front().is_some_and(|&(waits_for, ..)| waits_for <= token) {
             if let Some((_, name, found)) = self.own.pop_front() {
-                self.answered(now, self.me, name, found, effects);
+                self.on_answer(now, self.me, name, found, effects);
             }
         }
         // The first sync makes the incarnation number durable.
@@ -392,10 +392,10 @@ impl RegisterReplica {
     }
 }
 
-fn finish(finishing: Finishing, effects: &mut Effects<RegisterReplica>) {
-    match finishing {
-        Finishing::Read { command, slot, output } => effects.reply(command, slot, output),
-        Finishing::Write { slot, command } => effects.deliver(slot, command),
+fn finish(completion: Completion, effects: &mut Effects<RegisterReplica>) {
+    match completion {
+        Completion::Read { command, slot, output } => effects.reply(command, slot, output),
+        Completion::Write { slot, command } => effects.deliver(slot, command),
     }
 }
 

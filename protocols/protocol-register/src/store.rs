@@ -55,7 +55,7 @@ impl Store {
     }
 
     /// Returns the sync that makes the register's current value durable.
-    pub(crate) fn durable_with(&self, key: u64) -> SyncToken {
+    pub(crate) fn sync_token(&self, key: u64) -> SyncToken {
         self.registers.get(&key).map_or(SyncToken(0), |register| register.token)
     }
 
@@ -90,6 +90,6 @@ mod tests {
         let found = store.find(&Query { key: 7, value: true });
         assert_eq!((found.tag, found.value.unwrap().id()), (tag(2, 0), CommandId(12)));
         assert_eq!(store.find(&Query { key: 7, value: false }).value, None);
-        assert_eq!((store.durable_with(7), store.durable_with(8)), (SyncToken(4), SyncToken(0)));
+        assert_eq!((store.sync_token(7), store.sync_token(8)), (SyncToken(4), SyncToken(0)));
     }
 }

@@ -17,7 +17,7 @@ pub(crate) struct Newest {
 }
 
 impl Newest {
-    fn see(&mut self, found: Found) {
+    fn observe(&mut self, found: Found) {
         let tag = self.tag();
         if self.found.is_none() || found.tag > tag {
             (self.found, self.holders) = (Some(found), 1);
@@ -33,7 +33,7 @@ impl Newest {
 
 /// A command that completes once a write quorum has stored its value.
 #[derive(Clone, Debug)]
-pub(crate) enum Finishing {
+pub(crate) enum Completion {
     /// A read, with its answer.
     Read { command: CommandId, slot: Slot, output: u64 },
     /// A write, with its slot.
@@ -42,13 +42,13 @@ pub(crate) enum Finishing {
 
 /// A round trip.
 #[derive(Debug)]
-pub(crate) struct Trip {
+pub(crate) struct RoundTrip {
     /// The request, kept for retries.
     pub(crate) ask: RegisterMessage,
     pub(crate) begun: Time,
-    /// The time of the next retry. `again_after` is the current retry interval.
-    pub(crate) again_at: Time,
-    pub(crate) again_after: Duration,
+    /// The time of the next retry. `retry_interval` is the current retry interval.
+    pub(crate) retry_at: Time,
+    pub(crate) retry_interval: Duration,
     answered: Vec<bool>,
     pub(crate) answers: usize,
     /// Whether a read quorum has answered or is not needed.
@@ -60,31 +60,31 @@ pub(crate) struct Trip {
     /// Writes that wait for a read quorum, because they have no tag yet.
     pub(crate) writes: Vec<(Command, usize)>,
     /// Commands that wait for a write quorum.
-    pub(crate) finishing: Vec<Finishing>,
+    pub(crate) completions: Vec<Completion>,
     /// The newest result for each query.
     pub(crate) newest: Vec<Newest>,
     /// The tags that each replica answered, one per query, kept until read repair has checked them.
     pub(crate) tags: Vec<(ReplicaId, Vec<Tag>)>,
 }
 
-impl Trip {
-    pub(crate) fn new(ask: RegisterMessage, replicas: usize, now: Time, again_after: Duration) -> Self {
+impl RoundTrip {
+    pub(crate) fn new(ask: RegisterMessage, replicas: usize, now: Time, retry_interval: Duration) -> Self {
         let (queries, stores) = match &ask {
             RegisterMessage::Ask { queries, stores, .. } => (queries.len(), stores.len()),
             RegisterMessage::Answer { .. } | RegisterMessage::Repair { .. } => (0, 0),
         };
-        Trip {
+        RoundTrip {
             ask,
             begun: now,
-            again_at: now + again_after,
-            again_after,
+            retry_at: now + retry_interval,
+            retry_interval,
             answered: vec![false; replicas],
             answers: 0,
             queried: queries == 0,
             stored: stores == 0,
             reads: Vec::new(),
             writes: Vec::new(),
-            finishing: Vec::new(),
+            completions: Vec::new(),
             newest: vec![Newest::default(); queries],
             tags: Vec::new(),
         }
@@ -101,7 +101,7 @@ impl Trip {
             self.tags.push((from, found.iter().map(|found| found.tag).collect()));
         }
         for (newest, found) in self.newest.iter_mut().zip(found) {
-            newest.see(found);
+            newest.observe(found);
         }
         true
     }
@@ -112,21 +112,21 @@ impl Trip {
 
     /// Removes and returns the commands that the client can safely retry: reads, and writes that are not yet stored
     /// anywhere.
-    pub(crate) fn give_back(&mut self) -> Vec<CommandId> {
+    pub(crate) fn take_retryable(&mut self) -> Vec<CommandId> {
         let mut given: Vec<CommandId> = self.reads.drain(..).map(|(id, _)| id).collect();
         given.extend(self.writes.drain(..).map(|(command, _)| command.id()));
-        self.finishing.retain(|finishing| match finishing {
-            Finishing::Read { command, .. } => {
+        self.completions.retain(|completion| match completion {
+            Completion::Read { command, .. } => {
                 given.push(*command);
                 false
             }
-            Finishing::Write { .. } => true,
+            Completion::Write { .. } => true,
         });
         given
     }
 
     /// Returns whether no command waits for this trip.
     pub(crate) fn is_over(&self) -> bool {
-        self.reads.is_empty() && self.writes.is_empty() && self.finishing.is_empty()
+        self.reads.is_empty() && self.writes.is_empty() && self.completions.is_empty()
     }
 }

@@ -21,7 +21,7 @@ pub use replica::{SwimReplica, SwimSetup};
 
 /// The payload limit: the smallest packet size, minus the longest header (32 bytes), an update's length and a command's
 /// id.
-const LARGEST_PAYLOAD_BYTES: usize = PACKET.range.0 as usize - 32 - 2 - 8;
+const MAX_PAYLOAD_BYTES: usize = PACKET.range.0 as usize - 32 - 2 - 8;
 
 const FANOUT: Tunable = Tunable::linear("gossip_fanout_replicas", (1.0, 100.0), 3.0)
     .about("members that each one sends its news to at every heartbeat")
@@ -66,7 +66,7 @@ impl Protocol for Swim {
             tunables: &[FANOUT, PUSH, PACKET, SUSPICION, Timing::HEARTBEAT, Timing::ELECTION_MAX],
             constraints: &[Timing::WHOLE_HEARTBEAT, PROBES_AFTER_GOSSIP],
             particulars: Particulars {
-                largest_payload_bytes: Some(LARGEST_PAYLOAD_BYTES),
+                largest_payload_bytes: Some(MAX_PAYLOAD_BYTES),
                 forgets_safely: true,
                 ..Particulars::default()
             },

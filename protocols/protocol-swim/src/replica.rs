@@ -18,7 +18,7 @@ use crate::{FANOUT, PACKET, PUSH, SUSPICION};
 
 const CLOCK: TimerId = TimerId(0);
 /// The time from which a starting replica is treated as restarted, and takes a new identity.
-const FIRST_LIFE: Time = Time(1_000_000_000);
+const RESTART_THRESHOLD: Time = Time(1_000_000_000);
 
 /// The configuration that all replicas of a cluster share.
 #[derive(Clone, Debug)]
@@ -58,7 +58,7 @@ impl SwimSetup {
 
 /// The kinds of timers.
 #[derive(Debug)]
-enum Alarm {
+enum TimerKind {
     /// A timer of the library.
     Library(Timer<Member>),
     /// The time to ask a replica for its members, if this one has not been accepted or does not know all of them.
@@ -80,7 +80,7 @@ pub struct SwimReplica {
     timing: Timing,
     fanout: f64,
     push: bool,
-    timers: Timers<Alarm>,
+    timers: Timers<TimerKind>,
     formed: bool,
     /// Whether some member has accepted this replica under its current identity. The number of known members does not
     /// show this, because the library keeps them when it takes a new identity.
@@ -119,7 +119,7 @@ impl SwimReplica {
     /// Schedules the join. Replicas join one round trip apart, and commands wait until the last replica has had time to
     /// become known.
     fn start(&mut self, now: Time) {
-        if now >= FIRST_LIFE {
+        if now >= RESTART_THRESHOLD {
             let life = u32::try_from(now.0 / 1_000_000).unwrap_or(u32::MAX);
             let member = Member { replica: self.id.0, life };
             // This can fail only if the identity is unchanged, and it differs from the initial one.
@@ -129,19 +129,19 @@ impl SwimReplica {
         let settles = self.timing.heartbeat * 10;
         let formed = Time::default() + apart * self.replicas as u32 + settles;
         if now >= formed {
-            self.join_anyone(now);
-            return self.timers.set(now + settles, Alarm::Formed);
+            self.join_random_peer(now);
+            return self.timers.set(now + settles, TimerKind::Formed);
         }
         // The first replica has no replica to join, and tries later in case none has joined it.
         let joins = if self.id == ReplicaId(0) { formed } else { Time::default() + apart * self.id.0 };
-        self.timers.set(joins.max(now), Alarm::Join);
-        self.timers.set(formed, Alarm::Formed);
+        self.timers.set(joins.max(now), TimerKind::Join);
+        self.timers.set(formed, TimerKind::Formed);
     }
 
     /// Asks a missing replica for the members that it knows, and schedules the next attempt.
-    fn join_anyone(&mut self, now: Time) {
-        self.timers.set(now + self.timing.heartbeat * 10, Alarm::Join);
-        let missing = self.missing();
+    fn join_random_peer(&mut self, now: Time) {
+        self.timers.set(now + self.timing.heartbeat * 10, TimerKind::Join);
+        let missing = self.missing_peers();
         if !missing.is_empty() {
             let chosen = self.rng.random_range(0..missing.len());
             self.announce(missing[chosen]);
@@ -152,7 +152,7 @@ impl SwimReplica {
     ///
     /// The library does not do this by itself. A member neither probes nor gossips until it is accepted, it announces a
     /// new identity only once and to at most three members, and it cannot announce itself to unknown members.
-    fn missing(&self) -> Vec<u32> {
+    fn missing_peers(&self) -> Vec<u32> {
         if !self.formed && self.id.0 > 0 {
             // While the cluster is forming, only the replicas with lower ids have joined.
             return if self.accepted { Vec::new() } else { (0..self.id.0).collect() };
@@ -180,7 +180,7 @@ impl SwimReplica {
 
     /// Announces this replica to a reconnected peer, with some probability. Two halves of a cluster that consider each
     /// other down then need not wait for the library's rare announcements.
-    fn link_is_up(&mut self, peer: ReplicaId) {
+    fn on_link_up(&mut self, peer: ReplicaId) {
         let chance = self.fanout / self.replicas.saturating_sub(1).max(1) as f64;
         if self.rng.random_bool(chance.min(1.0)) {
             self.announce(peer.0);
@@ -219,7 +219,7 @@ impl SwimReplica {
     }
 
     /// Turns the library's outputs into effects.
-    fn carry_out(&mut self, now: Time, effects: &mut Effects<Self>) {
+    fn emit_effects(&mut self, now: Time, effects: &mut Effects<Self>) {
         let received = self.received.take();
         if !received.is_empty() {
             self.push();
@@ -229,7 +229,7 @@ impl SwimReplica {
             effects.send(ReplicaId(to.replica), Packet(data));
         }
         while let Some((after, timer)) = self.runtime.to_schedule() {
-            self.timers.set(now + after, Alarm::Library(timer));
+            self.timers.set(now + after, TimerKind::Library(timer));
         }
         while let Some(notification) = self.runtime.to_notify() {
             match notification {
@@ -265,9 +265,9 @@ impl Replica for SwimReplica {
                 while let Some(alarm) = self.timers.take_due(now) {
                     match alarm {
                         // An error means that a probe began late, which the library has already handled.
-                        Alarm::Library(timer) => drop(self.node.handle_timer(timer, &mut self.runtime)),
-                        Alarm::Join => self.join_anyone(now),
-                        Alarm::Formed => self.formed = true,
+                        TimerKind::Library(timer) => drop(self.node.handle_timer(timer, &mut self.runtime)),
+                        TimerKind::Join => self.join_random_peer(now),
+                        TimerKind::Formed => self.formed = true,
                     }
                 }
             }
@@ -275,7 +275,7 @@ impl Replica for SwimReplica {
                 self.queue.extend(commands);
                 self.broadcast_queue(effects);
             }
-            Input::Link { peer, up: true } => self.link_is_up(peer),
+            Input::Link { peer, up: true } => self.on_link_up(peer),
             // The failure detector finds broken links without a notification.
             Input::Link { up: false, .. } | Input::Synced(_) | Input::Corrupt(_) | Input::Tune { .. } => {}
         }
@@ -283,6 +283,6 @@ impl Replica for SwimReplica {
 
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
         self.broadcast_queue(effects);
-        self.carry_out(now, effects);
+        self.emit_effects(now, effects);
     }
 }

@@ -15,7 +15,7 @@ const MEASURED: Duration = Duration::from_secs(2);
 
 /// Returns this thread's CPU time, which other processes do not affect. Falls back to the elapsed time if the system
 /// does not report it.
-fn taken(since: Instant) -> Duration {
+fn cpu_time(since: Instant) -> Duration {
     let on_processor = std::fs::read_to_string("/proc/thread-self/schedstat").ok();
     let nanos = on_processor.and_then(|text| text.split(' ').next()?.parse().ok());
     nanos.map_or_else(|| since.elapsed(), Duration::from_nanos)
@@ -42,12 +42,12 @@ fn measure(protocol: Tendermint, replicas: usize, batch: u64) -> (u64, Duration,
     let mut before = Counters::default();
     (0..WARM_UP).for_each(|number| before = decide(number));
     let (start, mut decisions) = (Instant::now(), 0);
-    let (before_ns, mut after) = (taken(start), before);
+    let (before_ns, mut after) = (cpu_time(start), before);
     while start.elapsed() < MEASURED {
         after = decide(WARM_UP + decisions);
         decisions += 1;
     }
-    (decisions, taken(start) - before_ns, after - before)
+    (decisions, cpu_time(start) - before_ns, after - before)
 }
 
 fn main() {

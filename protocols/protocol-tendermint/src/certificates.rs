@@ -42,7 +42,7 @@ impl<'a> Tally<'a> {
         Ok(self.keys.verify(voter, &vote_bytes(vote), proof))
     }
 
-    fn reaches(&self, threshold: ThresholdParam) -> Verdict {
+    fn check_threshold(&self, threshold: ThresholdParam) -> Verdict {
         let (signed, total) = (self.voters.len() as VotingPower, self.replicas as VotingPower);
         if threshold.is_met(signed, total) {
             return Ok(());
@@ -66,7 +66,7 @@ pub(crate) fn check_polka(
             return Err(CertificateError::InvalidPolkaSignature(signature.clone()));
         }
     }
-    tally.reaches(ThresholdParam::TWO_F_PLUS_ONE)
+    tally.check_threshold(ThresholdParam::TWO_F_PLUS_ONE)
 }
 
 /// Verifies that more than 2/3 of the replicas precommitted any value in a round, or that more than 1/3 voted in a
@@ -87,7 +87,7 @@ pub(crate) fn check_round(
         }
     }
     let threshold = if precommits { ThresholdParam::TWO_F_PLUS_ONE } else { ThresholdParam::F_PLUS_ONE };
-    tally.reaches(threshold)
+    tally.check_threshold(threshold)
 }
 
 /// Verifies that more than 2/3 of the replicas precommitted the batch.
@@ -104,7 +104,7 @@ pub(crate) fn check_commit(
             return Err(CertificateError::InvalidCommitSignature(signature.clone()));
         }
     }
-    tally.reaches(ThresholdParam::TWO_F_PLUS_ONE)
+    tally.check_threshold(ThresholdParam::TWO_F_PLUS_ONE)
 }
 
 /// Returns whether more than 2/3 of the replicas precommitted the batch's id, and the id matches its commands.

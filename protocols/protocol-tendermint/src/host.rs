@@ -18,9 +18,9 @@ use crate::records::Record;
 use crate::timers::Timers;
 
 /// The largest batch size that any setting allows. A larger proposal is refused.
-pub(crate) const MOST_COMMANDS: usize = 65_536;
+pub(crate) const MAX_BATCH_COMMANDS: usize = 65_536;
 /// The maximum number of pending client commands at a replica. Further commands are refused, and retried later.
-const MOST_PENDING: usize = 100_000;
+const MAX_PENDING: usize = 100_000;
 
 /// The state of a replica outside the library.
 pub(crate) struct Host {
@@ -86,7 +86,7 @@ impl Host {
     }
 
     /// Carries out an effect of the library, and returns the value with which the library resumes.
-    pub(crate) fn carry_out(&mut self, effect: Effect<Chain>, effects: &mut Queues) -> Resume<Chain> {
+    pub(crate) fn handle_effect(&mut self, effect: Effect<Chain>, effects: &mut Queues) -> Resume<Chain> {
         match effect {
             Effect::CancelAllTimeouts(r) => {
                 self.timers.cancel_all(effects);
@@ -187,11 +187,11 @@ impl Host {
         }
         self.wants_sync = true;
         for to in ReplicaId::all(self.replicas).filter(|&to| to != self.me) {
-            effects.send_after_sync(self.coming_sync(), to, message.clone());
+            effects.send_after_sync(self.pending_sync(), to, message.clone());
         }
     }
 
-    fn coming_sync(&self) -> SyncToken {
+    fn pending_sync(&self) -> SyncToken {
         SyncToken(self.asked.0 + u64::from(self.wants_sync))
     }
 
@@ -226,7 +226,7 @@ impl Host {
 
     /// Returns whether the records behind all published messages are durable.
     pub(crate) fn is_synced(&self) -> bool {
-        !self.durable || self.synced >= self.coming_sync()
+        !self.durable || self.synced >= self.pending_sync()
     }
 
     /// Logs an input that the library must replay after a restart.
@@ -234,7 +234,7 @@ impl Host {
         if !self.durable {
             return;
         }
-        if let Some(record) = Record::of_input(height, input).filter(|record| !self.replayed.contains(record))
+        if let Some(record) = Record::from_input(height, input).filter(|record| !self.replayed.contains(record))
         {
             self.persist(record, effects);
         }
@@ -259,23 +259,23 @@ impl Host {
             return false;
         }
         match &message.message {
-            ConsensusMsg::Proposal(proposal) if author != self.me => self.is_in_order(proposal, effects),
+            ConsensusMsg::Proposal(proposal) if author != self.me => self.validate_proposal(proposal, effects),
             _ => true,
         }
     }
 
     /// Returns whether a proposal's batch is valid: its id matches, and its commands are sealed by clients, not yet
     /// executed, and free of duplicates.
-    fn is_in_order(&mut self, proposal: &Proposal, effects: &mut Queues) -> bool {
+    fn validate_proposal(&mut self, proposal: &Proposal, effects: &mut Queues) -> bool {
         let batch = &proposal.batch;
         if self.checked == Some(batch.id()) {
             return true;
         }
         let commands = batch.commands();
         let in_order = batch.is_genuine()
-            && (1..=MOST_COMMANDS).contains(&commands.len())
+            && (1..=MAX_BATCH_COMMANDS).contains(&commands.len())
             && commands.is_sorted_by(|a, b| a.id() < b.id())
-            && commands.iter().all(|command| self.is_fit(command));
+            && commands.iter().all(|command| self.is_admissible(command));
         if in_order {
             self.checked = Some(batch.id());
         } else {
@@ -286,13 +286,13 @@ impl Host {
     }
 
     /// Returns whether a command has a valid seal and has not been executed.
-    fn is_fit(&mut self, command: &Command) -> bool {
+    fn is_admissible(&mut self, command: &Command) -> bool {
         !self.ledger.has_executed(command.id()) && (self.holds(command) || self.keys.is_sealed(command))
     }
 
     /// Adds a command to the pool if there is room and it may be decided. Returns whether it was accepted.
     pub(crate) fn admit(&mut self, command: &Command) -> bool {
-        let fit = self.pool.len() < MOST_PENDING && self.is_fit(command);
+        let fit = self.pool.len() < MAX_PENDING && self.is_admissible(command);
         if fit {
             self.pool.insert(command.id(), command.clone());
         }

@@ -35,7 +35,7 @@ impl Authentication {
 }
 
 /// Bytes of one authentication code.
-pub(crate) const CODE_BYTES: usize = 16;
+pub(crate) const MAC_BYTES: usize = 16;
 
 type Key = [u8; 32];
 
@@ -56,28 +56,28 @@ impl Party {
     }
 }
 
-fn derived(purpose: &str, seed: u64, parties: &[Party]) -> Key {
+fn derive_key(purpose: &str, seed: u64, parties: &[Party]) -> Key {
     let mut material = seed.to_le_bytes().to_vec();
     parties.iter().for_each(|party| material.extend_from_slice(&party.number().to_le_bytes()));
     blake3::derive_key(purpose, &material)
 }
 
 fn signing_key(seed: u64, of: Party) -> Key {
-    derived("consensus-bench tendermint signing key", seed, &[of])
+    derive_key("consensus-bench tendermint signing key", seed, &[of])
 }
 
 fn shared_key(seed: u64, a: Party, b: Party) -> Key {
-    derived("consensus-bench tendermint shared key", seed, &[a.min(b), a.max(b)])
+    derive_key("consensus-bench tendermint shared key", seed, &[a.min(b), a.max(b)])
 }
 
-fn code(key: &Key, message: &[u8]) -> [u8; CODE_BYTES] {
-    let mut code = [0; CODE_BYTES];
-    code.copy_from_slice(&blake3::keyed_hash(key, message).as_bytes()[..CODE_BYTES]);
+fn mac(key: &Key, message: &[u8]) -> [u8; MAC_BYTES] {
+    let mut code = [0; MAC_BYTES];
+    code.copy_from_slice(&blake3::keyed_hash(key, message).as_bytes()[..MAC_BYTES]);
     code
 }
 
 /// Compares in constant time.
-fn same(a: &[u8], b: &[u8]) -> bool {
+fn constant_time_eq(a: &[u8], b: &[u8]) -> bool {
     a.len() == b.len() && a.iter().zip(b).fold(0, |differ, (a, b)| differ | (a ^ b)) == 0
 }
 
@@ -177,7 +177,7 @@ impl Keyring {
         match &self.keys {
             Keys::Signatures { own, .. } => (Bytes::copy_from_slice(&own.sign(message)), 1),
             Keys::Codes { replicas, .. } => {
-                let codes: Vec<u8> = replicas.iter().flat_map(|key| code(key, message)).collect();
+                let codes: Vec<u8> = replicas.iter().flat_map(|key| mac(key, message)).collect();
                 (codes.into(), replicas.len() as u64)
             }
         }
@@ -198,10 +198,10 @@ impl Keyring {
                 replicas.get(by.index()).is_some_and(|key| key.verify(message, proof))
             }
             Keys::Codes { replicas, .. } => {
-                let size = proof.len() == CODE_BYTES * replicas.len();
-                let own = proof.chunks_exact(CODE_BYTES).nth(self.me.index());
+                let size = proof.len() == MAC_BYTES * replicas.len();
+                let own = proof.chunks_exact(MAC_BYTES).nth(self.me.index());
                 let key = replicas.get(by.index());
-                size && own.zip(key).is_some_and(|(own, key)| same(own, &code(key, message)))
+                size && own.zip(key).is_some_and(|(own, key)| constant_time_eq(own, &mac(key, message)))
             }
         }
     }
@@ -210,7 +210,7 @@ impl Keyring {
     pub fn seal_bytes(&self) -> usize {
         match self.clients {
             ClientKey::Signature(_) => SIGNATURE_BYTES,
-            ClientKey::Code { replicas, .. } => CODE_BYTES * replicas,
+            ClientKey::Code { replicas, .. } => MAC_BYTES * replicas,
         }
     }
 
@@ -218,7 +218,7 @@ impl Keyring {
     pub fn proof_bytes(&self) -> usize {
         match &self.keys {
             Keys::Signatures { .. } => SIGNATURE_BYTES,
-            Keys::Codes { replicas, .. } => CODE_BYTES * replicas.len(),
+            Keys::Codes { replicas, .. } => MAC_BYTES * replicas.len(),
         }
     }
 
@@ -229,8 +229,8 @@ impl Keyring {
         match &self.clients {
             ClientKey::Signature(key) => key.verify(bare.encoded(), &seal),
             ClientKey::Code { key, .. } => {
-                let own = seal.chunks_exact(CODE_BYTES).nth(self.me.index());
-                own.is_some_and(|own| same(own, &code(key, bare.encoded())))
+                let own = seal.chunks_exact(MAC_BYTES).nth(self.me.index());
+                own.is_some_and(|own| constant_time_eq(own, &mac(key, bare.encoded())))
             }
         }
     }
@@ -260,7 +260,7 @@ pub fn client_seal(authentication: Authentication, replicas: usize, seed: u64) -
             let key = |id| shared_key(seed, Party::Replica(id), Party::Clients);
             let keys: Vec<Key> = ReplicaId::all(replicas).map(key).collect();
             Seal::new(move |command| {
-                keys.iter().flat_map(|key| code(key, command.encoded())).collect::<Vec<u8>>().into()
+                keys.iter().flat_map(|key| mac(key, command.encoded())).collect::<Vec<u8>>().into()
             })
         }
     }

@@ -54,7 +54,7 @@ impl Ledger {
     }
 
     /// Makes a checkpoint due at least every `bytes` bytes. The value must be the same for all replicas.
-    pub(crate) fn checkpointing_within(self, bytes: usize) -> Self {
+    pub(crate) fn with_checkpoint_limit(self, bytes: usize) -> Self {
         Ledger { checkpoint_bytes: bytes.min(CHECKPOINT_BYTES), ..self }
     }
 
@@ -68,7 +68,7 @@ impl Ledger {
     }
 
     /// Returns the slot of a recently executed command.
-    pub(crate) fn place_of(&self, id: CommandId) -> Option<Slot> {
+    pub(crate) fn slot_of(&self, id: CommandId) -> Option<Slot> {
         self.places.of(id)
     }
 
@@ -112,7 +112,7 @@ impl Ledger {
 
     /// Skips a checkpoint that was taken before a restart but is not in the log, so that later checkpoints still match
     /// those of the other replicas.
-    pub(crate) fn pass_checkpoint(&mut self) {
+    pub(crate) fn skip_checkpoint(&mut self) {
         self.since_checkpoint = (0, 0);
     }
 
@@ -133,7 +133,7 @@ impl Ledger {
 
     /// Returns about `bytes` bytes of decisions starting at `height`, or `None` if that height is not kept. The
     /// decision that crosses the limit is included.
-    pub(crate) fn from(&self, height: Height, bytes: usize) -> Option<Arc<[Arc<Decision>]>> {
+    pub(crate) fn decisions_from(&self, height: Height, bytes: usize) -> Option<Arc<[Arc<Decision>]>> {
         let first = self.history.front()?.height.0;
         let skipped = usize::try_from(height.0.checked_sub(first)?).ok()?;
         let mut room = bytes;

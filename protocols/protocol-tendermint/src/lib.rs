@@ -39,12 +39,12 @@ pub use replica::TendermintReplica;
 pub use setup::TendermintSetup;
 
 pub(crate) const LARGEST_BATCH: Tunable =
-    Tunable::logarithmic("largest_batch_commands", (1.0, host::MOST_COMMANDS as f64), 1_024.0)
+    Tunable::logarithmic("largest_batch_commands", (1.0, host::MAX_BATCH_COMMANDS as f64), 1_024.0)
         .about("commands in one proposal")
         .role(Role::BatchSize);
 
 /// The smallest cluster that tolerates one Byzantine replica.
-const FEWEST: usize = 4;
+const MIN_REPLICAS: usize = 4;
 
 /// The protocols `tendermint` and `tendermint-mac`.
 #[derive(Clone, Copy, Debug)]
@@ -75,8 +75,8 @@ impl Tendermint {
             TendermintSetup { authentication: in_use(self.authentication), timing, settings, durable, seed };
         let clients = in_use(setup.clients());
         let options = DriverOptions {
-            largest_proposal: host::MOST_COMMANDS,
-            clients: ClientRule::Everyone { matching: answers(replicas) },
+            largest_proposal: host::MAX_BATCH_COMMANDS,
+            clients: ClientRule::Everyone { matching: reply_quorum(replicas) },
             seal: Some(client_seal(clients, replicas, seed)),
             ..DriverOptions::of(&self.descriptor())
         };
@@ -104,13 +104,13 @@ fn logical_floors(replicas: usize) -> Floors {
     Floors::without_cryptography((n - 1.0) * (2.0 * n + 1.0), 3.0)
 }
 
-fn tolerated(replicas: usize) -> usize {
+fn tolerated_faults(replicas: usize) -> usize {
     replicas.saturating_sub(1) / 3
 }
 
 /// Returns the number of matching replies that a client waits for, so that one of them is honest.
-fn answers(replicas: usize) -> usize {
-    tolerated(replicas) + 1
+fn reply_quorum(replicas: usize) -> usize {
+    tolerated_faults(replicas) + 1
 }
 
 impl Protocol for Tendermint {
@@ -126,8 +126,8 @@ impl Protocol for Tendermint {
         Descriptor {
             implementation,
             fault_model: FaultModel::Byzantine,
-            tolerates: |replicas, _| tolerated(replicas),
-            cluster_sizes: (FEWEST, 101),
+            tolerates: |replicas, _| tolerated_faults(replicas),
+            cluster_sizes: (MIN_REPLICAS, 101),
             commit_means: "precommitted by +2/3, durably when the storage is, and applied by f + 1 that say so",
             quorums: |replicas, _| {
                 // These are the thresholds with which the library counts votes.
@@ -136,7 +136,7 @@ impl Protocol for Tendermint {
                 Ok(Quorums::from([
                     ("commit", least(quorum)),
                     ("next_round", least(honest)),
-                    ("reply", answers(replicas)),
+                    ("reply", reply_quorum(replicas)),
                 ]))
             },
             floors: match self.authentication {
@@ -161,7 +161,7 @@ impl Protocol for Tendermint {
                 behaviours: &Behaviour::LIES,
                 sizes: Some(SizeRule {
                     rule: "n ≥ 3f + 1 for f Byzantine replicas",
-                    fits: |replicas| replicas >= FEWEST,
+                    fits: |replicas| replicas >= MIN_REPLICAS,
                 }),
                 ..Particulars::default()
             },

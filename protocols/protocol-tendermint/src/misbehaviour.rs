@@ -14,7 +14,7 @@ use crate::messages::{Decision, Snapshot, TendermintMessage};
 use crate::replica::TendermintReplica;
 
 /// An id that belongs to no batch.
-const INVENTED: BatchId = BatchId([0xEE; BatchId::BYTES]);
+const FAKE_BATCH_ID: BatchId = BatchId([0xEE; BatchId::BYTES]);
 
 impl TendermintReplica {
     fn is_own(&self, author: Address) -> bool {
@@ -33,7 +33,7 @@ impl TendermintReplica {
 
     /// Forges a proposal that omits the round in which the batch had more than 2/3 of the prevotes, or invents such a
     /// round.
-    fn with_other_past(&self, proposal: &SignedProposal<Chain>) -> Option<TendermintMessage> {
+    fn forge_pol_round(&self, proposal: &SignedProposal<Chain>) -> Option<TendermintMessage> {
         let Proposal { round, pol_round, proposer, .. } = proposal.message;
         let earlier = round.as_u32()?.checked_sub(1)?;
         let pol_round = if pol_round.is_defined() { Round::Nil } else { Round::new(earlier) };
@@ -43,40 +43,40 @@ impl TendermintReplica {
 }
 
 /// Returns the batch without its last command.
-fn shortened(batch: &Batch) -> Batch {
+fn without_last_command(batch: &Batch) -> Batch {
     let kept = batch.commands().len().saturating_sub(1);
     Batch::new(batch.commands()[..kept].to_vec())
 }
 
-fn changed(decisions: &[Arc<Decision>]) -> TendermintMessage {
+fn forge_decisions(decisions: &[Arc<Decision>]) -> TendermintMessage {
     let other = |decision: &Arc<Decision>| {
-        Arc::new(Decision { batch: shortened(&decision.batch), ..(**decision).clone() })
+        Arc::new(Decision { batch: without_last_command(&decision.batch), ..(**decision).clone() })
     };
     TendermintMessage::Decisions(decisions.iter().map(other).collect())
 }
 
-fn spoilt(proof: &Bytes) -> Bytes {
+fn corrupt_bytes(proof: &Bytes) -> Bytes {
     proof.iter().map(|byte| !byte).collect::<Vec<u8>>().into()
 }
 
-fn with_spoilt<M: Clone>(message: &SignedMessage<Chain, M>) -> SignedMessage<Chain, M> {
-    SignedMessage::new(message.message.clone(), spoilt(&message.signature))
+fn with_corrupt_proof<M: Clone>(message: &SignedMessage<Chain, M>) -> SignedMessage<Chain, M> {
+    SignedMessage::new(message.message.clone(), corrupt_bytes(&message.signature))
 }
 
-fn spoilt_polka(polka: &PolkaCertificate<Chain>) -> PolkaCertificate<Chain> {
+fn corrupt_polka(polka: &PolkaCertificate<Chain>) -> PolkaCertificate<Chain> {
     let mut polka = polka.clone();
-    polka.polka_signatures.iter_mut().for_each(|signed| signed.signature = spoilt(&signed.signature));
+    polka.polka_signatures.iter_mut().for_each(|signed| signed.signature = corrupt_bytes(&signed.signature));
     polka
 }
 
-fn spoilt_round(round: &RoundCertificate<Chain>) -> RoundCertificate<Chain> {
+fn corrupt_round(round: &RoundCertificate<Chain>) -> RoundCertificate<Chain> {
     let mut round = round.clone();
-    round.round_signatures.iter_mut().for_each(|signed| signed.signature = spoilt(&signed.signature));
+    round.round_signatures.iter_mut().for_each(|signed| signed.signature = corrupt_bytes(&signed.signature));
     round
 }
 
-fn spoilt_decision(decision: &Decision) -> Arc<Decision> {
-    let certificate = decision.certificate.iter().map(|(signer, proof)| (*signer, spoilt(proof)));
+fn corrupt_decision(decision: &Decision) -> Arc<Decision> {
+    let certificate = decision.certificate.iter().map(|(signer, proof)| (*signer, corrupt_bytes(proof)));
     Arc::new(Decision { certificate: certificate.collect(), ..decision.clone() })
 }
 
@@ -85,7 +85,7 @@ impl Corruptible for TendermintReplica {
         match message {
             TendermintMessage::Vote(SignedVote { message: vote, .. }) if self.is_own(vote.voter) => {
                 let batch = match vote.batch {
-                    NilOrVal::Nil => NilOrVal::Val(INVENTED),
+                    NilOrVal::Nil => NilOrVal::Val(FAKE_BATCH_ID),
                     NilOrVal::Val(_) => NilOrVal::Nil,
                 };
                 Some(self.signed_vote(Vote { batch, ..*vote }))
@@ -93,12 +93,12 @@ impl Corruptible for TendermintReplica {
             TendermintMessage::Proposal(SignedProposal { message: proposal, .. })
                 if self.is_own(proposal.proposer) =>
             {
-                let batch = shortened(&proposal.batch);
+                let batch = without_last_command(&proposal.batch);
                 Some(self.signed_proposal(Proposal { batch, ..proposal.clone() }))
             }
-            TendermintMessage::Decisions(decisions) => Some(changed(decisions)),
+            TendermintMessage::Decisions(decisions) => Some(forge_decisions(decisions)),
             TendermintMessage::Snapshot(Snapshot { height, state }) => {
-                Some(TendermintMessage::Snapshot(Snapshot { height: *height, state: spoilt(state) }))
+                Some(TendermintMessage::Snapshot(Snapshot { height: *height, state: corrupt_bytes(state) }))
             }
             _ => None,
         }
@@ -106,12 +106,12 @@ impl Corruptible for TendermintReplica {
 
     fn spoil(&self, message: &TendermintMessage) -> Option<TendermintMessage> {
         Some(match message {
-            TendermintMessage::Vote(vote) => TendermintMessage::Vote(with_spoilt(vote)),
-            TendermintMessage::Proposal(proposal) => TendermintMessage::Proposal(with_spoilt(proposal)),
-            TendermintMessage::Polka(polka) => TendermintMessage::Polka(Arc::new(spoilt_polka(polka))),
-            TendermintMessage::Round(round) => TendermintMessage::Round(Arc::new(spoilt_round(round))),
+            TendermintMessage::Vote(vote) => TendermintMessage::Vote(with_corrupt_proof(vote)),
+            TendermintMessage::Proposal(proposal) => TendermintMessage::Proposal(with_corrupt_proof(proposal)),
+            TendermintMessage::Polka(polka) => TendermintMessage::Polka(Arc::new(corrupt_polka(polka))),
+            TendermintMessage::Round(round) => TendermintMessage::Round(Arc::new(corrupt_round(round))),
             TendermintMessage::Decisions(decisions) => {
-                let spoilt = decisions.iter().map(|decision| spoilt_decision(decision));
+                let spoilt = decisions.iter().map(|decision| corrupt_decision(decision));
                 TendermintMessage::Decisions(spoilt.collect())
             }
             _ => return None,
@@ -121,9 +121,9 @@ impl Corruptible for TendermintReplica {
     /// Forges the claims about earlier rounds and heights.
     fn rewrite_history(&self, message: &TendermintMessage) -> Option<TendermintMessage> {
         match message {
-            TendermintMessage::Proposal(proposal) => self.with_other_past(proposal),
+            TendermintMessage::Proposal(proposal) => self.forge_pol_round(proposal),
             TendermintMessage::Polka(polka) => {
-                let polka = PolkaCertificate { value_id: INVENTED, ..(**polka).clone() };
+                let polka = PolkaCertificate { value_id: FAKE_BATCH_ID, ..(**polka).clone() };
                 Some(TendermintMessage::Polka(Arc::new(polka)))
             }
             TendermintMessage::Round(round) => {
@@ -131,7 +131,7 @@ impl Corruptible for TendermintReplica {
                 round.round_signatures.retain(|signed| self.is_own(signed.address));
                 Some(TendermintMessage::Round(Arc::new(round)))
             }
-            TendermintMessage::Decisions(decisions) => Some(changed(decisions)),
+            TendermintMessage::Decisions(decisions) => Some(forge_decisions(decisions)),
             _ => None,
         }
     }

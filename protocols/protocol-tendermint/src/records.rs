@@ -45,7 +45,7 @@ impl Record {
     /// Returns the record for an input that the library wants logged, or `None` if the log has the input in another
     /// form. For example, the batch that a replica proposes is part of its proposal, which is written in the same
     /// round.
-    pub(crate) fn of_input(height: Height, input: &Input<Chain>) -> Option<Record> {
+    pub(crate) fn from_input(height: Height, input: &Input<Chain>) -> Option<Record> {
         match input {
             Input::Vote(vote) => Some(Record::Vote(vote.clone())),
             Input::Proposal(proposal) => Some(Record::Proposal(proposal.clone())),

@@ -22,7 +22,7 @@ pub(crate) struct Recovery {
 
 impl Recovery {
     /// Groups the records of a log. Returns `None` if the log is empty.
-    pub(crate) fn of(records: Vec<Record>) -> Result<Option<Recovery>, LaunchError> {
+    pub(crate) fn from_records(records: Vec<Record>) -> Result<Option<Recovery>, LaunchError> {
         if records.is_empty() {
             return Ok(None);
         }
@@ -31,13 +31,13 @@ impl Recovery {
         for record in records {
             match record {
                 // A snapshot may precede older records that were written in the same round.
-                Record::Snapshot(Snapshot { height, .. }) if recovery.is_before(height) => {}
+                Record::Snapshot(Snapshot { height, .. }) if recovery.is_covered(height) => {}
                 Record::Snapshot(snapshot) => {
                     recovery =
                         Recovery { snapshot: Some(snapshot), decisions: Vec::new(), records: Vec::new() };
                 }
-                Record::Decided { height, .. } if recovery.is_before(height) => {}
-                Record::Learned(Decision { height, .. }) if recovery.is_before(height) => {}
+                Record::Decided { height, .. } if recovery.is_covered(height) => {}
+                Record::Learned(Decision { height, .. }) if recovery.is_covered(height) => {}
                 Record::Decided { height, round, batch, certificate } => {
                     let Some(batch) = proposed.remove(&batch) else {
                         return Err(LaunchError::Library(format!(
@@ -64,7 +64,7 @@ impl Recovery {
     }
 
     /// Returns whether the snapshot already covers `height`.
-    fn is_before(&self, height: Height) -> bool {
+    fn is_covered(&self, height: Height) -> bool {
         self.snapshot.as_ref().is_some_and(|snapshot| height <= snapshot.height)
     }
 

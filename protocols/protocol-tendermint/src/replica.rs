@@ -35,7 +35,7 @@ const CHECKPOINT: TimerId = TimerId(5);
 /// The number of future heights for which messages are buffered.
 const HEIGHTS_AHEAD: u64 = 16;
 /// The maximum number of commands relayed at once when a round makes no progress.
-const RELAYED: usize = 256;
+const MAX_RELAYED: usize = 256;
 
 /// One validator.
 pub struct TendermintReplica {
@@ -90,8 +90,8 @@ impl TendermintReplica {
         let quorum = ThresholdParam::TWO_F_PLUS_ONE.min_expected(replicas as VotingPower) as usize;
         let compaction_bytes = StorageSpec::compaction_bytes(&setup.settings);
         let ledger = Ledger::new(application, keys.seal_bytes(), quorum * keys.proof_bytes())
-            .checkpointing_within(compaction_bytes);
-        let recovery = Recovery::of(records)?;
+            .with_checkpoint_limit(compaction_bytes);
+        let recovery = Recovery::from_records(records)?;
         let validators = Validators::new(replicas);
         let params = Params {
             address: Address(id),
@@ -120,7 +120,7 @@ impl TendermintReplica {
         let (core, host) = (&mut self.core, &mut self.host);
         let done: Result<(), Error<Chain>> = process!(
             input: input, state: core, metrics: &(),
-            with: effect => Ok::<_, Infallible>(host.carry_out(effect, effects))
+            with: effect => Ok::<_, Infallible>(host.handle_effect(effect, effects))
         );
         if let Err(error) = done {
             self.host.ledger.violate(format!("malachite: {error}"));
@@ -153,7 +153,7 @@ impl TendermintReplica {
         for decision in recovery.decisions {
             self.host.failed_rounds += u64::from(decision.round.as_u32().unwrap_or(0));
             if self.host.ledger.is_checkpoint_due() {
-                self.host.ledger.pass_checkpoint();
+                self.host.ledger.skip_checkpoint();
             }
             self.host.ledger.execute(decision, effects);
         }
@@ -172,13 +172,13 @@ impl TendermintReplica {
                 self.host.wanted = None;
             }
         }
-        self.sync.ask(next, effects);
+        self.sync.request_catch_up(next, effects);
     }
 
-    fn requests(&mut self, commands: Vec<Command>, effects: &mut Queues) {
+    fn on_requests(&mut self, commands: Vec<Command>, effects: &mut Queues) {
         for command in commands {
             let id = command.id();
-            match self.host.ledger.place_of(id) {
+            match self.host.ledger.slot_of(id) {
                 Some(slot) => effects.reply(id, slot, 0),
                 None if self.host.holds(&command) || self.host.admit(&command) => {}
                 None => effects.reject(Rejection { command: id, leader: None }),
@@ -186,16 +186,16 @@ impl TendermintReplica {
         }
     }
 
-    fn message(&mut self, from: ReplicaId, message: TendermintMessage, effects: &mut Queues) {
+    fn on_message(&mut self, from: ReplicaId, message: TendermintMessage, effects: &mut Queues) {
         match message {
             TendermintMessage::Vote(vote) => {
                 let (height, voter) = (vote.message.height, vote.message.voter);
-                if voter == Address(from) && self.concerns(from, height) {
+                if voter == Address(from) && self.note_and_check_height(from, height) {
                     self.feed(CoreInput::Vote(vote), effects);
                 }
             }
             TendermintMessage::Proposal(proposal) => {
-                if !self.concerns(from, proposal.message.height) {
+                if !self.note_and_check_height(from, proposal.message.height) {
                     return;
                 }
                 let author = proposal.message.proposer.0;
@@ -206,39 +206,39 @@ impl TendermintReplica {
                         return self.host.accuse(from, "a message with an invalid proof", effects);
                     }
                 }
-                self.consider(&proposal.message);
+                self.admit_early_proposal(&proposal.message);
                 self.feed(CoreInput::Proposal(proposal), effects);
             }
             TendermintMessage::Polka(certificate) => {
-                if self.concerns(from, certificate.height) && self.is_at(certificate.height) {
+                if self.note_and_check_height(from, certificate.height) && self.is_at(certificate.height) {
                     self.feed(CoreInput::PolkaCertificate(Arc::unwrap_or_clone(certificate)), effects);
                 }
             }
             TendermintMessage::Round(certificate) => {
-                if self.concerns(from, certificate.height) && self.is_at(certificate.height) {
+                if self.note_and_check_height(from, certificate.height) && self.is_at(certificate.height) {
                     self.feed(CoreInput::RoundCertificate(Arc::unwrap_or_clone(certificate)), effects);
                 }
             }
             TendermintMessage::Relay(commands) => {
-                for command in commands.iter().take(RELAYED) {
+                for command in commands.iter().take(MAX_RELAYED) {
                     self.host.admit(command);
                 }
             }
             TendermintMessage::Status(height) => {
-                self.sync.heard(from, height);
+                self.sync.note_height(from, height);
                 let pause = (self.host.now, self.heartbeat);
-                self.sync.help(from, height, &self.host.ledger, pause, effects);
+                self.sync.send_catch_up(from, height, &self.host.ledger, pause, effects);
             }
-            TendermintMessage::Decisions(decisions) => self.decisions(from, &decisions, effects),
-            TendermintMessage::Snapshot(snapshot) => self.snapshot(from, snapshot, effects),
+            TendermintMessage::Decisions(decisions) => self.on_decisions(from, &decisions, effects),
+            TendermintMessage::Snapshot(snapshot) => self.on_snapshot(from, snapshot, effects),
         }
     }
 
     /// Notes the sender's height, and returns whether a message for `height` is still useful. Late messages for decided
     /// heights are common.
-    fn concerns(&mut self, from: ReplicaId, height: Height) -> bool {
+    fn note_and_check_height(&mut self, from: ReplicaId, height: Height) -> bool {
         let next = self.host.ledger.next();
-        self.sync.heard(from, height);
+        self.sync.note_height(from, height);
         let active = &mut self.active[from.index()];
         *active = height.max(*active);
         let open = height > next || (height == next && self.host.decided.is_none());
@@ -250,7 +250,7 @@ impl TendermintReplica {
     }
 
     /// Adds the valid commands of a proposal to the pool if its height has not started yet, so that the height starts.
-    fn consider(&mut self, proposal: &crate::context::Proposal) {
+    fn admit_early_proposal(&mut self, proposal: &crate::context::Proposal) {
         let due = proposer(proposal.height, proposal.round, self.host.replicas);
         if !self.running && proposal.height == self.host.ledger.next() && proposal.proposer.0 == due {
             let commands = proposal.batch.commands();
@@ -258,28 +258,28 @@ impl TendermintReplica {
         }
     }
 
-    fn decisions(&mut self, from: ReplicaId, decisions: &[Arc<Decision>], effects: &mut Queues) {
+    fn on_decisions(&mut self, from: ReplicaId, decisions: &[Arc<Decision>], effects: &mut Queues) {
         let next = self.host.ledger.next();
         if !self.sync.learn(from, decisions, next, &mut self.host.keys) {
             self.host.accuse(from, "an invalid decision", effects);
         }
     }
 
-    fn snapshot(&mut self, from: ReplicaId, snapshot: Snapshot, effects: &mut Queues) {
+    fn on_snapshot(&mut self, from: ReplicaId, snapshot: Snapshot, effects: &mut Queues) {
         let next = self.host.ledger.next();
         let Some(snapshot) = self.sync.learn_snapshot(from, snapshot, next) else { return };
         match self.host.ledger.install(snapshot.clone()) {
             Ok(state) => effects.restore(state),
             Err(_) => return self.host.accuse(from, "an invalid snapshot", effects),
         }
-        self.save(snapshot, effects);
+        self.save_snapshot(snapshot, effects);
         let ledger = &self.host.ledger;
         self.host.pool.retain(|id| !ledger.has_executed(id));
         self.leave_height(effects);
-        self.sync.ask(self.host.ledger.next(), effects);
+        self.sync.request_catch_up(self.host.ledger.next(), effects);
     }
 
-    fn timer(&mut self, timer: TimerId, effects: &mut Queues) {
+    fn on_timer(&mut self, timer: TimerId, effects: &mut Queues) {
         match timer {
             TICK => {
                 self.sync.tick(self.host.ledger.next(), effects);
@@ -287,9 +287,9 @@ impl TendermintReplica {
             }
             CHECKPOINT => self.awaits_checkpoint = false,
             timer => {
-                let Some(timeout) = self.host.timers.ran_out(timer) else { return };
+                let Some(timeout) = self.host.timers.take_expired(timer) else { return };
                 if timeout.kind == TimeoutKind::Rebroadcast && !self.host.pool.is_empty() {
-                    let waiting = TendermintMessage::Relay(self.host.oldest(RELAYED).into());
+                    let waiting = TendermintMessage::Relay(self.host.oldest(MAX_RELAYED).into());
                     effects.broadcast(self.host.me, self.host.replicas, &waiting);
                 }
                 self.feed(CoreInput::TimeoutElapsed(timeout), effects);
@@ -298,7 +298,7 @@ impl TendermintReplica {
     }
 
     /// Executes, commits and proposes until no more progress is possible.
-    fn go_on(&mut self, effects: &mut Queues) {
+    fn make_progress(&mut self, effects: &mut Queues) {
         let mut learned = false;
         while self.host.ledger.is_checkpoint_due() && self.take_checkpoint(effects)
             || !self.host.ledger.is_checkpoint_due()
@@ -314,21 +314,21 @@ impl TendermintReplica {
                     break;
                 }
                 self.commit(effects);
-            } else if !self.running && self.has_reason() {
+            } else if !self.running && self.should_start_height() {
                 self.start_height(false, effects);
             } else if !self.propose(effects) {
                 break;
             }
         }
         if learned && self.sync.is_behind(self.host.ledger.next()) {
-            self.sync.ask(self.host.ledger.next(), effects);
+            self.sync.request_catch_up(self.host.ledger.next(), effects);
         }
     }
 
     fn take_checkpoint(&mut self, effects: &mut Queues) -> bool {
         match self.host.ledger.take_checkpoint() {
             Some(snapshot) => {
-                self.save(snapshot, effects);
+                self.save_snapshot(snapshot, effects);
                 true
             }
             None if !self.awaits_checkpoint => {
@@ -342,7 +342,7 @@ impl TendermintReplica {
     }
 
     /// Persists a snapshot, from which a restart begins. If the log has grown long, the snapshot replaces it.
-    fn save(&mut self, snapshot: Snapshot, effects: &mut Queues) {
+    fn save_snapshot(&mut self, snapshot: Snapshot, effects: &mut Queues) {
         if self.host.log_bytes >= self.compaction_bytes {
             self.host.log_bytes = 0;
             effects.checkpoint(vec![Record::Snapshot(snapshot)]);
@@ -366,7 +366,7 @@ impl TendermintReplica {
         current
     }
 
-    fn has_reason(&self) -> bool {
+    fn should_start_height(&self) -> bool {
         let next = self.host.ledger.next();
         let active = self.active.iter().filter(|&&height| height >= next).count();
         !self.host.pool.is_empty() || active > (self.host.replicas - 1) / 3
@@ -418,11 +418,11 @@ impl Replica for TendermintReplica {
                     self.recover(recovery, effects);
                 }
             }
-            Input::Message { from, message } => self.message(from, message, effects),
-            Input::Timer(timer) => self.timer(timer, effects),
+            Input::Message { from, message } => self.on_message(from, message, effects),
+            Input::Timer(timer) => self.on_timer(timer, effects),
             Input::Requests(commands) => {
-                self.requests(commands, effects);
-                self.go_on(effects);
+                self.on_requests(commands, effects);
+                self.make_progress(effects);
             }
             Input::Link { peer, up: true } => {
                 effects.send(peer, TendermintMessage::Status(self.host.ledger.next()));
@@ -433,7 +433,7 @@ impl Replica for TendermintReplica {
     }
 
     fn flush(&mut self, _now: Time, effects: &mut Effects<Self>) {
-        self.go_on(effects);
+        self.make_progress(effects);
         self.host.end_round(effects);
     }
 }

@@ -20,7 +20,7 @@ use crate::ledger::{Ledger, Queues};
 use crate::messages::{Decision, Snapshot, TendermintMessage};
 
 /// The approximate limit on the bytes of decided batches in one reply.
-const ANSWER_BYTES: usize = 1 << 20;
+const MAX_ANSWER_BYTES: usize = 1 << 20;
 /// The number of future heights for which received decisions are buffered.
 const WINDOW: u64 = 4_096;
 
@@ -33,7 +33,7 @@ pub(crate) struct Sync {
     /// The starting height and the time of the last reply to each replica.
     helped: Vec<(Height, Time)>,
     /// The accepted decisions, by height.
-    believed: BTreeMap<Height, Arc<Decision>>,
+    accepted: BTreeMap<Height, Arc<Decision>>,
     /// The unverified decisions that peers have sent, by height.
     claims: BTreeMap<Height, BTreeMap<ReplicaId, Arc<Decision>>>,
     snapshots: BTreeMap<ReplicaId, Snapshot>,
@@ -48,7 +48,7 @@ impl Sync {
             replicas,
             known: vec![Height(0); replicas],
             helped: vec![(Height(0), Time(0)); replicas],
-            believed: BTreeMap::new(),
+            accepted: BTreeMap::new(),
             claims: BTreeMap::new(),
             snapshots: BTreeMap::new(),
             ticks: 0,
@@ -57,7 +57,7 @@ impl Sync {
     }
 
     /// Notes that a peer sent a message for `height`, and has therefore decided all earlier heights.
-    pub(crate) fn heard(&mut self, from: ReplicaId, height: Height) {
+    pub(crate) fn note_height(&mut self, from: ReplicaId, height: Height) {
         let known = &mut self.known[from.index()];
         *known = height.max(*known);
     }
@@ -68,7 +68,7 @@ impl Sync {
         let stuck = self.last_tick == next && self.is_behind(next);
         (self.last_tick, self.ticks) = (next, self.ticks + 1);
         if stuck {
-            return self.ask(next, effects);
+            return self.request_catch_up(next, effects);
         }
         let others = self.replicas as u64 - 1;
         let distance = 1 + self.ticks % others;
@@ -77,7 +77,7 @@ impl Sync {
     }
 
     /// Sends this replica's height to all peers, which reply with the decisions that it lacks.
-    pub(crate) fn ask(&self, next: Height, effects: &mut Queues) {
+    pub(crate) fn request_catch_up(&self, next: Height, effects: &mut Queues) {
         effects.broadcast(self.me, self.replicas, &TendermintMessage::Status(next));
     }
 
@@ -88,7 +88,7 @@ impl Sync {
 
     /// Sends a peer the decisions or the snapshot that it lacks. A reply for the same height is repeated only after the
     /// pause.
-    pub(crate) fn help(
+    pub(crate) fn send_catch_up(
         &mut self,
         peer: ReplicaId,
         height: Height,
@@ -101,7 +101,7 @@ impl Sync {
         if height >= ledger.next() || (last == height && now < at + pause) {
             return;
         }
-        let message = match ledger.from(height, ANSWER_BYTES) {
+        let message = match ledger.decisions_from(height, MAX_ANSWER_BYTES) {
             Some(decisions) => TendermintMessage::Decisions(decisions),
             None => match ledger.snapshot() {
                 Some(snapshot) => TendermintMessage::Snapshot(snapshot.clone()),
@@ -122,11 +122,11 @@ impl Sync {
     ) -> bool {
         let wanted = |decision: &&Arc<Decision>| (next.0..next.0 + WINDOW).contains(&decision.height.0);
         for decision in decisions.iter().filter(wanted) {
-            if self.believed.contains_key(&decision.height) {
+            if self.accepted.contains_key(&decision.height) {
                 continue;
             }
             if is_decided(keys, self.replicas, decision) {
-                self.believed.insert(decision.height, decision.clone());
+                self.accepted.insert(decision.height, decision.clone());
             } else if keys.authentication() == Authentication::Codes && decision.batch.is_genuine() {
                 self.claim(from, decision);
             } else {
@@ -137,12 +137,12 @@ impl Sync {
     }
 
     fn claim(&mut self, from: ReplicaId, decision: &Arc<Decision>) {
-        let enough = self.honest();
+        let enough = self.weak_certificate();
         let claims = self.claims.entry(decision.height).or_default();
         claims.insert(from, decision.clone());
         let same = claims.values().filter(|claim| claim.batch.id() == decision.batch.id()).count();
         if same >= enough {
-            self.believed.insert(decision.height, decision.clone());
+            self.accepted.insert(decision.height, decision.clone());
         }
     }
 
@@ -158,23 +158,23 @@ impl Sync {
         }
         self.snapshots.insert(from, snapshot.clone());
         let same = self.snapshots.values().filter(|claim| **claim == snapshot).count();
-        (same >= self.honest()).then_some(snapshot)
+        (same >= self.weak_certificate()).then_some(snapshot)
     }
 
     /// Removes and returns the accepted decision for `height`, if any.
     pub(crate) fn take(&mut self, height: Height) -> Option<Arc<Decision>> {
-        self.believed.remove(&height)
+        self.accepted.remove(&height)
     }
 
     /// Drops the decisions and snapshots of heights before `next`.
     pub(crate) fn forget_before(&mut self, next: Height) {
-        self.believed.retain(|&height, _| height >= next);
+        self.accepted.retain(|&height, _| height >= next);
         self.claims.retain(|&height, _| height >= next);
         self.snapshots.retain(|_, snapshot| snapshot.height >= next);
     }
 
     /// Returns f + 1, the size of a set that contains at least one honest replica.
-    fn honest(&self) -> usize {
+    fn weak_certificate(&self) -> usize {
         (self.replicas - 1) / 3 + 1
     }
 }
@@ -191,7 +191,7 @@ mod tests {
     const NEXT: Height = Height(1);
 
     /// Returns a decision without a certificate.
-    fn word(id: u64) -> Arc<Decision> {
+    fn uncertified_decision(id: u64) -> Arc<Decision> {
         let batch = Batch::new(vec![Command::new(CommandId(id), b"payload")]);
         Arc::new(Decision { height: NEXT, round: Round::new(0), batch, certificate: Vec::new() })
     }
@@ -200,17 +200,17 @@ mod tests {
     fn uncertified_decision_needs_macs_and_enough_matching_claims() {
         let mut keys = Keyring::new(Authentication::Codes, ReplicaId(0), 7, 1);
         let mut sync = Sync::new(ReplicaId(0), 7);
-        for (from, id, believed) in
+        for (from, id, accepted) in
             [(1, 5, false), (2, 6, false), (1, 5, false), (3, 5, false), (4, 6, false), (5, 5, true)]
         {
-            assert!(sync.learn(ReplicaId(from), &[word(id)], NEXT, &mut keys));
-            assert_eq!(sync.believed.contains_key(&NEXT), believed, "{from} says {id}");
+            assert!(sync.learn(ReplicaId(from), &[uncertified_decision(id)], NEXT, &mut keys));
+            assert_eq!(sync.accepted.contains_key(&NEXT), accepted, "{from} says {id}");
         }
-        assert_eq!(sync.take(NEXT), Some(word(5)));
+        assert_eq!(sync.take(NEXT), Some(uncertified_decision(5)));
         let mut keys = Keyring::new(Authentication::Signatures, ReplicaId(0), 7, 1);
         let mut sync = Sync::new(ReplicaId(0), 7);
         for from in 1..7 {
-            assert!(!sync.learn(ReplicaId(from), &[word(5)], NEXT, &mut keys));
+            assert!(!sync.learn(ReplicaId(from), &[uncertified_decision(5)], NEXT, &mut keys));
             assert_eq!(sync.take(NEXT), None);
         }
     }

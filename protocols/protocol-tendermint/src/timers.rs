@@ -45,7 +45,7 @@ impl Timers {
     }
 
     /// Returns the timeout that belongs to an expired timer, or `None` if it was cancelled.
-    pub(crate) fn ran_out(&mut self, timer: TimerId) -> Option<Timeout> {
+    pub(crate) fn take_expired(&mut self, timer: TimerId) -> Option<Timeout> {
         let index = timer.0 as usize;
         let round = self.armed.get_mut(index)?.take()?;
         Some(Timeout::new(round, KINDS[index]))

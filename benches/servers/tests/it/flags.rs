@@ -6,7 +6,7 @@ use std::process::Command;
 
 /// Runs the program, and returns its exit code and output. In its folder, `./etcd` is a stub that only prints a
 /// version. `PATH` is empty.
-fn said(arguments: &str) -> (Option<i32>, String) {
+fn run_program(arguments: &str) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();
     let program = folder.path().join("etcd");
     write(&program, "#!/bin/sh\necho etcd Version: 9.8.7\n").unwrap();
@@ -24,7 +24,7 @@ fn said(arguments: &str) -> (Option<i32>, String) {
 #[test]
 fn help_lists_server_flags_and_typos_get_a_suggestion() {
     for arguments in ["--help", "run --help", "history list -h"] {
-        let (code, help) = said(arguments);
+        let (code, help) = run_program(arguments);
         let flags = ["--program <NAME=FILE>", "--endpoints <", "--yes-load-this-cluster"];
         assert!(code == Some(0) && flags.iter().all(|flag| help.contains(flag)), "{help}");
     }
@@ -33,22 +33,22 @@ fn help_lists_server_flags_and_typos_get_a_suggestion() {
         ("run --program --quiet", "a value is required for '--program <NAME=FILE>'"),
         ("run --endpoints etcd=", "invalid value 'etcd=' for '--endpoints"),
     ] {
-        let (code, error) = said(arguments);
+        let (code, error) = run_program(arguments);
         assert!(code == Some(2) && error.contains(expected), "{arguments}: {error}");
     }
 }
 
 #[test]
 fn server_flags_apply_anywhere_before_two_dashes() {
-    let (code, listed) = said("--program etcd-one=./etcd list --program=etcd-two=./etcd");
+    let (code, listed) = run_program("--program etcd-one=./etcd list --program=etcd-two=./etcd");
     assert!(code == Some(0) && listed.contains("etcd-one") && listed.contains("etcd-two"), "{listed}");
-    let (_, error) = said("import -- --program");
+    let (_, error) = run_program("import -- --program");
     assert!(error.contains("--program: No such file"), "{error}");
 }
 
 #[test]
 fn faults_of_a_disk_are_refused_before_the_start_without_strace() {
-    let (code, error) = said("--program etcd-one=./etcd run --scenario disks --protocol etcd-one");
+    let (code, error) = run_program("--program etcd-one=./etcd run --scenario disks --protocol etcd-one");
     let is_refusal =
         |line: &str| line.starts_with("error: disks does not run") && line.contains("need strace");
     assert!(code == Some(2) && error.lines().last().is_some_and(is_refusal), "{error}");

@@ -9,7 +9,7 @@ use consensus_bench::scenario;
 use consensus_bench_servers::acknowledgement::observe;
 use protocol_core::Order;
 
-const SOON: Duration = Duration::from_secs(30);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const BRIEF: &str = "[[scenario]]\nname = \"brief\"\nstorage = \"wal\"\nnetwork = { kind = \"tcp\" }\ntimeout_ms = 20000\n\
                      [[scenario.phase]]\nkind = \"steady\"\nduration_s = 1\nrate_per_s = 100\n";
 
@@ -18,7 +18,7 @@ const BRIEF: &str = "[[scenario]]\nname = \"brief\"\nstorage = \"wal\"\nnetwork 
 fn each_serves_and_keeps_what_it_acknowledged() {
     let suite = consensus_bench_servers::installed().unwrap();
     let pairs = suite.pairs(&scenario::parse("test", BRIEF).unwrap(), Limits::default()).unwrap();
-    for pair in pairs.iter().filter(|pair| pair.protocol.slowest_start() <= SOON) {
+    for pair in pairs.iter().filter(|pair| pair.protocol.slowest_start() <= WAIT_TIMEOUT) {
         let result = pair.run(tempfile::tempdir().unwrap().path(), &Progress::default());
         assert_eq!(result.outcome, Outcome::Completed, "{}: {:?}", result.protocol, result.safety);
         // Gossip may miss a node.

@@ -52,7 +52,7 @@ async fn killed_benchmark_stops_servers_and_next_run_removes_data() {
     assert_eq!(left(), 1);
     victim.kill().unwrap();
     victim.wait().unwrap();
-    while processes.iter().any(|process| runs(process)) {
+    while processes.iter().any(|process| is_running(process)) {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
     Mock::ordering(Slip::None).launch(LaunchSpec::in_memory(1)).await.unwrap().stop().await;
@@ -67,6 +67,6 @@ fn tracer_of(process: u32) -> Option<u32> {
 }
 
 /// Returns whether a process exists and is not a zombie.
-fn runs(process: &Path) -> bool {
+fn is_running(process: &Path) -> bool {
     std::fs::read_to_string(process.join("stat")).is_ok_and(|stat| !stat.contains(") Z "))
 }

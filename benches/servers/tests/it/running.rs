@@ -28,9 +28,9 @@ const BIG: &str = "[[scenario]]\nname = \"big\"\npayload_bytes = 100000\nnetwork
                    [[scenario.phase]]\nkind = \"steady\"\nduration_s = 4\nrate_per_s = 100\n";
 
 /// An externally started server, which is killed on drop.
-struct Theirs(Child);
+struct ExternalServer(Child);
 
-impl Drop for Theirs {
+impl Drop for ExternalServer {
     fn drop(&mut self) {
         self.0.kill().ok();
         self.0.wait().ok();
@@ -56,7 +56,7 @@ fn run_stops_before_it_fills_an_external_store() {
         eprintln!("not tested: there is no etcd");
         return;
     };
-    let _theirs = Theirs(started);
+    let _theirs = ExternalServer(started);
     let address = client.trim_start_matches("http://");
     while TcpStream::connect(address).is_err() {
         std::thread::yield_now();

@@ -15,7 +15,7 @@ impl MacKey {
     }
 
     pub(crate) fn tag(&self, statement: &[u8]) -> Tag {
-        cut(blake3::keyed_hash(&self.0, statement))
+        truncate_to_tag(blake3::keyed_hash(&self.0, statement))
     }
 
     pub(crate) fn check(&self, statement: &[u8], tag: &Tag) -> bool {
@@ -32,7 +32,7 @@ impl std::fmt::Debug for MacKey {
     }
 }
 
-fn cut(hash: Hash) -> Tag {
+fn truncate_to_tag(hash: Hash) -> Tag {
     let mut tag = Tag::default();
     tag.copy_from_slice(&hash.as_bytes()[..16]);
     tag

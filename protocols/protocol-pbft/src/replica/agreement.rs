@@ -4,7 +4,7 @@ use protocol_core::{ReplicaId, Slot};
 
 use crate::authenticator::Digest;
 use crate::batch::Batch;
-use crate::log::{Cast, Content};
+use crate::log::{VoteOutcome, Content};
 use crate::messages::{Body, Vote, primary_of};
 use crate::records::Record;
 use crate::replica::{Out, PbftReplica};
@@ -74,14 +74,14 @@ impl PbftReplica {
                 _ => slot.proposal = Some(digest),
             }
         }
-        if slot.wanted() == Some(digest) {
-            self.offer(seq, batch);
+        if slot.expected_digest() == Some(digest) {
+            self.store_batch(seq, batch);
             self.complete(seq, out);
         }
     }
 
     /// Stores the entries of a batch whose digest has been verified.
-    pub(crate) fn offer(&mut self, seq: u64, batch: Batch) {
+    pub(crate) fn store_batch(&mut self, seq: u64, batch: Batch) {
         if let Some(slot) = self.log.entry(seq)
             && slot.content(&batch.digest()).is_none()
         {
@@ -93,7 +93,7 @@ impl PbftReplica {
     /// otherwise schedules a fetch.
     pub(crate) fn complete(&mut self, seq: u64, out: &mut Out) {
         let Some(slot) = self.log.get_mut(seq) else { return };
-        let Some(digest) = slot.wanted() else { return };
+        let Some(digest) = slot.expected_digest() else { return };
         let complete = slot.content_mut(&digest).is_some_and(|content| {
             if !content.is_complete() {
                 content.fill(&self.executed_ids, |_, entry| self.pool.find(entry));
@@ -120,7 +120,7 @@ impl PbftReplica {
     /// valid, or f + 1 replicas, and thus an honest one, back the batch. The primary's PRE-PREPARE counts as its
     /// PREPARE.
     fn accept(&mut self, seq: u64, out: &mut Out) {
-        let (view, primary, honest) = (self.view, self.primary(), self.quorums.honest());
+        let (view, primary, honest) = (self.view, self.primary(), self.quorums.weak_certificate());
         let Some(slot) = self.log.get_mut(seq).filter(|slot| self.active && !slot.sent_prepare) else {
             return;
         };
@@ -158,7 +158,7 @@ impl PbftReplica {
     /// Handles a backup's PREPARE.
     pub(crate) fn on_prepare(&mut self, from: ReplicaId, vote: Vote, out: &mut Out) {
         let Some(slot) = self.log.entry(vote.seq) else { return };
-        if slot.prepares.cast(vote.view, vote.digest, from) == Cast::Contradiction {
+        if slot.prepares.cast(vote.view, vote.digest, from) == VoteOutcome::Contradiction {
             return self.accuse(from, "prepared two batches for one sequence number", out);
         }
         if vote.view == self.view && self.active {
@@ -188,22 +188,22 @@ impl PbftReplica {
     pub(crate) fn on_commit(&mut self, from: ReplicaId, vote: Vote, out: &mut Out) {
         let needed = self.quorums.commits();
         let Some(slot) = self.log.entry(vote.seq) else { return };
-        if slot.commits.cast(vote.view, vote.digest, from) == Cast::Contradiction {
+        if slot.commits.cast(vote.view, vote.digest, from) == VoteOutcome::Contradiction {
             return self.accuse(from, "committed two batches for one sequence number", out);
         }
-        if slot.committed.is_none() && slot.commits.elected(needed).is_some() {
-            slot.committed = slot.commits.elected(needed);
+        if slot.committed.is_none() && slot.commits.quorum_choice(needed).is_some() {
+            slot.committed = slot.commits.quorum_choice(needed);
             self.complete(vote.seq, out);
         }
     }
 
     /// Handles another replica's claim that a batch is committed.
     pub(crate) fn on_committed(&mut self, from: ReplicaId, seq: u64, digest: Digest, out: &mut Out) {
-        let honest = self.quorums.honest();
+        let honest = self.quorums.weak_certificate();
         let Some(slot) = self.log.entry(seq).filter(|slot| slot.committed.is_none()) else { return };
         // The view is irrelevant, because a batch that is committed in one view is committed in all.
         slot.claims.cast(0, digest, from);
-        if slot.claims.elected(honest) == Some(digest) {
+        if slot.claims.quorum_choice(honest) == Some(digest) {
             slot.committed = Some(digest);
             self.complete(seq, out);
         }
@@ -224,7 +224,7 @@ impl PbftReplica {
             self.failures = 0;
         }
         if self.options.tentative {
-            self.answer_early(out);
+            self.reply_tentatively(out);
         }
     }
 
@@ -249,7 +249,7 @@ impl PbftReplica {
     /// Implements tentative execution (TOCS 2002 §5.1.2): replies to clients when a batch is prepared and all earlier
     /// ones are executed. Clients then wait for a quorum of matching replies, which shows that a quorum has prepared
     /// it. The application only sees committed batches, so nothing ever has to be undone.
-    fn answer_early(&mut self, out: &mut Out) {
+    fn reply_tentatively(&mut self, out: &mut Out) {
         let seq = self.executed + 1;
         let executed_ids = &self.executed_ids;
         let Some(slot) = self.log.get_mut(seq).filter(|slot| slot.sent_commit && !slot.tentative) else {

@@ -50,7 +50,7 @@ impl Checkpoints {
     }
 
     /// Returns a state that `quorum` replicas voted for at `seq`, with their votes in order of replica.
-    fn elected(&self, seq: u64, quorum: usize) -> Option<(Digest, Vec<CheckpointVote>)> {
+    fn quorum_choice(&self, seq: u64, quorum: usize) -> Option<(Digest, Vec<CheckpointVote>)> {
         let votes: Vec<CheckpointVote> =
             self.votes.iter().filter_map(|votes| votes.get(&seq)).copied().collect();
         votes.iter().find_map(|candidate| {
@@ -88,7 +88,7 @@ impl PbftReplica {
         self.checkpoints.keep(vote);
         self.check_stable(seq, out);
         if let Some(ahead) = self.checkpoints.ahead.take_if(|ahead| ahead.seq <= seq) {
-            self.on_proof(ahead, out);
+            self.on_stable_checkpoint(ahead, out);
         }
         true
     }
@@ -115,11 +115,11 @@ impl PbftReplica {
         if seq <= self.log.low() || self.checkpoints.ahead.as_ref().is_some_and(|ahead| ahead.seq >= seq) {
             return;
         }
-        while let Some((state, votes)) = self.checkpoints.elected(seq, quorum) {
+        while let Some((state, votes)) = self.checkpoints.quorum_choice(seq, quorum) {
             let signatures = votes.iter().map(|vote| (vote.replica, vote.signature)).collect();
             let certificate = Certificate { seq, state, votes: signatures };
-            if self.believes(&certificate, out) {
-                return self.on_proof(Arc::new(certificate), out);
+            if self.verify_certificate(&certificate, out) {
+                return self.on_stable_checkpoint(Arc::new(certificate), out);
             }
             out.verified(votes.len() as u64);
             let byzantine: Vec<_> = votes.iter().filter(|vote| !vote.is_signed(&self.keys)).collect();
@@ -133,12 +133,12 @@ impl PbftReplica {
         }
     }
 
-    pub(crate) fn believes(&self, certificate: &Certificate, out: &mut Out) -> bool {
-        if self.quorums.believes_everything() {
+    pub(crate) fn verify_certificate(&self, certificate: &Certificate, out: &mut Out) -> bool {
+        if self.quorums.skips_verification() {
             return true;
         }
         out.verified(certificate.votes.len() as u64);
-        certificate.is_proof(&self.quorums, &self.keys)
+        certificate.is_valid(&self.quorums, &self.keys)
     }
 
     /// Handles a certificate from a peer.
@@ -146,8 +146,8 @@ impl PbftReplica {
         if certificate.seq <= self.log.low() {
             return;
         }
-        if self.believes(&certificate, out) {
-            self.on_proof(certificate, out);
+        if self.verify_certificate(&certificate, out) {
+            self.on_stable_checkpoint(certificate, out);
         } else {
             self.accuse(from, "showed an invalid certificate", out);
         }
@@ -155,7 +155,7 @@ impl PbftReplica {
 
     /// Handles a stable checkpoint. Collects garbage if this replica has reached the same state, or notes that it is
     /// behind.
-    pub(crate) fn on_proof(&mut self, certificate: Arc<Certificate>, out: &mut Out) {
+    pub(crate) fn on_stable_checkpoint(&mut self, certificate: Arc<Certificate>, out: &mut Out) {
         let own = self.checkpoints.own.get(&certificate.seq);
         match own {
             Some((state, snapshot)) if *state == certificate.state => {
@@ -223,9 +223,9 @@ impl PbftReplica {
         if certificate.seq <= self.executed {
             return;
         }
-        let proved = self.believes(&certificate, out);
-        let right = self.quorums.believes_everything() || Digest::of(&snapshot) == certificate.state;
-        if !proved || !right || !self.load(&snapshot) {
+        let proved = self.verify_certificate(&certificate, out);
+        let right = self.quorums.skips_verification() || Digest::of(&snapshot) == certificate.state;
+        if !proved || !right || !self.load_snapshot(&snapshot) {
             return self.accuse(from, "sent a state that its certificate does not prove", out);
         }
         out.restore(snapshot.clone());
@@ -237,7 +237,7 @@ impl PbftReplica {
     }
 
     /// Loads the executed ids and the last slot from a snapshot. Returns `false` if the snapshot is invalid.
-    pub(crate) fn load(&mut self, snapshot: &Bytes) -> bool {
+    pub(crate) fn load_snapshot(&mut self, snapshot: &Bytes) -> bool {
         let scratch = Application::default();
         if scratch.restore(snapshot.clone()).is_err() {
             return false;

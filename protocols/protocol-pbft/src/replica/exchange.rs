@@ -39,7 +39,7 @@ impl Durability {
     }
 
     /// Returns the token for a new sync.
-    pub(crate) fn ask(&mut self) -> SyncToken {
+    pub(crate) fn request_sync(&mut self) -> SyncToken {
         self.asked += 1;
         if std::mem::take(&mut self.dirty) {
             self.needed = self.asked;
@@ -48,7 +48,7 @@ impl Durability {
     }
 
     /// Notes that the log was replaced, which needs a sync like any other write.
-    pub(crate) fn rewritten(&mut self) {
+    pub(crate) fn mark_dirty(&mut self) {
         self.dirty = true;
     }
 }
@@ -132,7 +132,7 @@ impl PbftReplica {
 
     /// Handles a received message. MACs are verified here, and signatures later in one batch per round.
     pub(crate) fn receive(&mut self, from: ReplicaId, message: PbftMessage, out: &mut Out) {
-        if from.index() >= self.replicas || from == self.id || self.needs_not(from, &message.body) {
+        if from.index() >= self.replicas || from == self.id || self.is_redundant(from, &message.body) {
             return;
         }
         let PbftMessage { body, proof } = &message;
@@ -190,7 +190,7 @@ impl PbftReplica {
         let quorum = self.quorums.certificate() - 1;
         let mut votes: BTreeMap<(bool, u64, u64), usize> = BTreeMap::new();
         let waiting = std::mem::take(&mut self.unchecked);
-        let needed = waiting.into_iter().filter(|(from, message)| !self.needs_not(*from, &message.body));
+        let needed = waiting.into_iter().filter(|(from, message)| !self.is_redundant(*from, &message.body));
         let (round, later) = needed.partition(|(_, message)| {
             let (commits, vote) = match &message.body {
                 Body::Prepare(vote) => (false, vote),
@@ -206,7 +206,7 @@ impl PbftReplica {
     }
 
     /// Returns whether a vote is no longer needed, so that its proof need not be verified.
-    fn needs_not(&self, from: ReplicaId, body: &Body) -> bool {
+    fn is_redundant(&self, from: ReplicaId, body: &Body) -> bool {
         let slot = |vote: &Vote| self.log.get(vote.seq);
         match body {
             Body::Prepare(vote) => {

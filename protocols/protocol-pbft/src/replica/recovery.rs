@@ -65,7 +65,7 @@ impl PbftReplica {
                 // A rewritten log begins with a newer checkpoint, which older records of the same round may follow.
                 Record::Stable(certificate, _) if certificate.seq <= self.log.low() => {}
                 Record::Stable(certificate, snapshot) => {
-                    if !self.load(&snapshot) {
+                    if !self.load_snapshot(&snapshot) {
                         let fault = "the log's last stable checkpoint holds no state of the application";
                         return Err(LaunchError::Library(fault.to_string()));
                     }
@@ -127,7 +127,7 @@ impl PbftReplica {
             records.extend(prepared.map(Record::Prepared));
         }
         self.durability.bytes = 0;
-        self.durability.rewritten();
+        self.durability.mark_dirty();
         out.checkpoint(records);
     }
 }

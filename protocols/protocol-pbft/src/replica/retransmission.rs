@@ -11,11 +11,11 @@ use crate::messages::{Body, Status, Vote};
 use crate::replica::{FETCH, Out, PbftReplica, TICK};
 
 /// The maximum number of sequence numbers whose votes are resent in reply to one status.
-const RESENT: u64 = 16;
+const MAX_RESENT_SEQS: u64 = 16;
 /// The approximate limit on the bytes of requests in one reply.
-const CONTENT_BYTES: usize = 4 << 20;
+const MAX_CONTENT_BYTES: usize = 4 << 20;
 /// The maximum number of requests in one fetch.
-const MOST_MISSING: usize = 16_384;
+const MAX_FETCH_REQUESTS: usize = 16_384;
 
 impl PbftReplica {
     /// Sends this replica's status to the next peer, or to all peers if it has been stuck since the last tick.
@@ -23,7 +23,7 @@ impl PbftReplica {
         out.set_timer(TICK, self.options.tick);
         let moved = self.executed != self.executed_at_tick || self.view != self.view_at_tick;
         (self.executed_at_tick, self.view_at_tick) = (self.executed, self.view);
-        let behind = self.checkpoints.ahead.is_some() || self.others_executed() > self.executed;
+        let behind = self.checkpoints.ahead.is_some() || self.peers_executed() > self.executed;
         let busy = !self.active || behind || !self.pool.is_empty() || self.log.last() > self.executed;
         let stuck = busy && !moved;
         let status = Body::Status(Status {
@@ -43,10 +43,10 @@ impl PbftReplica {
     }
 
     /// Returns the highest sequence number that f + 1 peers, and thus an honest one, claim to have executed.
-    fn others_executed(&self) -> u64 {
+    fn peers_executed(&self) -> u64 {
         let mut claims = self.claimed.clone();
         claims.sort_unstable_by(|a, b| b.cmp(a));
-        claims.get(self.quorums.honest() - 1).copied().unwrap_or(0)
+        claims.get(self.quorums.weak_certificate() - 1).copied().unwrap_or(0)
     }
 
     /// Handles a peer's status by resending the messages that the peer may lack.
@@ -71,14 +71,14 @@ impl PbftReplica {
         {
             self.send(from, Body::Stable(certificate.clone()), out);
         }
-        let last = self.log.last().min(status.executed.saturating_add(RESENT));
+        let last = self.log.last().min(status.executed.saturating_add(MAX_RESENT_SEQS));
         for seq in status.executed.saturating_add(1)..=last {
-            self.send_again(from, seq, out);
+            self.resend(from, seq, out);
         }
     }
 
     /// Tells `to` that `seq` is committed, or else resends this replica's messages for it in the current view.
-    fn send_again(&mut self, to: ReplicaId, seq: u64, out: &mut Out) {
+    fn resend(&mut self, to: ReplicaId, seq: u64, out: &mut Out) {
         let (view, leads) = (self.view, self.leads());
         let Some(slot) = self.log.get(seq) else { return };
         if let Some(digest) = slot.committed {
@@ -113,13 +113,13 @@ impl PbftReplica {
     pub(crate) fn on_fetch_timer(&mut self, out: &mut Out) {
         self.fetching = false;
         let (me, primary, other) = (self.id, self.primary(), self.next_peer());
-        let asked: Vec<u64> = self.incomplete.iter().copied().take(RESENT as usize).collect();
+        let asked: Vec<u64> = self.incomplete.iter().copied().take(MAX_RESENT_SEQS as usize).collect();
         for seq in asked {
             let Some(slot) = self.log.get(seq) else { continue };
-            let Some(digest) = slot.wanted() else { continue };
+            let Some(digest) = slot.expected_digest() else { continue };
             let content = slot.content(&digest);
             let missing: Vec<u32> = content
-                .map_or(Vec::new(), |content| content.missing.iter().copied().take(MOST_MISSING).collect());
+                .map_or(Vec::new(), |content| content.missing.iter().copied().take(MAX_FETCH_REQUESTS).collect());
             for to in [primary, other].into_iter().filter(|&to| to != me) {
                 self.send(to, Body::Fetch { seq, digest, missing: missing.clone() }, out);
             }
@@ -145,7 +145,7 @@ impl PbftReplica {
             Some((place, request.command.clone()))
         });
         let requests = requests.take_while(|(_, command)| {
-            let fits = bytes < CONTENT_BYTES;
+            let fits = bytes < MAX_CONTENT_BYTES;
             bytes += command.encoded_len();
             fits
         });
@@ -164,14 +164,14 @@ impl PbftReplica {
     ) {
         let Some(slot) = self.log.get_mut(seq) else { return };
         let digest = batch.digest();
-        if slot.wanted() != Some(digest) {
+        if slot.expected_digest() != Some(digest) {
             return;
         }
         if slot.content(&digest).is_none() {
             if !batch.is_genuine() {
                 return;
             }
-            self.offer(seq, batch);
+            self.store_batch(seq, batch);
         }
         let Some(content) = self.log.get_mut(seq).and_then(|slot| slot.content_mut(&digest)) else { return };
         for (place, command) in requests {

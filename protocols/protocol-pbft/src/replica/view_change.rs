@@ -42,7 +42,7 @@ impl PbftReplica {
         self.stop_suspecting(out);
         self.pool.clear_queue();
         self.log.iter_mut().for_each(|(_, slot)| slot.leave_view());
-        let change = Arc::new(self.describe().signed(&self.keys));
+        let change = Arc::new(self.build_view_change().signed(&self.keys));
         out.signed(1);
         self.persist(out, || Record::ViewChange(change.clone()));
         self.changes[self.id.index()] = Some(change.clone());
@@ -52,7 +52,7 @@ impl PbftReplica {
     }
 
     /// Builds an unsigned VIEW-CHANGE with the sets C, P and Q.
-    fn describe(&self) -> ViewChange {
+    fn build_view_change(&self) -> ViewChange {
         let (mut prepared, mut preprepared) = (Vec::new(), Vec::new());
         for (seq, slot) in self.log.iter() {
             let seen = |view, digest| Seen { seq, view, digest };
@@ -76,16 +76,16 @@ impl PbftReplica {
         if change.view <= known || change.view < self.view || (change.view == self.view && self.active) {
             return;
         }
-        if change.replica != from || !self.believes_change(&change, out) {
+        if change.replica != from || !self.verify_view_change(&change, out) {
             return self.accuse(from, "sent a VIEW-CHANGE that is false or not its own", out);
         }
         self.changes[from.index()] = Some(change);
-        self.follow(out);
+        self.join_view_change(out);
         self.begin_view(out);
     }
 
-    fn believes_change(&self, change: &ViewChange, out: &mut Out) -> bool {
-        if self.quorums.believes_everything() {
+    fn verify_view_change(&self, change: &ViewChange, out: &mut Out) -> bool {
+        if self.quorums.skips_verification() {
             return true;
         }
         out.verified(1 + change.stable.as_ref().map_or(0, |stable| stable.votes.len() as u64));
@@ -95,10 +95,10 @@ impl PbftReplica {
 
     /// Joins a view change that f + 1 peers, and thus an honest one, have started. The replica moves to the earliest of
     /// their views without waiting for its own timer (§4.5.2).
-    fn follow(&mut self, out: &mut Out) {
+    fn join_view_change(&mut self, out: &mut Out) {
         let later = self.changes.iter().flatten().map(|change| change.view).filter(|&view| view > self.view);
         let later: Vec<u64> = later.collect();
-        if later.len() >= self.quorums.honest()
+        if later.len() >= self.quorums.weak_certificate()
             && let Some(&view) = later.iter().min()
         {
             self.leave_view(view, out);
@@ -124,7 +124,7 @@ impl PbftReplica {
         out.signed(1);
         self.persist(out, || Record::NewView(new_view.clone()));
         self.broadcast(Body::NewView(new_view.clone()), out);
-        self.enter(new_view, decision, out);
+        self.enter_view(new_view, decision, out);
     }
 
     /// Handles a primary's NEW-VIEW, which any peer may relay. It is accepted if its chosen batches follow from its
@@ -142,20 +142,20 @@ impl PbftReplica {
             return self.accuse(primary, "sent a NEW-VIEW that does not follow from its view changes", out);
         };
         self.persist(out, || Record::NewView(new_view.clone()));
-        self.enter(new_view, decision, out);
+        self.enter_view(new_view, decision, out);
     }
 
     fn check_new_view(&self, new_view: &NewView, out: &mut Out) -> Option<Decision> {
         let ascending = new_view.changes.windows(2).all(|pair| pair[0].replica < pair[1].replica);
         let believed = new_view.changes.iter().all(|change| {
             let known = self.changes.get(change.replica.index()).and_then(Option::as_ref);
-            change.view == new_view.view && (known == Some(change) || self.believes_change(change, out))
+            change.view == new_view.view && (known == Some(change) || self.verify_view_change(change, out))
         });
         let decision = decide(&new_view.changes, &self.quorums)?;
         (ascending && believed && decision.chosen == new_view.chosen).then_some(decision)
     }
 
-    fn enter(&mut self, new_view: Arc<NewView>, decision: Decision, out: &mut Out) {
+    fn enter_view(&mut self, new_view: Arc<NewView>, decision: Decision, out: &mut Out) {
         self.view = new_view.view;
         self.active = true;
         self.stop_suspecting(out);
@@ -165,18 +165,18 @@ impl PbftReplica {
         self.next = self.settled.max(self.executed) + 1;
         out.new_view(View(self.view), Some(self.primary()));
         if let Some(stable) = decision.stable.filter(|stable| stable.seq > self.log.low()) {
-            self.on_proof(stable, out);
+            self.on_stable_checkpoint(stable, out);
         }
         self.adopt_chosen(out);
         if self.leads() {
             self.requeue();
         }
-        self.take_early(out);
+        self.handle_early_pre_prepares(out);
     }
 
     /// Queues the waiting requests that are in no proposed or committed batch, for this primary to propose.
     pub(crate) fn requeue(&mut self) {
-        let open = self.log.iter().filter_map(|(_, slot)| slot.content(&slot.wanted()?));
+        let open = self.log.iter().filter_map(|(_, slot)| slot.content(&slot.expected_digest()?));
         let under_way: protocol_core::IdSet =
             open.flat_map(|content| content.batch.entries()).map(|entry| entry.id).collect();
         self.pool.requeue(|id| under_way.contains(id));
@@ -196,14 +196,14 @@ impl PbftReplica {
                 self.persist(out, || Record::PrePrepared(Vote { view, seq, digest }));
             }
             if digest == null.digest() {
-                self.offer(seq, null.clone());
+                self.store_batch(seq, null.clone());
             }
             self.complete(seq, out);
         }
     }
 
     /// Handles the PRE-PREPAREs that arrived before the view began.
-    fn take_early(&mut self, out: &mut Out) {
+    fn handle_early_pre_prepares(&mut self, out: &mut Out) {
         let (view, primary) = (self.view, self.primary());
         let mut early = Vec::new();
         for (seq, slot) in self.log.iter_mut() {

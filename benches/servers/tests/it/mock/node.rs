@@ -39,7 +39,7 @@ fn serves_where_it_was_started_as_a_node() {
 
 struct Node {
     folder: PathBuf,
-    seen: Mutex<Seen>,
+    seen: Mutex<LogSummary>,
     leads: Mutex<Option<Store>>,
     ends_after: u64,
     flushes: bool,
@@ -47,7 +47,7 @@ struct Node {
 
 /// A summary of the part of the log that has been read.
 #[derive(Default)]
-struct Seen {
+struct LogSummary {
     bytes: u64,
     commands: u64,
     registers: BTreeSet<String>,
@@ -71,7 +71,7 @@ impl Node {
         std::fs::write(self.folder.join("leader"), id).unwrap();
         let mut store = Store { log: open("log"), registers: BTreeMap::new(), _lock: lock };
         for line in std::fs::read_to_string(self.folder.join("log")).unwrap().lines() {
-            store.keep(line);
+            store.apply_line(line);
         }
         *self.leads.lock().unwrap() = Some(store);
     }
@@ -89,7 +89,7 @@ impl Node {
     fn answer_to(&self, request: &str) -> String {
         if request == "status" {
             let leader = std::fs::read_to_string(self.folder.join("leader")).unwrap_or_default();
-            return format!("{leader} {}", self.held());
+            return format!("{leader} {}", self.stored_count());
         }
         if request == "all" {
             // A read waits behind a flush.
@@ -113,8 +113,8 @@ impl Node {
                     eprintln!("fatal: {error}");
                     std::process::exit(5);
                 }
-                store.keep(written);
-                if self.held() >= self.ends_after {
+                store.apply_line(written);
+                if self.stored_count() >= self.ends_after {
                     eprintln!("panic: no space left on device");
                     std::process::exit(4);
                 }
@@ -124,9 +124,9 @@ impl Node {
     }
 
     /// Returns the number of appended commands plus the number of written registers.
-    fn held(&self) -> u64 {
+    fn stored_count(&self) -> u64 {
         let mut seen = self.seen.lock().unwrap();
-        let new = String::from_utf8(from(&self.folder.join("log"), seen.bytes)).unwrap();
+        let new = String::from_utf8(read_from(&self.folder.join("log"), seen.bytes)).unwrap();
         // A line may be half written.
         for line in new.split_inclusive('\n').filter(|line| line.ends_with('\n')) {
             seen.bytes += line.len() as u64;
@@ -141,14 +141,14 @@ impl Node {
 
 impl Store {
     /// Applies a line of the log to its register.
-    fn keep(&mut self, line: &str) {
+    fn apply_line(&mut self, line: &str) {
         if let Some((key, command)) = line.split_once(' ').filter(|(key, _)| *key != "-") {
             self.registers.insert(key.into(), command.into());
         }
     }
 }
 
-fn from(log: &Path, start: u64) -> Vec<u8> {
+fn read_from(log: &Path, start: u64) -> Vec<u8> {
     let mut new = Vec::new();
     if let Ok(mut file) = File::open(log) {
         file.seek(SeekFrom::Start(start)).unwrap();
