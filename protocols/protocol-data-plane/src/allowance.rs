@@ -11,12 +11,12 @@ use crate::service::Room;
 use crate::tunables::LIMIT_MB;
 
 /// The interval between two polls of the nodes' storage usage.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The divisor of the free space that gives a run's budget. Deleting the run's data may use as much again, because etcd
 /// keeps the history of its keys. At least half of the free space therefore remains for other users.
-const PART: u64 = 4;
+const FREE_SPACE_DIVISOR: u64 = 4;
 /// The approximate number of bytes that a server stores in addition to a value: the key and the time of the write.
-const ASIDE: u64 = 300;
+const ENTRY_OVERHEAD_BYTES: u64 = 300;
 const MB: f64 = 1e6;
 
 /// The storage budget of a run.
@@ -24,11 +24,11 @@ pub struct Allowance {
     /// The storage usage of each node before the run.
     before: Vec<Option<Room>>,
     /// The number of bytes that the run may use.
-    most: u64,
+    max_bytes: u64,
     /// The reason for that limit, and advice on raising it.
-    because: String,
+    limit_reason: String,
     /// The number of bytes used: the growth that the nodes last reported, plus the bytes written since.
-    taken: Mutex<u64>,
+    used_bytes: Mutex<u64>,
     refusals: Arc<Refusals>,
 }
 
@@ -45,9 +45,9 @@ impl Allowance {
             return Err(format!("it is full: {} of {}", in_mb(used), in_mb(most)));
         }
         let limit = (limit_mb * MB) as u64;
-        let (most, because) = match of_room {
-            Some((left, used, all)) if left / PART < limit => (
-                left / PART,
+        let (max_bytes, limit_reason) = match of_room {
+            Some((left, used, all)) if left / FREE_SPACE_DIVISOR < limit => (
+                left / FREE_SPACE_DIVISOR,
                 format!(
                     "a quarter of what was free ({} of {} were used), so that others can keep writing; give it more \
                      space, or send less",
@@ -57,12 +57,12 @@ impl Allowance {
             ),
             _ => (limit, format!("the limit; raise it with --set {}=N", LIMIT_MB.name)),
         };
-        Ok(Allowance { before, most, because, taken: Mutex::new(0), refusals })
+        Ok(Allowance { before, max_bytes, limit_reason, used_bytes: Mutex::new(0), refusals })
     }
 
     /// Returns the number of bytes that the run may use.
     pub fn most(&self) -> u64 {
-        self.most
+        self.max_bytes
     }
 
     /// Returns whether the budget allows this request. If it does not, the run sends no further requests.
@@ -70,44 +70,44 @@ impl Allowance {
         if matches!(operation, Operation::Read { .. }) {
             return true;
         }
-        let mut taken = locked(&self.taken);
-        let with_it = *taken + command.encoded().len() as u64 + ASIDE;
-        if with_it > self.most {
-            drop(taken);
-            self.end();
+        let mut used_bytes = locked(&self.used_bytes);
+        let with_it = *used_bytes + command.encoded().len() as u64 + ENTRY_OVERHEAD_BYTES;
+        if with_it > self.max_bytes {
+            drop(used_bytes);
+            self.stop_run();
             return false;
         }
-        *taken = with_it;
+        *used_bytes = with_it;
         true
     }
 
-    fn end(&self) {
-        let (most, because) = (in_mb(self.most), &self.because);
-        self.refusals.end_with(&format!("this run stopped when it had written {most}: {because}"));
+    fn stop_run(&self) {
+        let (most, limit_reason) = (in_mb(self.max_bytes), &self.limit_reason);
+        self.refusals.end_with(&format!("this run stopped when it had written {most}: {limit_reason}"));
     }
 
     /// Polls the nodes' storage usage for as long as the run lasts.
     pub async fn watch(self: Arc<Self>, members: Arc<Members>) {
         loop {
-            tokio::time::sleep(LOOK_EVERY).await;
-            self.look(&members.rooms().await);
+            tokio::time::sleep(POLL_INTERVAL).await;
+            self.update_usage(&members.rooms().await);
         }
     }
 
-    fn look(&self, now: &[Option<Room>]) {
+    fn update_usage(&self, now: &[Option<Room>]) {
         if let Some(words) = now.iter().flatten().find_map(|room| room.closed.as_deref()) {
             self.refusals.end_with(&format!("it accepts no more writes: {words}"));
         }
         // A node that does not answer may have grown, so keep the current estimate.
-        let Some(grown) = self.grown(now) else { return };
-        *locked(&self.taken) = grown;
-        if grown > self.most {
-            self.end();
+        let Some(grown) = self.max_growth(now) else { return };
+        *locked(&self.used_bytes) = grown;
+        if grown > self.max_bytes {
+            self.stop_run();
         }
     }
 
     /// Returns the largest growth of any node in bytes, or `None` if a node does not report its usage.
-    fn grown(&self, now: &[Option<Room>]) -> Option<u64> {
+    fn max_growth(&self, now: &[Option<Room>]) -> Option<u64> {
         let both = self.before.iter().zip(now).map(|(before, now)| before.as_ref().zip(now.as_ref()));
         let grown = both.map(|both| both.map(|(before, now)| now.used.saturating_sub(before.used)));
         grown.collect::<Option<Vec<u64>>>()?.into_iter().max()
@@ -115,7 +115,7 @@ impl Allowance {
 
     /// Describes the growth that remains after the run's data was deleted, or returns `None` if no node grew.
     pub fn remains(&self, now: &[Option<Room>]) -> Option<String> {
-        let grown = self.grown(now).filter(|&grown| grown > 0)?;
+        let grown = self.max_growth(now).filter(|&grown| grown > 0)?;
         let fullest = now.iter().flatten().max_by_key(|room| room.used)?;
         let of = fullest.most.map_or_else(String::new, |most| format!(" of {}", in_mb(most)));
         Some(format!("it grew by {}, to {}{of}", in_mb(grown), in_mb(fullest.used)))
@@ -165,11 +165,11 @@ mod tests {
     fn reported_usage_overrides_the_estimate() {
         let allowance = allowance(&[room(1_000_000, None)], 1.0).unwrap();
         assert_eq!(writes(&allowance, 9, 100_000), 9);
-        allowance.look(&[room(1_000_100, None)]);
+        allowance.update_usage(&[room(1_000_100, None)]);
         assert_eq!(writes(&allowance, 9, 100_000), 9, "registers are written again and again");
-        allowance.look(&[None]);
+        allowance.update_usage(&[None]);
         assert!(allowance.refusals.end().is_none());
-        allowance.look(&[room(2_100_000, None)]);
+        allowance.update_usage(&[room(2_100_000, None)]);
         assert!(allowance.refusals.end().unwrap().contains("limit_mb"));
         assert_eq!(allowance.remains(&[room(2_100_000, None)]).unwrap(), "it grew by 1.1 MB, to 2.1 MB");
         assert_eq!(allowance.remains(&[room(900_000, None)]), None);
@@ -182,7 +182,7 @@ mod tests {
         let closed = Some(Room { closed: Some("alarm:NOSPACE".into()), ..Room::default() });
         assert!(allowance(&[None, closed.clone()], 1.0).err().unwrap().contains("alarm:NOSPACE"));
         let allowance = allowance(&[None], 1.0).unwrap();
-        allowance.look(&[closed]);
+        allowance.update_usage(&[closed]);
         assert!(allowance.refusals.end().unwrap().contains("alarm:NOSPACE"));
     }
 }

@@ -8,11 +8,11 @@ use std::path::Path;
 use serde_json::Value;
 
 /// The number of bytes that are searched at the end of a log.
-const END_OF_LOG: u64 = 64 << 10;
+const LOG_TAIL_BYTES: u64 = 64 << 10;
 /// The maximum number of characters kept from a server's message.
-const LONGEST: usize = 300;
+const MAX_MESSAGE_CHARS: usize = 300;
 /// Phrases that indicate that a server has no space left for any writer.
-const FULL: [&str; 15] = [
+const FULL_PHRASES: [&str; 15] = [
     "no space left",
     "space exceeded",
     "alarm:nospace",
@@ -30,7 +30,7 @@ const FULL: [&str; 15] = [
     "maximum messages exceeded",
 ];
 /// Phrases that indicate that a request is too large, so that no retry can succeed.
-const TOO_LARGE: [&str; 6] = [
+const TOO_LARGE_PHRASES: [&str; 6] = [
     "too large",
     "maximum payload",
     "max payload",
@@ -39,7 +39,7 @@ const TOO_LARGE: [&str; 6] = [
     "exceeds configured limit",
 ];
 /// Phrases that indicate the cause of a failure, the most specific first.
-const SIGNS: [&str; 14] = [
+const CAUSE_PHRASES: [&str; 14] = [
     "in use",
     "denied",
     "read-only file system",
@@ -57,16 +57,16 @@ const SIGNS: [&str; 14] = [
 ];
 
 /// Returns whether a message reports a permanent error: the server is full or the request is too large.
-pub(crate) fn is_final(words: &str) -> bool {
-    is_full(words) || has_any(&TOO_LARGE, words)
+pub(crate) fn is_permanent(words: &str) -> bool {
+    is_full(words) || contains_any(&TOO_LARGE_PHRASES, words)
 }
 
 /// Returns whether a message reports that the server has no space left.
 pub fn is_full(words: &str) -> bool {
-    has_any(&FULL, words)
+    contains_any(&FULL_PHRASES, words)
 }
 
-fn has_any(signs: &[&str], words: &str) -> bool {
+fn contains_any(signs: &[&str], words: &str) -> bool {
     let words = words.to_lowercase();
     signs.iter().any(|sign| words.contains(sign))
 }
@@ -76,31 +76,31 @@ pub fn last_words(log: &Path) -> String {
     let mut text = Vec::new();
     if let Ok(mut file) = File::open(log) {
         let length = file.metadata().map_or(0, |data| data.len());
-        file.seek(SeekFrom::Start(length.saturating_sub(END_OF_LOG))).ok();
+        file.seek(SeekFrom::Start(length.saturating_sub(LOG_TAIL_BYTES))).ok();
         file.read_to_end(&mut text).ok();
     }
-    cause_in(&String::from_utf8_lossy(&text)).unwrap_or_else(|| "it printed nothing".into())
+    find_cause(&String::from_utf8_lossy(&text)).unwrap_or_else(|| "it printed nothing".into())
 }
 
 /// Returns the line with the most specific error phrase. If several lines contain that phrase, returns the last.
-fn cause_in(text: &str) -> Option<String> {
-    let lines: Vec<String> = text.lines().filter(|line| !is_frame(line)).map(message).collect();
+fn find_cause(text: &str) -> Option<String> {
+    let lines: Vec<String> = text.lines().filter(|line| !is_stack_frame(line)).map(extract_message).collect();
     let lines: Vec<&String> = lines.iter().filter(|line| !line.trim().is_empty()).collect();
     let full = || lines.iter().rev().find(|line| is_full(line));
     let with = |sign: &&str| lines.iter().rev().find(|line| line.to_lowercase().contains(*sign));
-    let line = full().or_else(|| SIGNS.iter().find_map(with)).or(lines.last())?;
-    Some(on_one_line(line))
+    let line = full().or_else(|| CAUSE_PHRASES.iter().find_map(with)).or(lines.last())?;
+    Some(to_single_line(line))
 }
 
 /// Replaces control characters with spaces and truncates the text, so that it can be printed in a terminal.
-pub(crate) fn on_one_line(words: &str) -> String {
+pub(crate) fn to_single_line(words: &str) -> String {
     let visible = words.trim().chars().map(|letter| if letter.is_control() { ' ' } else { letter });
-    visible.take(LONGEST).collect()
+    visible.take(MAX_MESSAGE_CHARS).collect()
 }
 
 /// Returns whether a line is part of a stack trace: `at org.apache.Main.run(Main.java:12)`,
 /// `main.(*Server).run(0xc000010000)`, or the source location of such a function.
-fn is_frame(line: &str) -> bool {
+fn is_stack_frame(line: &str) -> bool {
     let line = line.trim();
     let function = line.split('(').next().unwrap_or_default();
     line.starts_with("at ")
@@ -111,7 +111,7 @@ fn is_frame(line: &str) -> bool {
 
 /// Returns the message of a log line. For a JSON line this is only the message and error fields, because other fields
 /// contain stack traces.
-fn message(line: &str) -> String {
+fn extract_message(line: &str) -> String {
     let line = line.trim();
     let Ok(Value::Object(entry)) = serde_json::from_str(line) else { return line.into() };
     let said = ["msg", "message", "error", "err"].iter().filter_map(|name| entry.get(*name)?.as_str());
@@ -152,9 +152,9 @@ go.uber.org/zap.(*Logger).Fatal(0xc0001, 0x2, 0x2)
             ),
             ("one\ntwo\u{1b}[31m\n", "two [31m"),
         ] {
-            assert_eq!(cause_in(log).as_deref(), Some(cause));
+            assert_eq!(find_cause(log).as_deref(), Some(cause));
         }
-        assert_eq!(cause_in(" \n"), None);
+        assert_eq!(find_cause(" \n"), None);
     }
 
     #[test]
@@ -165,10 +165,10 @@ go.uber.org/zap.(*Logger).Fatal(0xc0001, 0x2, 0x2)
             "grpc: received message larger than max (2500056 vs. 2097152)",
             "OOM command not allowed when used memory > 'maxmemory'.",
         ] {
-            assert!(is_final(words), "{words}");
+            assert!(is_permanent(words), "{words}");
         }
         for words in ["etcdserver: no leader", "READONLY You can't write against a read only replica.", ""] {
-            assert!(!is_final(words), "{words}");
+            assert!(!is_permanent(words), "{words}");
         }
     }
 }

@@ -14,9 +14,9 @@ use tokio::task::JoinHandle;
 use crate::service::{Client, Failure, Status};
 
 /// The maximum length of a line from the server.
-const LONGEST_LINE_BYTES: u64 = 256 << 20;
+const MAX_LINE_BYTES: u64 = 256 << 20;
 /// The maximum number of characters of a line that an error quotes.
-const SHOWN_CHARACTERS: usize = 80;
+const MAX_QUOTED_CHARS: usize = 80;
 
 /// The requests that wait for answers.
 #[derive(Default)]
@@ -44,11 +44,11 @@ struct Answers<'a> {
 /// Returns a client for a cluster of `nodes` servers. The client's task runs on the current runtime.
 pub fn client(stream: TcpStream, nodes: usize) -> Box<dyn Client> {
     let (reader, writer) = stream.into_split();
-    Box::new(Connection::over(reader, writer, nodes))
+    Box::new(Connection::new(reader, writer, nodes))
 }
 
 impl Connection {
-    fn over(
+    fn new(
         reader: impl AsyncRead + Unpin + Send + 'static,
         writer: impl AsyncWrite + Unpin + Send + 'static,
         nodes: usize,
@@ -67,7 +67,7 @@ impl Connection {
         Connection { nodes, pending, requests, task }
     }
 
-    fn ask(&self, request: &str) -> Result<Answers<'_>, Failure> {
+    fn send_request(&self, request: &str) -> Result<Answers<'_>, Failure> {
         let mut pending = locked(&self.pending);
         if let Some(why) = &pending.closed {
             return Err(Failure::Refused(why.clone()));
@@ -93,8 +93,8 @@ impl Answers<'_> {
         let closed = || Failure::Unknown(locked(self.pending).closed.clone().unwrap_or_default());
         let line = self.lines.recv().await.ok_or_else(closed)?;
         match line.split_once(' ').unwrap_or((&line, "")) {
-            ("refused", why) => Err(Failure::Refused(shown(why))),
-            ("unknown", why) => Err(Failure::Unknown(shown(why))),
+            ("refused", why) => Err(Failure::Refused(sanitize(why))),
+            ("unknown", why) => Err(Failure::Unknown(sanitize(why))),
             _ => Ok(line),
         }
     }
@@ -114,12 +114,12 @@ impl Client for Connection {
 
     /// Appends the command whatever the operation is, because a manifest always describes a log.
     async fn call(&self, _: Operation, command: Command) -> Result<u64, Failure> {
-        let line = self.ask(&format!("append {}", BASE64_STANDARD.encode(command.encoded())))?.next().await?;
-        if line == "ok" { Ok(0) } else { Err(unexpected(&line, "`ok`")) }
+        let line = self.send_request(&format!("append {}", BASE64_STANDARD.encode(command.encoded())))?.next().await?;
+        if line == "ok" { Ok(0) } else { Err(unexpected_answer(&line, "`ok`")) }
     }
 
     async fn status(&self) -> Result<Status, Failure> {
-        let line = self.ask("status")?.next().await?;
+        let line = self.send_request("status")?.next().await?;
         let status = || {
             let ["ok", leader, term, held] = Vec::from_iter(line.split(' '))[..] else { return None };
             let leader = match leader {
@@ -128,11 +128,11 @@ impl Client for Connection {
             };
             Some(Status { leader, term: term.parse().ok()?, held: held.parse().ok()? })
         };
-        status().ok_or_else(|| unexpected(&line, "`ok LEADER TERM COMMANDS`"))
+        status().ok_or_else(|| unexpected_answer(&line, "`ok LEADER TERM COMMANDS`"))
     }
 
     async fn read_back(&self, take: &mut (dyn FnMut(Slot, Command) + Send)) -> Result<(), Failure> {
-        let mut answers = self.ask("read_back")?;
+        let mut answers = self.send_request("read_back")?;
         loop {
             let line = answers.next().await?;
             if line == "ok" {
@@ -145,7 +145,7 @@ impl Client for Connection {
                     Command::from_encoded(BASE64_STANDARD.decode(command).ok()?.into()).ok()?,
                 ))
             };
-            let (slot, command) = entry().ok_or_else(|| unexpected(&line, "`entry SLOT BASE64` or `ok`"))?;
+            let (slot, command) = entry().ok_or_else(|| unexpected_answer(&line, "`entry SLOT BASE64` or `ok`"))?;
             take(slot, command);
         }
     }
@@ -156,9 +156,9 @@ async fn receive(reader: impl AsyncRead + Unpin, pending: &Mutex<Pending>) -> St
     let (mut reader, mut line) = (BufReader::new(reader), String::new());
     loop {
         line.clear();
-        match (&mut reader).take(LONGEST_LINE_BYTES).read_line(&mut line).await {
+        match (&mut reader).take(MAX_LINE_BYTES).read_line(&mut line).await {
             Ok(_) if line.ends_with('\n') => {}
-            Ok(count) if count as u64 == LONGEST_LINE_BYTES => {
+            Ok(count) if count as u64 == MAX_LINE_BYTES => {
                 return "the server sent a line above 256 MiB".into();
             }
             Ok(_) => return "the server closed the connection".into(),
@@ -166,7 +166,7 @@ async fn receive(reader: impl AsyncRead + Unpin, pending: &Mutex<Pending>) -> St
         }
         let parts = line.trim_end().split_once(' ');
         let Some((Ok(number), answer)) = parts.map(|(number, answer)| (number.parse(), answer)) else {
-            return unexpected(&line, "a line that begins with the number of its request").why().into();
+            return unexpected_answer(&line, "a line that begins with the number of its request").why().into();
         };
         // A request that has timed out is no longer in the map.
         if let Some(request) = locked(pending).by_number.get(&number) {
@@ -186,12 +186,12 @@ async fn send(mut writer: impl AsyncWrite + Unpin, mut queued: UnboundedReceiver
     "the connection was dropped".into()
 }
 
-fn unexpected(line: &str, expected: &str) -> Failure {
-    Failure::Unknown(format!("the server answered \"{}\" instead of {expected}", shown(line.trim_end())))
+fn unexpected_answer(line: &str, expected: &str) -> Failure {
+    Failure::Unknown(format!("the server answered \"{}\" instead of {expected}", sanitize(line.trim_end())))
 }
 
-fn shown(text: &str) -> String {
-    text.chars().take(SHOWN_CHARACTERS).map(|letter| if letter.is_control() { '?' } else { letter }).collect()
+fn sanitize(text: &str) -> String {
+    text.chars().take(MAX_QUOTED_CHARS).map(|letter| if letter.is_control() { '?' } else { letter }).collect()
 }
 
 #[cfg(test)]
@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     /// Returns a connection to a server that reads `requests` requests, writes `answers` and closes.
-    fn answering(requests: usize, answers: &'static str) -> Connection {
+    fn connect_to_mock(requests: usize, answers: &'static str) -> Connection {
         let (ours, theirs) = tokio::io::duplex(1 << 16);
         tokio::spawn(async move {
             let mut theirs = BufReader::new(theirs);
@@ -211,12 +211,12 @@ mod tests {
             theirs.write_all(answers.as_bytes()).await.unwrap();
         });
         let (reader, writer) = tokio::io::split(ours);
-        Connection::over(reader, writer, 3)
+        Connection::new(reader, writer, 3)
     }
 
     #[tokio::test]
     async fn answers_match_out_of_order_and_lost_ones_are_unknown() {
-        let connection = answering(4, "3 unknown leadership lost\r\n9 ok\n2 refused not the leader\n1 ok\n");
+        let connection = connect_to_mock(4, "3 unknown leadership lost\r\n9 ok\n2 refused not the leader\n1 ok\n");
         let append = || connection.call(Operation::Append, Command::new(CommandId(0), b"x"));
         let (first, second, third, lost) = tokio::join!(biased; append(), append(), append(), append());
         assert_eq!(first, Ok(0));
@@ -228,7 +228,7 @@ mod tests {
 
     #[tokio::test]
     async fn status_is_parsed_and_malformed_status_is_reported() {
-        let status = |answer| async move { answering(1, answer).status().await };
+        let status = |answer| async move { connect_to_mock(1, answer).status().await };
         assert_eq!(status("1 ok 2 7 9\n").await, Ok(Status { leader: Some(ReplicaId(2)), term: 7, held: 9 }));
         assert_eq!(status("1 ok - 0 0\n").await, Ok(Status::default()));
         for answer in ["1 ok 3 7 9\n", "1 ok\n", "HTTP/1.1 400\n"] {
@@ -241,8 +241,8 @@ mod tests {
     async fn entries_are_read_back_until_ok() {
         let mut found = Vec::new();
         let mut take = |slot: Slot, command: Command| found.push((slot.0, command.id().0));
-        answering(1, "1 entry 4 BwAAAAAAAAA=\n1 ok\n").read_back(&mut take).await.unwrap();
-        assert!(answering(1, "1 entry 5 Bw==\n1 ok\n").read_back(&mut take).await.is_err());
+        connect_to_mock(1, "1 entry 4 BwAAAAAAAAA=\n1 ok\n").read_back(&mut take).await.unwrap();
+        assert!(connect_to_mock(1, "1 entry 5 Bw==\n1 ok\n").read_back(&mut take).await.is_err());
         assert_eq!(found, [(4, 7)]);
     }
 }

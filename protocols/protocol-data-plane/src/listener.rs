@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 /// The maximum number of characters in the name of an unknown kind of request.
-const LONGEST_NAME: usize = 60;
+const MAX_NAME_CHARS: usize = 60;
 /// The maximum number of unknown kinds that are counted separately. Clients can send arbitrary names.
-const MOST_UNKNOWN: usize = 50;
+const MAX_UNKNOWN_KINDS: usize = 50;
 
 /// One parsed request of a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,11 +36,11 @@ pub struct Unknown(BTreeMap<String, u64>);
 impl Unknown {
     /// Counts one request of this kind.
     pub fn note(&mut self, kind: &str) {
-        self.add(kind.chars().filter(|letter| !letter.is_control()).take(LONGEST_NAME).collect(), 1);
+        self.add(kind.chars().filter(|letter| !letter.is_control()).take(MAX_NAME_CHARS).collect(), 1);
     }
 
     fn add(&mut self, kind: String, count: u64) {
-        let is_known = self.0.len() < MOST_UNKNOWN || self.0.contains_key(&kind);
+        let is_known = self.0.len() < MAX_UNKNOWN_KINDS || self.0.contains_key(&kind);
         *self.0.entry(if is_known { kind } else { "others".into() }).or_default() += count;
     }
 
@@ -56,11 +56,11 @@ impl Unknown {
 
     /// Formats the most frequent kinds with their counts.
     pub fn in_words(&self) -> String {
-        const SHOWN: usize = 5;
+        const MAX_SHOWN_KINDS: usize = 5;
         let mut kinds: Vec<(&String, &u64)> = self.0.iter().collect();
         kinds.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
-        let shown = kinds.iter().take(SHOWN).map(|(kind, count)| format!("{count} {kind}"));
-        let more = if kinds.len() > SHOWN { ", …" } else { "" };
+        let shown = kinds.iter().take(MAX_SHOWN_KINDS).map(|(kind, count)| format!("{count} {kind}"));
+        let more = if kinds.len() > MAX_SHOWN_KINDS { ", …" } else { "" };
         shown.collect::<Vec<_>>().join(", ") + more
     }
 }
@@ -80,7 +80,7 @@ mod tests {
         all.include(unknown);
         assert_eq!(all.count(), 1_004);
         assert!(
-            all.0.len() <= MOST_UNKNOWN + 1 && all.in_words().starts_with("954 others"),
+            all.0.len() <= MAX_UNKNOWN_KINDS + 1 && all.in_words().starts_with("954 others"),
             "{}",
             all.in_words()
         );

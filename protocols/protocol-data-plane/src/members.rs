@@ -7,22 +7,22 @@ use std::time::Duration;
 use protocol_core::{ReplicaId, locked};
 use tokio::time::timeout;
 
-use crate::node::{Node, PATIENCE};
+use crate::node::{Node, NODE_TIMEOUT};
 use crate::service::{Client, Failure, Room, Service, Status};
 
 /// The timeout for checking that a node of an externally managed cluster is usable.
-const FIRST_ANSWERS: Duration = Duration::from_secs(5);
+const USABILITY_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 /// The value of `leader` while no leader is known.
-const NOBODY: usize = usize::MAX;
+const NO_LEADER: usize = usize::MAX;
 
 /// The nodes of a cluster, with the connections to them and their latest states.
 pub struct Members {
     service: Arc<dyn Service>,
     members: Vec<Member>,
-    /// The index of the leader, which receives the requests, or `NOBODY`.
+    /// The index of the leader, which receives the requests, or `NO_LEADER`.
     leader: AtomicUsize,
     /// The index of the node to try first while no leader is known.
-    turn: AtomicUsize,
+    first_to_try: AtomicUsize,
 }
 
 struct Member {
@@ -57,8 +57,8 @@ impl Members {
         Members {
             service,
             members: nodes.into_iter().map(member).collect(),
-            leader: AtomicUsize::new(NOBODY),
-            turn: AtomicUsize::new(0),
+            leader: AtomicUsize::new(NO_LEADER),
+            first_to_try: AtomicUsize::new(0),
         }
     }
 
@@ -75,7 +75,7 @@ impl Members {
     /// Returns the leader, if one is known.
     pub fn leader(&self) -> Option<ReplicaId> {
         let leader = self.leader.load(Relaxed);
-        (leader != NOBODY).then_some(ReplicaId(leader as u32))
+        (leader != NO_LEADER).then_some(ReplicaId(leader as u32))
     }
 
     /// Returns the highest term that any node reported.
@@ -91,8 +91,8 @@ impl Members {
     /// leader than this client does.
     pub(crate) fn client(&self, number: u64) -> Option<(usize, Arc<dyn Client>)> {
         let count = self.members.len();
-        let turn = self.turn.load(Relaxed);
-        let others = (0..count).map(|offset| (turn + offset) % count);
+        let first_to_try = self.first_to_try.load(Relaxed);
+        let others = (0..count).map(|offset| (first_to_try + offset) % count);
         self.leader().map(ReplicaId::index).into_iter().chain(others).find_map(|index| {
             let clients = self.members[index].clients.read().unwrap_or_else(PoisonError::into_inner);
             let client = clients[number as usize % clients.len()].clone()?;
@@ -101,9 +101,9 @@ impl Members {
     }
 
     /// Records that a node failed to serve a request. Other nodes are tried until the leader is known again.
-    pub(crate) fn pass_over(&self, index: usize) {
-        self.leader.compare_exchange(index, NOBODY, Relaxed, Relaxed).ok();
-        self.turn.store(index + 1, Relaxed);
+    pub(crate) fn skip_node(&self, index: usize) {
+        self.leader.compare_exchange(index, NO_LEADER, Relaxed, Relaxed).ok();
+        self.first_to_try.store(index + 1, Relaxed);
     }
 
     /// Records that the process of a node has ended, and discards its status and connections.
@@ -112,11 +112,11 @@ impl Members {
         (known.is_up, known.is_paused, known.status) = (false, false, None);
         drop(known);
         self.members[id.index()].disconnect();
-        self.pass_over(id.index());
+        self.skip_node(id.index());
     }
 
     /// Records the result of a status poll, which is `None` if the node did not answer.
-    fn heard(&self, id: ReplicaId, status: Option<Status>) {
+    fn record_status(&self, id: ReplicaId, status: Option<Status>) {
         let mut known = self.known(id);
         known.status = match status {
             _ if !known.is_up => None,
@@ -126,7 +126,7 @@ impl Members {
         };
         drop(known);
         let named: Vec<Status> = self.statuses().collect();
-        self.leader.store(elected(&named).map_or(NOBODY, ReplicaId::index), Relaxed);
+        self.leader.store(choose_leader(&named).map_or(NO_LEADER, ReplicaId::index), Relaxed);
     }
 
     /// Maintains the connections to a node and polls its status. Never returns.
@@ -141,10 +141,10 @@ impl Members {
                     own = connect(&*self.service, &member.node).await.ok();
                 }
                 let status = match &own {
-                    Some(client) => timeout(PATIENCE, client.status()).await.ok().and_then(Result::ok),
+                    Some(client) => timeout(NODE_TIMEOUT, client.status()).await.ok().and_then(Result::ok),
                     None => None,
                 };
-                self.heard(id, status);
+                self.record_status(id, status);
             } else {
                 own = None;
             }
@@ -163,11 +163,11 @@ impl Members {
                 // A client without permission to query the usage may still be able to write.
                 Ok(client.room().await.unwrap_or_default())
             };
-            let late = Err(Failure::Refused(format!("it did not answer within {FIRST_ANSWERS:?}")));
+            let late = Err(Failure::Refused(format!("it did not answer within {USABILITY_CHECK_TIMEOUT:?}")));
             let unusable = |failure: Failure| {
                 Failure::Refused(format!("{} can't be used: {}", node.address(), failure.why()))
             };
-            rooms.push(timeout(FIRST_ANSWERS, tried).await.unwrap_or(late).map_err(unusable)?);
+            rooms.push(timeout(USABILITY_CHECK_TIMEOUT, tried).await.unwrap_or(late).map_err(unusable)?);
         }
         Ok(rooms)
     }
@@ -178,7 +178,7 @@ impl Members {
         for member in &self.members {
             let client = member.clients().first().cloned().flatten();
             rooms.push(match client {
-                Some(client) => timeout(PATIENCE, client.room()).await.ok().and_then(Result::ok).flatten(),
+                Some(client) => timeout(NODE_TIMEOUT, client.room()).await.ok().and_then(Result::ok).flatten(),
                 None => None,
             });
         }
@@ -248,12 +248,12 @@ impl Member {
 
 /// Connects to a node, with a short timeout.
 pub async fn connect(service: &dyn Service, node: &Node) -> Result<Box<dyn Client>, Failure> {
-    let late = || Failure::Refused(format!("{} did not answer within {PATIENCE:?}", node.address()));
-    timeout(PATIENCE, service.connect(node)).await.unwrap_or_else(|_| Err(late()))
+    let late = || Failure::Refused(format!("{} did not answer within {NODE_TIMEOUT:?}", node.address()));
+    timeout(NODE_TIMEOUT, service.connect(node)).await.unwrap_or_else(|_| Err(late()))
 }
 
 /// Returns the leader that was reported with the highest term. Among equal terms, the leader reported most often wins.
-fn elected(named: &[Status]) -> Option<ReplicaId> {
+fn choose_leader(named: &[Status]) -> Option<ReplicaId> {
     let votes = |leader| named.iter().filter(|status| status.leader == Some(leader)).count();
     let candidates = named.iter().filter_map(|status| Some((status.term, status.leader?)));
     candidates.max_by_key(|&(term, leader)| (term, votes(leader))).map(|(_, leader)| leader)
@@ -267,8 +267,8 @@ mod tests {
     fn leader_is_chosen_by_term_then_by_votes() {
         let says = |leader: u32, term| Status { leader: Some(ReplicaId(leader)), term, held: 0 };
         let silent = Status { leader: None, term: 9, held: 0 };
-        assert_eq!(elected(&[says(0, 1), says(0, 1), says(2, 2), silent]), Some(ReplicaId(2)));
-        assert_eq!(elected(&[says(0, 0), says(1, 0), says(1, 0)]), Some(ReplicaId(1)));
-        assert_eq!(elected(&[silent]), None);
+        assert_eq!(choose_leader(&[says(0, 1), says(0, 1), says(2, 2), silent]), Some(ReplicaId(2)));
+        assert_eq!(choose_leader(&[says(0, 0), says(1, 0), says(1, 0)]), Some(ReplicaId(1)));
+        assert_eq!(choose_leader(&[silent]), None);
     }
 }

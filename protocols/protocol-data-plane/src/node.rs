@@ -84,4 +84,4 @@ impl Node {
 }
 
 /// The timeout for connecting to a node and for querying its state.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(1);
+pub(crate) const NODE_TIMEOUT: Duration = Duration::from_secs(1);

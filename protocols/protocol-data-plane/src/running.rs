@@ -9,15 +9,15 @@ use std::time::{Duration, Instant};
 use protocol_core::locked;
 
 /// The environment variables for credentials. Secrets in arguments would be visible in the process list.
-const USER: &str = "CONSENSUS_BENCH_USER";
-const PASSWORD: &str = "CONSENSUS_BENCH_PASSWORD";
-const PASSWORD_FILE: &str = "CONSENSUS_BENCH_PASSWORD_FILE";
-const AUTHORITY: &str = "CONSENSUS_BENCH_CA_FILE";
-const CERTIFICATE: &str = "CONSENSUS_BENCH_CERT_FILE";
-const KEY: &str = "CONSENSUS_BENCH_KEY_FILE";
+const USER_VAR: &str = "CONSENSUS_BENCH_USER";
+const PASSWORD_VAR: &str = "CONSENSUS_BENCH_PASSWORD";
+const PASSWORD_FILE_VAR: &str = "CONSENSUS_BENCH_PASSWORD_FILE";
+const CA_FILE_VAR: &str = "CONSENSUS_BENCH_CA_FILE";
+const CERT_FILE_VAR: &str = "CONSENSUS_BENCH_CERT_FILE";
+const KEY_FILE_VAR: &str = "CONSENSUS_BENCH_KEY_FILE";
 
 /// After a pause, the requests of this much time may be sent in one burst.
-const BURST: Duration = Duration::from_millis(100);
+const MAX_BURST: Duration = Duration::from_millis(100);
 
 /// An externally managed cluster, which the benchmark did not start.
 #[derive(Clone, Debug)]
@@ -55,24 +55,24 @@ impl Debug for Access {
 impl Access {
     /// Reads the credentials from environment variables.
     pub fn from_env() -> Result<Access, String> {
-        Access::from(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
+        Access::from_lookup(|name| std::env::var(name).ok().filter(|value| !value.is_empty()))
     }
 
-    fn from(value: impl Fn(&str) -> Option<String>) -> Result<Access, String> {
-        let password = match value(PASSWORD_FILE) {
+    fn from_lookup(value: impl Fn(&str) -> Option<String>) -> Result<Access, String> {
+        let password = match value(PASSWORD_FILE_VAR) {
             Some(file) => {
                 let text = std::fs::read_to_string(&file);
-                Some(text.map_err(|error| format!("{PASSWORD_FILE}: {file}: {error}"))?.trim_end().to_owned())
+                Some(text.map_err(|error| format!("{PASSWORD_FILE_VAR}: {file}: {error}"))?.trim_end().to_owned())
             }
-            None => value(PASSWORD),
+            None => value(PASSWORD_VAR),
         };
-        let user = match (value(USER), password) {
+        let user = match (value(USER_VAR), password) {
             (Some(user), Some(password)) => Some((user, password)),
             (None, None) => None,
-            (Some(_), None) => return Err(format!("{USER} needs {PASSWORD_FILE} or {PASSWORD}")),
+            (Some(_), None) => return Err(format!("{USER_VAR} needs {PASSWORD_FILE_VAR} or {PASSWORD_VAR}")),
             (None, Some(_)) => {
                 return Err(format!(
-                    "a password needs {USER}; where only a password is set, as in Redis, it is `default`"
+                    "a password needs {USER_VAR}; where only a password is set, as in Redis, it is `default`"
                 ));
             }
         };
@@ -83,15 +83,15 @@ impl Access {
                 None => Ok(value(name).map(PathBuf::from)),
             }
         };
-        let identity = match (file(CERTIFICATE)?, file(KEY)?) {
+        let identity = match (file(CERT_FILE_VAR)?, file(KEY_FILE_VAR)?) {
             (Some(certificate), Some(key)) => Some((certificate, key)),
             (None, None) => None,
-            _ => return Err(format!("{CERTIFICATE} and {KEY} must be set together")),
+            _ => return Err(format!("{CERT_FILE_VAR} and {KEY_FILE_VAR} must be set together")),
         };
-        let tls = match (file(AUTHORITY)?, identity) {
+        let tls = match (file(CA_FILE_VAR)?, identity) {
             (Some(authority), identity) => Some(Tls { authority, identity }),
             (None, None) => None,
-            (None, Some(_)) => return Err(format!("{CERTIFICATE} needs {AUTHORITY}")),
+            (None, Some(_)) => return Err(format!("{CERT_FILE_VAR} needs {CA_FILE_VAR}")),
         };
         Ok(Access { user, tls })
     }
@@ -103,7 +103,7 @@ pub fn endpoints(text: &str) -> Result<Vec<(String, u16)>, String> {
     for one in text.split(',').map(str::trim).filter(|one| !one.is_empty()) {
         let address = one.split_once("://").map_or(one, |(_, address)| address).trim_end_matches('/');
         if address.contains('@') {
-            return Err(format!("credentials belong in {USER} and {PASSWORD_FILE}, not in an endpoint"));
+            return Err(format!("credentials belong in {USER_VAR} and {PASSWORD_FILE_VAR}, not in an endpoint"));
         }
         let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
         let Some((host, port)) = parts.filter(|(host, _)| !host.is_empty()) else {
@@ -122,14 +122,14 @@ pub fn endpoints(text: &str) -> Result<Vec<(String, u16)>, String> {
 pub struct Limit {
     per_s: f64,
     /// The instant up to which the budget of requests has been used.
-    spent: Mutex<Instant>,
+    spent_until: Mutex<Instant>,
     refused: AtomicU64,
 }
 
 impl Limit {
     /// Returns a limit of this many requests per second.
     pub fn new(per_s: f64) -> Self {
-        Limit { per_s, spent: Mutex::new(Instant::now()), refused: AtomicU64::new(0) }
+        Limit { per_s, spent_until: Mutex::new(Instant::now()), refused: AtomicU64::new(0) }
     }
 
     /// Returns whether one more request may be sent now.
@@ -138,16 +138,16 @@ impl Limit {
     }
 
     fn admits_at(&self, now: Instant) -> bool {
-        let mut spent = locked(&self.spent);
+        let mut spent_until = locked(&self.spent_until);
         let interval = Duration::from_secs_f64(1.0 / self.per_s);
         // The credit must be able to grow to one request.
-        let since = now.checked_sub(BURST.max(interval)).unwrap_or(now);
-        let next = (*spent).max(since) + interval;
+        let since = now.checked_sub(MAX_BURST.max(interval)).unwrap_or(now);
+        let next = (*spent_until).max(since) + interval;
         if next > now {
             self.refused.fetch_add(1, Relaxed);
             return false;
         }
-        *spent = next;
+        *spent_until = next;
         true
     }
 
@@ -196,18 +196,18 @@ mod tests {
         std::fs::write(&file, "secret\n").unwrap();
         let file = file.to_str().unwrap();
         let read = |set: &[(&str, &str)]| {
-            Access::from(|name| set.iter().find(|(set, _)| *set == name).map(|(_, value)| value.to_string()))
+            Access::from_lookup(|name| set.iter().find(|(set, _)| *set == name).map(|(_, value)| value.to_string()))
         };
-        let access = read(&[(USER, "me"), (PASSWORD_FILE, file), (AUTHORITY, file)]).unwrap();
+        let access = read(&[(USER_VAR, "me"), (PASSWORD_FILE_VAR, file), (CA_FILE_VAR, file)]).unwrap();
         assert_eq!(access.user, Some(("me".into(), "secret".into())));
         assert!(access.tls.is_some() && !format!("{access:?}").contains("secret"));
         assert!(read(&[]).unwrap().user.is_none());
         for (set, expected) in [
-            (vec![(USER, "me")], PASSWORD_FILE),
-            (vec![(PASSWORD, "x")], USER),
-            (vec![(AUTHORITY, "/no/such")], "there is no file /no/such"),
-            (vec![(CERTIFICATE, file)], KEY),
-            (vec![(CERTIFICATE, file), (KEY, file)], AUTHORITY),
+            (vec![(USER_VAR, "me")], PASSWORD_FILE_VAR),
+            (vec![(PASSWORD_VAR, "x")], USER_VAR),
+            (vec![(CA_FILE_VAR, "/no/such")], "there is no file /no/such"),
+            (vec![(CERT_FILE_VAR, file)], KEY_FILE_VAR),
+            (vec![(CERT_FILE_VAR, file), (KEY_FILE_VAR, file)], CA_FILE_VAR),
         ] {
             let error = read(&set).unwrap_err();
             assert!(error.contains(expected), "{error}");

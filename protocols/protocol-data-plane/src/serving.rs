@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 use crate::allowance::Allowance;
-use crate::error_messages::is_final;
+use crate::error_messages::is_permanent;
 use crate::members::Members;
 use crate::refusals::Refusals;
 use crate::running::Limit;
@@ -53,25 +53,25 @@ impl Serving {
                 request.reply.answer(Err(SubmitError::Unsupported("more requests than limit_per_s allows")));
                 continue;
             }
-            tokio::spawn(serving.clone().answer(request));
+            tokio::spawn(serving.clone().handle_request(request));
         }
     }
 
-    async fn answer(self: Arc<Self>, request: Request) {
+    async fn handle_request(self: Arc<Self>, request: Request) {
         let Request { command, deadline, reply, .. } = request;
-        let mut words = None;
-        let answered = tokio::time::timeout_at(deadline.into(), self.ask(command, &mut words)).await;
+        let mut last_error = None;
+        let answered = tokio::time::timeout_at(deadline.into(), self.submit_with_retries(command, &mut last_error)).await;
         let answered = answered.unwrap_or(Err(SubmitError::TimedOut));
         match answered {
-            Ok(_) => self.refusals.note_served(),
-            Err(_) => self.refusals.note(words.as_deref()),
+            Ok(_) => self.refusals.record_served(),
+            Err(_) => self.refusals.record_failure(last_error.as_deref()),
         }
         reply.answer(answered);
     }
 
     /// Tries one node after another until one accepts the command. A command that may have taken effect is not retried.
-    /// `words` is set to the latest error message.
-    async fn ask(&self, command: Command, words: &mut Option<String>) -> Result<Committed, SubmitError> {
+    /// `last_error` is set to the latest error message.
+    async fn submit_with_retries(&self, command: Command, last_error: &mut Option<String>) -> Result<Committed, SubmitError> {
         let operation = (self.operation)(command.id(), &self.settings);
         let command = match self.settings.get(&Operation::SIZES) == 0.0 {
             true => command,
@@ -86,16 +86,16 @@ impl Serving {
                         return Ok(Committed { slot: Slot(0), output, phases: Phases::default() });
                     }
                     Err(Failure::Refused(why)) => {
-                        self.members.pass_over(node);
-                        let ends = is_final(&why) && !self.refusals.are_excused();
-                        *words = Some(why);
+                        self.members.skip_node(node);
+                        let ends = is_permanent(&why) && !self.refusals.had_disk_fault();
+                        *last_error = Some(why);
                         if ends {
                             break;
                         }
                     }
                     Err(Failure::Unknown(why)) => {
-                        self.members.pass_over(node);
-                        *words = Some(why);
+                        self.members.skip_node(node);
+                        *last_error = Some(why);
                         return Err(SubmitError::Lost);
                     }
                 }

@@ -16,11 +16,11 @@ use crate::runtime::OwnRuntime;
 use crate::service::Service;
 
 /// The maximum number of bytes per read.
-const CHUNK: usize = 64 << 10;
+const MAX_READ_BYTES: usize = 64 << 10;
 /// The maximum number of distinct keys that are counted. Requests for further keys still count in the totals.
-const MOST_KEYS: usize = 1_000_000;
+const MAX_KEYS: usize = 1_000_000;
 /// The interval between two checks of whether to stop.
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The statistics of all recorded requests.
 #[derive(Clone, Debug, Default)]
@@ -53,7 +53,7 @@ impl Overheard {
         let mut hasher = DefaultHasher::new();
         heard.key.hash(&mut hasher);
         let key = hasher.finish();
-        if self.keys.len() < MOST_KEYS || self.keys.contains_key(&key) {
+        if self.keys.len() < MAX_KEYS || self.keys.contains_key(&key) {
             *self.keys.entry(key).or_default() += 1;
         }
     }
@@ -80,34 +80,34 @@ pub fn overhear(
     // Fail now if the server is unreachable. Otherwise each client would get the error later.
     std::net::TcpStream::connect(server)?;
     let runtime = OwnRuntime::new("overhear")?;
-    let door = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
-    door.set_nonblocking(true)?;
-    let address = door.local_addr()?;
+    let socket = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
+    socket.set_nonblocking(true)?;
+    let address = socket.local_addr()?;
     let all = Arc::new(Mutex::new((Overheard::default(), Unknown::default())));
     let (service, server, heard) = (service.clone(), server.to_string(), all.clone());
     let started = Instant::now();
     runtime.handle().spawn(async move {
-        let Ok(door) = TcpListener::from_std(door) else { return };
+        let Ok(socket) = TcpListener::from_std(socket) else { return };
         loop {
-            let Ok((client, _)) = door.accept().await else {
+            let Ok((client, _)) = socket.accept().await else {
                 // There are too many open files. Retry until some are closed.
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
                 continue;
             };
             let Some(listener) = service.listener() else { return };
             locked(&heard).0.connections += 1;
-            tokio::spawn(pass_on(client, server.clone(), listener, (heard.clone(), started)));
+            tokio::spawn(forward_and_record(client, server.clone(), listener, (heard.clone(), started)));
         }
     });
     ready(address);
     while !is_over() {
-        std::thread::sleep(LOOK_EVERY);
+        std::thread::sleep(POLL_INTERVAL);
     }
     drop(runtime);
     Ok(std::mem::take(&mut *locked(&all)))
 }
 
-async fn pass_on(
+async fn forward_and_record(
     client: TcpStream,
     server: String,
     mut listener: Box<dyn Listener>,
@@ -119,7 +119,7 @@ async fn pass_on(
     let ((mut from_client, mut to_client), (mut from_server, mut to_server)) =
         (client.into_split(), server.into_split());
     tokio::spawn(async move { copy(&mut from_server, &mut to_client).await });
-    let mut buffer = vec![0; CHUNK];
+    let mut buffer = vec![0; MAX_READ_BYTES];
     while let Ok(length @ 1..) = from_client.read(&mut buffer).await {
         if to_server.write_all(&buffer[..length]).await.is_err() {
             return;

@@ -3,16 +3,16 @@
 use protocol_core::{CommandId, Constraint, Role, Scale, Settings, Situation, Tunable};
 
 /// The number of locks that commands share.
-const LOCKS: u64 = 16;
+const LOCK_COUNT: u64 = 16;
 
-const WATCHED: Tunable = share("watched_percent", "percentage of writes that wait for a watch notification");
-const LEASED: Tunable =
-    share("leased_percent", "percentage of writes that are attached to a lease of their client");
-const LOCKED: Tunable =
-    share("locked_percent", "percentage of writes made under one of 16 locks, each held with a lease");
+const WATCHED_PERCENT: Tunable = percent_tunable("watched_percent", "percentage of writes that wait for a watch notification");
+const LEASED_PERCENT: Tunable =
+    percent_tunable("leased_percent", "percentage of writes that are attached to a lease of their client");
+const LOCKED_PERCENT: Tunable =
+    percent_tunable("locked_percent", "percentage of writes made under one of 16 locks, each held with a lease");
 
 /// The tunables that set the percentage of each write mode.
-pub const MANNERS: [Tunable; 3] = [WATCHED, LEASED, LOCKED];
+pub const MANNERS: [Tunable; 3] = [WATCHED_PERCENT, LEASED_PERCENT, LOCKED_PERCENT];
 
 /// Requires the percentages to add up to at most 100.
 pub const MANNERS_FIT: Constraint = Constraint {
@@ -27,7 +27,7 @@ pub const MANNERS_FIT: Constraint = Constraint {
     },
 };
 
-const fn share(name: &'static str, about: &'static str) -> Tunable {
+const fn percent_tunable(name: &'static str, about: &'static str) -> Tunable {
     Tunable {
         name,
         role: Role::Other,
@@ -60,7 +60,7 @@ impl Manner {
         // percentage.
         let place = id.0.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         let percent = (place >> 40) as f64 / (1_u64 << 24) as f64 * 100.0;
-        let manners = [Manner::Watched, Manner::Leased, Manner::Locked(place % LOCKS)];
+        let manners = [Manner::Watched, Manner::Leased, Manner::Locked(place % LOCK_COUNT)];
         let mut below = 0.0;
         for (share, manner) in MANNERS.iter().zip(manners) {
             below += settings.get(share);
@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn write_modes_match_their_percentages_and_use_all_locks() {
         assert_eq!(Manner::of(CommandId(7), &Settings::default()), Manner::Plain);
-        let settings = Settings::default().or(&WATCHED, 20.0).or(&LEASED, 5.0).or(&LOCKED, 50.0);
+        let settings = Settings::default().or(&WATCHED_PERCENT, 20.0).or(&LEASED_PERCENT, 5.0).or(&LOCKED_PERCENT, 50.0);
         let manners: Vec<Manner> = (0..10_000).map(|id| Manner::of(CommandId(id), &settings)).collect();
         let share =
             |is: &dyn Fn(&Manner) -> bool| manners.iter().filter(|one| is(one)).count() as f64 / 100.0;
@@ -92,15 +92,15 @@ mod tests {
         near(share(&|one| *one == Manner::Watched), 20.0);
         near(share(&|one| *one == Manner::Leased), 5.0);
         near(share(&|one| *one == Manner::Plain), 25.0);
-        for lock in 0..LOCKS {
-            near(share(&|one| *one == Manner::Locked(lock)), 50.0 / LOCKS as f64);
+        for lock in 0..LOCK_COUNT {
+            near(share(&|one| *one == Manner::Locked(lock)), 50.0 / LOCK_COUNT as f64);
         }
     }
 
     #[test]
     fn percentages_above_100_in_total_are_refused() {
         let broken = |locked| {
-            let settings = Settings::default().or(&WATCHED, 60.0).or(&LOCKED, locked);
+            let settings = Settings::default().or(&WATCHED_PERCENT, 60.0).or(&LOCKED_PERCENT, locked);
             (MANNERS_FIT.broken)(&Situation { replicas: 3, timing: Default::default(), settings: &settings })
         };
         assert_eq!(broken(40.0), None);

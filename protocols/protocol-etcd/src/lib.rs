@@ -29,16 +29,16 @@ use messages::{
 };
 
 /// The number of keys per page when all keys are read back.
-const PAGE: i64 = 10_000;
+const KEYS_PER_PAGE: i64 = 10_000;
 /// The maximum size of a request (`--max-request-bytes`), and a request's overhead in addition to the value.
-const LARGEST_REQUEST: usize = 1_572_864;
-const ASIDE: usize = 256;
+const MAX_REQUEST_BYTES: usize = 1_572_864;
+const REQUEST_OVERHEAD_BYTES: usize = 256;
 /// The size of the two log files that a member allocates at start-up.
-const FIRST_FILES: u64 = 128_000_000;
+const INITIAL_WAL_BYTES: u64 = 128_000_000;
 /// The byte that follows the common key prefix: for commands, for clients and their locks, and for registers.
-const COMMANDS: u8 = b'c';
-const CLIENTS: u8 = b'l';
-const REGISTERS: u8 = b'r';
+const COMMAND_PREFIX: u8 = b'c';
+const CLIENT_PREFIX: u8 = b'l';
+const REGISTER_PREFIX: u8 = b'r';
 
 /// The key-value store etcd, version 3.4 or later.
 pub struct Etcd;
@@ -54,13 +54,13 @@ impl Service for Etcd {
             look_every: Duration::from_millis(50),
             family: Family::Raft,
             order: Order::Total,
-            largest_payload_bytes: Some(LARGEST_REQUEST - ASIDE),
+            largest_payload_bytes: Some(MAX_REQUEST_BYTES - REQUEST_OVERHEAD_BYTES),
             commit_means: "a majority has flushed it to disk, and the leader has applied it",
             worth: Worth::DisksOfMajority,
             quorums: majorities,
             tunables: &tunables::ALL,
             manners: true,
-            constraints: &[tunables::SEVERAL_HEARTBEATS, MANNERS_FIT],
+            constraints: &[tunables::ELECTION_SPANS_HEARTBEATS, MANNERS_FIT],
             timing: tunables::timing,
             slowest_start: Duration::from_secs(30),
             wiring: Wiring::OneAddress,
@@ -72,11 +72,11 @@ impl Service for Etcd {
     }
 
     fn product_of(&self, version: &str) -> Product {
-        Product { tunables: tunables::of(version), ..self.product() }
+        Product { tunables: tunables::for_version(version), ..self.product() }
     }
 
     fn first_bytes(&self) -> u64 {
-        FIRST_FILES
+        INITIAL_WAL_BYTES
     }
 
     fn stays(&self) -> Option<&'static str> {
@@ -110,7 +110,7 @@ impl Service for Etcd {
             .args(["--listen-peer-urls", &url(&node.host, node.own[0])])
             .args(["--initial-advertise-peer-urls", &seen(node.itself())])
             .args(["--initial-cluster", &members.join(","), "--initial-cluster-token", "consensus-bench"])
-            .args(["--quota-backend-bytes", room::OWN_QUOTA])
+            .args(["--quota-backend-bytes", room::LAUNCH_QUOTA_BYTES])
             .args(tunables::arguments(&node.settings))
             .args(["--logger", "zap", "--log-level", "warn"]);
         Ok(vec![command])
@@ -126,25 +126,25 @@ impl Service for Etcd {
     }
 
     fn listener(&self) -> Option<Box<dyn Listener>> {
-        Some(Box::new(overhear::Calls::default()))
+        Some(Box::new(overhear::RequestParser::default()))
     }
 
     async fn connect(&self, node: &Node) -> Result<Box<dyn Client>, Failure> {
         let scheme = if node.access.tls.is_some() { "https" } else { "http" };
         let mut endpoint = Endpoint::from_shared(format!("{scheme}://{}", node.address()))
-            .map_err(|error| unreachable(&error))?;
+            .map_err(|error| connect_failure(&error))?;
         if let Some(tls) = &node.access.tls {
-            endpoint = endpoint.tls_config(encryption(tls)?).map_err(|error| unreachable(&error))?;
+            endpoint = endpoint.tls_config(load_tls_config(tls)?).map_err(|error| connect_failure(&error))?;
         }
-        let channel = endpoint.tcp_nodelay(true).connect().await.map_err(|error| unreachable(&error))?;
+        let channel = endpoint.tcp_nodelay(true).connect().await.map_err(|error| connect_failure(&error))?;
         // A page of large values is a single message, and tonic's default limit is 4 MB.
         let grpc = tonic::client::Grpc::new(channel).max_decoding_message_size(1 << 30);
         let (space, settings) = (node.space.clone(), node.settings.clone());
-        let quota = room::Quota::of(node);
+        let quota = room::Quota::for_node(node);
         let mut connection = Connection { grpc, node: node.id, space, settings, quota, token: None };
         if let Some((name, password)) = node.access.user.clone() {
             let who = AuthenticateRequest { name, password };
-            let known: AuthenticateResponse = connection.ask("/etcdserverpb.Auth/Authenticate", who).await?;
+            let known: AuthenticateResponse = connection.unary_call("/etcdserverpb.Auth/Authenticate", who).await?;
             connection.token =
                 Some(known.token.parse().map_err(|_| Failure::Refused("the token is not text".into()))?);
         }
@@ -153,12 +153,12 @@ impl Service for Etcd {
 }
 
 /// Converts a connection error to its root cause. The outer errors add no information.
-fn unreachable(error: &dyn std::error::Error) -> Failure {
+fn connect_failure(error: &dyn std::error::Error) -> Failure {
     let causes = std::iter::successors(Some(error), |error| error.source());
     Failure::Refused(causes.last().map(ToString::to_string).unwrap_or_default())
 }
 
-fn encryption(tls: &Tls) -> Result<ClientTlsConfig, Failure> {
+fn load_tls_config(tls: &Tls) -> Result<ClientTlsConfig, Failure> {
     let read = |path: &Path| {
         std::fs::read(path).map_err(|error| Failure::Refused(format!("{}: {error}", path.display())))
     };
@@ -181,15 +181,15 @@ struct Connection {
 }
 
 impl Connection {
-    async fn ask<Q, A>(&self, path: &'static str, question: Q) -> Result<A, Failure>
+    async fn unary_call<Q, A>(&self, path: &'static str, question: Q) -> Result<A, Failure>
     where
         Q: prost::Message + Send + Sync + 'static,
         A: prost::Message + Default + Send + Sync + 'static,
     {
         let codec = tonic_prost::ProstCodec::<Q, A>::default();
         let (mut grpc, path) = (self.ready().await?, PathAndQuery::from_static(path));
-        let answer = grpc.unary(self.signed(question), path, codec).await;
-        answer.map(tonic::Response::into_inner).map_err(|status| failure(&status))
+        let answer = grpc.unary(self.with_token(question), path, codec).await;
+        answer.map(tonic::Response::into_inner).map_err(|status| classify_error(&status))
     }
 
     async fn ready(&self) -> Result<tonic::client::Grpc<Channel>, Failure> {
@@ -198,7 +198,7 @@ impl Connection {
         Ok(grpc)
     }
 
-    fn signed<Q>(&self, question: Q) -> tonic::Request<Q> {
+    fn with_token<Q>(&self, question: Q) -> tonic::Request<Q> {
         let mut question = tonic::Request::new(question);
         if let Some(token) = &self.token {
             question.metadata_mut().insert("token", token.clone());
@@ -206,16 +206,16 @@ impl Connection {
         question
     }
 
-    async fn ask_status(&self) -> Result<StatusResponse, Failure> {
-        self.ask("/etcdserverpb.Maintenance/Status", StatusRequest {}).await
+    async fn fetch_status(&self) -> Result<StatusResponse, Failure> {
+        self.unary_call("/etcdserverpb.Maintenance/Status", StatusRequest {}).await
     }
 
     async fn put(&self, put: PutRequest) -> Result<(), Failure> {
-        self.ask::<_, PutResponse>("/etcdserverpb.KV/Put", put).await.map(drop)
+        self.unary_call::<_, PutResponse>("/etcdserverpb.KV/Put", put).await.map(drop)
     }
 
     async fn range(&self, request: RangeRequest) -> Result<Vec<KeyValue>, Failure> {
-        Ok(self.ask::<_, RangeResponse>("/etcdserverpb.KV/Range", request).await?.kvs)
+        Ok(self.unary_call::<_, RangeResponse>("/etcdserverpb.KV/Range", request).await?.kvs)
     }
 
     /// Builds a key. The number is big-endian, so keys sort in numeric order.
@@ -228,13 +228,13 @@ impl Connection {
     }
 
     /// Returns the first key after all keys of this kind.
-    fn end(&self, kind: u8) -> Bytes {
+    fn prefix_end(&self, kind: u8) -> Bytes {
         [self.space.as_bytes(), &[kind + 1]].concat().into()
     }
 }
 
 /// Classifies an error. Certain messages show that etcd did not propose the write, so that it had no effect.
-fn failure(status: &tonic::Status) -> Failure {
+fn classify_error(status: &tonic::Status) -> Failure {
     const NOT_PROPOSED: [&str; 3] =
         ["etcdserver: no leader", "etcdserver: too many requests", "tcp connect error"];
     let why = status.message().to_string();
@@ -254,14 +254,14 @@ impl Client for Connection {
         let (id, put) = (command.id(), |key, value| PutRequest { key, value, lease: 0 });
         match operation {
             Operation::Append => {
-                let put = put(self.key(COMMANDS, id.0), command.into_encoded());
+                let put = put(self.key(COMMAND_PREFIX, id.0), command.into_encoded());
                 self.write(Manner::of(id, &self.settings), put).await.map(|()| 0)
             }
             Operation::Write { key: register } => {
-                self.put(put(self.key(REGISTERS, register), command.into_encoded())).await.map(|()| 0)
+                self.put(put(self.key(REGISTER_PREFIX, register), command.into_encoded())).await.map(|()| 0)
             }
             Operation::Read { key: register } => {
-                let one = RangeRequest { key: self.key(REGISTERS, register), ..RangeRequest::default() };
+                let one = RangeRequest { key: self.key(REGISTER_PREFIX, register), ..RangeRequest::default() };
                 let found = self.range(one).await?;
                 Ok(found
                     .into_iter()
@@ -272,12 +272,12 @@ impl Client for Connection {
     }
 
     async fn clean_up(&self) -> Result<(), Failure> {
-        let all = DeleteRequest { key: self.space.clone().into(), range_end: self.end(REGISTERS) };
-        self.ask::<_, DeleteResponse>("/etcdserverpb.KV/DeleteRange", all).await.map(drop)
+        let all = DeleteRequest { key: self.space.clone().into(), range_end: self.prefix_end(REGISTER_PREFIX) };
+        self.unary_call::<_, DeleteResponse>("/etcdserverpb.KV/DeleteRange", all).await.map(drop)
     }
 
     async fn status(&self) -> Result<Status, Failure> {
-        let status = self.ask_status().await?;
+        let status = self.fetch_status().await?;
         let header = status.header.unwrap_or_default();
         // etcd identifies members by its own ids, so each member can report only whether it is the leader itself.
         let leads = status.leader != 0 && status.leader == header.member_id;
@@ -287,17 +287,17 @@ impl Client for Connection {
     }
 
     async fn room(&self) -> Result<Option<Room>, Failure> {
-        let status = self.ask_status().await?;
+        let status = self.fetch_status().await?;
         Ok(Some(self.quota.room(&status).await))
     }
 
     async fn read_back(&self, take: &mut (dyn FnMut(Slot, Entry) + Send)) -> Result<(), Failure> {
-        let mut from = self.key(COMMANDS, 0);
+        let mut from = self.key(COMMAND_PREFIX, 0);
         let mut found = Vec::new();
         loop {
-            let range_end = self.end(COMMANDS);
+            let range_end = self.prefix_end(COMMAND_PREFIX);
             let page =
-                self.range(RangeRequest { key: from, range_end, limit: PAGE, serializable: true }).await?;
+                self.range(RangeRequest { key: from, range_end, limit: KEYS_PER_PAGE, serializable: true }).await?;
             let Some(last) = page.last() else { break };
             from = [&last.key, &[0][..]].concat().into();
             found.extend(page.into_iter().map(|pair| (pair.mod_revision as u64, pair.value)));

@@ -9,13 +9,13 @@ use protocol_live::{Heard, Listener, Unknown};
 use super::messages::{DeleteRequest, PutRequest, RangeRequest, TransactionRequest};
 
 /// The HTTP/2 connection preface, which every client sends first.
-const GREETING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
+const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 /// The maximum size of a frame. Longer frames are not etcd traffic.
-const LONGEST: usize = 64 << 20;
+const MAX_FRAME_BYTES: usize = 64 << 20;
 /// The size of a frame header: length, type, flags and stream.
-const FRAME_HEAD: usize = 9;
+const FRAME_HEADER_BYTES: usize = 9;
 /// The size of a gRPC message header: compression flag and length.
-const MESSAGE_HEAD: usize = 5;
+const MESSAGE_HEADER_BYTES: usize = 5;
 
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
@@ -26,9 +26,9 @@ const PADDED: u8 = 0x8;
 const WITH_PRIORITY: u8 = 0x20;
 
 /// The parser for one connection.
-pub(crate) struct Calls {
-    waiting: Vec<u8>,
-    greeted: bool,
+pub(crate) struct RequestParser {
+    buffer: Vec<u8>,
+    has_preface: bool,
     headers: Vec<u8>,
     decoder: Decoder<'static>,
     /// The calls whose message is still incomplete, by stream.
@@ -37,7 +37,7 @@ pub(crate) struct Calls {
 }
 
 /// The services whose calls access no data and are ignored.
-const ASIDE: [&str; 4] =
+const IGNORED_SERVICES: [&str; 4] =
     ["/etcdserverpb.Auth/", "/etcdserverpb.Cluster/", "/etcdserverpb.Maintenance/", "/grpc.health"];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,11 +48,11 @@ enum Call {
     Transaction,
 }
 
-impl Default for Calls {
+impl Default for RequestParser {
     fn default() -> Self {
-        Calls {
-            waiting: Vec::new(),
-            greeted: false,
+        RequestParser {
+            buffer: Vec::new(),
+            has_preface: false,
             headers: Vec::new(),
             decoder: Decoder::new(),
             open: BTreeMap::new(),
@@ -61,26 +61,26 @@ impl Default for Calls {
     }
 }
 
-impl Listener for Calls {
+impl Listener for RequestParser {
     fn hear(&mut self, bytes: &[u8], heard: &mut dyn FnMut(Heard)) {
-        self.waiting.extend_from_slice(bytes);
-        if !self.greeted {
-            if self.waiting.len() < GREETING.len() {
+        self.buffer.extend_from_slice(bytes);
+        if !self.has_preface {
+            if self.buffer.len() < PREFACE.len() {
                 return;
             }
-            self.greeted = true;
-            self.waiting.drain(..GREETING.len());
+            self.has_preface = true;
+            self.buffer.drain(..PREFACE.len());
         }
-        let waiting = std::mem::take(&mut self.waiting);
-        let mut rest = &waiting[..];
-        while let Some((head, behind)) = rest.split_first_chunk::<FRAME_HEAD>() {
+        let buffer = std::mem::take(&mut self.buffer);
+        let mut rest = &buffer[..];
+        while let Some((head, behind)) = rest.split_first_chunk::<FRAME_HEADER_BYTES>() {
             let length = u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize;
             let Some((content, behind)) = behind.split_at_checked(length) else { break };
             let stream = u32::from_be_bytes([head[5] & 0x7F, head[6], head[7], head[8]]);
-            self.frame((head[3], head[4], stream), content, heard);
+            self.handle_frame((head[3], head[4], stream), content, heard);
             rest = behind;
         }
-        self.waiting = if rest.len() > LONGEST { Vec::new() } else { rest.to_vec() };
+        self.buffer = if rest.len() > MAX_FRAME_BYTES { Vec::new() } else { rest.to_vec() };
     }
 
     fn take_unknown(&mut self) -> Unknown {
@@ -88,11 +88,11 @@ impl Listener for Calls {
     }
 }
 
-impl Calls {
-    fn frame(&mut self, (kind, flags, stream): (u8, u8, u32), content: &[u8], heard: &mut dyn FnMut(Heard)) {
+impl RequestParser {
+    fn handle_frame(&mut self, (kind, flags, stream): (u8, u8, u32), content: &[u8], heard: &mut dyn FnMut(Heard)) {
         match kind {
             HEADERS | CONTINUATION => {
-                let content = if kind == HEADERS { unpadded(flags, content) } else { content };
+                let content = if kind == HEADERS { strip_padding(flags, content) } else { content };
                 let skipped = if kind == HEADERS && flags & WITH_PRIORITY != 0 { 5 } else { 0 };
                 self.headers.extend(content.get(skipped..).unwrap_or_default());
                 if flags & END_OF_HEADERS != 0 {
@@ -100,20 +100,20 @@ impl Calls {
                     let path = headers.iter().find(|(name, _)| name == b":path");
                     let Some((_, path)) = path else { return };
                     let path = String::from_utf8_lossy(path);
-                    if let Some(call) = call(&path) {
+                    if let Some(call) = call_for_path(&path) {
                         self.open.insert(stream, (call, Vec::new()));
-                    } else if !ASIDE.iter().any(|one| path.starts_with(one)) {
+                    } else if !IGNORED_SERVICES.iter().any(|one| path.starts_with(one)) {
                         self.unknown.note(path.rsplit('/').next().unwrap_or_default());
                     }
                 }
             }
             DATA => {
                 let Some((call, message)) = self.open.get_mut(&stream) else { return };
-                message.extend(unpadded(flags, content));
-                if let Some((head, message)) = message.split_first_chunk::<MESSAGE_HEAD>() {
+                message.extend(strip_padding(flags, content));
+                if let Some((head, message)) = message.split_first_chunk::<MESSAGE_HEADER_BYTES>() {
                     let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]) as usize;
                     if let Some(message) = message.get(..length) {
-                        request(*call, message).map(heard);
+                        parse_request(*call, message).map(heard);
                         self.open.remove(&stream);
                     }
                 }
@@ -124,7 +124,7 @@ impl Calls {
     }
 }
 
-fn unpadded(flags: u8, content: &[u8]) -> &[u8] {
+fn strip_padding(flags: u8, content: &[u8]) -> &[u8] {
     match content.split_first() {
         Some((&padding, rest)) if flags & PADDED != 0 => {
             &rest[..rest.len().saturating_sub(usize::from(padding))]
@@ -133,7 +133,7 @@ fn unpadded(flags: u8, content: &[u8]) -> &[u8] {
     }
 }
 
-fn call(path: &str) -> Option<Call> {
+fn call_for_path(path: &str) -> Option<Call> {
     match path {
         "/etcdserverpb.KV/Range" => Some(Call::Range),
         "/etcdserverpb.KV/Put" => Some(Call::Put),
@@ -143,7 +143,7 @@ fn call(path: &str) -> Option<Call> {
     }
 }
 
-fn request(call: Call, message: &[u8]) -> Option<Heard> {
+fn parse_request(call: Call, message: &[u8]) -> Option<Heard> {
     let reads = |range: RangeRequest| Heard { reads: true, key: range.key.into(), bytes: 0 };
     let puts = |put: PutRequest| Heard { reads: false, key: put.key.into(), bytes: put.value.len() };
     let deletes = |delete: DeleteRequest| Heard { reads: false, key: delete.key.into(), bytes: 0 };
@@ -197,7 +197,7 @@ mod tests {
         let range = RangeRequest { key: Bytes::from("b"), ..RangeRequest::default() };
         let step = TransactionStep { put: Some(put.clone()), ..TransactionStep::default() };
         let said = [
-            GREETING.to_vec(),
+            PREFACE.to_vec(),
             frame(4, 0, 0, &[0; 6]),
             calls(&mut encoder, 1, "/etcdserverpb.KV/Put", &put),
             calls(&mut encoder, 3, "/etcdserverpb.Lease/LeaseGrant", &put),
@@ -206,7 +206,7 @@ mod tests {
         ]
         .concat();
         for piece in [1, 11, said.len()] {
-            let (mut listener, mut all) = (Calls::default(), Vec::new());
+            let (mut listener, mut all) = (RequestParser::default(), Vec::new());
             said.chunks(piece).for_each(|piece| listener.hear(piece, &mut |heard| all.push(heard)));
             let heard = |key: &str, reads, bytes| Heard { reads, key: key.into(), bytes };
             assert_eq!(

@@ -11,11 +11,11 @@ use tokio::sync::OnceCell;
 use crate::messages::StatusResponse;
 
 /// The quota of clusters that the benchmark starts. It is so large that the disk fills up first.
-pub(crate) const OWN_QUOTA: &str = "68719476736";
+pub(crate) const LAUNCH_QUOTA_BYTES: &str = "68719476736";
 /// The default quota, without `--quota-backend-bytes`.
-const USUAL_QUOTA: u64 = 2 << 30;
+const DEFAULT_QUOTA_BYTES: u64 = 2 << 30;
 /// The name of the quota among etcd's metrics.
-const METRIC: &str = "etcd_server_quota_backend_bytes ";
+const QUOTA_METRIC: &str = "etcd_server_quota_backend_bytes ";
 const ALARM: &str = "alarm:";
 
 /// The quota of one member.
@@ -27,7 +27,7 @@ pub(crate) struct Quota {
 }
 
 impl Quota {
-    pub(crate) fn of(node: &Node) -> Self {
+    pub(crate) fn for_node(node: &Node) -> Self {
         let metrics = node.access.tls.is_none().then(|| node.address());
         Quota { metrics, known: Arc::default() }
     }
@@ -37,28 +37,28 @@ impl Quota {
         let used = u64::try_from(status.db_size).unwrap_or(0);
         let told = match u64::try_from(status.db_size_quota) {
             Ok(quota @ 1..) => Some(quota),
-            _ => *self.known.get_or_init(|| self.by_metrics()).await,
+            _ => *self.known.get_or_init(|| self.fetch_from_metrics()).await,
         };
         // A store that exceeds the default quota must have a different, unknown quota.
-        let most = told.or((used < USUAL_QUOTA).then_some(USUAL_QUOTA));
+        let most = told.or((used < DEFAULT_QUOTA_BYTES).then_some(DEFAULT_QUOTA_BYTES));
         let closed = status.errors.iter().find(|error| error.contains(ALARM)).cloned();
         Room { used, most, closed }
     }
 
-    async fn by_metrics(&self) -> Option<u64> {
+    async fn fetch_from_metrics(&self) -> Option<u64> {
         let address = self.metrics.as_ref()?;
         let mut stream = TcpStream::connect(address).await.ok()?;
         let question = format!("GET /metrics HTTP/1.0\r\nHost: {address}\r\n\r\n");
         stream.write_all(question.as_bytes()).await.ok()?;
         let mut text = String::new();
         stream.read_to_string(&mut text).await.ok()?;
-        quota_in(&text)
+        parse_quota(&text)
     }
 }
 
 /// Parses the quota from the metrics, whose values look like `2.147483648e+09`.
-fn quota_in(metrics: &str) -> Option<u64> {
-    let value = metrics.lines().find_map(|line| line.strip_prefix(METRIC))?;
+fn parse_quota(metrics: &str) -> Option<u64> {
+    let value = metrics.lines().find_map(|line| line.strip_prefix(QUOTA_METRIC))?;
     value.trim().parse::<f64>().ok().filter(|quota| *quota > 0.0).map(|quota| quota as u64)
 }
 
@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn quota_comes_from_status_then_metrics_then_the_default() {
         let status = StatusResponse { db_size: 5, ..StatusResponse::default() };
-        assert_eq!(room(&status, None), Room { used: 5, most: Some(USUAL_QUOTA), closed: None });
+        assert_eq!(room(&status, None), Room { used: 5, most: Some(DEFAULT_QUOTA_BYTES), closed: None });
         assert_eq!(room(&status, Some(7)).most, Some(7));
         assert_eq!(room(&StatusResponse { db_size_quota: 9, ..status.clone() }, Some(7)).most, Some(9));
         assert_eq!(room(&StatusResponse { db_size: 3 << 30, ..status }, None).most, None);
@@ -94,7 +94,7 @@ mod tests {
     fn metrics_are_read() {
         let metrics = "HTTP/1.0 200 OK\r\n\r\n# HELP etcd_server_quota_backend_bytes Current quota.\n\
                        etcd_server_quota_backend_bytes 2.147483648e+09\n";
-        assert_eq!(quota_in(metrics), Some(2 << 30));
-        assert_eq!(quota_in("404 page not found"), None);
+        assert_eq!(parse_quota(metrics), Some(2 << 30));
+        assert_eq!(parse_quota("404 page not found"), None);
     }
 }

@@ -25,16 +25,16 @@ const BATCH_LIMIT: Tunable = Tunable::logarithmic("backend_batch_limit_operation
 
 pub(crate) const ALL: [Tunable; 5] = [HEARTBEAT, ELECTION, SNAPSHOT_COUNT, BATCH_INTERVAL, BATCH_LIMIT];
 
-const OF_3_6: [Tunable; 5] =
+const ALL_SINCE_3_6: [Tunable; 5] =
     [HEARTBEAT, ELECTION, Tunable { default: 10_000.0, ..SNAPSHOT_COUNT }, BATCH_INTERVAL, BATCH_LIMIT];
 
 /// Returns the tunables with the defaults of this version.
-pub(crate) fn of(version: &str) -> &'static [Tunable] {
-    if is_from(version, (3, 6)) { &OF_3_6 } else { &ALL }
+pub(crate) fn for_version(version: &str) -> &'static [Tunable] {
+    if is_from(version, (3, 6)) { &ALL_SINCE_3_6 } else { &ALL }
 }
 
 /// Requires an election timeout of at least five heartbeats, without which etcd does not start.
-pub(crate) const SEVERAL_HEARTBEATS: Constraint = Constraint {
+pub(crate) const ELECTION_SPANS_HEARTBEATS: Constraint = Constraint {
     says: "election_timeout_ms ≥ 5 heartbeat_interval_ms",
     broken: |Situation { settings, .. }| {
         let (heartbeat, election) = (settings.get(&HEARTBEAT), settings.get(&ELECTION));
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn defaults_are_those_of_the_version() {
-        let count = |version| of(version).iter().find(|one| one.name == SNAPSHOT_COUNT.name).unwrap().default;
+        let count = |version| for_version(version).iter().find(|one| one.name == SNAPSHOT_COUNT.name).unwrap().default;
         assert_eq!(
             ["3.4.23", "3.5.21", "3.6.0", "4.0"].map(count),
             [100_000.0, 100_000.0, 10_000.0, 10_000.0]
@@ -87,7 +87,7 @@ mod tests {
     #[test]
     fn election_timeout_must_span_five_heartbeats() {
         let broken = |settings: &Settings| {
-            (SEVERAL_HEARTBEATS.broken)(&Situation { replicas: 3, timing: Timing::default(), settings })
+            (ELECTION_SPANS_HEARTBEATS.broken)(&Situation { replicas: 3, timing: Timing::default(), settings })
         };
         assert_eq!(broken(&Settings::default().or(&HEARTBEAT, 200.0)), None);
         let said = broken(&Settings::default().or(&HEARTBEAT, 201.0)).unwrap();

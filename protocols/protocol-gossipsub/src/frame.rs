@@ -5,7 +5,7 @@ use protocol_core::{Message, MessageKind, Wire, WireError};
 
 const HEADER_BYTES: usize = 5;
 /// The first byte of an RPC with an update: the tag of its field `publish`.
-const PUBLISH: u8 = 0x12;
+const PUBLISH_TAG: u8 = 0x12;
 
 /// One write to a stream, which after protocol negotiation is one RPC. An empty frame opens its connection.
 #[derive(Clone, Debug)]
@@ -39,6 +39,6 @@ impl Wire for Frame {
 impl Message for Frame {
     fn kind(&self) -> MessageKind {
         let after_length = self.bytes.iter().skip_while(|&&byte| byte >= 0x80).nth(1);
-        if after_length == Some(&PUBLISH) { MessageKind::Protocol } else { MessageKind::Control }
+        if after_length == Some(&PUBLISH_TAG) { MessageKind::Protocol } else { MessageKind::Control }
     }
 }

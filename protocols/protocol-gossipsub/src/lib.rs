@@ -16,11 +16,11 @@ use replica::Node;
 /// The library's limit of 65,536 bytes per message, minus space for the topic, the command's id and their lengths.
 const LARGEST_PAYLOAD_BYTES: usize = 65_536 - 64;
 
-const MESH: Tunable = Tunable::linear("mesh_replicas", (2.0, 100.0), 6.0)
+const MESH_SIZE: Tunable = Tunable::linear("mesh_replicas", (2.0, 100.0), 6.0)
     .about("neighbours to which each replica forwards updates")
     .role(Role::Fanout)
     .trades("how many replicas may fail at once");
-const FLOOD: Tunable = Tunable::flag("flood_publish_flag", true)
+const FLOOD_PUBLISH: Tunable = Tunable::flag("flood_publish_flag", true)
     .about("whether a new update goes to all replicas, and not only to the neighbours of its source");
 
 /// The protocol `gossipsub`.
@@ -37,7 +37,7 @@ impl Protocol for Gossipsub {
             commit_means: "delivered by every replica that lives and lived when it was sent; in memory, and in \
                            no order",
             floors: |replicas| Floors::without_cryptography(replicas.saturating_sub(1) as f64, 1.0),
-            tunables: &[MESH, FLOOD, Timing::HEARTBEAT],
+            tunables: &[MESH_SIZE, FLOOD_PUBLISH, Timing::HEARTBEAT],
             constraints: &[Timing::WHOLE_HEARTBEAT],
             particulars: Particulars {
                 largest_payload_bytes: Some(LARGEST_PAYLOAD_BYTES),
@@ -62,7 +62,7 @@ impl Protocol for Gossipsub {
 
 /// Builds the library's configuration. The default settings give the library's default mesh size and interval.
 fn config(spec: &ClusterSpec) -> Result<Config, LaunchError> {
-    let (mesh, interval) = (spec.settings.get(&MESH) as usize, spec.timing.heartbeat * 20);
+    let (mesh, interval) = (spec.settings.get(&MESH_SIZE) as usize, spec.timing.heartbeat * 20);
     ConfigBuilder::default()
         .validation_mode(ValidationMode::Anonymous)
         .message_id_fn(|message| {
@@ -70,7 +70,7 @@ fn config(spec: &ClusterSpec) -> Result<Config, LaunchError> {
         })
         .heartbeat_initial_delay(interval)
         .heartbeat_interval(interval)
-        .flood_publish(spec.settings.get(&FLOOD) != 0.0)
+        .flood_publish(spec.settings.get(&FLOOD_PUBLISH) != 0.0)
         .mesh_outbound_min(mesh / 3)
         .mesh_n_low(mesh - 1)
         .mesh_n(mesh)

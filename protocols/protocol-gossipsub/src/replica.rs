@@ -16,12 +16,12 @@ use protocol_core::{
 };
 
 use crate::frame::Frame;
-use crate::transport::{Connection, Established, Links, Outbox};
+use crate::transport::{Connection, Established, LinkTransport, Outbox};
 
 /// The timer that lets the library check its own timers.
-const TICK: TimerId = TimerId(0);
+const TICK_TIMER: TimerId = TimerId(0);
 /// The timer after which commands no longer wait for replicas that have not subscribed.
-const STARTED: TimerId = TimerId(1);
+const STARTUP_TIMER: TimerId = TimerId(1);
 
 pub(crate) struct Node {
     id: ReplicaId,
@@ -46,15 +46,15 @@ impl Node {
     pub(crate) fn new(boot: Boot<Command>, config: Config, timing: Timing) -> Result<Self, LaunchError> {
         // An identity multihash of one byte.
         let peers = ReplicaId::all(boot.replicas).map(|id| PeerId::from_bytes(&[0, 1, id.0 as u8]));
-        let peers: Vec<PeerId> = peers.collect::<Result<_, _>>().map_err(refused)?;
+        let peers: Vec<PeerId> = peers.collect::<Result<_, _>>().map_err(library_error)?;
         let topic = IdentTopic::new("updates");
-        let mut behaviour = Behaviour::new(MessageAuthenticity::Anonymous, config).map_err(refused)?;
-        behaviour.subscribe(&topic).map_err(refused)?;
+        let mut behaviour = Behaviour::new(MessageAuthenticity::Anonymous, config).map_err(library_error)?;
+        behaviour.subscribe(&topic).map_err(library_error)?;
         let ((prepared, links), (outbox, written)) = (channel(), channel());
         let lasting = libp2p_swarm::Config::without_executor().with_idle_connection_timeout(Duration::MAX);
         Ok(Node {
             id: boot.id,
-            swarm: Swarm::new(Links(links).boxed(), behaviour, peers[boot.id.index()], lasting),
+            swarm: Swarm::new(LinkTransport(links).boxed(), behaviour, peers[boot.id.index()], lasting),
             peers,
             timing,
             topic: topic.hash(),
@@ -73,12 +73,12 @@ impl Node {
 
     /// Returns whether this replica dials `peer`. Each replica dials half of the others, because the library wants some
     /// outbound connections in its mesh.
-    fn dials(&self, peer: ReplicaId) -> bool {
+    fn should_dial(&self, peer: ReplicaId) -> bool {
         peer != self.id && (self.id < peer) == (self.id.0 + peer.0).is_multiple_of(2)
     }
 
     fn dial(&mut self, peer: ReplicaId, effects: &mut Effects<Self>) {
-        if self.dials(peer) {
+        if self.should_dial(peer) {
             self.dialled += 1;
             effects.send(peer, Frame { connection: self.dialled, outbound: true, bytes: Bytes::new() });
             self.open(peer, self.dialled, effects);
@@ -90,18 +90,18 @@ impl Node {
         let (connection, streams) = Connection::new(peer, number, &self.outbox);
         self.connections.insert(peer, connection);
         self.prepared.send((self.peers[peer.index()], streams)).ok();
-        if self.dials(peer) {
+        if self.should_dial(peer) {
             let dialled = self.swarm.dial(Multiaddr::empty());
             assert!(dialled.is_ok(), "the transport takes every address: {dialled:?}");
         }
-        self.run(effects);
+        self.poll_swarm(effects);
     }
 
     fn close(&mut self, peer: ReplicaId, effects: &mut Effects<Self>) {
         // Process the messages that arrived before the connection closed.
-        self.run(effects);
+        self.poll_swarm(effects);
         self.swarm.disconnect_peer_id(self.peers[peer.index()]).ok();
-        self.run(effects);
+        self.poll_swarm(effects);
         self.connections.remove(&peer);
     }
 
@@ -128,11 +128,11 @@ impl Node {
                 }
             }
             // Drain the library's queues after each command, because they are bounded.
-            self.run(effects);
+            self.poll_swarm(effects);
         }
     }
 
-    fn run(&mut self, effects: &mut Effects<Self>) {
+    fn poll_swarm(&mut self, effects: &mut Effects<Self>) {
         self.poller.until_idle(|context| {
             while let Poll::Ready(Some(event)) = self.swarm.poll_next_unpin(context) {
                 if let SwarmEvent::Behaviour(Event::Message { message, .. }) = event
@@ -147,7 +147,7 @@ impl Node {
     }
 
     /// Redials lost connections. The swarm drops a connection whose peer does not complete the negotiation in time.
-    fn dial_again(&mut self, effects: &mut Effects<Self>) {
+    fn redial_lost(&mut self, effects: &mut Effects<Self>) {
         let is_lost = |peer: &ReplicaId| !self.swarm.is_connected(&self.peers[peer.index()]);
         for peer in Vec::from_iter(self.connections.keys().copied().filter(is_lost)) {
             self.dial(peer, effects);
@@ -155,7 +155,7 @@ impl Node {
     }
 }
 
-fn refused(error: impl ToString) -> LaunchError {
+fn library_error(error: impl ToString) -> LaunchError {
     LaunchError::Library(error.to_string())
 }
 
@@ -169,13 +169,13 @@ impl Replica for Node {
         match input {
             Input::Start => {
                 ReplicaId::all(self.peers.len()).for_each(|peer| self.dial(peer, effects));
-                effects.set_timer(TICK, self.timing.heartbeat);
-                effects.set_timer(STARTED, self.timing.heartbeat * 20);
+                effects.set_timer(TICK_TIMER, self.timing.heartbeat);
+                effects.set_timer(STARTUP_TIMER, self.timing.heartbeat * 20);
             }
-            Input::Timer(STARTED) => self.has_started = true,
+            Input::Timer(STARTUP_TIMER) => self.has_started = true,
             Input::Timer(_) => {
-                self.dial_again(effects);
-                effects.set_timer(TICK, self.timing.heartbeat);
+                self.redial_lost(effects);
+                effects.set_timer(TICK_TIMER, self.timing.heartbeat);
             }
             Input::Message { from, message } if message.bytes.is_empty() => {
                 self.open(from, message.connection, effects)
@@ -193,7 +193,7 @@ impl Replica for Node {
     }
 
     fn flush(&mut self, _: Time, effects: &mut Effects<Self>) {
-        self.run(effects);
+        self.poll_swarm(effects);
         self.publish(effects);
     }
 }

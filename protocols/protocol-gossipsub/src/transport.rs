@@ -37,7 +37,7 @@ impl Connection {
             let (arrived, outbox) = (arrived.into_async_read(), outbox.clone());
             (feed, Some(Stream { peer, connection: number, outbound, arrived, outbox }))
         });
-        (Connection { number, feeds: [to_own, to_other] }, StreamMuxerBox::new(Streams { outbound, inbound }))
+        (Connection { number, feeds: [to_own, to_other] }, StreamMuxerBox::new(TwoStreamMuxer { outbound, inbound }))
     }
 
     /// Passes a frame on to its stream, unless it belongs to an earlier connection.
@@ -50,9 +50,9 @@ impl Connection {
 
 /// The transport that gives the swarm a connection prepared by the replica: as outbound if the swarm dials, and
 /// otherwise as inbound.
-pub(crate) struct Links(pub(crate) Receiver<Established>);
+pub(crate) struct LinkTransport(pub(crate) Receiver<Established>);
 
-impl Transport for Links {
+impl Transport for LinkTransport {
     type Output = Established;
     type Error = io::Error;
     type ListenerUpgrade = Ready<io::Result<Established>>;
@@ -81,12 +81,12 @@ impl Transport for Links {
     }
 }
 
-struct Streams {
+struct TwoStreamMuxer {
     outbound: Option<Stream>,
     inbound: Option<Stream>,
 }
 
-impl StreamMuxer for Streams {
+impl StreamMuxer for TwoStreamMuxer {
     type Substream = Stream;
     type Error = io::Error;
 

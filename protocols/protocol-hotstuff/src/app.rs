@@ -16,10 +16,10 @@ use crate::outbox::{Outbox, Output};
 use crate::store::Store;
 
 /// The number of blocks that must follow a block before all replicas know that it is committed.
-const CHAIN: usize = 3;
+const COMMIT_DEPTH: usize = 3;
 
 /// The pending commands, which the replica and the library's thread share.
-pub(crate) struct Commands {
+pub(crate) struct PendingCommands {
     store: Store,
     ledger: Mutex<Ledger>,
     arrived: Condvar,
@@ -31,10 +31,10 @@ struct Ledger {
     height: BlockHeight,
 }
 
-impl Commands {
+impl PendingCommands {
     pub(crate) fn new(store: Store, mempool: Mempool) -> Self {
         let ledger = Mutex::new(Ledger { mempool, height: BlockHeight::new(0) });
-        Commands { store, ledger, arrived: Condvar::new() }
+        PendingCommands { store, ledger, arrived: Condvar::new() }
     }
 
     pub(crate) fn take_in<M: Clone, R>(&self, commands: Vec<Command>, effects: &mut EffectQueues<M, R>) {
@@ -47,7 +47,7 @@ impl Commands {
     pub(crate) fn execute<M: Clone, R>(&self, effects: &mut EffectQueues<M, R>) {
         let mut ledger = self.ledger();
         while let Some(batch) =
-            self.store.block_at_height(ledger.height).ok().flatten().and_then(|block| self.of(&block))
+            self.store.block_at_height(ledger.height).ok().flatten().and_then(|block| self.load_batch(&block))
         {
             ledger.mempool.execute(&batch, effects);
             ledger.height += 1;
@@ -55,20 +55,20 @@ impl Commands {
     }
 
     /// Returns the commands of this block and its ancestors that some replica may not have executed yet.
-    fn under_way(&self, block: Option<CryptoHash>) -> BTreeSet<CommandId> {
+    fn in_flight(&self, block: Option<CryptoHash>) -> BTreeSet<CommandId> {
         let next = self.ledger().height;
         let is_pending =
             |block: &CryptoHash| self.store.block_height(block).is_ok_and(|height| height >= Some(next));
         std::iter::successors(block, |block| Some(self.store.block_justify(block).ok()?.block))
             .enumerate()
-            .take_while(|(depth, block)| *depth < CHAIN || is_pending(block))
-            .flat_map(|(_, block)| self.of(&block).unwrap_or_default().0)
+            .take_while(|(depth, block)| *depth < COMMIT_DEPTH || is_pending(block))
+            .flat_map(|(_, block)| self.load_batch(&block).unwrap_or_default().0)
             .map(|command| command.id())
             .collect()
     }
 
-    fn of(&self, block: &CryptoHash) -> Option<Batch> {
-        batch_of(&self.store.block_datum(block, 0)?)
+    fn load_batch(&self, block: &CryptoHash) -> Option<Batch> {
+        decode_batch(&self.store.block_datum(block, 0)?)
     }
 
     fn ledger(&self) -> MutexGuard<'_, Ledger> {
@@ -76,7 +76,7 @@ impl Commands {
     }
 }
 
-fn batch_of(datum: &Datum) -> Option<Batch> {
+fn decode_batch(datum: &Datum) -> Option<Batch> {
     Batch::decode(datum.bytes().clone().into()).ok()
 }
 
@@ -84,21 +84,21 @@ fn hash_of(datum: &Datum) -> CryptoHash {
     CryptoHash::new(CryptoHasher::digest(datum.bytes()).into())
 }
 
-pub(crate) struct Blocks {
-    pub(crate) commands: Arc<Commands>,
+pub(crate) struct BlockApp {
+    pub(crate) commands: Arc<PendingCommands>,
     pub(crate) outbox: Outbox,
     pub(crate) largest_batch: usize,
     /// The time for which a leader with nothing to commit waits for a command.
     pub(crate) idle: Duration,
 }
 
-impl App<Store> for Blocks {
+impl App<Store> for BlockApp {
     fn produce_block(&mut self, request: ProduceBlockRequest<Store>) -> ProduceBlockResponse {
-        let under_way = self.commands.under_way(request.parent_block());
-        let is_idle = |ledger: &mut Ledger| under_way.is_empty() && ledger.mempool.is_empty();
+        let in_flight = self.commands.in_flight(request.parent_block());
+        let is_idle = |ledger: &mut Ledger| in_flight.is_empty() && ledger.mempool.is_empty();
         let waited = self.commands.arrived.wait_timeout_while(self.commands.ledger(), self.idle, is_idle);
         let (ledger, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        let batch = ledger.mempool.batch(self.largest_batch, |id| under_way.contains(&id));
+        let batch = ledger.mempool.batch(self.largest_batch, |id| in_flight.contains(&id));
         drop(ledger);
         if !batch.0.is_empty() {
             self.outbox.put(Output::Proposed(batch.0.len() as u64));
@@ -118,7 +118,7 @@ impl App<Store> for Blocks {
         let block = request.proposed_block();
         if let [datum] = &block.data.vec()[..]
             && hash_of(datum) == block.data_hash
-            && batch_of(datum).is_some_and(|batch| self.commands.ledger().mempool.accepts(&batch))
+            && decode_batch(datum).is_some_and(|batch| self.commands.ledger().mempool.accepts(&batch))
         {
             return ValidateBlockResponse::Valid { app_state_updates: None, validator_set_updates: None };
         }
@@ -131,7 +131,7 @@ impl App<Store> for Blocks {
 }
 
 /// Reports a panic of the library's protocol thread, which owns this value. Nothing else would reveal that panic.
-impl Drop for Blocks {
+impl Drop for BlockApp {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.outbox.put(Output::Panicked);

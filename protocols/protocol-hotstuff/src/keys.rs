@@ -20,7 +20,7 @@ impl Keys {
         keys
     }
 
-    pub(crate) fn public(&self) -> Vec<VerifyingKey> {
+    pub(crate) fn public_keys(&self) -> Vec<VerifyingKey> {
         self.replicas.iter().map(SigningKey::verifying_key).collect()
     }
 

@@ -26,7 +26,7 @@ use replica::Node;
 pub struct HotStuff;
 
 /// Returns the number of matching responses that a client waits for, so that at least one is from an honest replica.
-fn answers(replicas: usize) -> usize {
+fn reply_quorum(replicas: usize) -> usize {
     replicas.saturating_sub(1) / 3 + 1
 }
 
@@ -41,7 +41,7 @@ impl Protocol for HotStuff {
             commit_means: "certified in three views in a row, durably when the storage is, and applied by f + 1 that \
                            say so",
             quorums: |replicas, _| {
-                Ok(Quorums::from([("commit", replicas * 2 / 3 + 1), ("reply", answers(replicas))]))
+                Ok(Quorums::from([("commit", replicas * 2 / 3 + 1), ("reply", reply_quorum(replicas))]))
             },
             // The proposal goes to all other replicas, and each of them sends a vote to the next leader.
             floors: |replicas| Floors {
@@ -50,7 +50,7 @@ impl Protocol for HotStuff {
             },
             tunables: &[
                 Mempool::LARGEST_BATCH,
-                setup::EPOCH,
+                setup::EPOCH_VIEWS,
                 Timing::HEARTBEAT,
                 Timing::ELECTION_MIN,
                 Operation::READ_PERCENT_OF_LOG,
@@ -64,8 +64,8 @@ impl Protocol for HotStuff {
     /// Returns the range of the outage. A crashed replica stalls both its own view and the view whose votes it would
     /// collect. The unused time of earlier views in the epoch is added to that.
     fn election_window(&self, timing: Timing, settings: &Settings) -> (Duration, Duration) {
-        let view = setup::view_time(timing);
-        (view, view * (settings.get(&setup::EPOCH) as u32 + 1))
+        let view = setup::view_timeout(timing);
+        (view, view * (settings.get(&setup::EPOCH_VIEWS) as u32 + 1))
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
@@ -75,7 +75,7 @@ impl Protocol for HotStuff {
         }
         let keys = Keys::new(spec.replicas, spec.seed);
         let options = DriverOptions {
-            clients: ClientRule::Everyone { matching: answers(spec.replicas) },
+            clients: ClientRule::Everyone { matching: reply_quorum(spec.replicas) },
             seal: Some(keys.seal()),
             ..DriverOptions::of(&self.descriptor())
         };

@@ -14,11 +14,11 @@ pub(crate) struct Packet(pub(crate) Message);
 
 impl Packet {
     /// Returns the message that tells a replica that the view of this certificate is over.
-    pub(crate) fn advance(progress_certificate: ProgressCertificate) -> Self {
+    pub(crate) fn advance_view(progress_certificate: ProgressCertificate) -> Self {
         Packet(PacemakerMessage::AdvanceView(AdvanceView { progress_certificate }).into())
     }
 
-    pub(crate) fn advances(&self) -> bool {
+    pub(crate) fn is_advance_view(&self) -> bool {
         use {PacemakerMessage::AdvanceView, ProgressMessage::PacemakerMessage as Pacemaker};
         matches!(self.0, Message::ProgressMessage(Pacemaker(AdvanceView(_))))
     }
@@ -38,7 +38,7 @@ impl Packet {
     pub(crate) fn take_certificate(&mut self) -> Option<Packet> {
         use {PacemakerMessage::TimeoutVote, ProgressMessage::PacemakerMessage as Pacemaker};
         let Message::ProgressMessage(Pacemaker(TimeoutVote(vote))) = &mut self.0 else { return None };
-        vote.highest_tc.take().map(ProgressCertificate::TimeoutCertificate).map(Packet::advance)
+        vote.highest_tc.take().map(ProgressCertificate::TimeoutCertificate).map(Packet::advance_view)
     }
 }
 

@@ -16,7 +16,7 @@ use crate::messages::Packet;
 use crate::outbox::{Outbox, Output};
 
 #[derive(Clone)]
-pub(crate) struct Links {
+pub(crate) struct LinkNetwork {
     me: ReplicaId,
     keys: Arc<[VerifyingKey]>,
     outbox: Outbox,
@@ -29,21 +29,21 @@ pub(crate) struct Links {
     interval: Duration,
 }
 
-impl Links {
+impl LinkNetwork {
     pub(crate) fn new(me: ReplicaId, keys: Vec<VerifyingKey>, outbox: Outbox, interval: Duration) -> Self {
         let (inbox, requests) = (Queue::new(), Queue::new());
-        Links { me, keys: keys.into(), outbox, inbox, requests, gave_request: false, interval }
+        LinkNetwork { me, keys: keys.into(), outbox, inbox, requests, gave_request: false, interval }
     }
 
     /// Passes an incoming message to the library.
-    pub(crate) fn arrived(&self, from: ReplicaId, mut packet: Packet) {
+    pub(crate) fn deliver(&self, from: ReplicaId, mut packet: Packet) {
         for Packet(message) in packet.take_certificate().into_iter().chain([packet]) {
             self.inbox.put((self.keys[from.index()], message));
         }
     }
 }
 
-impl Network for Links {
+impl Network for LinkNetwork {
     fn init_validator_set(&mut self, _: ValidatorSet) {}
 
     fn update_validator_set(&mut self, _: ValidatorSetUpdates) {}
@@ -60,7 +60,7 @@ impl Network for Links {
         } else {
             // Deliver to this replica first. Otherwise the others could end the view before the leader has its own
             // block.
-            self.arrived(self.me, Packet(message));
+            self.deliver(self.me, Packet(message));
             self.outbox.put(to_others);
         }
     }
@@ -96,8 +96,8 @@ impl<T> Queue<T> {
         self.0.send(value).ok();
     }
 
-    fn take(&self, patience: Duration) -> Option<T> {
-        self.1.lock().ok()?.recv_timeout(patience).ok()
+    fn take(&self, timeout: Duration) -> Option<T> {
+        self.1.lock().ok()?.recv_timeout(timeout).ok()
     }
 }
 
@@ -112,7 +112,7 @@ mod tests {
     use crate::keys::Keys;
 
     /// The waker runs as soon as other replicas could receive a message, so this replica's inbox must already have it.
-    impl Wake for Links {
+    impl Wake for LinkNetwork {
         fn wake(self: Arc<Self>) {
             assert!(self.inbox.take(Duration::ZERO).is_some());
         }
@@ -121,10 +121,10 @@ mod tests {
     #[test]
     fn a_replica_has_its_broadcast_before_the_others() {
         let (outbox, outputs) = Outbox::new();
-        let mut links = Links::new(ReplicaId(0), Keys::new(5, 1).public(), outbox.clone(), Duration::ZERO);
+        let mut links = LinkNetwork::new(ReplicaId(0), Keys::new(5, 1).public_keys(), outbox.clone(), Duration::ZERO);
         outbox.wake_with(Arc::new(links.clone()).into());
         links.broadcast(
-            Packet::advance(ProgressCertificate::PhaseCertificate(PhaseCertificate::genesis_pc())).0,
+            Packet::advance_view(ProgressCertificate::PhaseCertificate(PhaseCertificate::genesis_pc())).0,
         );
         assert!(matches!(outputs.try_recv(), Ok(Output::Send(None, _))) && links.recv().is_none());
     }

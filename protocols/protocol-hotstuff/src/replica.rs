@@ -12,24 +12,24 @@ use protocol_core::{
     Boot, ClusterSpec, Effects, Encoded, Input, Mempool, Replica, ReplicaId, SyncToken, Time, View, Wire,
 };
 
-use crate::app::{Blocks, Commands};
+use crate::app::{BlockApp, PendingCommands};
 use crate::keys::Keys;
 use crate::messages::{Packet, Writes};
-use crate::network::Links;
+use crate::network::LinkNetwork;
 use crate::outbox::{Outbox, Output};
 use crate::setup::configuration;
 use crate::store::Store;
 
 /// The store key of [`Node::advance`]. The library's keys begin with small numbers, so there is no conflict.
-const ADVANCE: &[u8] = b"advance";
+const ADVANCE_VIEW_KEY: &[u8] = b"advance";
 
 pub(crate) struct Node {
     id: ReplicaId,
     replicas: usize,
     threads: Option<Threads<Store>>,
     store: Store,
-    links: Links,
-    commands: Arc<Commands>,
+    links: LinkNetwork,
+    commands: Arc<PendingCommands>,
     outbox: Outbox,
     outputs: Receiver<Output>,
     /// The certificate that ended the last view. It is resent on every new connection, because the library sends it
@@ -43,10 +43,10 @@ pub(crate) struct Node {
 impl Node {
     pub(crate) fn new(boot: Boot<Encoded<Writes>>, spec: &ClusterSpec, keys: &Keys) -> Self {
         let (outbox, outputs) = Outbox::new();
-        let store = Store::open(boot.records, &keys.public(), outbox.clone());
-        let links = Links::new(boot.id, keys.public(), outbox.clone(), spec.timing.election_min);
-        let commands = Arc::new(Commands::new(store.clone(), keys.mempool()));
-        let app = Blocks {
+        let store = Store::open(boot.records, &keys.public_keys(), outbox.clone());
+        let links = LinkNetwork::new(boot.id, keys.public_keys(), outbox.clone(), spec.timing.election_min);
+        let commands = Arc::new(PendingCommands::new(store.clone(), keys.mempool()));
+        let app = BlockApp {
             commands: commands.clone(),
             outbox: outbox.clone(),
             largest_batch: spec.settings.get(&Mempool::LARGEST_BATCH) as usize,
@@ -57,8 +57,8 @@ impl Node {
             .network(links.clone())
             .kv_store(store.clone())
             .configuration(configuration(keys.replicas[boot.id.index()].clone(), spec));
-        let genesis = Packet::advance(ProgressCertificate::PhaseCertificate(PhaseCertificate::genesis_pc()));
-        let advance = store.get(ADVANCE).and_then(|bytes| Encoded::decode(bytes.into()).ok());
+        let genesis = Packet::advance_view(ProgressCertificate::PhaseCertificate(PhaseCertificate::genesis_pc()));
+        let advance = store.get(ADVANCE_VIEW_KEY).and_then(|bytes| Encoded::decode(bytes.into()).ok());
         Node {
             id: boot.id,
             replicas: boot.replicas,
@@ -82,7 +82,7 @@ impl Node {
             effects.sync(self.synced);
         }
         match to {
-            Some(to) if to == self.id => self.links.arrived(to, Packet::clone(packet)),
+            Some(to) if to == self.id => self.links.deliver(to, Packet::clone(packet)),
             Some(to) => effects.send_after_sync(self.synced, to, packet.clone()),
             None => ReplicaId::all(self.replicas)
                 .filter(|&to| to != self.id)
@@ -90,15 +90,15 @@ impl Node {
         }
     }
 
-    fn carry_out(&mut self, output: Output, effects: &mut Effects<Self>) {
+    fn handle_output(&mut self, output: Output, effects: &mut Effects<Self>) {
         match output {
             Output::Send(to, packet) => {
                 self.send(to, &packet, effects);
                 if packet.is_vote() {
                     effects.signed(1);
-                } else if packet.advances() {
+                } else if packet.is_advance_view() {
                     effects
-                        .persist(Encoded::new(Writes(vec![(ADVANCE.into(), Some(packet.bytes().to_vec()))])));
+                        .persist(Encoded::new(Writes(vec![(ADVANCE_VIEW_KEY.into(), Some(packet.bytes().to_vec()))])));
                     self.advance = packet;
                 }
             }
@@ -126,7 +126,7 @@ impl Replica for Node {
         match input {
             Input::Start => self.send(None, &self.advance.clone(), effects),
             Input::Link { peer, up: true } => self.send(Some(peer), &self.advance.clone(), effects),
-            Input::Message { from, message } => self.links.arrived(from, message.into_content()),
+            Input::Message { from, message } => self.links.deliver(from, message.into_content()),
             Input::Requests(commands) => self.commands.take_in(commands, effects),
             Input::Link { .. }
             | Input::Timer(_)
@@ -138,7 +138,7 @@ impl Replica for Node {
 
     fn flush(&mut self, _: Time, effects: &mut Effects<Self>) {
         while let Ok(output) = self.outputs.try_recv() {
-            self.carry_out(output, effects);
+            self.handle_output(output, effects);
         }
         self.commands.execute(effects);
         let view = self.store.view();

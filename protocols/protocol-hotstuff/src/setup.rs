@@ -7,12 +7,12 @@ use hotstuff_rs::replica::Configuration;
 use hotstuff_rs::types::data_types::{BufferSize, ChainID, EpochLength};
 use protocol_core::{ClusterSpec, Timing, Tunable};
 
-pub(crate) const EPOCH: Tunable = Tunable::logarithmic("epoch_views", (1.0, 1_000.0), 1.0)
+pub(crate) const EPOCH_VIEWS: Tunable = Tunable::logarithmic("epoch_views", (1.0, 1_000.0), 1.0)
     .about("views that share their time-outs; only the last of them needs a certificate to time out")
     .trades("time to detect a failed replica");
 
 /// Returns the timeout of a view, rounded up to whole seconds because the library drops fractions.
-pub(crate) fn view_time(timing: Timing) -> Duration {
+pub(crate) fn view_timeout(timing: Timing) -> Duration {
     Duration::from_secs(timing.election_min.as_secs_f64().ceil().max(1.0) as u64)
 }
 
@@ -32,8 +32,8 @@ pub(crate) fn configuration(me: SigningKey, spec: &ClusterSpec) -> Configuration
         // The library never subtracts removed messages from this buffer's size, so any limit would eventually be
         // reached.
         progress_msg_buffer_capacity: BufferSize::new(u64::MAX),
-        epoch_length: EpochLength::new(spec.settings.get(&EPOCH) as u32),
-        max_view_time: view_time(spec.timing),
+        epoch_length: EpochLength::new(spec.settings.get(&EPOCH_VIEWS) as u32),
+        max_view_time: view_timeout(spec.timing),
         log_events: false,
     }
 }

@@ -15,19 +15,20 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::direct::{NODES, PAYLOAD, launch};
 use crate::supervisor::family_of;
-use crate::synchronous::{Ways, open_files};
+use crate::synchronous::{DurableWrites, open_sync_files};
 use crate::traced_disks::TracedDisks;
 
 /// The timeout for a command while the followers are paused. It is longer than any system needs for a command, and
 /// shorter than the time to replace a leader.
-const PATIENCE_ALONE: Duration = Duration::from_secs(2);
-/// A flush is held for this long, or for `HOLD_IN_COMMANDS` times the latency of the fastest command if that is longer.
-const SHORTEST_HOLD: Duration = Duration::from_millis(150);
-const HOLD_IN_COMMANDS: u32 = 8;
+const LEADER_ALONE_TIMEOUT: Duration = Duration::from_secs(2);
+/// A flush is held for this long, or for `HOLD_LATENCY_FACTOR` times the latency of the fastest command if that is
+/// longer.
+const MIN_HOLD: Duration = Duration::from_millis(150);
+const HOLD_LATENCY_FACTOR: u32 = 8;
 /// The number of commands that are timed with each majority.
 const TRIALS: u32 = 3;
 /// The maximum number of attempts. An early response proves nothing if the command may have gone to a new file.
-const ATTEMPTS: usize = 3;
+const MAX_ATTEMPTS: usize = 3;
 
 /// The observed durability of one system.
 #[derive(Clone, Debug)]
@@ -70,49 +71,49 @@ pub fn examine(protocol: &dyn Protocol, commands: u64) -> Result<Examined, Strin
         let cluster = launch(protocol, folder.path(), (&COUNT_FLUSHES, 0.0))
             .await
             .map_err(|error| error.to_string())?;
-        let mut bench =
-            Bench { cluster: &*cluster, folder: folder.path(), disks: TracedDisks::default(), sent: 0 };
-        let examined = bench.examine(commands).await;
-        drop(bench);
+        let mut experiment =
+            Experiment { cluster: &*cluster, folder: folder.path(), disks: TracedDisks::default(), sent: 0 };
+        let examined = experiment.examine(commands).await;
+        drop(experiment);
         cluster.stop().await;
         examined.map_err(|error| error.to_string())
     })
 }
 
 /// The state of the experiments on one cluster.
-struct Bench<'a> {
+struct Experiment<'a> {
     cluster: &'a dyn Cluster,
     folder: &'a Path,
     disks: TracedDisks,
     sent: u64,
 }
 
-impl Bench<'_> {
+impl Experiment<'_> {
     async fn examine(&mut self, commands: u64) -> io::Result<Examined> {
         // The first command waits for a leader to be elected.
         self.submit().await?;
         let before = self.cluster.observe();
-        let (mut ways, fastest) = self.watch(commands).await?;
+        let (mut traced, fastest) = self.trace_writes(commands).await?;
         let after = self.cluster.observe();
         let spent = |index: usize| after.replicas[index].counters - before.replicas[index].counters;
         let per_command = |count: u64| count as f64 / commands as f64;
-        let count = |index: usize| ways.get(index).map_or(spent(index).syncs, |ways| ways.count);
+        let count = |index: usize| traced.get(index).map_or(spent(index).syncs, |traced| traced.count);
         let flushes = (0..NODES).map(|index| per_command(count(index))).collect();
         let bytes =
             per_command((0..NODES).flat_map(|index| spent(index).traffic).map(|traffic| traffic.bytes).sum());
 
-        let hold = SHORTEST_HOLD.max(HOLD_IN_COMMANDS * fastest);
+        let hold = MIN_HOLD.max(HOLD_LATENCY_FACTOR * fastest);
         let asynchronous =
-            ways.iter().enumerate().find_map(|(node, ways)| Some((node, ways.asynchronous()?)));
+            traced.iter().enumerate().find_map(|(node, traced)| Some((node, traced.asynchronous()?)));
         let (mut early, mut has_new_files) = (None, true);
-        for attempt in 0..ATTEMPTS {
+        for attempt in 0..MAX_ATTEMPTS {
             if attempt > 0 {
-                ways = self.watch(TRIALS.into()).await?.0;
+                traced = self.trace_writes(TRIALS.into()).await?.0;
             }
-            let neighbours = || Vec::from_iter(ways.iter().map(Ways::neighbours));
-            let before = neighbours();
-            early = self.answer_despite_held_disks(&ways, hold).await?;
-            has_new_files = neighbours() != before;
+            let sibling_files = || Vec::from_iter(traced.iter().map(DurableWrites::sibling_files));
+            let before = sibling_files();
+            early = self.answer_despite_held_disks(&traced, hold).await?;
+            has_new_files = sibling_files() != before;
             if early.is_none() || !has_new_files {
                 break;
             }
@@ -161,49 +162,49 @@ impl Bench<'_> {
 
     /// Sends `commands` commands, and returns each node's traced writes and the lowest latency. Libraries are not
     /// traced.
-    async fn watch(&mut self, commands: u64) -> io::Result<(Vec<Ways>, Duration)> {
+    async fn trace_writes(&mut self, commands: u64) -> io::Result<(Vec<DurableWrites>, Duration)> {
         let mut watched = Vec::new();
         for id in ReplicaId::all(NODES) {
             let (processes, log) = (self.processes_of(id), self.folder.join(format!("{}.calls", id.index())));
             if !processes.is_empty() {
-                self.disks.attach(id, &processes, &Ways::watching(), &log)?;
-                watched.push((id, log, open_files(&processes)));
+                self.disks.attach(id, &processes, &DurableWrites::trace_options(), &log)?;
+                watched.push((id, log, open_sync_files(&processes)));
             }
         }
-        let mut fastest = PATIENCE_ALONE;
+        let mut fastest = LEADER_ALONE_TIMEOUT;
         for _ in 0..commands {
             fastest = fastest.min(self.submit().await?);
         }
         // A follower may lag behind.
-        sleep(SHORTEST_HOLD).await;
-        let mut ways = Vec::new();
+        sleep(MIN_HOLD).await;
+        let mut traced = Vec::new();
         for (id, log, open) in watched {
-            self.disks.let_go(id)?;
-            let mut of_node = Ways::in_log(&String::from_utf8_lossy(&std::fs::read(log)?), open);
-            of_node.add_files(&open_files(&self.processes_of(id)));
-            ways.push(of_node);
+            self.disks.detach(id)?;
+            let mut of_node = DurableWrites::from_log(&String::from_utf8_lossy(&std::fs::read(log)?), open);
+            of_node.add_files(&open_sync_files(&self.processes_of(id)));
+            traced.push(of_node);
         }
-        Ok((ways, fastest))
+        Ok((traced, fastest))
     }
 
     /// Finds the first majority for which a response arrives early however its disks are held. Returns that majority
     /// and the response time.
     async fn answer_despite_held_disks(
         &mut self,
-        ways: &[Ways],
+        traced: &[DurableWrites],
         hold: Duration,
     ) -> io::Result<Option<(Vec<ReplicaId>, Duration)>> {
-        let holds = Vec::from_iter(ways.iter().map(|ways| ways.holds(hold)));
+        let holds = Vec::from_iter(traced.iter().map(|traced| traced.hold_options(hold)));
         'majorities: for free in ReplicaId::all(NODES) {
             let (held, mut fastest) = (Vec::from_iter(ReplicaId::all(NODES).filter(|id| *id != free)), hold);
-            for way in 0..holds.iter().map(Vec::len).max().unwrap_or(1) {
+            for variant in 0..holds.iter().map(Vec::len).max().unwrap_or(1) {
                 for &id in &held {
-                    self.hold(id, holds.get(id.index()).map(|holds| &holds[way % holds.len()][..]), hold)
+                    self.hold_flushes(id, holds.get(id.index()).map(|holds| &holds[variant % holds.len()][..]), hold)
                         .await?;
                 }
                 let answer = self.early_answer(hold).await;
                 for &id in &held {
-                    self.disks.let_go(id)?;
+                    self.disks.detach(id)?;
                     if holds.is_empty() {
                         self.cluster.break_disk(id, DiskFault::Heal).await.map_err(io::Error::other)?;
                     }
@@ -217,7 +218,7 @@ impl Bench<'_> {
     }
 
     /// Holds the flushes of a node: for a server by a tracer with these options, and for a library by a disk fault.
-    async fn hold(&mut self, id: ReplicaId, options: Option<&[String]>, time: Duration) -> io::Result<()> {
+    async fn hold_flushes(&mut self, id: ReplicaId, options: Option<&[String]>, time: Duration) -> io::Result<()> {
         let Some(options) = options else {
             return self.cluster.break_disk(id, DiskFault::Slow(time)).await.map_err(io::Error::other);
         };
@@ -247,7 +248,7 @@ async fn acknowledges_alone(
     for other in ReplicaId::all(NODES).filter(|&id| id != leader) {
         cluster.inject(Fault::Pause(other)).await.map_err(io::Error::other)?;
     }
-    let answer = timeout(PATIENCE_ALONE, submitted).await;
+    let answer = timeout(LEADER_ALONE_TIMEOUT, submitted).await;
     for other in ReplicaId::all(NODES).filter(|&id| id != leader) {
         cluster.inject(Fault::Resume(other)).await.ok();
     }

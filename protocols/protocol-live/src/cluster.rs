@@ -21,26 +21,26 @@ use protocol_data_plane::service::{Failure, Kept, Service};
 use protocol_data_plane::serving::AGAIN_AFTER;
 use tokio::sync::mpsc::UnboundedSender;
 
-use crate::hosts::{Answer, Order as HostOrder};
-use crate::read_back::{answers, read_back};
-use crate::servers::Seen;
-use crate::start::{Links, Machinery, Started};
+use crate::hosts::{HostAnswer, HostOrder};
+use crate::read_back::{is_responsive, read_back};
+use crate::servers::ServerPoll;
+use crate::start::{LinkControl, ClusterResources, StartedServers};
 
 /// The timeout for a graceful shutdown, after which the server is killed. A fault may take at most ten seconds.
-const LONGEST_END: Duration = Duration::from_secs(8);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
 /// The timeout for deleting a run's data. It is long because nothing else would delete the data.
-const SLOWEST_CLEAN_UP: Duration = Duration::from_secs(120);
+const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(120);
 /// The minimum interval between two polls of other hosts.
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(20);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The owner of a cluster, which started it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Owner {
-    This,
+    ThisProcess,
     /// The cluster is externally managed. The benchmark injects no faults and deletes its data afterwards.
-    Others,
+    External,
     /// Another process of this benchmark started the cluster and manages it.
-    Inviter,
+    OtherProcess,
 }
 
 /// A running cluster of servers.
@@ -49,18 +49,18 @@ pub(crate) struct LiveCluster {
     pub(crate) service: Arc<dyn Service>,
     pub(crate) order: Order,
     /// Whether a crash is a graceful shutdown.
-    pub(crate) ends_in_order: bool,
+    pub(crate) graceful_shutdown: bool,
     pub(crate) owner: Owner,
     pub(crate) limit: Option<Arc<Limit>>,
     pub(crate) allowance: Option<Arc<Allowance>>,
     pub(crate) refusals: Arc<Refusals>,
     /// Whether a fault was injected, in which case failed requests are expected.
-    pub(crate) was_broken: AtomicBool,
+    pub(crate) had_fault: AtomicBool,
     pub(crate) requests: UnboundedSender<Request>,
     pub(crate) resubmissions: Arc<AtomicU64>,
-    pub(crate) machinery: Mutex<Option<Arc<Machinery>>>,
+    pub(crate) resources: Mutex<Option<Arc<ClusterResources>>>,
     /// The time and result of the last poll of the hosts.
-    pub(crate) looked: Mutex<Option<(Instant, Seen)>>,
+    pub(crate) last_poll: Mutex<Option<(Instant, ServerPoll)>>,
 }
 
 impl LiveCluster {
@@ -68,7 +68,7 @@ impl LiveCluster {
     pub(crate) async fn clean_up(&self) {
         let name = self.service.product().name;
         let members = self.members.clone();
-        if let Err(failure) = self.among_clients(async move { members.clean_up().await }).await {
+        if let Err(failure) = self.run_on_client_thread(async move { members.clean_up().await }).await {
             let space = self.members.nodes().next().map_or("", |node| node.space.as_str());
             eprintln!("{name}: what this run wrote is still there, below `{space}`: {}", failure.why());
         }
@@ -84,17 +84,17 @@ impl LiveCluster {
     }
 
     /// Returns the message of a node whose log reports that it has no space left.
-    pub(crate) fn full_by_logs(&self) -> Option<String> {
+    pub(crate) fn out_of_space_message(&self) -> Option<String> {
         let mut words = self.ids().filter_map(|id| Some((id, self.last_words(id)?)));
         words.find(|(_, words)| is_full(words)).map(|(id, words)| format!("node {id}: {words}"))
     }
 
     /// Returns the reason why this process may not inject faults, or `None` if it may.
-    fn hands_off(&self) -> Option<&'static str> {
+    fn fault_refusal_reason(&self) -> Option<&'static str> {
         match self.owner {
-            Owner::This => None,
-            Owner::Others => Some("this cluster is managed externally, so no faults are injected"),
-            Owner::Inviter => {
+            Owner::ThisProcess => None,
+            Owner::External => Some("this cluster is managed externally, so no faults are injected"),
+            Owner::OtherProcess => {
                 Some("another process launched the cluster, and only that process can inject faults")
             }
         }
@@ -110,55 +110,55 @@ impl LiveCluster {
     }
 
     /// Runs a task on the clients' thread.
-    pub(crate) async fn among_clients(
+    pub(crate) async fn run_on_client_thread(
         &self,
         task: impl Future<Output = Result<(), Failure>> + Send + 'static,
     ) -> Result<(), Failure> {
-        let Some(machinery) = self.machinery() else { return Err(Failure::Refused("it was stopped".into())) };
-        let done = machinery.clients.handle().spawn(task).await;
+        let Some(resources) = self.resources() else { return Err(Failure::Refused("it was stopped".into())) };
+        let done = resources.clients.handle().spawn(task).await;
         done.unwrap_or_else(|_| Err(Failure::Refused("the clients have ended".into())))
     }
 
-    fn machinery(&self) -> Option<Arc<Machinery>> {
-        locked(&self.machinery).clone()
+    fn resources(&self) -> Option<Arc<ClusterResources>> {
+        locked(&self.resources).clone()
     }
 
     /// Calls `act` with the started servers. Returns `None` if this process started none or has stopped them.
-    fn with_started<T>(&self, act: impl FnOnce(&Started) -> T) -> Option<T> {
-        self.machinery()?.started.as_ref().map(act)
+    fn with_started<T>(&self, act: impl FnOnce(&StartedServers) -> T) -> Option<T> {
+        self.resources()?.started.as_ref().map(act)
     }
 
-    fn tell(&self, id: ReplicaId, order: HostOrder) -> io::Result<Answer> {
+    fn request(&self, id: ReplicaId, order: HostOrder) -> io::Result<HostAnswer> {
         let stopped = || Err(io::Error::other("the cluster was stopped"));
-        self.with_started(|started| started.fleet.host(id).tell(order)).unwrap_or_else(stopped)
+        self.with_started(|started| started.fleet.host(id).request(order)).unwrap_or_else(stopped)
     }
 
     pub(crate) fn last_words(&self, id: ReplicaId) -> Option<String> {
-        match self.tell(id, HostOrder::Words(id)) {
-            Ok(Answer::Words(words)) => Some(words),
+        match self.request(id, HostOrder::Words(id)) {
+            Ok(HostAnswer::Words(words)) => Some(words),
             _ => None,
         }
     }
 
     /// Polls all hosts, and records the servers that exited unexpectedly.
-    pub(crate) fn look(&self) -> Seen {
-        let mut looked = locked(&self.looked);
+    pub(crate) fn poll_hosts(&self) -> ServerPoll {
+        let mut last_poll = locked(&self.last_poll);
         let are_elsewhere = self.members.nodes().any(Node::is_on_network);
-        if let Some((at, seen)) = &*looked
+        if let Some((at, seen)) = &*last_poll
             && are_elsewhere
-            && at.elapsed() < LOOK_AGAIN_AFTER
+            && at.elapsed() < MIN_POLL_INTERVAL
         {
             return seen.clone();
         }
-        let mut seen = Seen::default();
-        let hosts = |started: &Started| {
-            let hosts = started.fleet.all().map(|(index, host)| (index, host.tell(HostOrder::Look)));
+        let mut seen = ServerPoll::default();
+        let hosts = |started: &StartedServers| {
+            let hosts = started.fleet.all().map(|(index, host)| (index, host.request(HostOrder::Look)));
             (hosts.collect::<Vec<_>>(), started.fleet.all().count())
         };
         let (hosts, count) = self.with_started(hosts).unwrap_or_default();
         for (index, answer) in hosts {
             match answer {
-                Ok(Answer::Seen(one)) => seen.add(one),
+                Ok(HostAnswer::Seen(one)) => seen.merge(one),
                 Ok(_) => {}
                 // The nodes of an unreachable host count as exited.
                 Err(error) => {
@@ -173,7 +173,7 @@ impl LiveCluster {
                 self.members.known(*id).failure = Some(how.clone());
             }
         }
-        *looked = Some((Instant::now(), seen.clone()));
+        *last_poll = Some((Instant::now(), seen.clone()));
         seen
     }
 
@@ -181,14 +181,14 @@ impl LiveCluster {
     fn change_links(&self, fault: Fault) -> Result<(), FaultError> {
         let unsupported = |why: &str| FaultError::Unsupported { fault, why: why.into() };
         let refused = |why: String| FaultError::NotApplicable { fault, why };
-        let change = |started: &Started| {
-            if let Links::Nothing(why) = &started.links {
+        let change = |started: &StartedServers| {
+            if let LinkControl::Unavailable(why) = &started.links {
                 return if fault == Fault::Heal { Ok(()) } else { Err(unsupported(why)) };
             }
             let hosts = || started.fleet.all().map(|(_, host)| host);
-            for host in hosts().filter(|_| fault != Fault::Heal && started.links == Links::Proxy) {
-                let answer = host.tell(HostOrder::Bypass).map_err(|error| refused(error.to_string()))?;
-                if let Answer::Bypass(Some((from, to))) = answer {
+            for host in hosts().filter(|_| fault != Fault::Heal && started.links == LinkControl::Proxy) {
+                let answer = host.request(HostOrder::Bypass).map_err(|error| refused(error.to_string()))?;
+                if let HostAnswer::Bypass(Some((from, to))) = answer {
                     return Err(refused(format!(
                         "node {from} has a connection to node {to} that bypasses the proxy, so the fault would not \
                          affect it"
@@ -196,7 +196,7 @@ impl LiveCluster {
                 }
             }
             hosts()
-                .try_for_each(|host| host.order(HostOrder::Links(fault)))
+                .try_for_each(|host| host.execute(HostOrder::Links(fault)))
                 .map_err(|error| refused(error.to_string()))
         };
         match self.with_started(change) {
@@ -207,14 +207,14 @@ impl LiveCluster {
 
     fn signal(&self, fault: Fault, order: HostOrder, id: ReplicaId) -> Result<(), FaultError> {
         let refused = |error: io::Error| FaultError::NotApplicable { fault, why: error.to_string() };
-        self.tell(id, order).map(drop).map_err(refused)
+        self.request(id, order).map(drop).map_err(refused)
     }
 
-    /// Shuts a server down gracefully, as an upgrade does, and waits at most `LONGEST_END` for it to exit.
-    async fn end_in_order(&self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
+    /// Shuts a server down gracefully, as an upgrade does, and waits at most `SHUTDOWN_TIMEOUT` for it to exit.
+    async fn shut_down_gracefully(&self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
         self.signal(fault, HostOrder::Terminate(id), id)?;
-        let deadline = Instant::now() + LONGEST_END;
-        let runs = || matches!(self.tell(id, HostOrder::Ended(id)), Ok(Answer::Ended(None)));
+        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
+        let runs = || matches!(self.request(id, HostOrder::Ended(id)), Ok(HostAnswer::Ended(None)));
         while runs() && Instant::now() < deadline {
             tokio::time::sleep(AGAIN_AFTER).await;
         }
@@ -227,12 +227,12 @@ impl LiveCluster {
         if !self.order.shows_in_logs() {
             return Some(AppliedLog::new(self.order));
         }
-        let machinery = self.machinery()?;
+        let resources = self.resources()?;
         let node = self.members.nodes().nth(id.index()).cloned()?;
-        match read_back(self.service.clone(), node, self.order, machinery.clients.handle()) {
+        match read_back(self.service.clone(), node, self.order, resources.clients.handle()) {
             Ok(read) => Some(read),
             Err(failure) => {
-                let why = self.full_by_logs().unwrap_or_else(|| failure.why().into());
+                let why = self.out_of_space_message().unwrap_or_else(|| failure.why().into());
                 self.members.known(id).failure = Some(format!("its data can't be read back: {why}"));
                 None
             }
@@ -248,10 +248,10 @@ impl Cluster for LiveCluster {
     }
 
     async fn inject(&self, fault: Fault) -> Result<(), FaultError> {
-        if let Some(why) = self.hands_off() {
+        if let Some(why) = self.fault_refusal_reason() {
             return Err(FaultError::Unsupported { fault, why: why.into() });
         }
-        self.was_broken.store(true, Relaxed);
+        self.had_fault.store(true, Relaxed);
         let known = |id| self.members.known(id).clone();
         match fault {
             Fault::Crash(id) | Fault::Pause(id) if !known(id).is_up => Err(FaultError::is_down(fault, id)),
@@ -261,15 +261,15 @@ impl Cluster for LiveCluster {
             Fault::Crash(id) => {
                 // Mark the node as down first, so that its exit is not reported as unexpected.
                 self.members.went_down(id);
-                if self.ends_in_order {
-                    self.end_in_order(fault, id).await?;
+                if self.graceful_shutdown {
+                    self.shut_down_gracefully(fault, id).await?;
                 }
                 self.signal(fault, HostOrder::Kill(id), id)
             }
             Fault::Restart(id) => {
                 self.signal(fault, HostOrder::Again(id), id)?;
                 // Discard the cached poll, which would mark the node as down again.
-                *locked(&self.looked) = None;
+                *locked(&self.last_poll) = None;
                 let mut known = self.members.known(id);
                 (known.is_up, known.failure) = (true, None);
                 known.restarts += 1;
@@ -290,37 +290,37 @@ impl Cluster for LiveCluster {
 
     async fn break_disk(&self, id: ReplicaId, fault: DiskFault) -> Result<(), DiskFaultError> {
         let refused = |why: &str| DiskFaultError::new(fault, id, why);
-        if let Some(why) = self.hands_off() {
+        if let Some(why) = self.fault_refusal_reason() {
             return Err(refused(why));
         }
-        self.was_broken.store(true, Relaxed);
+        self.had_fault.store(true, Relaxed);
         self.refusals.excuse();
         if !self.members.known(id).is_up {
             // The disk of a node that is down has no fault to heal.
             return if fault == DiskFault::Heal { Ok(()) } else { Err(refused("it is down")) };
         }
-        self.tell(id, HostOrder::BreakDisk(id, fault)).map(drop).map_err(|error| refused(&error.to_string()))
+        self.request(id, HostOrder::BreakDisk(id, fault)).map(drop).map_err(|error| refused(&error.to_string()))
     }
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {
-        match self.tell(id, HostOrder::DiskSeen(id)) {
-            Ok(Answer::Disk(seen)) => seen,
+        match self.request(id, HostOrder::DiskSeen(id)) {
+            Ok(HostAnswer::Disk(seen)) => seen,
             _ => DiskSeen::default(),
         }
     }
 
     async fn answers_reads(&self, id: ReplicaId) -> Option<bool> {
-        let (machinery, node) = (self.machinery()?, self.members.nodes().nth(id.index()).cloned()?);
+        let (resources, node) = (self.resources()?, self.members.nodes().nth(id.index()).cloned()?);
         // The data that all nodes agreed on says nothing about this node, and reading a queue consumes its messages.
         if !self.order.shows_in_logs() || self.service.product().kept == Kept::ByAll {
             return None;
         }
-        let answers = answers(self.service.clone(), node);
-        machinery.clients.handle().spawn(answers).await.ok()
+        let is_responsive = is_responsive(self.service.clone(), node);
+        resources.clients.handle().spawn(is_responsive).await.ok()
     }
 
     fn observe(&self) -> Observation {
-        let seen = self.look();
+        let seen = self.poll_hosts();
         let status = |id: ReplicaId| {
             let known = self.members.known(id);
             let mut counters = Counters { syncs: seen.flushes_of(id), ..Counters::default() };
@@ -349,7 +349,7 @@ impl Cluster for LiveCluster {
         if end.is_some() || self.refusals.all_were_served() {
             return end;
         }
-        if let Some(full) = self.full_by_logs() {
+        if let Some(full) = self.out_of_space_message() {
             self.refusals.end_with(&full);
         }
         self.refusals.end()
@@ -358,7 +358,7 @@ impl Cluster for LiveCluster {
     fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {
         let live = self.ids().filter(|&id| self.members.known(id).is_up);
         let asked = match self.service.product().kept {
-            _ if self.owner == Owner::Inviter => Vec::new(),
+            _ if self.owner == Owner::OtherProcess => Vec::new(),
             Kept::ByEachNode => live.collect::<Vec<_>>(),
             Kept::ByAll => self.members.leader().into_iter().chain(live).take(1).collect(),
         };
@@ -375,11 +375,11 @@ impl Cluster for LiveCluster {
 
     fn invitation(&self) -> Option<String> {
         let nodes: Vec<&Node> = self.members.nodes().collect();
-        if self.owner == Owner::This { serde_json::to_string(&nodes).ok() } else { None }
+        if self.owner == Owner::ThisProcess { serde_json::to_string(&nodes).ok() } else { None }
     }
 
     fn processes(&self) -> Vec<ProcessUse> {
-        if self.owner == Owner::Others {
+        if self.owner == Owner::External {
             let unseen = ProcessUse {
                 replica: ReplicaId(0),
                 process: 0,
@@ -401,18 +401,18 @@ impl Cluster for LiveCluster {
     }
 
     fn slowest_stop(&self) -> Duration {
-        if self.owner == Owner::Others { SLOWEST_CLEAN_UP } else { Duration::from_secs(5) }
+        if self.owner == Owner::External { CLEAN_UP_TIMEOUT } else { Duration::from_secs(5) }
     }
 
     async fn stop(&self) {
-        let is_explained = self.was_broken.load(Relaxed) || self.refusals.end().is_some();
-        if self.machinery().is_some() && !is_explained {
+        let is_explained = self.had_fault.load(Relaxed) || self.refusals.end().is_some();
+        if self.resources().is_some() && !is_explained {
             let name = self.service.product().name;
             self.refusals.lines().iter().for_each(|line| eprintln!("{name}: {line}"));
         }
-        if self.owner == Owner::Others {
+        if self.owner == Owner::External {
             self.clean_up().await;
         }
-        drop(locked(&self.machinery).take());
+        drop(locked(&self.resources).take());
     }
 }

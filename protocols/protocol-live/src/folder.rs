@@ -8,54 +8,54 @@ use protocol_data_plane::allowance::in_mb;
 use tempfile::TempDir;
 
 /// The in-memory file system of Linux. Other systems use the folder for temporary files instead.
-const IN_MEMORY: &str = "/dev/shm";
+const SHM_FOLDER: &str = "/dev/shm";
 /// A file system with fewer free bytes counts as full, because data is written in blocks.
-const NOTHING: u64 = 64 << 10;
+const MIN_FREE_BYTES: u64 = 64 << 10;
 /// The prefix of folder names. It is followed by the id of the process that created the folder.
 const PREFIX: &str = "consensus-bench-";
 
 /// The folder of a cluster. Dropping it removes it.
 pub(crate) enum DataFolder {
     /// A temporary folder that was created for the cluster.
-    OfItsOwn(TempDir),
+    Temporary(TempDir),
     /// The folder of the run's logs, which the run removes.
-    OfTheRun(PathBuf),
+    RunLogs(PathBuf),
 }
 
 impl DataFolder {
     pub(crate) fn create(storage: &StorageSpec) -> io::Result<Self> {
         match storage {
-            StorageSpec::Wal { folder } => Ok(DataFolder::OfTheRun(folder.clone())),
+            StorageSpec::Wal { folder } => Ok(DataFolder::RunLogs(folder.clone())),
             StorageSpec::Memory => {
-                let parent = Some(PathBuf::from(IN_MEMORY)).filter(|folder| folder.is_dir());
+                let parent = Some(PathBuf::from(SHM_FOLDER)).filter(|folder| folder.is_dir());
                 let parent = parent.unwrap_or_else(std::env::temp_dir);
                 remove_abandoned(&parent);
-                Ok(DataFolder::OfItsOwn(own_folder_in(&parent)?))
+                Ok(DataFolder::Temporary(create_temp_folder(&parent)?))
             }
         }
     }
 
     /// Creates a folder on a remote host, where the run has no folder.
-    pub(crate) fn of_host(durable: bool) -> io::Result<Self> {
+    pub(crate) fn for_remote_host(durable: bool) -> io::Result<Self> {
         if !durable {
             return Self::create(&StorageSpec::Memory);
         }
         let parent = std::env::temp_dir();
         remove_abandoned(&parent);
-        Ok(DataFolder::OfItsOwn(own_folder_in(&parent)?))
+        Ok(DataFolder::Temporary(create_temp_folder(&parent)?))
     }
 
     pub(crate) fn path(&self) -> &Path {
         match self {
-            DataFolder::OfItsOwn(folder) => folder.path(),
-            DataFolder::OfTheRun(folder) => folder,
+            DataFolder::Temporary(folder) => folder.path(),
+            DataFolder::RunLogs(folder) => folder,
         }
     }
 }
 
 /// Returns whether a folder's file system is full. Not every server reports this in its log or to its clients.
 pub(crate) fn is_full(folder: &Path) -> bool {
-    free_bytes(folder).is_some_and(|free| free < NOTHING)
+    free_bytes(folder).is_some_and(|free| free < MIN_FREE_BYTES)
 }
 
 fn free_bytes(folder: &Path) -> Option<u64> {
@@ -64,9 +64,9 @@ fn free_bytes(folder: &Path) -> Option<u64> {
 }
 
 /// Fails if a folder has fewer than `bytes` bytes of free space.
-pub(crate) fn check_room(folder: &Path, bytes: u64) -> io::Result<()> {
+pub(crate) fn check_free_space(folder: &Path, bytes: u64) -> io::Result<()> {
     let Some(free) = free_bytes(folder).filter(|&free| free < bytes) else { return Ok(()) };
-    let remedy = if folder.starts_with(IN_MEMORY) {
+    let remedy = if folder.starts_with(SHM_FOLDER) {
         "a container gets more with `--shm-size`, and `--storage wal` keeps data on disk"
     } else {
         "free some space there, or set CONSENSUS_BENCH_HOME to a folder on a larger disk"
@@ -77,7 +77,7 @@ pub(crate) fn check_room(folder: &Path, bytes: u64) -> io::Result<()> {
     )))
 }
 
-fn own_folder_in(parent: &Path) -> io::Result<TempDir> {
+fn create_temp_folder(parent: &Path) -> io::Result<TempDir> {
     tempfile::Builder::new().prefix(&format!("{PREFIX}{}-", std::process::id())).tempdir_in(parent)
 }
 
@@ -104,11 +104,11 @@ mod tests {
     #[test]
     fn folder_without_enough_space_is_refused_with_a_remedy() {
         let folder = tempfile::tempdir().unwrap();
-        assert!(check_room(folder.path(), 1).is_ok());
-        let error = check_room(folder.path(), u64::MAX).unwrap_err().to_string();
+        assert!(check_free_space(folder.path(), 1).is_ok());
+        let error = check_free_space(folder.path(), u64::MAX).unwrap_err().to_string();
         assert!(error.contains("CONSENSUS_BENCH_HOME"), "{error}");
-        if Path::new(IN_MEMORY).is_dir() {
-            let error = check_room(Path::new(IN_MEMORY), u64::MAX).unwrap_err().to_string();
+        if Path::new(SHM_FOLDER).is_dir() {
+            let error = check_free_space(Path::new(SHM_FOLDER), u64::MAX).unwrap_err().to_string();
             assert!(error.contains("--shm-size"), "{error}");
         }
     }

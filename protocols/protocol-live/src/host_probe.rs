@@ -10,13 +10,13 @@ use rustix::process::{Resource, getrlimit};
 use serde::{Deserialize, Serialize};
 
 /// The approximate size of a server's write: one entry of etcd's log, according to etcd's documentation.
-const WRITE: [u8; 2_300] = [7; 2_300];
+const WRITE_PAYLOAD: [u8; 2_300] = [7; 2_300];
 /// The number of bytes to preallocate. Logs do the same, so that a flush does not have to update the file's length.
-const AHEAD: u64 = 64 << 20;
-const BETWEEN_WRITES: Duration = Duration::from_millis(2);
-const NAP: Duration = Duration::from_millis(1);
+const PREALLOCATED_BYTES: u64 = 64 << 20;
+const WRITE_INTERVAL: Duration = Duration::from_millis(2);
+const SLEEP_TIME: Duration = Duration::from_millis(1);
 /// The number of iterations of the loop that measures the speed of a core.
-const WORK: u64 = 20_000_000;
+const WORK_ITERATIONS: u64 = 20_000_000;
 
 /// A summary of measured durations, in nanoseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ pub struct Times {
 }
 
 impl Times {
-    fn of(mut times: Vec<u64>) -> Self {
+    fn from_samples(mut times: Vec<u64>) -> Self {
         times.sort_unstable();
         let at = |share: f64| {
             let place = (times.len() as f64 * share) as usize;
@@ -60,22 +60,22 @@ pub struct HostSurvey {
 }
 
 /// Measures this machine for the duration `lasts`.
-pub(crate) fn look(folder: &Path, lasts: Duration) -> io::Result<HostSurvey> {
-    let (deadline, before) = (Instant::now() + lasts, stolen_and_all());
+pub(crate) fn survey_host(folder: &Path, lasts: Duration) -> io::Result<HostSurvey> {
+    let (deadline, before) = (Instant::now() + lasts, read_steal_ticks());
     let (flush, late) = std::thread::scope(|scope| {
-        let late = scope.spawn(|| naps(deadline));
-        (flushes(folder, deadline), late.join().unwrap_or_default())
+        let late = scope.spawn(|| measure_wake_delays(deadline));
+        (time_flushes(folder, deadline), late.join().unwrap_or_default())
     });
-    let stolen = before.zip(stolen_and_all()).and_then(|(before, after)| {
+    let stolen = before.zip(read_steal_ticks()).and_then(|(before, after)| {
         let all = after.1.checked_sub(before.1).filter(|&all| all > 0)?;
         Some(after.0.saturating_sub(before.0) as f64 / all as f64)
     });
     Ok(HostSurvey {
-        flush: Times::of(flush?),
-        late: Times::of(late),
+        flush: Times::from_samples(flush?),
+        late: Times::from_samples(late),
         stolen,
         cores: usable_cores(),
-        work_ns: (0..3).map(|_| work()).min().unwrap_or(0),
+        work_ns: (0..3).map(|_| time_work()).min().unwrap_or(0),
         open_files: getrlimit(Resource::Nofile).current,
     })
 }
@@ -85,34 +85,34 @@ pub(crate) fn usable_cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-fn flushes(folder: &Path, deadline: Instant) -> io::Result<Vec<u64>> {
+fn time_flushes(folder: &Path, deadline: Instant) -> io::Result<Vec<u64>> {
     let named = |error: io::Error| io::Error::new(error.kind(), format!("{}: {error}", folder.display()));
     let mut file: File = tempfile::tempfile_in(folder).map_err(named)?;
     // Not every file system supports preallocation.
-    rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, AHEAD).ok();
+    rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, PREALLOCATED_BYTES).ok();
     let mut times = Vec::new();
-    while times.is_empty() || (Instant::now() < deadline && (times.len() * WRITE.len()) < AHEAD as usize) {
+    while times.is_empty() || (Instant::now() < deadline && (times.len() * WRITE_PAYLOAD.len()) < PREALLOCATED_BYTES as usize) {
         let started = Instant::now();
-        file.write_all(&WRITE).and_then(|()| file.sync_data()).map_err(named)?;
+        file.write_all(&WRITE_PAYLOAD).and_then(|()| file.sync_data()).map_err(named)?;
         times.push(started.elapsed().as_nanos() as u64);
-        std::thread::sleep(BETWEEN_WRITES);
+        std::thread::sleep(WRITE_INTERVAL);
     }
     Ok(times)
 }
 
-fn naps(deadline: Instant) -> Vec<u64> {
+fn measure_wake_delays(deadline: Instant) -> Vec<u64> {
     let mut late = Vec::new();
     while Instant::now() < deadline {
         let started = Instant::now();
-        std::thread::sleep(NAP);
-        late.push(started.elapsed().saturating_sub(NAP).as_nanos() as u64);
+        std::thread::sleep(SLEEP_TIME);
+        late.push(started.elapsed().saturating_sub(SLEEP_TIME).as_nanos() as u64);
     }
     late
 }
 
-fn work() -> u64 {
+fn time_work() -> u64 {
     let (started, mut state) = (Instant::now(), 1_u64);
-    for _ in 0..WORK {
+    for _ in 0..WORK_ITERATIONS {
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;
@@ -122,11 +122,11 @@ fn work() -> u64 {
 }
 
 /// Returns the stolen and the total CPU time, in ticks.
-fn stolen_and_all() -> Option<(u64, u64)> {
-    stolen_in(&std::fs::read_to_string("/proc/stat").ok()?)
+fn read_steal_ticks() -> Option<(u64, u64)> {
+    parse_steal_ticks(&std::fs::read_to_string("/proc/stat").ok()?)
 }
 
-fn stolen_in(stat: &str) -> Option<(u64, u64)> {
+fn parse_steal_ticks(stat: &str) -> Option<(u64, u64)> {
     let ticks = stat.strip_prefix("cpu ")?.lines().next()?.split_ascii_whitespace();
     let ticks: Vec<u64> = ticks.take(8).map_while(|ticks| ticks.parse().ok()).collect();
     (ticks.len() == 8).then(|| (ticks[7], ticks.iter().sum()))
@@ -139,19 +139,19 @@ mod tests {
     #[test]
     fn survey_measures_this_machine_and_leaves_no_files() {
         let folder = tempfile::tempdir().unwrap();
-        let seen = look(folder.path(), Duration::from_millis(50)).unwrap();
+        let seen = survey_host(folder.path(), Duration::from_millis(50)).unwrap();
         assert!(seen.flush.n > 0 && seen.flush.p50_ns <= seen.flush.p99_ns && seen.late.n > 0);
         assert!(seen.cores > 0 && seen.work_ns > 0);
         assert_eq!(folder.path().read_dir().unwrap().count(), 0);
-        let error = look(Path::new("/no/such"), Duration::ZERO).unwrap_err().to_string();
+        let error = survey_host(Path::new("/no/such"), Duration::ZERO).unwrap_err().to_string();
         assert!(error.starts_with("/no/such: "), "{error}");
     }
 
     #[test]
     fn percentiles_are_those_of_the_sorted_times() {
-        let times = Times::of((1..=200).rev().collect());
+        let times = Times::from_samples((1..=200).rev().collect());
         assert_eq!((times.p50_ns, times.p99_ns, times.most_ns, times.n), (101, 199, 200, 200));
-        assert_eq!(Times::of(Vec::new()), Times::default());
-        assert_eq!(stolen_in("cpu  1 2 3 4 5 6 7 8 9\n"), Some((8, 36)));
+        assert_eq!(Times::from_samples(Vec::new()), Times::default());
+        assert_eq!(parse_steal_ticks("cpu  1 2 3 4 5 6 7 8 9\n"), Some((8, 36)));
     }
 }

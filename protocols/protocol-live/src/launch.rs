@@ -15,33 +15,33 @@ use protocol_data_plane::serving::{AGAIN_AFTER, Serving};
 use protocol_data_plane::tunables::{LIMIT, LIMIT_MB};
 
 use crate::cluster::{LiveCluster, Owner};
-use crate::start::{Machinery, Origin, Plan, start};
+use crate::start::{ClusterResources, Origin, LaunchPlan, start};
 
 /// The products for which the notice about writing to an externally managed cluster has been printed.
 static ANNOUNCED: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
 
 impl LiveCluster {
-    pub(crate) async fn launch(plan: Plan) -> Result<Arc<LiveCluster>, LaunchError> {
+    pub(crate) async fn launch(plan: LaunchPlan) -> Result<Arc<LiveCluster>, LaunchError> {
         let product = plan.service.product();
         let failed =
             |error: io::Error| LaunchError::Library(format!("{} can't be started: {error}", product.name));
-        let (machinery, nodes) = start(&plan).map_err(failed)?;
+        let (resources, nodes) = start(&plan).map_err(failed)?;
         let members = Arc::new(Members::new(plan.service.clone(), nodes, plan.connections));
         for id in ReplicaId::all(members.nodes().count()) {
-            machinery.clients.handle().spawn(members.clone().watch(id));
+            resources.clients.handle().spawn(members.clone().watch(id));
         }
         let resubmissions = Arc::default();
         let refusals: Arc<Refusals> = Arc::default();
         let owner = match plan.origin {
-            Origin::Program(_) => Owner::This,
-            Origin::Running(_) => Owner::Others,
-            Origin::Invited(_) => Owner::Inviter,
+            Origin::Program(_) => Owner::ThisProcess,
+            Origin::Running(_) => Owner::External,
+            Origin::Invited(_) => Owner::OtherProcess,
         };
         let settings = &plan.spec.settings;
-        let limit = (owner == Owner::Others).then(|| Arc::new(Limit::new(settings.get(&LIMIT))));
+        let limit = (owner == Owner::External).then(|| Arc::new(Limit::new(settings.get(&LIMIT))));
         let allowance = match owner {
-            Owner::Others => {
-                Some(visit(&*plan.service, &machinery, &members, (settings.get(&LIMIT_MB), &refusals)).await?)
+            Owner::External => {
+                Some(check_external_cluster(&*plan.service, &resources, &members, (settings.get(&LIMIT_MB), &refusals)).await?)
             }
             _ => None,
         };
@@ -54,25 +54,25 @@ impl LiveCluster {
             settings: plan.spec.settings,
             resubmissions: Arc::clone(&resubmissions),
         };
-        let requests = serving.spawn(machinery.clients.handle());
+        let requests = serving.spawn(resources.clients.handle());
         let cluster = LiveCluster {
             members,
             service: plan.service,
-            order: plan.keeps,
-            ends_in_order: plan.ends_in_order,
+            order: plan.order,
+            graceful_shutdown: plan.graceful_shutdown,
             owner,
             limit,
             allowance,
             refusals,
-            was_broken: Default::default(),
+            had_fault: Default::default(),
             requests,
             resubmissions,
-            machinery: Mutex::new(Some(Arc::new(machinery))),
-            looked: Mutex::default(),
+            resources: Mutex::new(Some(Arc::new(resources))),
+            last_poll: Mutex::default(),
         };
         // Give up shortly before the caller's own timeout, so that the caller gets the cause.
-        let ready = cluster.until_ready(patient(product.slowest_start).mul_f64(0.95)).await;
-        if ready.is_err() && owner == Owner::Others {
+        let ready = cluster.wait_until_ready(patient(product.slowest_start).mul_f64(0.95)).await;
+        if ready.is_err() && owner == Owner::External {
             cluster.clean_up().await;
         }
         ready.map(|()| Arc::new(cluster))
@@ -80,11 +80,11 @@ impl LiveCluster {
 
     /// Waits until all nodes respond, and then prepares them. A stream or queue created earlier might get fewer
     /// replicas than configured.
-    async fn until_ready(&self, limit: Duration) -> Result<(), LaunchError> {
+    async fn wait_until_ready(&self, limit: Duration) -> Result<(), LaunchError> {
         let name = self.service.product().name;
         let deadline = Instant::now() + limit;
         loop {
-            self.look();
+            self.poll_hosts();
             if let Some((id, why)) =
                 self.ids().find_map(|id| Some((id, self.members.known(id).failure.clone()?)))
             {
@@ -96,7 +96,7 @@ impl LiveCluster {
                     Some(words) => format!("node {id} does not answer; its log ends with: {words}"),
                     None => format!("node {id} does not report its status"),
                 },
-                None if self.owner == Owner::Inviter => return Ok(()),
+                None if self.owner == Owner::OtherProcess => return Ok(()),
                 None => match tokio::time::timeout_at(deadline.into(), self.prepare()).await {
                     Ok(Ok(())) => return Ok(()),
                     Ok(Err(failure)) => failure.why().into(),
@@ -104,7 +104,7 @@ impl LiveCluster {
                 },
             };
             if Instant::now() >= deadline {
-                let waits_for = self.full_by_logs().unwrap_or(waits_for);
+                let waits_for = self.out_of_space_message().unwrap_or(waits_for);
                 return Err(LaunchError::Library(format!(
                     "{name} was not ready within {limit:?}: {waits_for}"
                 )));
@@ -115,22 +115,22 @@ impl LiveCluster {
 
     async fn prepare(&self) -> Result<(), Failure> {
         let members = self.members.clone();
-        self.among_clients(async move { members.prepare().await }).await
+        self.run_on_client_thread(async move { members.prepare().await }).await
     }
 }
 
 /// Checks every node of an externally managed cluster, and fails at once if one is unusable or full. Otherwise tells
 /// the user how much the run may write, and returns that budget.
-async fn visit(
+async fn check_external_cluster(
     service: &dyn Service,
-    machinery: &Machinery,
+    resources: &ClusterResources,
     members: &Arc<Members>,
     (limit_mb, refusals): (f64, &Arc<Refusals>),
 ) -> Result<Arc<Allowance>, LaunchError> {
     let name = service.product().name;
     let refused = |why: &str| LaunchError::Library(format!("{name}: {why}"));
     let tried = members.clone();
-    let rooms = machinery.clients.handle().spawn(async move { tried.try_all().await }).await;
+    let rooms = resources.clients.handle().spawn(async move { tried.try_all().await }).await;
     let rooms = rooms.map_err(|_| refused("the clients have ended"))?;
     let allowance = rooms
         .map_err(|failure| failure.why().to_owned())
@@ -140,7 +140,7 @@ async fn visit(
         Err(why) => {
             // Clean up, because the nodes before the unusable one may already have been prepared.
             let members = members.clone();
-            machinery.clients.handle().spawn(async move { members.clean_up().await.ok() }).await.ok();
+            resources.clients.handle().spawn(async move { members.clean_up().await.ok() }).await.ok();
             return Err(refused(&why));
         }
     };
@@ -149,6 +149,6 @@ async fn visit(
         let most = in_mb(allowance.most());
         eprintln!("{name}: a run writes at most {most}, and removes that data when it ends{stays}");
     }
-    machinery.clients.handle().spawn(allowance.clone().watch(members.clone()));
+    resources.clients.handle().spawn(allowance.clone().watch(members.clone()));
     Ok(allowance)
 }

@@ -16,15 +16,15 @@ use serde::{Deserialize, Serialize};
 
 /// The handle of the root qdisc that is added to a device. Its first class carries all traffic that is not between
 /// nodes.
-const ROOT: &str = "cb:";
+const ROOT_HANDLE: &str = "cb:";
 /// The maximum number of classes under one root, excluding the class for other traffic.
-const MOST_PEERS: usize = 15;
+const MAX_PEERS: usize = 15;
 /// The maximum number of packets that the kernel queues for a link.
-const HELD_BACK: &str = "100000";
+const MAX_QUEUED_PACKETS: &str = "100000";
 
 /// The links from the node of one host to its peers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Ways {
+pub(crate) struct PeerLinks {
     pub(crate) from: ReplicaId,
     /// The port on which the node listens for its peers.
     pub(crate) port: u16,
@@ -38,41 +38,41 @@ pub(crate) struct Netem {
     device: String,
     link: LinkSpec,
     /// The traffic class and the current faults of the link to each peer.
-    peers: Mutex<BTreeMap<ReplicaId, Way>>,
+    peers: Mutex<BTreeMap<ReplicaId, PeerLinkState>>,
     guard: Child,
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Way {
+struct PeerLinkState {
     class: usize,
     cut: bool,
     degradation: Degradation,
 }
 
 impl Netem {
-    pub(crate) fn start(ways: &Ways) -> io::Result<Self> {
-        if ways.to.len() > MOST_PEERS {
-            return Err(io::Error::other(format!("more than {MOST_PEERS} peers")));
+    pub(crate) fn start(peer_links: &PeerLinks) -> io::Result<Self> {
+        if peer_links.to.len() > MAX_PEERS {
+            return Err(io::Error::other(format!("more than {MAX_PEERS} peers")));
         }
-        let device = device_to(&ways.to)?;
+        let device = find_device(&peer_links.to)?;
         let rules = run("tc", &["qdisc", "show", "dev", &device, "root"])?;
-        if !is_untouched(&rules) {
+        if !has_default_rules(&rules) {
             return Err(io::Error::other(format!("{device} already has `tc` rules: {}", rules.trim())));
         }
-        let guard = guard(&device)?;
+        let guard = spawn_guard(&device)?;
         let peer = |(index, &(to, _, _)): (usize, &(ReplicaId, IpAddr, u16))| {
-            (to, Way { class: index + 2, cut: false, degradation: Degradation::default() })
+            (to, PeerLinkState { class: index + 2, cut: false, degradation: Degradation::default() })
         };
-        let peers = Mutex::new(ways.to.iter().enumerate().map(peer).collect());
-        let netem = Netem { from: ways.from, device, link: ways.link, peers, guard };
-        netem.tc(&words(&root_with(ways.to.len())))?;
-        for (&(to, address, port), class) in ways.to.iter().zip(2..) {
+        let peers = Mutex::new(peer_links.to.iter().enumerate().map(peer).collect());
+        let netem = Netem { from: peer_links.from, device, link: peer_links.link, peers, guard };
+        netem.tc(&split_words(&root_qdisc_command(peer_links.to.len())))?;
+        for (&(to, address, port), class) in peer_links.to.iter().zip(2..) {
             netem.apply("add", locked(&netem.peers)[&to])?;
             // Match packets to the peer's port, and responses from this node's port.
-            for end in [format!("dport {port}"), format!("sport {}", ways.port)] {
-                netem.tc(&words(&format!(
-                    "filter add dev DEV parent {ROOT} protocol ip u32 match ip dst {address}/32 match ip {end} 0xffff \
-                     flowid {ROOT}{class:x}"
+            for end in [format!("dport {port}"), format!("sport {}", peer_links.port)] {
+                netem.tc(&split_words(&format!(
+                    "filter add dev DEV parent {ROOT_HANDLE} protocol ip u32 match ip dst {address}/32 match ip {end} 0xffff \
+                     flowid {ROOT_HANDLE}{class:x}"
                 )))?;
             }
         }
@@ -82,26 +82,26 @@ impl Netem {
     /// Applies a fault to the links that start at this host.
     pub(crate) fn change(&self, fault: Fault) -> io::Result<()> {
         let mut peers = locked(&self.peers);
-        for (&peer, way) in peers.iter_mut() {
+        for (&peer, state) in peers.iter_mut() {
             match fault {
-                Fault::Cut { from, to } if (from, to) == (self.from, peer) => way.cut = true,
+                Fault::Cut { from, to } if (from, to) == (self.from, peer) => state.cut = true,
                 Fault::Degrade { from, to, extra_delay, loss } if (from, to) == (self.from, peer) => {
-                    way.degradation = Degradation { extra_delay, loss };
+                    state.degradation = Degradation { extra_delay, loss };
                 }
-                Fault::Heal => (way.cut, way.degradation) = (false, Degradation::default()),
+                Fault::Heal => (state.cut, state.degradation) = (false, Degradation::default()),
                 _ => continue,
             }
-            self.apply("change", *way)?;
+            self.apply("change", *state)?;
         }
         Ok(())
     }
 
-    fn apply(&self, what: &str, way: Way) -> io::Result<()> {
-        let class = way.class;
+    fn apply(&self, what: &str, state: PeerLinkState) -> io::Result<()> {
+        let class = state.class;
         let link = format!(
-            "qdisc {what} dev DEV parent {ROOT}{class:x} handle cb{class:x}: netem limit {HELD_BACK}"
+            "qdisc {what} dev DEV parent {ROOT_HANDLE}{class:x} handle cb{class:x}: netem limit {MAX_QUEUED_PACKETS}"
         );
-        self.tc(&words(&format!("{link}{}", condition(&self.link, way))))
+        self.tc(&split_words(&format!("{link}{}", netem_options(&self.link, state))))
     }
 
     fn tc(&self, arguments: &[String]) -> io::Result<()> {
@@ -120,16 +120,16 @@ impl Drop for Netem {
 
 /// Returns the command for a root qdisc with one band per peer, and a first band for all other traffic. The kernel's
 /// default priority map would need three bands, so every priority is mapped to the first.
-fn root_with(peers: usize) -> String {
-    format!("qdisc add dev DEV root handle {ROOT} prio bands {} priomap{}", peers + 1, " 0".repeat(16))
+fn root_qdisc_command(peers: usize) -> String {
+    format!("qdisc add dev DEV root handle {ROOT_HANDLE} prio bands {} priomap{}", peers + 1, " 0".repeat(16))
 }
 
 /// Returns the `netem` options for a link.
-fn condition(link: &LinkSpec, way: Way) -> String {
-    if way.cut {
+fn netem_options(link: &LinkSpec, state: PeerLinkState) -> String {
+    if state.cut {
         return " loss 100%".into();
     }
-    let link = link.degraded(way.degradation);
+    let link = link.degraded(state.degradation);
     let mut text = String::new();
     // The kernel's jitter is symmetric around the delay.
     let (middle_us, swing_us) = ((link.delay + link.jitter / 2).as_micros(), (link.jitter / 2).as_micros());
@@ -150,19 +150,19 @@ fn condition(link: &LinkSpec, way: Way) -> String {
     text
 }
 
-fn words(line: &str) -> Vec<String> {
+fn split_words(line: &str) -> Vec<String> {
     line.split_whitespace().map(String::from).collect()
 }
 
 /// Returns the single network device through which all peers are routed.
-fn device_to(peers: &[(ReplicaId, IpAddr, u16)]) -> io::Result<String> {
+fn find_device(peers: &[(ReplicaId, IpAddr, u16)]) -> io::Result<String> {
     let mut devices = Vec::new();
     for (_, address, _) in peers {
         if !address.is_ipv4() {
             return Err(io::Error::other(format!("{address} is not an IPv4 address")));
         }
         let route = run("ip", &["-o", "route", "get", &address.to_string()])?;
-        devices.push(device_in(&route).ok_or_else(|| io::Error::other(format!("no route to {address}")))?);
+        devices.push(parse_device(&route).ok_or_else(|| io::Error::other(format!("no route to {address}")))?);
     }
     devices.dedup();
     match &devices[..] {
@@ -171,17 +171,17 @@ fn device_to(peers: &[(ReplicaId, IpAddr, u16)]) -> io::Result<String> {
     }
 }
 
-fn device_in(route: &str) -> Option<String> {
+fn parse_device(route: &str) -> Option<String> {
     route.split_whitespace().skip_while(|word| *word != "dev").nth(1).map(String::from)
 }
 
 /// Returns whether a device has only the kernel's default rules, which have the handle `0:`.
-fn is_untouched(rules: &str) -> bool {
+fn has_default_rules(rules: &str) -> bool {
     rules.lines().all(|line| line.split_whitespace().nth(2) == Some("0:"))
 }
 
 /// Starts a child process that removes the rules when this process ends for any reason.
-fn guard(device: &str) -> io::Result<Child> {
+fn spawn_guard(device: &str) -> io::Result<Child> {
     let mut guard = Command::new("sh");
     // The device is an argument, not part of the script.
     guard.args(["-c", "read -r _; exec tc qdisc del dev \"$0\" root", device]);
@@ -209,29 +209,29 @@ mod tests {
     #[test]
     fn links_are_formatted_as_netem_options() {
         let ms = Duration::from_millis;
-        let way = Way { class: 2, cut: false, degradation: Degradation::default() };
-        assert_eq!(condition(&LinkSpec::default(), way), "");
+        let state = PeerLinkState { class: 2, cut: false, degradation: Degradation::default() };
+        assert_eq!(netem_options(&LinkSpec::default(), state), "");
         let far = LinkSpec { delay: ms(10), jitter: ms(2), bandwidth: Some(1e6), ..LinkSpec::default() };
-        assert_eq!(condition(&far, way), " delay 11000us 1000us rate 8000000bit");
-        let slow = Way { degradation: Degradation { extra_delay: ms(5), loss: 0.25 }, ..way };
-        assert_eq!(condition(&LinkSpec::default(), slow), " delay 5000us loss 25%");
-        assert_eq!(condition(&far, Way { cut: true, ..way }), " loss 100%");
+        assert_eq!(netem_options(&far, state), " delay 11000us 1000us rate 8000000bit");
+        let slow = PeerLinkState { degradation: Degradation { extra_delay: ms(5), loss: 0.25 }, ..state };
+        assert_eq!(netem_options(&LinkSpec::default(), slow), " delay 5000us loss 25%");
+        assert_eq!(netem_options(&far, PeerLinkState { cut: true, ..state }), " loss 100%");
     }
 
     #[test]
     fn all_priorities_map_to_the_first_band() {
-        let root = words(&root_with(1));
+        let root = split_words(&root_qdisc_command(1));
         let map = root.iter().skip_while(|word| *word != "priomap").skip(1);
-        assert_eq!(map.filter(|way| *way == "0").count(), 16);
-        assert!(root_with(1).contains("bands 2 "));
+        assert_eq!(map.filter(|band| *band == "0").count(), 16);
+        assert!(root_qdisc_command(1).contains("bands 2 "));
     }
 
     #[test]
     fn devices_and_their_rules_are_read() {
         let route = "10.155.0.12 dev eth0 src 10.155.0.11 uid 0 \\    cache\n";
-        assert_eq!(device_in(route).as_deref(), Some("eth0"));
-        assert_eq!(device_in("unreachable"), None);
-        assert!(is_untouched("qdisc noqueue 0: root refcnt 2 \n") && is_untouched(""));
-        assert!(!is_untouched("qdisc prio 1: root refcnt 2 bands 3\n"));
+        assert_eq!(parse_device(route).as_deref(), Some("eth0"));
+        assert_eq!(parse_device("unreachable"), None);
+        assert!(has_default_rules("qdisc noqueue 0: root refcnt 2 \n") && has_default_rules(""));
+        assert!(!has_default_rules("qdisc prio 1: root refcnt 2 bands 3\n"));
     }
 }

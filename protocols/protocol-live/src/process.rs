@@ -17,9 +17,9 @@ use rustix::process::Signal;
 use crate::supervisor::{die_with_parent, end_group, signal_family};
 
 /// The key of a process: the node's index, and the process's index within the node. The server has index 0.
-pub(crate) type Name = (usize, usize);
+pub(crate) type ProcessKey = (usize, usize);
 
-type Children = BTreeMap<Name, Child>;
+type Children = BTreeMap<ProcessKey, Child>;
 type Task = Box<dyn FnOnce(&mut Children) + Send>;
 
 /// A handle to the thread that is the parent of all processes. Dropping it kills them.
@@ -43,7 +43,7 @@ impl Processes {
     }
 
     /// Runs a task on the parent thread, and waits for the result.
-    fn with<T: Send + 'static>(
+    fn run_on_parent_thread<T: Send + 'static>(
         &self,
         task: impl FnOnce(&mut Children) -> T + Send + 'static,
     ) -> io::Result<T> {
@@ -59,14 +59,14 @@ impl Processes {
     /// Starts a process with `input` as its standard input. Its output is appended to `log`.
     pub(crate) fn start(
         &self,
-        name: Name,
+        name: ProcessKey,
         mut command: Command,
         input: impl Into<Stdio>,
         log: &Path,
     ) -> io::Result<()> {
         let log = File::options().create(true).append(true).open(log)?;
         command.stdin(input).stdout(log.try_clone()?).stderr(log);
-        self.with(move |children| {
+        self.run_on_parent_thread(move |children| {
             die_with_parent(&mut command);
             let child = command.spawn().map_err(|error| {
                 io::Error::new(error.kind(), format!("{}: {error}", command.get_program().to_string_lossy()))
@@ -77,8 +77,8 @@ impl Processes {
     }
 
     /// Sends a signal to a process and its descendants. For `SIGKILL`, waits until the process has exited.
-    pub(crate) fn signal(&self, name: Name, signal: Signal) -> io::Result<()> {
-        self.with(move |children| {
+    pub(crate) fn signal(&self, name: ProcessKey, signal: Signal) -> io::Result<()> {
+        self.run_on_parent_thread(move |children| {
             let Some(child) = children.get_mut(&name) else { return };
             if signal == Signal::KILL {
                 end_group(child);
@@ -90,20 +90,20 @@ impl Processes {
     }
 
     /// Returns the exit status of a process that has exited unexpectedly.
-    pub(crate) fn ended(&self, name: Name) -> Option<String> {
+    pub(crate) fn exit_status(&self, name: ProcessKey) -> Option<String> {
         let look =
             move |children: &mut Children| Some(children.get_mut(&name)?.try_wait().ok()??.to_string());
-        self.with(look).ok()?
+        self.run_on_parent_thread(look).ok()?
     }
 
     /// Returns the ids of all processes.
-    pub(crate) fn all(&self) -> Vec<(Name, u32)> {
-        self.with(|children| children.iter().map(|(&name, child)| (name, child.id())).collect())
+    pub(crate) fn all(&self) -> Vec<(ProcessKey, u32)> {
+        self.run_on_parent_thread(|children| children.iter().map(|(&name, child)| (name, child.id())).collect())
             .unwrap_or_default()
     }
 
     /// Returns the process ids of one node.
-    pub(crate) fn of_node(&self, node: usize) -> Vec<u32> {
+    pub(crate) fn pids_of_node(&self, node: usize) -> Vec<u32> {
         self.all().into_iter().filter(|((of, _), _)| *of == node).map(|(_, process)| process).collect()
     }
 }
@@ -139,12 +139,12 @@ mod tests {
         processes
             .start((0, 1), shell("sleep 100 & echo $!; wait"), Stdio::null(), &folder.path().join("child"))
             .unwrap();
-        while processes.ended((0, 0)).is_none() {
+        while processes.exit_status((0, 0)).is_none() {
             std::thread::yield_now();
         }
-        assert!(processes.ended((0, 0)).unwrap().contains('3'));
+        assert!(processes.exit_status((0, 0)).unwrap().contains('3'));
         assert_eq!(last_words(&log), "bind: address already in use");
-        let names: Vec<Name> = processes.all().into_iter().map(|(name, _)| name).collect();
+        let names: Vec<ProcessKey> = processes.all().into_iter().map(|(name, _)| name).collect();
         assert_eq!(names, [(0, 0), (0, 1)]);
         let child = || std::fs::read_to_string(folder.path().join("child")).unwrap_or_default();
         while child().trim().is_empty() {

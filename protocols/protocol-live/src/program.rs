@@ -47,10 +47,10 @@ pub fn find_program(product: &Product, chosen: Option<&Path>) -> Result<PathBuf,
 
 /// Runs a command and returns the version that it prints: the first word that begins with digits and a dot.
 pub fn version(command: Command) -> Option<String> {
-    version_in(&crate::supervisor::output_of(command).ok()?.1)
+    parse_version(&crate::supervisor::output_of(command).ok()?.1)
 }
 
-fn version_in(text: &str) -> Option<String> {
+fn parse_version(text: &str) -> Option<String> {
     let words = text.split(|letter: char| letter.is_whitespace() || matches!(letter, '=' | ',' | '"' | ':'));
     let version = words.map(|word| word.trim_start_matches('v')).find(|word| {
         let mut parts = word.splitn(2, '.');
@@ -86,9 +86,9 @@ mod tests {
             ),
             ("3.10.8\n", "3.10.8"),
         ] {
-            assert_eq!(version_in(text).as_deref(), Some(version));
+            assert_eq!(parse_version(text).as_deref(), Some(version));
         }
-        assert_eq!(version_in("no such option: --version"), None);
+        assert_eq!(parse_version("no such option: --version"), None);
     }
 
     #[test]

@@ -26,8 +26,8 @@ use protocol_data_plane::write_mode::MANNERS;
 use crate::cluster::LiveCluster;
 use crate::hosts::{Agent, HostSpec, Hosts, serve_servers};
 use crate::program::{find_program, version};
-use crate::servers::Installed;
-use crate::start::{Origin, Plan};
+use crate::servers::InstalledProduct;
+use crate::start::{Origin, LaunchPlan};
 
 /// A product whose program was found.
 #[derive(Clone)]
@@ -36,7 +36,7 @@ pub struct Server {
     name: &'static str,
     origin: Origin,
     /// The agent and the hosts, if the nodes do not run on this machine.
-    elsewhere: Option<(Agent, Arc<Hosts>)>,
+    remote_hosts: Option<(Agent, Arc<Hosts>)>,
     implementation: &'static str,
     /// The description of the installed version of the product.
     product: Product,
@@ -56,8 +56,8 @@ impl Server {
             let shown = program.display();
             return Err(format!("{} is left out: {shown} does not report its version", product.name));
         };
-        let implementation = kept(format!("{} {version}", product.name));
-        let installed = Installed { service: service.clone(), program, implementation };
+        let implementation = leak_string(format!("{} {version}", product.name));
+        let installed = InstalledProduct { service: service.clone(), program, implementation };
         let product = service.product_of(&version);
         Ok(Server::new(service, product, Origin::Program(installed), implementation))
     }
@@ -65,7 +65,7 @@ impl Server {
     /// Creates a server from a program whose path and version are already known.
     pub fn of_program(service: Arc<dyn Service>, program: PathBuf, implementation: &'static str) -> Server {
         let (product, installed) =
-            (service.product(), Installed { service: service.clone(), program, implementation });
+            (service.product(), InstalledProduct { service: service.clone(), program, implementation });
         Server::new(service, product, Origin::Program(installed), implementation)
     }
 
@@ -75,7 +75,7 @@ impl Server {
         let product = Product { largest_payload_bytes: None, ..service.product() };
         let name = product.name;
         service.attach(&running.access).map_err(|why| format!("{name} can't be attached to: {why}"))?;
-        let implementation = kept(format!("{name}, a running cluster, {} nodes", running.endpoints.len()));
+        let implementation = leak_string(format!("{name}, a running cluster, {} nodes", running.endpoints.len()));
         Ok(Server::new(service, product, Origin::Running(running), implementation))
     }
 
@@ -85,21 +85,21 @@ impl Server {
         origin: Origin,
         implementation: &'static str,
     ) -> Server {
-        let tunables = tunables_of(&product, matches!(origin, Origin::Running(_)), false);
+        let tunables = all_tunables(&product, matches!(origin, Origin::Running(_)), false);
         let constraints: &[Constraint] = match origin {
             Origin::Running(_) => &[],
             _ => Vec::leak([product.constraints, &[WHOLE_UNITS]].concat()),
         };
         let (name, registers) = (product.name, false);
         let size_rule = match &origin {
-            Origin::Running(running) => Some(as_many_as(running.endpoints.len())),
+            Origin::Running(running) => Some(endpoint_size_rule(running.endpoints.len())),
             _ => None,
         };
         Server {
             service,
             name,
             origin,
-            elsewhere: None,
+            remote_hosts: None,
             implementation,
             product,
             size_rule,
@@ -139,14 +139,14 @@ impl Server {
 
     /// Returns a variant that uses the servers as read/write registers, and is checked by the results of reads.
     pub fn as_registers(&self, name: &'static str) -> Server {
-        let tunables = tunables_of(&self.product, matches!(self.origin, Origin::Running(_)), true);
+        let tunables = all_tunables(&self.product, matches!(self.origin, Origin::Running(_)), true);
         Server { name, registers: true, tunables, ..self.clone() }
     }
 
     /// Returns a variant whose nodes are placed on `hosts` round-robin, where `agent` [starts them](Server::serve).
     /// This has no effect on an externally managed cluster.
     pub fn on_hosts(&self, agent: Agent, hosts: Arc<Hosts>) -> Server {
-        Server { elsewhere: Some((agent, hosts)), ..self.clone() }
+        Server { remote_hosts: Some((agent, hosts)), ..self.clone() }
     }
 
     /// Returns whether the cluster is externally managed.
@@ -196,25 +196,25 @@ impl Server {
     async fn launch_live(&self, spec: LaunchSpec) -> Result<Arc<LiveCluster>, LaunchError> {
         check_size(&self.descriptor(), spec.replicas)?;
         let failed = |error: io::Error| LaunchError::Library(error.to_string());
-        let (agent, hosts) = match (&self.elsewhere, &self.origin) {
+        let (agent, hosts) = match (&self.remote_hosts, &self.origin) {
             (Some((agent, hosts)), Origin::Program(_)) => (agent.clone(), hosts().map_err(failed)?),
             _ => (Agent::default(), vec![HostSpec::here()]),
         };
         LiveCluster::launch(self.plan(self.origin.clone(), agent, hosts, spec)).await
     }
 
-    fn plan(&self, origin: Origin, agent: Agent, hosts: Vec<HostSpec>, spec: LaunchSpec) -> Plan {
+    fn plan(&self, origin: Origin, agent: Agent, hosts: Vec<HostSpec>, spec: LaunchSpec) -> LaunchPlan {
         let descriptor = self.descriptor();
-        Plan {
+        LaunchPlan {
             service: self.service.clone(),
             origin,
             hosts,
             agent,
             connections: spec.settings.get(&CONNECTIONS) as usize,
             is_proxied: spec.settings.get(&PROXY) >= 0.5,
-            ends_in_order: spec.settings.get(&ENDS_IN_ORDER) >= 0.5,
+            graceful_shutdown: spec.settings.get(&ENDS_IN_ORDER) >= 0.5,
             counts_flushes: spec.settings.get(&COUNT_FLUSHES) >= 0.5,
-            keeps: descriptor.order,
+            order: descriptor.order,
             operation: descriptor.operation,
             spec,
         }
@@ -290,13 +290,13 @@ impl Protocol for Server {
 }
 
 /// Leaks a string. Descriptors live as long as the program, and there are only a few such strings.
-fn kept(text: String) -> &'static str {
+fn leak_string(text: String) -> &'static str {
     Box::leak(text.into_boxed_str())
 }
 
 /// Returns the rule that tells the user to ask for one replica per endpoint.
-fn as_many_as(endpoints: usize) -> SizeRule {
-    SizeRule { rule: kept(format!("`--replicas {endpoints}`, one for each endpoint")), fits: |_| true }
+fn endpoint_size_rule(endpoints: usize) -> SizeRule {
+    SizeRule { rule: leak_string(format!("`--replicas {endpoints}`, one for each endpoint")), fits: |_| true }
 }
 
 /// Returns the quorums of a product whose commits and elections need a majority.
@@ -307,7 +307,7 @@ pub fn majorities(replicas: usize, _: &Settings) -> Result<Quorums, LaunchError>
 
 /// Returns all tunables of a product, or of an externally managed cluster of it. The list is leaked, because
 /// descriptors live as long as the program and there are only a few products.
-fn tunables_of(product: &Product, is_running: bool, registers: bool) -> &'static [Tunable] {
+fn all_tunables(product: &Product, is_running: bool, registers: bool) -> &'static [Tunable] {
     let of_registers: &[Tunable] =
         if registers { &[Operation::KEYS, Operation::READ_PERCENT, Operation::SKEW] } else { &[] };
     let of_clients: &[Tunable] = if product.manners && !registers { &MANNERS } else { &[] };

@@ -12,10 +12,10 @@ use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 /// The timeout for reading back. A node that has just recovered from a fault may refuse for a while.
-const PATIENCE: Duration = Duration::from_secs(25);
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(500);
+const READ_BACK_TIMEOUT: Duration = Duration::from_secs(25);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The time within which a node must return its first command to count as responsive.
-const FIRST_ANSWER: Duration = Duration::from_secs(4);
+const FIRST_ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Reads all of a node's commands on the clients' thread, and blocks until that is done.
 pub(crate) fn read_back(
@@ -26,13 +26,13 @@ pub(crate) fn read_back(
 ) -> Result<AppliedLog, Failure> {
     let (sender, receiver) = channel();
     clients.spawn(async move {
-        let deadline = Instant::now() + patient(PATIENCE);
+        let deadline = Instant::now() + patient(READ_BACK_TIMEOUT);
         let read = loop {
             let reading = tokio::time::timeout_at(deadline.into(), read(&*service, &node, order));
-            let late = Err(Failure::Refused(format!("it took longer than {:?}", patient(PATIENCE))));
+            let late = Err(Failure::Refused(format!("it took longer than {:?}", patient(READ_BACK_TIMEOUT))));
             match reading.await.unwrap_or(late) {
-                Err(Failure::Refused(_)) if Instant::now() + ASK_AGAIN_AFTER < deadline => {
-                    tokio::time::sleep(ASK_AGAIN_AFTER).await;
+                Err(Failure::Refused(_)) if Instant::now() + RETRY_DELAY < deadline => {
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
                 read => break read,
             }
@@ -43,7 +43,7 @@ pub(crate) fn read_back(
 }
 
 /// Returns whether a node responds to a request to read back its commands.
-pub(crate) async fn answers(service: Arc<dyn Service>, node: Node) -> bool {
+pub(crate) async fn is_responsive(service: Arc<dyn Service>, node: Node) -> bool {
     let (handed_over, first) = oneshot::channel();
     let reading = async {
         let mut waits = Some(handed_over);
@@ -57,7 +57,7 @@ pub(crate) async fn answers(service: Arc<dyn Service>, node: Node) -> bool {
         biased;
         Ok(()) = first => true,
         read = reading => read.is_ok(),
-        () = tokio::time::sleep(FIRST_ANSWER) => false,
+        () = tokio::time::sleep(FIRST_ANSWER_TIMEOUT) => false,
     }
 }
 

@@ -11,37 +11,37 @@ use protocol_data_plane::runtime::OwnRuntime;
 use protocol_data_plane::service::Service;
 use serde::{Deserialize, Serialize};
 
-use crate::flushes::{Flushes, check_tracer};
-use crate::folder::check_room;
+use crate::flushes::{FlushCounter, check_tracer};
+use crate::folder::check_free_space;
 use crate::process::Processes;
 use crate::proxy::Proxy;
-use crate::wiring::Door;
+use crate::wiring::PortForward;
 
 /// A product that is installed on this machine.
 #[derive(Clone)]
-pub(crate) struct Installed {
+pub(crate) struct InstalledProduct {
     pub(crate) service: Arc<dyn Service>,
     pub(crate) program: PathBuf,
     /// The product's name and version.
     pub(crate) implementation: &'static str,
 }
 
-impl Installed {
+impl InstalledProduct {
     /// Returns a node's data folder, inside the folder of its host.
-    pub(crate) fn folder_of(&self, host: &Path, id: ReplicaId) -> PathBuf {
+    pub(crate) fn node_folder(&self, host: &Path, id: ReplicaId) -> PathBuf {
         host.join(format!("{}-{id}", self.service.product().name))
     }
 }
 
 /// The configuration that a host receives for its servers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct Setup {
+pub(crate) struct ServersSetup {
     /// The nodes of this host. The host fills in their programs and folders.
     pub(crate) nodes: Vec<Node>,
     /// The peer ports of every node of the cluster, on all hosts.
     pub(crate) listens: Vec<Vec<u16>>,
     /// The forwarding rules of this host's proxy.
-    pub(crate) doors: Vec<Door>,
+    pub(crate) doors: Vec<PortForward>,
     /// The parameters of the proxy's links, or `None` if there is no proxy.
     pub(crate) link: Option<LinkSpec>,
     pub(crate) seed: u64,
@@ -50,7 +50,7 @@ pub(crate) struct Setup {
 
 /// The result of polling the servers of one or more hosts.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Seen {
+pub(crate) struct ServerPoll {
     pub(crate) nodes: Vec<ReplicaId>,
     /// The number of bytes that each node of the cluster sent through the proxies of the polled hosts.
     pub(crate) bytes: Vec<u64>,
@@ -60,9 +60,9 @@ pub(crate) struct Seen {
     pub(crate) ended: Vec<(ReplicaId, String)>,
 }
 
-impl Seen {
+impl ServerPoll {
     /// Merges the result of another host into this one.
-    pub(crate) fn add(&mut self, other: Seen) {
+    pub(crate) fn merge(&mut self, other: ServerPoll) {
         self.nodes.extend(other.nodes);
         self.flushes.extend(other.flushes);
         self.ended.extend(other.ended);
@@ -86,29 +86,29 @@ pub(crate) struct Servers {
     _companions: Option<OwnRuntime>,
     processes: Arc<Processes>,
     /// The flush counter of each node. Empty if flushes are not counted.
-    flushes: Vec<Flushes>,
+    flushes: Vec<FlushCounter>,
 }
 
 impl Servers {
     pub(crate) fn start(
-        installed: &Installed,
+        installed: &InstalledProduct,
         folder: &Path,
-        setup: Setup,
+        setup: ServersSetup,
         processes: Arc<Processes>,
     ) -> io::Result<Self> {
-        let Setup { mut nodes, listens, doors, link, seed, counts_flushes } = setup;
+        let ServersSetup { mut nodes, listens, doors, link, seed, counts_flushes } = setup;
         if counts_flushes {
             check_tracer()?;
         }
-        check_room(folder, installed.service.first_bytes() * nodes.len() as u64)?;
+        check_free_space(folder, installed.service.first_bytes() * nodes.len() as u64)?;
         for node in &mut nodes {
             node.program.clone_from(&installed.program);
-            node.folder = installed.folder_of(folder, node.id);
+            node.folder = installed.node_folder(folder, node.id);
             std::fs::create_dir_all(&node.folder)?;
         }
         let proxy = link.map(|link| Proxy::new(listens.len(), link, seed, processes.clone())).transpose()?;
-        for door in doors {
-            proxy.iter().try_for_each(|proxy| proxy.open(door.clone()))?;
+        for forward in doors {
+            proxy.iter().try_for_each(|proxy| proxy.listen(forward.clone()))?;
         }
         let companions = if proxy.is_none() { Some(OwnRuntime::new("companions")?) } else { None };
         let runtime = proxy.as_ref().map(Proxy::runtime).or(companions.as_ref().map(OwnRuntime::handle));
@@ -116,7 +116,7 @@ impl Servers {
             installed.service.companions(&nodes, runtime)?;
         }
         let counted = if counts_flushes { &nodes[..] } else { &[] };
-        let flushes = counted.iter().map(|node| Flushes::in_log(flushes_of(node))).collect();
+        let flushes = counted.iter().map(|node| FlushCounter::new(flush_log_path(node))).collect();
         let service = installed.service.clone();
         let servers = Servers { service, nodes, listens, proxy, _companions: companions, processes, flushes };
         for node in &servers.nodes {
@@ -128,10 +128,10 @@ impl Servers {
     fn start_processes(&self, node: &Node, commands: Vec<Command>) -> io::Result<()> {
         for (index, mut command) in commands.into_iter().enumerate() {
             if index == 0 && !self.flushes.is_empty() {
-                command = Flushes::counted(&command, &flushes_of(node));
+                command = FlushCounter::wrap_command(&command, &flush_log_path(node));
             }
             let log = if index == 0 {
-                log_of(&node.folder)
+                server_log_path(&node.folder)
             } else {
                 node.folder.join(format!("companion-{index}.log"))
             };
@@ -141,7 +141,7 @@ impl Servers {
     }
 
     /// Restarts the server of a node that has exited.
-    pub(crate) fn start_again(&self, id: ReplicaId) -> io::Result<()> {
+    pub(crate) fn restart(&self, id: ReplicaId) -> io::Result<()> {
         let node = self.nodes.iter().find(|node| node.id == id);
         let node = node.ok_or_else(|| io::Error::other(format!("node {id} does not run on this host")))?;
         let mut commands = self.service.processes(node)?;
@@ -164,7 +164,7 @@ impl Servers {
     }
 
     /// Returns a node's data folder. Fails if the node is not on this host or is already being traced.
-    pub(crate) fn traceable(&self, id: ReplicaId) -> io::Result<&Path> {
+    pub(crate) fn traceable_folder(&self, id: ReplicaId) -> io::Result<&Path> {
         if !self.flushes.is_empty() {
             return Err(io::Error::other(
                 "its flushes are counted, and a process can have only one tracer: set count_flushes_flag to 0",
@@ -176,27 +176,27 @@ impl Servers {
     }
 
     /// Finds a connection from a server of this host to another node that bypasses the proxy.
-    pub(crate) fn bypass(&self) -> Option<(ReplicaId, ReplicaId)> {
-        self.proxy.as_ref()?.bypass(&self.listens)
+    pub(crate) fn find_bypass(&self) -> Option<(ReplicaId, ReplicaId)> {
+        self.proxy.as_ref()?.find_bypass(&self.listens)
     }
 
-    pub(crate) fn look(&self) -> Seen {
+    pub(crate) fn poll(&self) -> ServerPoll {
         let bytes =
             |proxy: &Proxy| ReplicaId::all(self.listens.len()).map(|id| proxy.bytes_from(id)).collect();
-        Seen {
+        ServerPoll {
             nodes: self.nodes.iter().map(|node| node.id).collect(),
             bytes: self.proxy.as_ref().map(bytes).unwrap_or_default(),
-            flushes: self.flushes.iter().map(Flushes::count).collect(),
+            flushes: self.flushes.iter().map(FlushCounter::count).collect(),
             ended: Vec::new(),
         }
     }
 }
 
 /// Returns the path of a node's flush log. It is next to the node's folder, which belongs to the server.
-fn flushes_of(node: &Node) -> PathBuf {
+fn flush_log_path(node: &Node) -> PathBuf {
     node.folder.with_extension("flushes")
 }
 
-pub(crate) fn log_of(folder: &Path) -> PathBuf {
+pub(crate) fn server_log_path(folder: &Path) -> PathBuf {
     folder.join("server.log")
 }

@@ -18,14 +18,14 @@ use protocol_core::locked;
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 /// A mark ends in the seven digits of the child's process id.
-const IDS: u64 = 10_000_000;
+const PID_RANGE: u64 = 10_000_000;
 /// The leading digits of a mark, which are the same for all children of this process.
-static RUN: LazyLock<u64> =
+static MARK_PREFIX: LazyLock<u64> =
     LazyLock::new(|| 10_000_000_000 + RandomState::new().hash_one(0) % 80_000_000_000);
-const MARK: &str = "Max file locks";
+const MARK_LIMIT_NAME: &str = "Max file locks";
 /// The guard's script. It repeats its search until no new process appears, because a process may fork while being
 /// killed.
-const GUARD: &str = r#"read -r _
+const GUARD_SCRIPT: &str = r#"read -r _
 PATH=/usr/bin:/bin:$PATH before=
 for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16; do
     found=$(grep -lsE "^$1 +$2[0-9]{7} " /proc/[0-9]*/limits)
@@ -33,7 +33,7 @@ for _ in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16; do
     before=$found
     for file in $found; do file=${file%/limits}; kill -9 "${file#/proc/}"; done
 done"#;
-const MOST_SEARCHES: usize = 16;
+const MAX_KILL_ROUNDS: usize = 16;
 
 /// Makes a command's process and its descendants end with this process. The command's own process also ends with the
 /// thread that starts it. Signals from the terminal, such as Ctrl-C, do not reach these processes.
@@ -46,14 +46,14 @@ pub fn die_with_parent(command: &mut Command) {
     #[cfg(target_os = "linux")]
     {
         start_guard();
-        let run = *RUN;
+        let run = *MARK_PREFIX;
         // SAFETY: only async-signal-safe operations are allowed between fork and exec, and these are system calls that
         // allocate nothing.
         unsafe {
             command.pre_exec(move || {
                 // This fails on systems that do not restrict tracing.
                 rustix::process::set_ptracer(rustix::process::PTracer::Any).ok();
-                set_mark(Some(run * IDS + u64::from(std::process::id())));
+                set_mark(Some(run * PID_RANGE + u64::from(std::process::id())));
                 Ok(rustix::process::set_parent_process_death_signal(Some(Signal::KILL))?)
             });
         }
@@ -76,7 +76,7 @@ fn start_guard() {
         return;
     }
     let mut guard = Command::new("/bin/sh");
-    guard.args(["-c", GUARD, "consensus-bench-guard", MARK, &RUN.to_string()]).current_dir("/");
+    guard.args(["-c", GUARD_SCRIPT, "consensus-bench-guard", MARK_LIMIT_NAME, &MARK_PREFIX.to_string()]).current_dir("/");
     guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
     // SAFETY: this is one system call that allocates nothing.
     // The mark is cleared because this process may be the child of another run, whose end must not kill the guard
@@ -93,19 +93,19 @@ fn start_guard() {
 
 /// Returns a child and all its living descendants, or only the child if the system does not list them.
 pub(crate) fn family_of(child: u32) -> Vec<u32> {
-    let members = Vec::from_iter(members_of(child).map(|(process, _)| process));
+    let members = Vec::from_iter(family_members(child).map(|(process, _)| process));
     if members.is_empty() { vec![child] } else { members }
 }
 
 /// Returns a child and its living descendants, each with a flag for whether it is in the child's process group.
-fn members_of(child: u32) -> impl Iterator<Item = (u32, bool)> {
-    let mark = (*RUN * IDS + u64::from(child)).to_string();
+fn family_members(child: u32) -> impl Iterator<Item = (u32, bool)> {
+    let mark = (*MARK_PREFIX * PID_RANGE + u64::from(child)).to_string();
     let member = move |process: u32| {
         // Kernel threads are in no process group.
-        let group = group_of_living(process).filter(|&group| group != 0)?;
+        let group = live_process_group(process).filter(|&group| group != 0)?;
         let is_marked = || {
             let limits = std::fs::read_to_string(format!("/proc/{process}/limits")).ok()?;
-            Some(limits.split_once(MARK)?.1.split_ascii_whitespace().next()? == mark)
+            Some(limits.split_once(MARK_LIMIT_NAME)?.1.split_ascii_whitespace().next()? == mark)
         };
         (group == child || is_marked()?).then_some((process, group == child))
     };
@@ -115,10 +115,10 @@ fn members_of(child: u32) -> impl Iterator<Item = (u32, bool)> {
 
 /// Returns whether a process exists and has not exited. Returns `false` if the system does not report this.
 pub(crate) fn is_alive(process: u32) -> bool {
-    group_of_living(process).is_some()
+    live_process_group(process).is_some()
 }
 
-fn group_of_living(process: u32) -> Option<u32> {
+fn live_process_group(process: u32) -> Option<u32> {
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
     let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace();
     let (state, group) = (fields.next()?, fields.nth(1)?.parse().ok()?);
@@ -132,13 +132,13 @@ pub(crate) fn signal_family(child: u32, signal: Signal) -> usize {
         kill_process_group(group, signal).ok();
     }
     let others =
-        members_of(child).filter(|(_, is_in_group)| !is_in_group).filter_map(|(process, _)| id(process));
+        family_members(child).filter(|(_, is_in_group)| !is_in_group).filter_map(|(process, _)| id(process));
     others.filter(|process| kill_process(*process, signal).is_ok()).count()
 }
 
 /// Kills a child and its descendants, and waits for the child.
 pub fn end_group(child: &mut Child) {
-    for _ in 0..MOST_SEARCHES {
+    for _ in 0..MAX_KILL_ROUNDS {
         if signal_family(child.id(), Signal::KILL) == 0 {
             break;
         }

@@ -10,7 +10,7 @@ use protocol_core::StorageSpec;
 use serde::{Deserialize, Serialize};
 
 use crate::host_probe::HostSurvey;
-use crate::hosts::{Agent, Answer, Crew, Fleet, HostSpec, LinkMeasured, Order, misunderstood};
+use crate::hosts::{Agent, HostAnswer, NodeKind, Fleet, HostSpec, LinkMeasurement, HostOrder, unexpected_answer};
 
 /// The measurements of all hosts, and of the link from each host to the next. A single host has no links.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -30,20 +30,20 @@ pub fn survey(
     lasts: Duration,
 ) -> io::Result<Survey> {
     // A survey starts no nodes.
-    let crew = Crew::Replicas(Arc::new(|_| Err(io::Error::other("nothing runs during a survey"))));
-    let reached = Fleet::reach(hosts, hosts.len(), 1, &StorageSpec::Memory, &crew, agent)?;
-    let order = || Order::Survey { folder: folder.map(PathBuf::from), lasts };
-    let surveyed: Vec<io::Result<Answer>> = std::thread::scope(|scope| {
+    let node_kind = NodeKind::Replicas(Arc::new(|_| Err(io::Error::other("nothing runs during a survey"))));
+    let reached = Fleet::connect(hosts, hosts.len(), 1, &StorageSpec::Memory, &node_kind, agent)?;
+    let order = || HostOrder::Survey { folder: folder.map(PathBuf::from), lasts };
+    let surveyed: Vec<io::Result<HostAnswer>> = std::thread::scope(|scope| {
         let all: Vec<_> =
-            reached.fleet.all().map(|(_, host)| scope.spawn(move || host.tell(order()))).collect();
+            reached.fleet.all().map(|(_, host)| scope.spawn(move || host.request(order()))).collect();
         let gone = |_| Err(io::Error::other("a thread panicked"));
         all.into_iter().map(|one| one.join().unwrap_or_else(gone)).collect()
     });
     let mut all = Survey::default();
     for (spec, answer) in hosts.iter().zip(surveyed) {
         match answer? {
-            Answer::Survey(survey) => all.hosts.push((spec.name.clone(), survey)),
-            other => return Err(misunderstood(&other)),
+            HostAnswer::Survey(survey) => all.hosts.push((spec.name.clone(), survey)),
+            other => return Err(unexpected_answer(&other)),
         }
     }
     let addresses: Vec<SocketAddr> = hosts
@@ -51,10 +51,10 @@ pub fn survey(
         .zip(&reached.ports)
         .map(|(spec, ports)| SocketAddr::new(spec.address, ports[0]))
         .collect();
-    let links = reached.fleet.links(&addresses)?;
+    let links = reached.fleet.measure_links(&addresses)?;
     all.links = links
         .into_iter()
-        .map(|LinkMeasured { round_trip_ns, bytes_per_s }| (round_trip_ns, bytes_per_s))
+        .map(|LinkMeasurement { round_trip_ns, bytes_per_s }| (round_trip_ns, bytes_per_s))
         .collect();
     Ok(all)
 }

@@ -9,16 +9,16 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-const FLUSHES: [&str; 4] = ["fsync", "fdatasync", "syncfs", "sync"];
-const WRITES: [&str; 5] = ["write", "pwrite64", "writev", "pwritev", "pwritev2"];
+const DURABLE_FLUSH_CALLS: [&str; 4] = ["fsync", "fdatasync", "syncfs", "sync"];
+const WRITE_CALLS: [&str; 5] = ["write", "pwrite64", "writev", "pwritev", "pwritev2"];
 /// The calls after which the kernel writes and flushes asynchronously, so that no tracer can hold the flush.
-const ASYNCHRONOUS: [(&str, &str); 2] = [("io_uring_enter", "io_uring"), ("io_submit", "asynchronous I/O")];
+const ASYNC_CALLS: [(&str, &str); 2] = [("io_uring_enter", "io_uring"), ("io_submit", "asynchronous I/O")];
 /// The bit that `O_SYNC` and `O_DSYNC` share, on all processors that Rust's Linux targets usually have.
 const O_DSYNC: u32 = 0o10000;
 
 /// The durable writes that one node made while it was traced.
 #[derive(Debug, Default)]
-pub(crate) struct Ways {
+pub(crate) struct DurableWrites {
     /// The number of flushes and synchronous writes.
     pub(crate) count: u64,
     /// The calls that flushed, or that wrote with a per-call sync flag.
@@ -29,7 +29,7 @@ pub(crate) struct Ways {
 }
 
 /// Returns the descriptors and paths of the files that these processes have open for synchronous writes.
-pub(crate) fn open_files(processes: &[u32]) -> BTreeSet<String> {
+pub(crate) fn open_sync_files(processes: &[u32]) -> BTreeSet<String> {
     let of_process = |process: &u32| {
         let descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
         let process = *process;
@@ -45,38 +45,38 @@ pub(crate) fn open_files(processes: &[u32]) -> BTreeSet<String> {
             };
             let is_synchronous = path.is_file() && (flags & O_DSYNC != 0 || is_mounted_so());
             let target = fs::read_link(&path).ok().filter(|_| is_synchronous)?;
-            Some(format!("{number}<{}>", escaped(target.as_os_str().as_encoded_bytes())))
+            Some(format!("{number}<{}>", hex_escape(target.as_os_str().as_encoded_bytes())))
         })
     };
     processes.iter().flat_map(of_process).collect()
 }
 
 /// Escapes every byte of a path in hexadecimal, as the tracer does with `-xx`, so that no name is mistaken for syntax.
-fn escaped(path: &[u8]) -> String {
+fn hex_escape(path: &[u8]) -> String {
     path.iter().map(|byte| format!("\\x{byte:02x}")).collect()
 }
 
-fn unescaped(path: &str) -> String {
+fn hex_unescape(path: &str) -> String {
     let bytes = Vec::from_iter(path.split("\\x").filter_map(|byte| u8::from_str_radix(byte, 16).ok()));
     String::from_utf8_lossy(&bytes).into()
 }
 
-impl Ways {
+impl DurableWrites {
     /// Returns the tracer options for a log with one line per successful call, including the paths of descriptors.
-    pub(crate) fn watching() -> Vec<String> {
+    pub(crate) fn trace_options() -> Vec<String> {
         let others = ["msync", "open", "openat", "openat2", "dup", "dup2", "dup3", "fcntl"]
             .into_iter()
-            .chain(ASYNCHRONOUS.map(|(call, _)| call));
+            .chain(ASYNC_CALLS.map(|(call, _)| call));
         // The `?` lets the tracer ignore calls that an architecture lacks.
         let calls =
-            Vec::from_iter(FLUSHES.into_iter().chain(WRITES).chain(others).map(|call| format!("?{call}")));
+            Vec::from_iter(DURABLE_FLUSH_CALLS.into_iter().chain(WRITE_CALLS).chain(others).map(|call| format!("?{call}")));
         ["-z", "-y", "-xx", "-s0", &format!("--trace={}", calls.join(","))].map(String::from).into()
     }
 
-    /// Parses a log written with the `watching` options. `open` lists the synchronous files that were open at its
+    /// Parses a log written with the `trace_options` options. `open` lists the synchronous files that were open at its
     /// start.
-    pub(crate) fn in_log(log: &str, mut open: BTreeSet<String>) -> Ways {
-        let mut ways = Ways::default();
+    pub(crate) fn from_log(log: &str, mut open: BTreeSet<String>) -> DurableWrites {
+        let mut traced = DurableWrites::default();
         for line in log.lines() {
             let Some((call, rest)) = line.split_once('(') else { continue };
             let call = call.rsplit(' ').next().unwrap_or_default();
@@ -87,12 +87,12 @@ impl Ways {
                 _ => None,
             };
             let descriptor = rest.split(',').next().unwrap_or_default();
-            if let Some(call) = FLUSHES.into_iter().find(|flush| *flush == call).or(by_flag) {
-                ways.count += 1;
-                ways.calls.insert(call);
-            } else if WRITES.contains(&call) && open.contains(descriptor) {
-                ways.count += 1;
-                ways.files.extend(path_of(descriptor).map(String::from));
+            if let Some(call) = DURABLE_FLUSH_CALLS.into_iter().find(|flush| *flush == call).or(by_flag) {
+                traced.count += 1;
+                traced.calls.insert(call);
+            } else if WRITE_CALLS.contains(&call) && open.contains(descriptor) {
+                traced.count += 1;
+                traced.files.extend(path_of(descriptor).map(String::from));
             } else if let Some((_, opened)) = rest.rsplit_once(" = ").filter(|_| call.starts_with("open")) {
                 match has(&["O_SYNC", "O_DSYNC"]) {
                     true => open.insert(opened.into()),
@@ -105,23 +105,23 @@ impl Ways {
                     true => open.insert(copy.into()),
                     false => open.remove(copy),
                 };
-            } else if let Some(name) = BTreeMap::from(ASYNCHRONOUS).get(call) {
-                ways.asynchronous = Some(name);
+            } else if let Some(name) = BTreeMap::from(ASYNC_CALLS).get(call) {
+                traced.asynchronous = Some(name);
             }
         }
-        ways
+        traced
     }
 
     /// Returns the sets of tracer options that delay the observed calls by `time`. Flushes and synchronous writes need
     /// separate sets, because a tracer that filters by path cannot also hold calls on other files.
-    pub(crate) fn holds(&self, time: Duration) -> Vec<Vec<String>> {
+    pub(crate) fn hold_options(&self, time: Duration) -> Vec<Vec<String>> {
         let of = |calls: Vec<&str>| {
             let calls = calls.join(",");
             vec![format!("--trace={calls}"), format!("--inject={calls}:delay_enter={}us", time.as_micros())]
         };
-        let flushes = of(Vec::from_iter(self.calls.iter().copied().chain(FLUSHES)));
-        let mut writes = of(WRITES.into());
-        writes.extend(self.files.iter().map(|path| format!("--trace-path={}", unescaped(path))));
+        let flushes = of(Vec::from_iter(self.calls.iter().copied().chain(DURABLE_FLUSH_CALLS)));
+        let mut writes = of(WRITE_CALLS.into());
+        writes.extend(self.files.iter().map(|path| format!("--trace-path={}", hex_unescape(path))));
         match (self.calls.is_empty(), self.files.is_empty()) {
             (_, true) => vec![flushes],
             (true, false) => vec![writes],
@@ -141,9 +141,9 @@ impl Ways {
 
     /// Lists all files in the folders of the synchronous files. A new file may be the next log segment, which is not
     /// held.
-    pub(crate) fn neighbours(&self) -> BTreeSet<PathBuf> {
+    pub(crate) fn sibling_files(&self) -> BTreeSet<PathBuf> {
         let folders = BTreeSet::from_iter(
-            self.files.iter().filter_map(|path| Some(PathBuf::from(unescaped(path)).parent()?.to_owned())),
+            self.files.iter().filter_map(|path| Some(PathBuf::from(hex_unescape(path)).parent()?.to_owned())),
         );
         folders.iter().flat_map(fs::read_dir).flatten().flatten().map(|entry| entry.path()).collect()
     }
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn only_durable_writes_are_counted() {
-        let (log, other) = (escaped("/é (1)/log".as_bytes()), escaped(b"/other"));
+        let (log, other) = (hex_escape("/é (1)/log".as_bytes()), hex_escape(b"/other"));
         let lines = [
             format!("7 write(3<{log}>, \"\"..., 9) = 9"),
             format!("7 dup(3<{log}>) = 9<{log}>\n7 write(9<{log}>, \"\"..., 9) = 9"),
@@ -172,12 +172,12 @@ mod tests {
             format!("7 pwritev2(4<{other}>, [...], 1, 0, RWF_DSYNC) = 9"),
             "7 msync(0x7f00, 4096, MS_ASYNC) = 0\n7 msync(0x7f00, 4096, MS_SYNC) = 0\n7 +++ exited with 0 +++".into(),
         ];
-        let ways = Ways::in_log(&lines.join("\n"), [format!("3<{log}>")].into());
-        assert_eq!((ways.count, ways.asynchronous()), (5, None));
-        let holds = ways.holds(Duration::from_millis(2));
+        let traced = DurableWrites::from_log(&lines.join("\n"), [format!("3<{log}>")].into());
+        assert_eq!((traced.count, traced.asynchronous()), (5, None));
+        let holds = traced.hold_options(Duration::from_millis(2));
         assert_eq!(holds[0][1], "--inject=msync,pwritev2,fsync,fdatasync,syncfs,sync:delay_enter=2000us");
         assert_eq!(holds[1][2..], ["--trace-path=/other", "--trace-path=/é (1)/log"]);
-        let ring = Ways::in_log("7 io_uring_enter(5, 1, 0, 0, NULL, 8) = 1", BTreeSet::new());
+        let ring = DurableWrites::from_log("7 io_uring_enter(5, 1, 0, 0, NULL, 8) = 1", BTreeSet::new());
         assert_eq!(ring.asynchronous(), Some("io_uring"));
     }
 }

@@ -16,30 +16,30 @@ use protocol_core::{DiskFault, DiskSeen, ReplicaId, locked};
 use protocol_data_plane::error_messages::last_words;
 use rustix::process::Signal;
 
-use crate::flushes::{CALLS, TRACER, calls_in, check_tracer};
-use crate::process::{Name, Processes};
+use crate::flushes::{FLUSH_CALLS, TRACER, count_calls, check_tracer};
+use crate::process::{ProcessKey, Processes};
 use crate::supervisor::{family_of, is_alive};
 
 /// The timeout for the tracer to attach to all threads of a server.
-const SLOWEST_ATTACH: Duration = Duration::from_secs(10);
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for the tracer to detach. A tracer whose server has exited may wait forever.
-const SLOWEST_END: Duration = Duration::from_secs(3);
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(1);
+const DETACH_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// A delay that is longer than any fault. The tracer is ended before it elapses.
-const FOR_EVER: &str = "86400s";
+const STALL_DELAY: &str = "86400s";
 /// The marker that the tracer appends to a call whose failure it injected.
-const FAILED: &[u8] = b"(INJECTED)";
+const INJECTED_MARKER: &[u8] = b"(INJECTED)";
 
 /// The disks of one host's servers.
 #[derive(Default)]
 pub(crate) struct TracedDisks {
     tracers: Option<Arc<Processes>>,
     /// The latest fault of each disk.
-    faults: BTreeMap<ReplicaId, Traced>,
+    faults: BTreeMap<ReplicaId, InjectedFault>,
 }
 
 /// An injected fault.
-struct Traced {
+struct InjectedFault {
     log: PathBuf,
     /// Whether the tracer makes calls fail.
     fails: bool,
@@ -50,19 +50,19 @@ struct Traced {
 impl TracedDisks {
     /// Replaces a disk's current fault with `fault`, and returns once the tracer has attached to every thread of the
     /// server. `process` is the server's process id. The tracer's logs are written next to `folder`.
-    pub(crate) fn give(
+    pub(crate) fn inject(
         &mut self,
         (id, fault): (ReplicaId, DiskFault),
         process: u32,
         folder: &Path,
     ) -> io::Result<()> {
-        self.let_go(id)?;
+        self.detach(id)?;
         if let Some(why) = out_of_reach(fault) {
             return Err(io::Error::other(why));
         }
-        let Some(inject) = injected(fault) else { return Ok(()) };
-        let mut options = vec![format!("--trace={CALLS}")];
-        options.extend((!inject.is_empty()).then(|| format!("--inject={CALLS}:{inject}")));
+        let Some(inject) = injection_option(fault) else { return Ok(()) };
+        let mut options = vec![format!("--trace={FLUSH_CALLS}")];
+        options.extend((!inject.is_empty()).then(|| format!("--inject={FLUSH_CALLS}:{inject}")));
         let log = folder.with_extension("disk");
         self.attach(id, &family_of(process), &options, &log)?;
         let (Some(tracers), Some(traced)) = (&self.tracers, self.faults.get_mut(&id)) else { return Ok(()) };
@@ -96,23 +96,23 @@ impl TracedDisks {
             Some(tracers) => tracers.clone(),
             None => self.tracers.insert(Arc::new(Processes::new()?)).clone(),
         };
-        tracers.start(name(id), command, Stdio::null(), &errors)?;
-        self.faults.insert(id, Traced { log: log.into(), fails: false, watch: None });
-        wait_for_attachment(&tracers, id, (&errors, processes.len())).inspect_err(|_| drop(self.let_go(id)))
+        tracers.start(tracer_key(id), command, Stdio::null(), &errors)?;
+        self.faults.insert(id, InjectedFault { log: log.into(), fails: false, watch: None });
+        wait_for_attachment(&tracers, id, (&errors, processes.len())).inspect_err(|_| drop(self.detach(id)))
     }
 
     /// Returns the effects of a disk's latest fault so far. The counts are final once the fault has ended.
-    pub(crate) fn seen(&self, id: ReplicaId) -> DiskSeen {
+    pub(crate) fn effects(&self, id: ReplicaId) -> DiskSeen {
         let text = self.faults.get(&id).and_then(|fault| fs::read(&fault.log).ok()).unwrap_or_default();
-        let failed = text.split(|&byte| byte == b'\n').filter(|line| has(line, FAILED)).count() as u64;
-        DiskSeen { held: calls_in(&text).saturating_sub(failed), failed }
+        let failed = text.split(|&byte| byte == b'\n').filter(|line| contains_bytes(line, INJECTED_MARKER)).count() as u64;
+        DiskSeen { held: count_calls(&text).saturating_sub(failed), failed }
     }
 
     /// Detaches the tracer, so that held calls continue. Fails if the server may have seen a fault other than the
     /// injected one.
-    pub(crate) fn let_go(&mut self, id: ReplicaId) -> io::Result<()> {
+    pub(crate) fn detach(&mut self, id: ReplicaId) -> io::Result<()> {
         let (Some(tracers), Some(fault)) = (&self.tracers, self.faults.get_mut(&id)) else { return Ok(()) };
-        let ended = end(tracers, id, fault.fails.then_some(&fault.log));
+        let ended = end_tracer(tracers, id, fault.fails.then_some(&fault.log));
         // Join the watching thread, so that it does not mistake the next tracer for its own.
         let watched = fault.watch.take().and_then(|watch| watch.join().ok());
         ended.and(watched.unwrap_or(Ok(())))
@@ -122,24 +122,24 @@ impl TracedDisks {
 impl Drop for TracedDisks {
     fn drop(&mut self) {
         let hit: Vec<ReplicaId> = self.faults.keys().copied().collect();
-        hit.into_iter().for_each(|id| drop(self.let_go(id)));
+        hit.into_iter().for_each(|id| drop(self.detach(id)));
     }
 }
 
 /// Ends a node's tracer. `failing` is the tracer's log, which is needed if the tracer makes calls fail.
-fn end(tracers: &Processes, id: ReplicaId, failing: Option<&Path>) -> io::Result<()> {
+fn end_tracer(tracers: &Processes, id: ReplicaId, failing: Option<&Path>) -> io::Result<()> {
     // One thread must not continue a tracer that another has stopped in order to end it.
     static ENDING: Mutex<()> = Mutex::new(());
     let _ending = failing.map(|_| locked(&ENDING));
-    let stopped = failing.map(|log| between_calls::stop(tracers, id, log, Instant::now() + SLOWEST_END));
+    let stopped = failing.map(|log| between_calls::stop(tracers, id, log, Instant::now() + DETACH_TIMEOUT));
     if stopped != Some(true) {
-        let deadline = Instant::now() + SLOWEST_END;
-        tracers.signal(name(id), Signal::TERM).ok();
-        while runs(tracers, id) && Instant::now() < deadline {
-            std::thread::sleep(LOOK_AGAIN_AFTER);
+        let deadline = Instant::now() + DETACH_TIMEOUT;
+        tracers.signal(tracer_key(id), Signal::TERM).ok();
+        while is_tracer_running(tracers, id) && Instant::now() < deadline {
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
-    tracers.signal(name(id), Signal::KILL).ok();
+    tracers.signal(tracer_key(id), Signal::KILL).ok();
     if stopped == Some(false) {
         let why =
             "was terminated during a flush, which may have failed with ENOSYS instead of EIO; run it again";
@@ -148,15 +148,15 @@ fn end(tracers: &Processes, id: ReplicaId, failing: Option<&Path>) -> io::Result
     Ok(())
 }
 
-fn runs(tracers: &Processes, id: ReplicaId) -> bool {
-    !tracers.of_node(id.index()).is_empty() && tracers.ended(name(id)).is_none()
+fn is_tracer_running(tracers: &Processes, id: ReplicaId) -> bool {
+    !tracers.pids_of_node(id.index()).is_empty() && tracers.exit_status(tracer_key(id)).is_none()
 }
 
-fn name(id: ReplicaId) -> Name {
+fn tracer_key(id: ReplicaId) -> ProcessKey {
     (id.index(), 0)
 }
 
-fn has(line: &[u8], what: &[u8]) -> bool {
+fn contains_bytes(line: &[u8], what: &[u8]) -> bool {
     line.windows(what.len()).any(|part| part == what)
 }
 
@@ -175,11 +175,11 @@ pub fn out_of_reach(fault: DiskFault) -> Option<&'static str> {
 
 /// Returns the tracer's injection for every flush, or `None` if the disk should work normally. The string is empty for
 /// a delay of zero, where flushes are only logged.
-fn injected(fault: DiskFault) -> Option<String> {
+fn injection_option(fault: DiskFault) -> Option<String> {
     match fault {
         DiskFault::Slow(Duration::ZERO) => Some(String::new()),
         DiskFault::Slow(by) => Some(format!("delay_enter={}us", by.as_micros())),
-        DiskFault::Stall => Some(format!("delay_enter={FOR_EVER}")),
+        DiskFault::Stall => Some(format!("delay_enter={STALL_DELAY}")),
         DiskFault::Fail | DiskFault::FailOnce => Some("error=EIO".into()),
         _ => None,
     }
@@ -190,18 +190,18 @@ fn wait_for_attachment(
     id: ReplicaId,
     (errors, processes): (&Path, usize),
 ) -> io::Result<()> {
-    let deadline = Instant::now() + SLOWEST_ATTACH;
+    let deadline = Instant::now() + ATTACH_TIMEOUT;
     loop {
         let said = fs::read_to_string(errors)?;
         let count = |what: &str| said.lines().filter(|line| line.contains(what)).count();
         // A helper of the server may have ended since it was listed.
-        let is_refused = said.lines().any(is_refusal);
+        let is_refused = said.lines().any(is_permission_error);
         if !is_refused && count(" attached") > 0 && count(" attached") + count("attach: ") >= processes {
             return Ok(());
         }
         let failed =
             |why: &str| Err(io::Error::other(format!("its fsync calls can't be intercepted: {why}")));
-        if is_refused || tracers.ended(name(id)).is_some() {
+        if is_refused || tracers.exit_status(tracer_key(id)).is_some() {
             let why = last_words(errors);
             let remedy = if is_refused {
                 "; tracing needs root, `CAP_SYS_PTRACE` in a container, or `sysctl kernel.yama.ptrace_scope=0`"
@@ -211,15 +211,15 @@ fn wait_for_attachment(
             return failed(&format!("{why}{remedy}"));
         }
         if Instant::now() >= deadline {
-            return failed(&format!("{TRACER} did not attach within {SLOWEST_ATTACH:?}"));
+            return failed(&format!("{TRACER} did not attach within {ATTACH_TIMEOUT:?}"));
         }
-        std::thread::sleep(LOOK_AGAIN_AFTER);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
 /// Returns whether a line from the tracer reports missing permission to trace. The system gives the same error for a
 /// zombie process, which does not count.
-fn is_refusal(line: &str) -> bool {
+fn is_permission_error(line: &str) -> bool {
     let process = || line.split_once(", ")?.1.split_once(')')?.0.parse().ok();
     line.contains("attach: ") && line.contains("not permitted") && process().is_none_or(is_alive)
 }
@@ -228,13 +228,13 @@ fn is_refusal(line: &str) -> bool {
 /// call in every thread.
 fn end_after_a_failure(tracers: &Weak<Processes>, id: ReplicaId, log: &Path) -> io::Result<()> {
     while let Some(tracers) = tracers.upgrade()
-        && runs(&tracers, id)
+        && is_tracer_running(&tracers, id)
     {
-        if fs::read(log).is_ok_and(|text| has(&text, FAILED)) {
-            return end(&tracers, id, Some(log));
+        if fs::read(log).is_ok_and(|text| contains_bytes(&text, INJECTED_MARKER)) {
+            return end_tracer(&tracers, id, Some(log));
         }
         drop(tracers);
-        std::thread::sleep(LOOK_AGAIN_AFTER);
+        std::thread::sleep(POLL_INTERVAL);
     }
     Ok(())
 }
@@ -260,10 +260,10 @@ mod tests {
     impl Writer {
         /// Starts a writer. Prints a note and returns `None` if the tracer is not installed.
         fn start() -> Option<Writer> {
-            Writer::of(WRITER)
+            Writer::with_script(WRITER)
         }
 
-        fn of(script: &str) -> Option<Writer> {
+        fn with_script(script: &str) -> Option<Writer> {
             if let Err(missing) = check_tracer() {
                 eprintln!("not tested: {missing}");
                 return None;
@@ -277,9 +277,9 @@ mod tests {
             Some(writer)
         }
 
-        fn give(&mut self, fault: DiskFault) -> io::Result<()> {
-            let process = self.processes.of_node(0)[0];
-            self.disks.give((ReplicaId(0), fault), process, &self.folder.path().join("server"))
+        fn inject(&mut self, fault: DiskFault) -> io::Result<()> {
+            let process = self.processes.pids_of_node(0)[0];
+            self.disks.inject((ReplicaId(0), fault), process, &self.folder.path().join("server"))
         }
 
         fn count(&self, file: &str) -> usize {
@@ -289,7 +289,7 @@ mod tests {
         fn wait_for(&self, file: &str, more: usize) {
             let before = self.count(file);
             while self.count(file) < before + more {
-                std::thread::sleep(LOOK_AGAIN_AFTER);
+                std::thread::sleep(POLL_INTERVAL);
             }
         }
     }
@@ -297,38 +297,38 @@ mod tests {
     #[test]
     fn flushes_stall_until_the_disk_heals() {
         let Some(mut writer) = Writer::start() else { return };
-        writer.give(DiskFault::Stall).unwrap();
+        writer.inject(DiskFault::Stall).unwrap();
         let before = writer.count("done");
         std::thread::sleep(Duration::from_millis(300));
         assert!(writer.count("done") <= before + 1, "one may have been over when it was held");
-        writer.give(DiskFault::Heal).unwrap();
+        writer.inject(DiskFault::Heal).unwrap();
         writer.wait_for("done", 5);
-        assert!(writer.disks.seen(ReplicaId(0)).held >= 1);
-        assert_eq!((writer.disks.seen(ReplicaId(0)).failed, writer.count("failed")), (0, 0));
+        assert!(writer.disks.effects(ReplicaId(0)).held >= 1);
+        assert_eq!((writer.disks.effects(ReplicaId(0)).failed, writer.count("failed")), (0, 0));
     }
 
     #[test]
     fn flushes_fail_until_the_disk_heals() {
         let Some(mut writer) = Writer::start() else { return };
-        writer.give(DiskFault::Fail).unwrap();
+        writer.inject(DiskFault::Fail).unwrap();
         writer.wait_for("failed", 3);
         let why = fs::read_to_string(writer.folder.path().join("why")).unwrap();
         assert!(why.is_empty() || why.contains("Input/output error"), "{why}");
-        writer.give(DiskFault::Heal).unwrap();
+        writer.inject(DiskFault::Heal).unwrap();
         writer.wait_for("done", 5);
-        assert!(writer.disks.seen(ReplicaId(0)).failed >= 3);
+        assert!(writer.disks.effects(ReplicaId(0)).failed >= 3);
     }
 
     #[test]
     fn ending_a_fault_does_not_cause_enosys() {
-        let Some(mut writer) = Writer::of(EAGER_WRITER) else { return };
+        let Some(mut writer) = Writer::with_script(EAGER_WRITER) else { return };
         let (why, mut clean_ends) = (writer.folder.path().join("why"), 0);
         for fault in [DiskFault::Fail, DiskFault::FailOnce, DiskFault::Stall].into_iter().cycle().take(90) {
-            writer.give(fault).unwrap();
-            while writer.disks.seen(ReplicaId(0)) == DiskSeen::default() {
-                std::thread::sleep(LOOK_AGAIN_AFTER);
+            writer.inject(fault).unwrap();
+            while writer.disks.effects(ReplicaId(0)) == DiskSeen::default() {
+                std::thread::sleep(POLL_INTERVAL);
             }
-            let ended = writer.give(DiskFault::Heal);
+            let ended = writer.inject(DiskFault::Heal);
             writer.wait_for("done", 1);
             let said = fs::read_to_string(&why).unwrap();
             assert!(ended.is_err() || !said.contains("not implemented"), "{fault:?} gave ENOSYS");
@@ -343,9 +343,9 @@ mod tests {
         let Some(mut writer) = Writer::start() else { return };
         let mut helper = Command::new("true").spawn().unwrap();
         while is_alive(helper.id()) {
-            std::thread::sleep(LOOK_AGAIN_AFTER);
+            std::thread::sleep(POLL_INTERVAL);
         }
-        let processes = [helper.id(), writer.processes.of_node(0)[0]];
+        let processes = [helper.id(), writer.processes.pids_of_node(0)[0]];
         let attached =
             writer.disks.attach(ReplicaId(0), &processes, &[], &writer.folder.path().join("calls"));
         helper.wait().unwrap();
@@ -357,17 +357,17 @@ mod tests {
     fn permission_error_is_a_refusal_only_for_live_processes() {
         let line =
             |whom: &str| format!("strace: attach: ptrace(PTRACE_SEIZE, {whom}): Operation not permitted");
-        assert!(is_refusal(&line(&std::process::id().to_string())) && is_refusal(&line("...")));
-        assert!(!is_refusal(&line("1073741823")) && !is_refusal("strace: Process 1 attached"));
+        assert!(is_permission_error(&line(&std::process::id().to_string())) && is_permission_error(&line("...")));
+        assert!(!is_permission_error(&line("1073741823")) && !is_permission_error("strace: Process 1 attached"));
     }
 
     #[test]
     fn a_tracer_without_a_fault_only_counts() {
         let Some(mut writer) = Writer::start() else { return };
-        writer.give(DiskFault::Slow(Duration::ZERO)).unwrap();
+        writer.inject(DiskFault::Slow(Duration::ZERO)).unwrap();
         writer.wait_for("done", 5);
-        writer.give(DiskFault::Heal).unwrap();
-        let seen = writer.disks.seen(ReplicaId(0));
+        writer.inject(DiskFault::Heal).unwrap();
+        let seen = writer.disks.effects(ReplicaId(0));
         // The count omits processes that began before the tracer attached, or that exited after being listed.
         assert!(seen.held >= 3 && seen.failed == 0, "{seen:?}");
     }
@@ -376,11 +376,11 @@ mod tests {
     fn impossible_faults_fail_and_leave_no_tracer_attached() {
         let Some(mut writer) = Writer::start() else { return };
         assert!(
-            writer.give(DiskFault::Full).unwrap_err().to_string().contains("fsync calls can be intercepted")
+            writer.inject(DiskFault::Full).unwrap_err().to_string().contains("fsync calls can be intercepted")
         );
-        assert!(writer.give(DiskFault::PowerFailure).is_err());
+        assert!(writer.inject(DiskFault::PowerFailure).is_err());
         // This process id stands for a process that exited before the tracer attached.
-        let gone = writer.disks.give((ReplicaId(0), DiskFault::Stall), 0x3FFF_FFFF, writer.folder.path());
+        let gone = writer.disks.inject((ReplicaId(0), DiskFault::Stall), 0x3FFF_FFFF, writer.folder.path());
         assert!(gone.unwrap_err().to_string().contains("its fsync calls can't be intercepted"));
         writer.wait_for("done", 5);
     }

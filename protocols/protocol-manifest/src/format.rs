@@ -7,12 +7,12 @@ use protocol_live::Worth;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-const FORMAT: u32 = 1;
-const LONGEST_NAME: usize = 40;
-const MOST_TUNABLES: usize = 64;
-const LARGEST_CLUSTER: usize = 1_000;
+const FORMAT_VERSION: u32 = 1;
+const MAX_NAME_BYTES: usize = 40;
+const MAX_TUNABLES: usize = 64;
+const MAX_CLUSTER_SIZE: usize = 1_000;
 /// A range whose ends differ by at least this factor is searched on a logarithmic scale.
-const WIDE_RANGE: f64 = 16.0;
+const MIN_LOGARITHMIC_RATIO: f64 = 16.0;
 
 /// A replica program or a server.
 #[derive(Clone, Debug, Deserialize, JsonSchema)]
@@ -174,9 +174,9 @@ impl Manifest {
     }
 
     pub(crate) fn check_keys(&self) -> Result<(), Slip> {
-        if self.format != FORMAT {
+        if self.format != FORMAT_VERSION {
             let why =
-                format!("it has format {}, but this program reads format {FORMAT}: update it", self.format);
+                format!("it has format {}, but this program reads format {FORMAT_VERSION}: update it", self.format);
             return Err(Slip::at("format", why));
         }
         check_name("name", &self.name, '-').map_err(|why| Slip::at("name", why))?;
@@ -197,16 +197,16 @@ impl Manifest {
         check_line("library", self.library.as_ref())?;
         check_line("install", self.install.as_ref())?;
         if let Some(Ends(low, high)) = self.replica.as_ref().and_then(|replica| replica.sizes)
-            && !(1 <= low && low <= high && high <= LARGEST_CLUSTER)
+            && !(1 <= low && low <= high && high <= MAX_CLUSTER_SIZE)
         {
             let why = format!(
-                "`sizes` must be the smallest and the largest cluster, within 1 to {LARGEST_CLUSTER}"
+                "`sizes` must be the smallest and the largest cluster, within 1 to {MAX_CLUSTER_SIZE}"
             );
             return Err(Slip::at("replica.sizes", why));
         }
-        if self.tunable.len() > MOST_TUNABLES {
-            let why = format!("it has {} tunables; the limit is {MOST_TUNABLES}", self.tunable.len());
-            return Err(Slip { index: MOST_TUNABLES, ..Slip::at("tunable.name", why) });
+        if self.tunable.len() > MAX_TUNABLES {
+            let why = format!("it has {} tunables; the limit is {MAX_TUNABLES}", self.tunable.len());
+            return Err(Slip { index: MAX_TUNABLES, ..Slip::at("tunable.name", why) });
         }
         self.tunable
             .iter()
@@ -252,7 +252,7 @@ impl TunableTable {
     }
 
     fn tunable(&self) -> Tunable {
-        let is_wide = self.range.0 > 0.0 && self.range.1 >= WIDE_RANGE * self.range.0;
+        let is_wide = self.range.0 > 0.0 && self.range.1 >= MIN_LOGARITHMIC_RATIO * self.range.0;
         let with_scale = if is_wide { Tunable::logarithmic } else { Tunable::linear };
         let role = match self.role {
             Some(RoleName::BatchSize) => Role::BatchSize,
@@ -260,10 +260,10 @@ impl TunableTable {
             Some(RoleName::SnapshotInterval) => Role::SnapshotInterval,
             None => Role::Other,
         };
-        let tunable = with_scale(kept(&self.name), (self.range.0, self.range.1), self.default)
-            .about(kept(&self.about))
+        let tunable = with_scale(leak_string(&self.name), (self.range.0, self.range.1), self.default)
+            .about(leak_string(&self.about))
             .role(role);
-        Tunable { trades: self.trades.as_deref().map(kept), ..tunable }
+        Tunable { trades: self.trades.as_deref().map(leak_string), ..tunable }
     }
 }
 
@@ -287,13 +287,13 @@ fn check_name(what: &str, name: &str, separator: char) -> Result<(), String> {
     let fits = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit() || letter == separator;
     if name.starts_with(|letter: char| letter.is_ascii_lowercase())
         && name.chars().all(fits)
-        && name.len() <= LONGEST_NAME
+        && name.len() <= MAX_NAME_BYTES
     {
         return Ok(());
     }
-    let shown = String::from_iter(name.chars().take(LONGEST_NAME));
+    let shown = String::from_iter(name.chars().take(MAX_NAME_BYTES));
     Err(format!(
-        "{what} {shown:?} is not valid: write up to {LONGEST_NAME} lower-case letters, digits and `{separator}`, beginning with a letter"
+        "{what} {shown:?} is not valid: write up to {MAX_NAME_BYTES} lower-case letters, digits and `{separator}`, beginning with a letter"
     ))
 }
 
@@ -318,6 +318,6 @@ impl From<Acknowledged> for Worth {
 }
 
 /// Leaks a string. Descriptors live as long as the process, and a process reads few manifests.
-pub(crate) fn kept(text: &str) -> &'static str {
+pub(crate) fn leak_string(text: &str) -> &'static str {
     text.to_string().leak()
 }

@@ -7,13 +7,13 @@ use protocol_core::Protocol;
 use protocol_live::{Server, Service, output_of};
 use protocol_program::{Abilities, Description, Invocation, Program};
 
-use crate::format::{Ability, Ends, Guarantee, Manifest, ReplicaTable, Tolerates, check_distinct, kept};
+use crate::format::{Ability, Ends, Guarantee, Manifest, ReplicaTable, Tolerates, check_distinct, leak_string};
 use crate::server::ManifestService;
 
 /// The number of lines of a failed build that an error quotes.
-const SHOWN_LINES: usize = 12;
+const MAX_QUOTED_LINES: usize = 12;
 /// The names that the BOOT item contains besides the tunables.
-const IN_BOOT: [&str; 2] = ["seed", "durable"];
+const RESERVED_BOOT_NAMES: [&str; 2] = ["seed", "durable"];
 
 /// A manifest that has passed [`Manifest::check`], with the folder in which its commands run.
 #[derive(Clone, Debug)]
@@ -35,14 +35,14 @@ impl Located {
             true => Ok(()),
             false => {
                 Err(self
-                    .not_started(&words[0], format!("the program `{}` of `command` was not found", words[0])))
+                    .explain_start_failure(&words[0], format!("the program `{}` of `command` was not found", words[0])))
             }
         }
     }
 
     fn run_build(&self, words: &[String]) -> Result<(), String> {
         let not_started =
-            |error| self.not_started(&words[0], format!("`{}` can't be started: {error}", words[0]));
+            |error| self.explain_start_failure(&words[0], format!("`{}` can't be started: {error}", words[0]));
         let (status, printed) = output_of(self.invocation(words).command()).map_err(not_started)?;
         if status.success() {
             return Ok(());
@@ -52,14 +52,14 @@ impl Located {
         let is_error = |line: &&str| {
             line.to_lowercase().split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| word == "error")
         };
-        let last = lines.len().saturating_sub(SHOWN_LINES);
+        let last = lines.len().saturating_sub(MAX_QUOTED_LINES);
         let first = lines.iter().position(is_error).map_or(last, |error| error.saturating_sub(1).min(last));
-        let shown = lines[first..].iter().take(SHOWN_LINES).flat_map(|line| ["\n", line]);
+        let shown = lines[first..].iter().take(MAX_QUOTED_LINES).flat_map(|line| ["\n", line]);
         Err(self.with_remedy(format!("its build failed ({status})")) + &String::from_iter(shown))
     }
 
     /// Adds a remedy to the error for a program that cannot be started.
-    fn not_started(&self, program: &str, failure: String) -> String {
+    fn explain_start_failure(&self, program: &str, failure: String) -> String {
         let words = Vec::from_iter(program.split_whitespace());
         match words.len() {
             0 | 1 if !program.contains('/') && self.folder.join(program).is_file() => {
@@ -77,9 +77,9 @@ impl Located {
         let Manifest { name, library, replica, server, .. } = &self.manifest;
         let library = library.as_ref().unwrap_or(name);
         let implementation =
-            kept(&self.version()?.map_or(library.clone(), |version| format!("{library} {version}")));
+            leak_string(&self.version()?.map_or(library.clone(), |version| format!("{library} {version}")));
         let (protocol, reserved): (Arc<dyn Protocol>, &[&str]) = match (replica, server) {
-            (Some(replica), _) => (Arc::new(self.program(replica, implementation)), &IN_BOOT),
+            (Some(replica), _) => (Arc::new(self.program(replica, implementation)), &RESERVED_BOOT_NAMES),
             (None, Some(table)) => {
                 let invocation = self.invocation(&table.command);
                 let program = invocation.program.clone();
@@ -104,7 +104,7 @@ impl Located {
         let Guarantee::TotalOrder = table.guarantee;
         let has = |ability| table.abilities.contains(&ability);
         let program = Program::new(Description {
-            name: kept(&self.manifest.name),
+            name: leak_string(&self.manifest.name),
             implementation,
             family: self.manifest.family.into(),
             tolerates_minority: table.tolerates == Tolerates::Minority,

@@ -13,11 +13,11 @@ use protocol_data_plane::lines;
 use protocol_live::{Client, Failure, Kept, Node, Peer, Product, Service, Wiring, Worth, majorities};
 use protocol_program::{Edition, Invocation};
 
-use crate::format::{ClientName, Manifest, ServerTable, Slip, check_distinct, kept};
+use crate::format::{ClientName, Manifest, ServerTable, Slip, check_distinct, leak_string};
 use crate::template::fill;
 
 /// The placeholders of a node, besides tunables.
-const OF_NODE: [&str; 11] = [
+const NODE_PLACEHOLDERS: [&str; 11] = [
     "id",
     "folder",
     "host",
@@ -31,8 +31,8 @@ const OF_NODE: [&str; 11] = [
     "peers",
 ];
 /// The placeholders of `peer`, and its default.
-const OF_PEER: [&str; 3] = ["id", "host", "port"];
-const USUAL_PEER: &str = "{host}:{port}";
+const PEER_PLACEHOLDERS: [&str; 3] = ["id", "host", "port"];
+const DEFAULT_PEER_TEMPLATE: &str = "{host}:{port}";
 
 pub(crate) struct ManifestService {
     product: Product,
@@ -52,19 +52,19 @@ impl ManifestService {
         invocation: Invocation,
         clients: &[Arc<dyn Service>],
     ) -> Result<ManifestService, String> {
-        let (times, used) = check(manifest, table).map_err(|slip| slip.why)?;
+        let (times, used) = check_server_table(manifest, table).map_err(|slip| slip.why)?;
         let own = manifest.tunables();
         let worth = Worth::from(table.acknowledged);
         let product = Product {
-            name: kept(&manifest.name),
-            program: kept(&table.command[0]),
+            name: leak_string(&manifest.name),
+            program: leak_string(&table.command[0]),
             folders: &[],
             package: "",
             look_every: Duration::from_millis(50),
             family: manifest.family.into(),
             order: Order::Total,
             largest_payload_bytes: table.largest_payload_bytes,
-            commit_means: kept(&format!("{}, as its manifest states", worth.name())),
+            commit_means: leak_string(&format!("{}, as its manifest states", worth.name())),
             worth,
             quorums: match worth {
                 Worth::OneNode => |nodes, _| Ok(Quorums::from([("commit", 1), ("election", nodes / 2 + 1)])),
@@ -90,15 +90,15 @@ impl ManifestService {
             invocation,
             edition: Edition::default(),
             times,
-            client: client_of(table, clients)?,
+            client: find_client(table, clients)?,
         })
     }
 
-    fn value(&self, node: &Node, name: &str) -> Option<String> {
+    fn placeholder_value(&self, node: &Node, name: &str) -> Option<String> {
         let peer = |peer: &Peer| {
             let values = [peer.id.to_string(), peer.host.clone(), peer.ports[0].to_string()];
-            let value = |name: &str| Some(values[OF_PEER.iter().position(|known| *known == name)?].clone());
-            fill(self.table.peer.as_deref().unwrap_or(USUAL_PEER), value).ok()
+            let value = |name: &str| Some(values[PEER_PLACEHOLDERS.iter().position(|known| *known == name)?].clone());
+            fill(self.table.peer.as_deref().unwrap_or(DEFAULT_PEER_TEMPLATE), value).ok()
         };
         Some(match name {
             "id" => node.id.to_string(),
@@ -137,7 +137,7 @@ impl Service for ManifestService {
         // Nodes run in the manifest's folder.
         let node = &Node { folder: std::path::absolute(&node.folder)?, ..node.clone() };
         let filled =
-            |template: &String| fill(template, |name| self.value(node, name)).map_err(io::Error::other);
+            |template: &String| fill(template, |name| self.placeholder_value(node, name)).map_err(io::Error::other);
         for (name, template) in &self.table.files {
             // A server may rewrite its files, and needs them at a restart.
             if !node.folder.join(name).exists() {
@@ -168,19 +168,19 @@ impl Manifest {
     /// location.
     #[doc(hidden)]
     pub fn slip(&self) -> Option<Slip> {
-        self.check_keys().err().or_else(|| check(self, self.server.as_ref()?).err())
+        self.check_keys().err().or_else(|| check_server_table(self, self.server.as_ref()?).err())
     }
 }
 
 /// Checks the times, the names and the placeholders. Returns the times as tunables, and the placeholders that are used.
-fn check(manifest: &Manifest, table: &ServerTable) -> Result<([Tunable; 2], BTreeSet<String>), Slip> {
+fn check_server_table(manifest: &Manifest, table: &ServerTable) -> Result<([Tunable; 2], BTreeSet<String>), Slip> {
     let (own, times) =
-        (manifest.tunables(), times_of(table).map_err(|why| Slip::at("server.election_ms", why))?);
+        (manifest.tunables(), timing_tunables(table).map_err(|why| Slip::at("server.election_ms", why))?);
     let of_tunable = |index, why| Slip { index, ..Slip::at("tunable.name", why) };
     for index in 0..own.len() {
-        check_distinct(&[&times, &own[..=index]].concat(), &OF_NODE).map_err(|why| of_tunable(index, why))?;
+        check_distinct(&[&times, &own[..=index]].concat(), &NODE_PLACEHOLDERS).map_err(|why| of_tunable(index, why))?;
     }
-    let used = placeholders(table, &[&own[..], &times].concat())?;
+    let used = used_placeholders(table, &[&own[..], &times].concat())?;
     if let Some(index) = own.iter().position(|tunable| !used.contains(tunable.name)) {
         let why = format!("a tunable has no effect: use `{{{}}}` in `command` or `files`", own[index].name);
         return Err(of_tunable(index, why));
@@ -188,16 +188,16 @@ fn check(manifest: &Manifest, table: &ServerTable) -> Result<([Tunable; 2], BTre
     Ok((times, used))
 }
 
-fn times_of(table: &ServerTable) -> Result<[Tunable; 2], String> {
-    const LONGEST_MS: u32 = 600_000;
+fn timing_tunables(table: &ServerTable) -> Result<[Tunable; 2], String> {
+    const MAX_TIME_MS: u32 = 600_000;
     let (heartbeat, election) = (table.heartbeat_ms, table.election_ms);
-    if !(1 <= heartbeat && heartbeat < election && election <= LONGEST_MS) {
+    if !(1 <= heartbeat && heartbeat < election && election <= MAX_TIME_MS) {
         return Err(format!(
-            "`election_ms` must be longer than `heartbeat_ms`, and both within 1 to {LONGEST_MS}"
+            "`election_ms` must be longer than `heartbeat_ms`, and both within 1 to {MAX_TIME_MS}"
         ));
     }
     let time = |name, default: u32| {
-        Tunable::logarithmic(name, (1.0, LONGEST_MS.into()), default.into())
+        Tunable::logarithmic(name, (1.0, MAX_TIME_MS.into()), default.into())
             .trades("time to detect a failed node, and rate of false suspicions")
     };
     Ok([
@@ -207,17 +207,17 @@ fn times_of(table: &ServerTable) -> Result<[Tunable; 2], String> {
 }
 
 /// Returns the placeholders that the templates use. Fails if one of them is unknown.
-fn placeholders(table: &ServerTable, tunables: &[Tunable]) -> Result<BTreeSet<String>, Slip> {
+fn used_placeholders(table: &ServerTable, tunables: &[Tunable]) -> Result<BTreeSet<String>, Slip> {
     if let Some(name) = table.files.keys().find(|name| Path::new(name).file_name() != Some(name.as_ref())) {
         let why =
             format!("`files`: {name:?} is not a plain file name; files are written into the node's folder");
         return Err(Slip::at(&format!("server.files.{name}"), why));
     }
-    let peer = table.peer.as_deref().unwrap_or(USUAL_PEER);
-    fill(peer, |name| OF_PEER.contains(&name).then(String::new)).map_err(|why| {
-        Slip::at("server.peer", format!("`peer`: {why}; available: {}", OF_PEER.join(", ")))
+    let peer = table.peer.as_deref().unwrap_or(DEFAULT_PEER_TEMPLATE);
+    fill(peer, |name| PEER_PLACEHOLDERS.contains(&name).then(String::new)).map_err(|why| {
+        Slip::at("server.peer", format!("`peer`: {why}; available: {}", PEER_PLACEHOLDERS.join(", ")))
     })?;
-    let known = Vec::from_iter(OF_NODE.into_iter().chain(tunables.iter().map(|tunable| tunable.name)));
+    let known = Vec::from_iter(NODE_PLACEHOLDERS.into_iter().chain(tunables.iter().map(|tunable| tunable.name)));
     let mut used = BTreeSet::new();
     let command = table.command[1..].iter().map(|word| ("command".to_string(), word));
     let join = table.join.iter().map(|word| ("join".to_string(), word));
@@ -235,7 +235,7 @@ fn placeholders(table: &ServerTable, tunables: &[Tunable]) -> Result<BTreeSet<St
     Ok(used)
 }
 
-fn client_of(table: &ServerTable, clients: &[Arc<dyn Service>]) -> Result<Option<Arc<dyn Service>>, String> {
+fn find_client(table: &ServerTable, clients: &[Arc<dyn Service>]) -> Result<Option<Arc<dyn Service>>, String> {
     let name = match table.client {
         ClientName::Lines => return Ok(None),
         ClientName::Etcd => "etcd",

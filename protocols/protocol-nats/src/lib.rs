@@ -20,19 +20,19 @@ use protocol_live::{
 use serde_json::Value;
 
 /// The name prefix of the nodes that the benchmark starts. The node's number follows it.
-const OWN_NAMES: &str = "consensus-bench-node-";
+const NODE_NAME_PREFIX: &str = "consensus-bench-node-";
 
 /// The maximum size of a message (`max_payload`).
-const LARGEST_MESSAGE: usize = 1 << 20;
+const MAX_MESSAGE_BYTES: usize = 1 << 20;
 /// The maximum number of replicas of a stream.
-const MOST_COPIES: usize = 5;
+const MAX_STREAM_REPLICAS: usize = 5;
 
 const SYNC_INTERVAL: Tunable = Tunable::logarithmic("sync_interval_ms", (0.0, 3_600_000.0), 120_000.0)
     .about("time between two flushes to disk; 0: every message is flushed. From version 2.10 on")
     .trades("messages lost in a power failure");
 
 /// Returns the `sync_interval` entry for the server's configuration file, or an empty string if it is not set.
-fn sync_interval(settings: &Settings) -> String {
+fn sync_interval_entry(settings: &Settings) -> String {
     let mut set = set_by_name(settings, &[(SYNC_INTERVAL, "sync_interval")]);
     set.next().map_or_else(String::new, |(name, value)| match value {
         0.0 => format!(", {name}: always"),
@@ -54,7 +54,7 @@ impl Service for Nats {
             look_every: Duration::from_millis(100),
             family: Family::Raft,
             order: Order::Total,
-            largest_payload_bytes: Some(LARGEST_MESSAGE - Entry::HEADER_BYTES),
+            largest_payload_bytes: Some(MAX_MESSAGE_BYTES - Entry::HEADER_BYTES),
             commit_means: "a majority has written it to a file; it is flushed to disk later",
             worth: Worth::MemoryOfMajority,
             quorums: majorities,
@@ -76,7 +76,7 @@ impl Service for Nats {
     }
 
     fn most_nodes(&self) -> usize {
-        MOST_COPIES
+        MAX_STREAM_REPLICAS
     }
 
     fn on_disk_stall(&self) -> Option<DiskStall> {
@@ -93,12 +93,12 @@ impl Service for Nats {
             node.others().map(|peer| format!("nats://{}:{}", peer.host, peer.ports[0])).collect();
         let file = node.folder.join("nats.conf");
         let text = format!(
-            "server_name: {OWN_NAMES}{}\nlisten: \"{}\"\njetstream {{ store_dir: \"{}\"{} }}\ncluster {{ name: bench, listen: \
+            "server_name: {NODE_NAME_PREFIX}{}\nlisten: \"{}\"\njetstream {{ store_dir: \"{}\"{} }}\ncluster {{ name: bench, listen: \
              \"{}:{}\", advertise: \"{}:{}\", routes: [ {} ] }}\n",
             node.id,
             node.address(),
             node.folder.join("data").display(),
-            sync_interval(&node.settings),
+            sync_interval_entry(&node.settings),
             node.host,
             node.own[0],
             node.itself().host,
@@ -116,7 +116,7 @@ impl Service for Nats {
     }
 
     fn listener(&self) -> Option<Box<dyn Listener>> {
-        Some(Box::new(overhear::Lines::default()))
+        Some(Box::new(overhear::RequestParser::default()))
     }
 
     async fn connect(&self, node: &Node) -> Result<Box<dyn Client>, Failure> {
@@ -132,9 +132,9 @@ impl Service for Nats {
         }
         let client = options.connect(node.address()).await.map_err(refused)?;
         let context = jetstream::new(client.clone());
-        let (copies, stream) = (node.peers.len().min(MOST_COPIES), node.space.clone());
-        let most_bytes = node.most_bytes();
-        Ok(Box::new(Connection { client, context, node: node.id, copies, most_bytes, stream }))
+        let (copies, stream) = (node.peers.len().min(MAX_STREAM_REPLICAS), node.space.clone());
+        let max_bytes = node.most_bytes();
+        Ok(Box::new(Connection { client, context, node: node.id, copies, max_bytes, stream }))
     }
 }
 
@@ -144,7 +144,7 @@ struct Connection {
     node: ReplicaId,
     copies: usize,
     /// The size limit of the stream, if the cluster is shared with other users.
-    most_bytes: Option<u64>,
+    max_bytes: Option<u64>,
     /// The name of the stream, which is also the subject of all its messages.
     stream: String,
 }
@@ -154,7 +154,7 @@ fn refused(error: impl std::fmt::Display) -> Failure {
 }
 
 /// Returns an account's storage usage, if the account has a limit. Both usage and limit count every replica.
-fn room_in(account: &Value) -> Option<Room> {
+fn parse_storage_usage(account: &Value) -> Option<Room> {
     let most = account["limits"]["max_storage"].as_u64().filter(|&most| most > 0)?;
     Some(Room { used: account["storage"].as_u64()?, most: Some(most), closed: None })
 }
@@ -163,21 +163,21 @@ fn room_in(account: &Value) -> Option<Room> {
 impl Client for Connection {
     async fn prepare(&self) -> Result<(), Failure> {
         // If the account has its own limit, that limit applies instead.
-        let is_limited = self.most_bytes.is_some() && self.room().await.is_ok_and(|room| room.is_some());
-        let most_bytes = self.most_bytes.filter(|_| !is_limited);
+        let is_limited = self.max_bytes.is_some() && self.room().await.is_ok_and(|room| room.is_some());
+        let max_bytes = self.max_bytes.filter(|_| !is_limited);
         let config = Config {
             name: self.stream.clone(),
             subjects: vec![self.stream.clone()],
             num_replicas: self.copies,
             storage: StorageType::File,
             // The server reserves this much space, or refuses at once.
-            max_bytes: most_bytes.map_or(-1, |most| i64::try_from(most).unwrap_or(i64::MAX)),
+            max_bytes: max_bytes.map_or(-1, |most| i64::try_from(most).unwrap_or(i64::MAX)),
             discard: DiscardPolicy::New,
             ..Config::default()
         };
         let created = self.context.get_or_create_stream(config).await;
         created.map(drop).map_err(|error| match error.to_string() {
-            why if most_bytes.is_some() && why.contains("insufficient") => {
+            why if max_bytes.is_some() && why.contains("insufficient") => {
                 refused(format!("{why}: ask for less with --set limit_mb=N"))
             }
             why => refused(why),
@@ -215,7 +215,7 @@ impl Client for Connection {
         let is_own = |name: &Value| name.as_str() == Some(&server);
         // Only the names that the benchmark assigned identify a node. In other clusters each node can report only
         // whether it is the leader itself.
-        let leader = info["cluster"]["leader"].as_str().and_then(|name| match name.strip_prefix(OWN_NAMES) {
+        let leader = info["cluster"]["leader"].as_str().and_then(|name| match name.strip_prefix(NODE_NAME_PREFIX) {
             Some(number) => number.parse().ok().map(ReplicaId),
             None => (name == server).then_some(self.node),
         });
@@ -229,7 +229,7 @@ impl Client for Connection {
     async fn room(&self) -> Result<Option<Room>, Failure> {
         // The client library's response type does not support versions before 2.10.
         let answer = self.client.request("$JS.API.INFO", "".into()).await.map_err(refused)?;
-        Ok(room_in(&serde_json::from_slice(&answer.payload).map_err(refused)?))
+        Ok(parse_storage_usage(&serde_json::from_slice(&answer.payload).map_err(refused)?))
     }
 
     async fn read_back(&self, take: &mut (dyn FnMut(Slot, Entry) + Send)) -> Result<(), Failure> {
@@ -261,14 +261,14 @@ mod tests {
     #[test]
     fn only_accounts_with_a_limit_report_storage_usage() {
         let account = |most: i64| serde_json::json!({ "storage": 7, "limits": { "max_storage": most } });
-        assert_eq!(room_in(&account(-1)), None);
-        assert_eq!(room_in(&account(9)), Some(Room { used: 7, most: Some(9), closed: None }));
+        assert_eq!(parse_storage_usage(&account(-1)), None);
+        assert_eq!(parse_storage_usage(&account(9)), Some(Room { used: 7, most: Some(9), closed: None }));
     }
 
     #[test]
     fn sync_interval_is_written_only_when_set() {
-        let set = |value| sync_interval(&Settings::default().or(&SYNC_INTERVAL, value));
-        assert_eq!(sync_interval(&Settings::default()), "");
+        let set = |value| sync_interval_entry(&Settings::default().or(&SYNC_INTERVAL, value));
+        assert_eq!(sync_interval_entry(&Settings::default()), "");
         assert_eq!(set(0.0), ", sync_interval: always");
         assert_eq!(set(500.0), ", sync_interval: \"500ms\"");
     }

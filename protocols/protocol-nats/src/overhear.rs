@@ -3,26 +3,26 @@
 use protocol_live::{Heard, Listener, Unknown};
 
 /// The maximum size of a message. Longer messages are not NATS traffic.
-const LONGEST: usize = 64 << 20;
+const MAX_PARSED_BYTES: usize = 64 << 20;
 /// The prefixes of subjects that carry no data and are ignored.
-const ASIDE: [&str; 2] = ["$JS.", "_INBOX."];
+const IGNORED_SUBJECTS: [&str; 2] = ["$JS.", "_INBOX."];
 
 /// The prefixes of the subjects at which consumers fetch messages.
-const FETCHES: [&str; 3] = ["$JS.API.CONSUMER.MSG.NEXT", "$JS.API.STREAM.MSG.GET", "$JS.API.DIRECT.GET"];
+const FETCH_SUBJECTS: [&str; 3] = ["$JS.API.CONSUMER.MSG.NEXT", "$JS.API.STREAM.MSG.GET", "$JS.API.DIRECT.GET"];
 
 /// The parser for one connection.
 #[derive(Default)]
-pub(crate) struct Lines {
-    waiting: Vec<u8>,
+pub(crate) struct RequestParser {
+    buffer: Vec<u8>,
     unknown: Unknown,
 }
 
-impl Listener for Lines {
+impl Listener for RequestParser {
     fn hear(&mut self, bytes: &[u8], heard: &mut dyn FnMut(Heard)) {
-        self.waiting.extend_from_slice(bytes);
+        self.buffer.extend_from_slice(bytes);
         let mut from = 0;
-        while let Some(end) = self.waiting[from..].windows(2).position(|pair| pair == b"\r\n") {
-            let line = String::from_utf8_lossy(&self.waiting[from..from + end]).into_owned();
+        while let Some(end) = self.buffer[from..].windows(2).position(|pair| pair == b"\r\n") {
+            let line = String::from_utf8_lossy(&self.buffer[from..from + end]).into_owned();
             let mut words = line.split_ascii_whitespace();
             let publishes = words
                 .next()
@@ -30,23 +30,23 @@ impl Listener for Lines {
             let (subject, size) =
                 (words.next(), words.next_back().and_then(|size| size.parse::<usize>().ok()));
             let next = match (publishes, size) {
-                (true, Some(size)) => from + end + 2 + size.min(LONGEST) + 2,
+                (true, Some(size)) => from + end + 2 + size.min(MAX_PARSED_BYTES) + 2,
                 _ => from + end + 2,
             };
-            if next > self.waiting.len() {
+            if next > self.buffer.len() {
                 break;
             }
             from = next;
             let (true, Some(subject), Some(bytes)) = (publishes, subject, size) else { continue };
-            if let Some(fetches) = FETCHES.iter().find(|one| subject.starts_with(**one)) {
+            if let Some(fetches) = FETCH_SUBJECTS.iter().find(|one| subject.starts_with(**one)) {
                 self.unknown.note(fetches);
-            } else if !ASIDE.iter().any(|one| subject.starts_with(one)) {
+            } else if !IGNORED_SUBJECTS.iter().any(|one| subject.starts_with(one)) {
                 heard(Heard { reads: false, key: subject.into(), bytes });
             }
         }
-        self.waiting.drain(..from);
-        if self.waiting.len() > 2 * LONGEST {
-            self.waiting.clear();
+        self.buffer.drain(..from);
+        if self.buffer.len() > 2 * MAX_PARSED_BYTES {
+            self.buffer.clear();
         }
     }
 
@@ -63,7 +63,7 @@ mod tests {
     fn publishes_are_recorded_and_payloads_are_skipped() {
         let said = b"CONNECT {}\r\nSUB _INBOX.1 1\r\nPUB orders _INBOX.1 7\r\nPUB a 1\r\nPUB $JS.API.INFO 0\r\n\r\nPUB $JS.API.CONSUMER.MSG.NEXT.s.c _INBOX.2 1\r\n1\r\nHPUB logs 12 14\r\nNATS/1.0\r\n\r\nhi\r\n";
         for piece in [1, 9, said.len()] {
-            let (mut lines, mut all) = (Lines::default(), Vec::new());
+            let (mut lines, mut all) = (RequestParser::default(), Vec::new());
             said.chunks(piece).for_each(|piece| lines.hear(piece, &mut |heard| all.push(heard)));
             let heard = |key: &str, bytes| Heard { reads: false, key: key.into(), bytes };
             assert_eq!(all, [heard("orders", 7), heard("logs", 14)], "in pieces of {piece}");

@@ -11,10 +11,10 @@ use protocol_core::{
 };
 
 use crate::frame::{self, Item, NoFrame, output};
-use crate::message::{MessageType, Packet, Record};
+use crate::message::{MessageType, Packet, LogRecord};
 
 /// The parser for the answers of one replica, with the state needed to validate them.
-pub(crate) struct Reader {
+pub(crate) struct AnswerReader {
     id: ReplicaId,
     replicas: usize,
     types: &'static [MessageType],
@@ -24,16 +24,16 @@ pub(crate) struct Reader {
     pub(crate) wants_snapshot: bool,
 }
 
-impl Reader {
-    pub(crate) fn new(id: ReplicaId, replicas: usize, types: &'static [MessageType]) -> Reader {
-        Reader { id, replicas, types, token: 0, wants_snapshot: false }
+impl AnswerReader {
+    pub(crate) fn new(id: ReplicaId, replicas: usize, types: &'static [MessageType]) -> AnswerReader {
+        AnswerReader { id, replicas, types, token: 0, wants_snapshot: false }
     }
 
     /// Parses an answer into `effects`. An error continues a sentence that begins with "the program".
     pub(crate) fn read(
         &mut self,
         mut answer: Bytes,
-        effects: &mut EffectQueues<Packet, Record>,
+        effects: &mut EffectQueues<Packet, LogRecord>,
     ) -> Result<(), String> {
         let (mut records, mut replaces_log, mut awaited) = (Vec::new(), false, 0);
         let mut description = None;
@@ -41,7 +41,7 @@ impl Reader {
             let Item { tag, a, b, data } = Item::take(&mut answer)?;
             match tag {
                 output::SEND => {
-                    let (to, mut packet) = self.addressed(a, data)?;
+                    let (to, mut packet) = self.decode_send(a, data)?;
                     packet.description = description.take();
                     awaited = awaited.max(b);
                     match b {
@@ -49,7 +49,7 @@ impl Reader {
                         token => effects.send_after_sync(SyncToken(token), to, packet),
                     }
                 }
-                output::PERSIST => records.push(Record(data)),
+                output::PERSIST => records.push(LogRecord(data)),
                 output::CHECKPOINT => (records, replaces_log) = (Vec::new(), true),
                 output::SYNC if a <= self.token => {
                     return Err(format!(
@@ -61,16 +61,16 @@ impl Reader {
                     self.token = a;
                     effects.sync(SyncToken(a));
                 }
-                output::SET_TIMER => effects.set_timer(timer(a)?, Duration::from_nanos(b)),
-                output::CANCEL_TIMER => effects.cancel_timer(timer(a)?),
+                output::SET_TIMER => effects.set_timer(decode_timer(a)?, Duration::from_nanos(b)),
+                output::CANCEL_TIMER => effects.cancel_timer(decode_timer(a)?),
                 output::DELIVER => {
                     let short = |_| "delivered fewer than 8 bytes: deliver a command as REQUEST had it, and no empty entries";
                     effects.deliver(Slot(a), Command::from_encoded(data).map_err(short)?);
                 }
                 output::REJECT => {
-                    effects.reject(Rejection { command: CommandId(a), leader: self.leader(b)? })
+                    effects.reject(Rejection { command: CommandId(a), leader: self.decode_leader(b)? })
                 }
-                output::VIEW => effects.new_view(View(a), self.leader(b)?),
+                output::VIEW => effects.new_view(View(a), self.decode_leader(b)?),
                 output::PROPOSED => match u32::try_from(a) {
                     Ok(commands) => effects.proposed_batch(commands.into()),
                     Err(_) => return Err(format!("reported a proposal of {a} commands")),
@@ -96,7 +96,7 @@ impl Reader {
         Ok(())
     }
 
-    fn addressed(&self, receiver_and_type: u64, data: Bytes) -> Result<(ReplicaId, Packet), String> {
+    fn decode_send(&self, receiver_and_type: u64, data: Bytes) -> Result<(ReplicaId, Packet), String> {
         let (to, number) = (ReplicaId(receiver_and_type as u32), (receiver_and_type >> 32) as usize);
         if to.index() >= self.replicas || to == self.id {
             let (id, last) = (self.id, self.replicas - 1);
@@ -111,7 +111,7 @@ impl Reader {
     }
 
     /// Decodes a leader. In frames, 0 means no leader and n + 1 means replica n.
-    fn leader(&self, number: u64) -> Result<Option<ReplicaId>, String> {
+    fn decode_leader(&self, number: u64) -> Result<Option<ReplicaId>, String> {
         match number.checked_sub(1) {
             Some(id) if id >= self.replicas as u64 => {
                 Err(format!("named replica {id} as the leader of {} replicas", self.replicas))
@@ -121,7 +121,7 @@ impl Reader {
     }
 }
 
-fn timer(number: u64) -> Result<TimerId, String> {
+fn decode_timer(number: u64) -> Result<TimerId, String> {
     u32::try_from(number).map(TimerId).map_err(|_| format!("named timer {number}; timers are below 2^32"))
 }
 
@@ -131,8 +131,8 @@ pub fn check_answer(mut output: &[u8]) -> Result<(), NoFrame> {
     static TYPES: LazyLock<[MessageType; 1]> =
         LazyLock::new(|| [MessageType { name: "Append".into(), kind: MessageKind::Protocol }]);
     let answer = frame::read(&mut output)?;
-    let hello = MessageType::all(answer.clone()).map(drop);
-    let round = Reader::new(ReplicaId(0), 3, &*TYPES).read(answer, &mut EffectQueues::default());
+    let hello = MessageType::parse_all(answer.clone()).map(drop);
+    let round = AnswerReader::new(ReplicaId(0), 3, &*TYPES).read(answer, &mut EffectQueues::default());
     hello.or(round).map_err(NoFrame::Invalid)
 }
 

@@ -8,25 +8,25 @@ use std::sync::{Arc, Mutex, Weak};
 use protocol_core::locked;
 
 /// The number of threads that are bound to each core.
-static BOUND: Mutex<BTreeMap<usize, usize>> = Mutex::new(BTreeMap::new());
+static THREADS_PER_CORE: Mutex<BTreeMap<usize, usize>> = Mutex::new(BTreeMap::new());
 
 thread_local! {
     /// The binding that all simulations on this thread share.
-    static OWN: RefCell<Weak<Binding>> = const { RefCell::new(Weak::new()) };
+    static THREAD_BINDING: RefCell<Weak<CoreBinding>> = const { RefCell::new(Weak::new()) };
 }
 
 /// A guard that binds a thread to a core until it is dropped. Processes that the thread starts meanwhile stay on that
 /// core.
-pub(crate) struct Binding {
+pub(crate) struct CoreBinding {
     pub(crate) core: usize,
     release: Box<dyn Fn() + Send + Sync>,
 }
 
-impl Binding {
+impl CoreBinding {
     /// Binds the calling thread, or returns `None` if the system does not support that.
-    pub(crate) fn of_this_thread() -> Option<Arc<Binding>> {
-        OWN.with_borrow_mut(|own| {
-            let binding = own.upgrade().or_else(|| Binding::new().map(Arc::new))?;
+    pub(crate) fn for_current_thread() -> Option<Arc<CoreBinding>> {
+        THREAD_BINDING.with_borrow_mut(|own| {
+            let binding = own.upgrade().or_else(|| CoreBinding::new().map(Arc::new))?;
             *own = Arc::downgrade(&binding);
             Some(binding)
         })
@@ -34,10 +34,10 @@ impl Binding {
 
     /// Takes the allowed core with the fewest bound threads, and prefers the core that the scheduler chose.
     #[cfg(target_os = "linux")]
-    fn new() -> Option<Binding> {
+    fn new() -> Option<CoreBinding> {
         use rustix::thread::{CpuSet, gettid, sched_getaffinity, sched_getcpu, sched_setaffinity};
         let (allowed, current, thread) = (sched_getaffinity(None).ok()?, sched_getcpu(), gettid());
-        let mut bound = locked(&BOUND);
+        let mut bound = locked(&THREADS_PER_CORE);
         let cores = (0..CpuSet::MAX_CPU).filter(|&core| allowed.is_set(core));
         let core = cores.min_by_key(|core| (bound.get(core).copied().unwrap_or(0), *core != current))?;
         let mut one = CpuSet::new();
@@ -45,19 +45,19 @@ impl Binding {
         sched_setaffinity(None, &one).ok()?;
         *bound.entry(core).or_default() += 1;
         let release = move || sched_setaffinity(Some(thread), &allowed).unwrap_or_default();
-        Some(Binding { core, release: Box::new(release) })
+        Some(CoreBinding { core, release: Box::new(release) })
     }
 
     #[cfg(not(target_os = "linux"))]
-    fn new() -> Option<Binding> {
+    fn new() -> Option<CoreBinding> {
         None
     }
 }
 
-impl Drop for Binding {
+impl Drop for CoreBinding {
     fn drop(&mut self) {
         (self.release)();
-        locked(&BOUND).entry(self.core).and_modify(|threads| *threads -= 1);
+        locked(&THREADS_PER_CORE).entry(self.core).and_modify(|threads| *threads -= 1);
     }
 }
 
@@ -69,7 +69,7 @@ mod tests {
     fn affinity_is_restored_when_the_last_binding_drops() {
         let cores = || rustix::thread::sched_getaffinity(None).unwrap().count();
         let before = cores();
-        let (first, second) = (Binding::of_this_thread().unwrap(), Binding::of_this_thread().unwrap());
+        let (first, second) = (CoreBinding::for_current_thread().unwrap(), CoreBinding::for_current_thread().unwrap());
         drop(first);
         assert_eq!(cores(), 1);
         drop(second);

@@ -19,7 +19,7 @@ impl Edition {
         let modified = |file: &PathBuf| file.metadata().and_then(|data| data.modified()).ok();
         let digest = |file: &PathBuf| std::fs::read(file).ok().map(|bytes| xxh3_64(&bytes));
         let first = self.0.get_or_init(|| {
-            let file = file_of(invocation)?;
+            let file = watched_file(invocation)?;
             let (modified, digest) = (modified(&file)?, digest(&file)?);
             Some((file, modified, digest))
         });
@@ -39,7 +39,7 @@ impl Edition {
 
 /// Returns the file to watch: the program, or the script of an interpreter on `PATH`. Other files among the arguments
 /// are ignored, because the program may write them.
-fn file_of(Invocation { program, arguments, folder }: &Invocation) -> Option<PathBuf> {
+fn watched_file(Invocation { program, arguments, folder }: &Invocation) -> Option<PathBuf> {
     let named =
         arguments.iter().find(|argument| !argument.starts_with('-')).map(|script| folder.join(script));
     Some(program.clone()).filter(|program| program.is_absolute()).or(named).filter(|file| file.is_file())

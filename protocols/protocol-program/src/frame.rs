@@ -6,7 +6,7 @@ use std::io::{ErrorKind, Read};
 
 use bytes::{Buf, BufMut, Bytes};
 
-use crate::room::NO_ROOM;
+use crate::room::OUT_OF_MEMORY;
 
 /// The start of every frame. Its last byte is the version.
 pub const MAGIC: [u8; 4] = *b"CBF1";
@@ -14,7 +14,7 @@ pub const MAGIC: [u8; 4] = *b"CBF1";
 pub const LARGEST_FRAME_BYTES: usize = 1 << 30;
 const HEADER_BYTES: usize = 8;
 /// The maximum number of bytes that are allocated for a frame before its content has arrived.
-const FIRST_ALLOCATION: usize = 4 << 20;
+const MAX_INITIAL_CAPACITY: usize = 4 << 20;
 
 /// Tags of the items that the program receives.
 pub(crate) mod input {
@@ -122,7 +122,7 @@ pub fn read(stream: &mut impl Read) -> Result<Bytes, NoFrame> {
             Ok(count) => filled += count,
         }
         if !MAGIC.starts_with(&header[..filled.min(MAGIC.len())]) {
-            return Err(NoFrame::Invalid(wrong_start(&header[..filled])));
+            return Err(NoFrame::Invalid(describe_bad_magic(&header[..filled])));
         }
     }
     let length = (&header[MAGIC.len()..]).get_u32_le() as usize;
@@ -131,15 +131,15 @@ pub fn read(stream: &mut impl Read) -> Result<Bytes, NoFrame> {
             "announced a frame of {length} bytes, above the limit of 1 GiB"
         )));
     }
-    let mut items = Vec::with_capacity(length.min(FIRST_ALLOCATION));
+    let mut items = Vec::with_capacity(length.min(MAX_INITIAL_CAPACITY));
     match stream.take(length as u64).read_to_end(&mut items) {
         Ok(count) if count == length => Ok(items.into()),
-        Err(error) if error.kind() == ErrorKind::OutOfMemory => Err(NoFrame::Invalid(NO_ROOM.into())),
+        Err(error) if error.kind() == ErrorKind::OutOfMemory => Err(NoFrame::Invalid(OUT_OF_MEMORY.into())),
         _ => Err(NoFrame::Closed),
     }
 }
 
-fn wrong_start(start: &[u8]) -> String {
+fn describe_bad_magic(start: &[u8]) -> String {
     match start.strip_prefix(&MAGIC[..3]) {
         Some([version, ..]) => format!(
             "uses version {} of the frames, but this harness supports version 1: copy the library that `new --language` writes",
@@ -176,7 +176,7 @@ mod tests {
         }
         let header = [&MAGIC[..], &8u32.to_le_bytes()].concat();
         assert!(
-            matches!(read(&mut Read::chain(&header[..], Full)), Err(NoFrame::Invalid(why)) if why == NO_ROOM)
+            matches!(read(&mut Read::chain(&header[..], Full)), Err(NoFrame::Invalid(why)) if why == OUT_OF_MEMORY)
         );
     }
 

@@ -7,16 +7,16 @@ use bytes::Bytes;
 use protocol_core::simulation::Witness;
 use protocol_core::{LaunchError, Time, locked};
 
-use crate::binding::Binding;
+use crate::binding::CoreBinding;
 use crate::child::{Child, Invocation};
 use crate::edition::Edition;
 use crate::frame::{self, input};
 use crate::message::MessageType;
 use crate::recording::{Recording, Replay};
-use crate::room::Room;
+use crate::room::MemoryGuard;
 
 /// The state that all clusters of a program share.
-pub(crate) struct Children {
+pub(crate) struct ChildPool {
     name: &'static str,
     invocation: Invocation,
     edition: Edition,
@@ -29,9 +29,9 @@ pub(crate) struct Children {
     pub(crate) failure: OnceLock<String>,
 }
 
-impl Children {
-    pub(crate) fn new(name: &'static str, invocation: Invocation) -> Children {
-        Children {
+impl ChildPool {
+    pub(crate) fn new(name: &'static str, invocation: Invocation) -> ChildPool {
+        ChildPool {
             name,
             invocation,
             edition: Edition::default(),
@@ -43,11 +43,11 @@ impl Children {
 
     fn start(&self) -> Result<Child, LaunchError> {
         let started = self.edition.check(&self.invocation).and_then(|()| Child::start(&self.invocation));
-        started.map_err(|why| LaunchError::Library(self.failed(&why)))
+        started.map_err(|why| LaunchError::Library(self.record_failure(&why)))
     }
 
     /// Completes a child's error to a sentence, and records it if it is the first failure.
-    fn failed(&self, why: &str) -> String {
+    fn record_failure(&self, why: &str) -> String {
         let failure = format!("the program of {} {why}", self.name);
         self.failure.get_or_init(|| failure.clone());
         failure
@@ -64,12 +64,12 @@ struct Connection {
     /// The handles of dropped replicas, which are sent to the child with the next frame.
     dropped: Vec<usize>,
     frame: Vec<u8>,
-    room: Room,
+    memory_guard: MemoryGuard,
 }
 
 /// The link from one cluster to its child.
 pub(crate) struct Link {
-    children: Arc<Children>,
+    pool: Arc<ChildPool>,
     /// The connection, or `None` after a failure.
     connection: Mutex<Option<Connection>>,
     /// The recorded frames, if CPU time is measured. A recorded child is never a reused one.
@@ -77,37 +77,37 @@ pub(crate) struct Link {
     /// The second child, which replays the recording. It exists until the link is closed.
     replay: Mutex<Option<Replay>>,
     failure: OnceLock<String>,
-    _binding: Option<Arc<Binding>>,
+    _binding: Option<Arc<CoreBinding>>,
     pub(crate) types: &'static [MessageType],
 }
 
 impl Link {
-    pub(crate) fn open(children: &Arc<Children>, is_recorded: bool) -> Result<Arc<Link>, LaunchError> {
-        let binding = if is_recorded { None } else { Binding::of_this_thread() };
+    pub(crate) fn open(pool: &Arc<ChildPool>, is_recorded: bool) -> Result<Arc<Link>, LaunchError> {
+        let binding = if is_recorded { None } else { CoreBinding::for_current_thread() };
         let core = binding.as_ref().map(|binding| binding.core);
         // A finding is traced in a new process, just as when its file is replayed.
         let may_reuse = !is_recorded && !Witness::is_tracing();
-        let idle = locked(&children.idle).extract_if(.., |idle| may_reuse && idle.core == core).next();
+        let idle = locked(&pool.idle).extract_if(.., |idle| may_reuse && idle.core == core).next();
         let mut connection = match idle {
             Some(connection) => connection,
             None => {
-                let child = children.start()?;
+                let child = pool.start()?;
                 Connection {
                     child,
                     core,
                     handles: Vec::new(),
                     dropped: Vec::new(),
                     frame: Vec::new(),
-                    room: Room::default(),
+                    memory_guard: MemoryGuard::default(),
                 }
             }
         };
         Ok(Arc::new(Link {
-            children: children.clone(),
-            types: children.types.get_or_init(|| std::mem::take(&mut connection.child.types).leak()),
+            pool: pool.clone(),
+            types: pool.types.get_or_init(|| std::mem::take(&mut connection.child.types).leak()),
             connection: Mutex::new(Some(connection)),
             recording: is_recorded.then(Mutex::default),
-            replay: Mutex::new(is_recorded.then(|| children.start().map(Replay::by)).transpose()?),
+            replay: Mutex::new(is_recorded.then(|| pool.start().map(Replay::new)).transpose()?),
             failure: OnceLock::new(),
             _binding: binding,
         }))
@@ -139,7 +139,7 @@ impl Link {
         read: impl FnOnce(Bytes) -> Result<(), String>,
     ) -> Option<&str> {
         let mut connection = locked(&self.connection);
-        let Some(Connection { child, dropped, frame, room, .. }) = &mut *connection else {
+        let Some(Connection { child, dropped, frame, memory_guard, .. }) = &mut *connection else {
             return self.failure();
         };
         let built = frame::build(frame, |items| {
@@ -147,7 +147,7 @@ impl Link {
             frame::put(items, input::ROUND, handle as u64, now.0, &[]);
             fill(items);
         });
-        let built = built.and_then(|()| room.check(frame.len()));
+        let built = built.and_then(|()| memory_guard.check(frame.len()));
         let outcome = built.and_then(|()| child.exchange(frame)).and_then(|answer| {
             self.recording.iter().for_each(|recording| locked(recording).add(frame, &answer));
             read(answer).map_err(|why| child.kill(why))
@@ -168,7 +168,7 @@ impl Link {
     }
 
     fn fail(&self, why: &str) {
-        self.failure.get_or_init(|| self.children.failed(why));
+        self.failure.get_or_init(|| self.pool.record_failure(why));
     }
 
     pub(crate) fn failure(&self) -> Option<&str> {
@@ -185,6 +185,6 @@ impl Link {
 impl Drop for Link {
     fn drop(&mut self) {
         let connection = locked(&self.connection).take();
-        locked(&self.children.idle).extend(connection.filter(|_| self.recording.is_none()));
+        locked(&self.pool.idle).extend(connection.filter(|_| self.recording.is_none()));
     }
 }

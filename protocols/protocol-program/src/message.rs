@@ -8,8 +8,8 @@ use protocol_core::{Message, MessageKind, Wire, WireError};
 use crate::frame::{Item, output};
 
 /// The maximum number of message types. A type's number takes one byte on the network.
-const MOST_TYPES: usize = 256;
-const LONGEST_NAME: usize = 40;
+const MAX_TYPES: usize = 256;
+const MAX_NAME_BYTES: usize = 40;
 
 /// A type of message, as the program declared it.
 #[derive(Debug, PartialEq, Eq)]
@@ -20,24 +20,24 @@ pub(crate) struct MessageType {
 
 impl MessageType {
     /// Parses the answer to HELLO.
-    pub(crate) fn all(mut answer: Bytes) -> Result<Vec<MessageType>, String> {
+    pub(crate) fn parse_all(mut answer: Bytes) -> Result<Vec<MessageType>, String> {
         let mut types = Vec::new();
         while !answer.is_empty() {
             let Item { tag, a: kind, data: name, .. } = Item::take(&mut answer)?;
             if tag != output::MESSAGE_TYPE {
                 return Err(format!("answered HELLO with an item of tag {tag} instead of MESSAGE_TYPE"));
             }
-            if !(1..=LONGEST_NAME).contains(&name.len()) || !name.iter().all(u8::is_ascii_alphanumeric) {
+            if !(1..=MAX_NAME_BYTES).contains(&name.len()) || !name.iter().all(u8::is_ascii_alphanumeric) {
                 return Err(format!(
-                    "declared a message type whose name is not 1 to {LONGEST_NAME} letters and digits"
+                    "declared a message type whose name is not 1 to {MAX_NAME_BYTES} letters and digits"
                 ));
             }
             let name = name.escape_ascii().to_string();
             let Some(&kind) = usize::try_from(kind).ok().and_then(|kind| MessageKind::ALL.get(kind)) else {
                 return Err(format!("declared {name} with kind {kind}; kinds are 0 to 3"));
             };
-            if types.len() == MOST_TYPES {
-                return Err(format!("declared more than {MOST_TYPES} message types"));
+            if types.len() == MAX_TYPES {
+                return Err(format!("declared more than {MAX_TYPES} message types"));
             }
             types.push(MessageType { name, kind });
         }
@@ -88,15 +88,15 @@ impl Message for Packet {
 }
 
 /// A record of a replica's log.
-pub(crate) struct Record(pub(crate) Bytes);
+pub(crate) struct LogRecord(pub(crate) Bytes);
 
-impl Wire for Record {
+impl Wire for LogRecord {
     fn encode(&self, buffer: &mut Vec<u8>) {
         buffer.extend_from_slice(&self.0);
     }
 
     fn decode(bytes: Bytes) -> Result<Self, WireError> {
-        Ok(Record(bytes))
+        Ok(LogRecord(bytes))
     }
 
     fn encoded_len(&self) -> usize {

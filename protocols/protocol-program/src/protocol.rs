@@ -14,8 +14,8 @@ use protocol_core::{
 
 use crate::child::Invocation;
 use crate::cluster::ProgramCluster;
-use crate::link::{Children, Link};
-use crate::replica::{Remote, Setup};
+use crate::link::{ChildPool, Link};
+use crate::replica::{RemoteReplica, ReplicaSetup};
 
 /// The capabilities and requirements of a program, beyond ordering commands.
 #[derive(Clone, Copy, Debug, Default)]
@@ -57,7 +57,7 @@ pub struct Program {
     description: Description,
     /// The program's own tunables, and those that the harness supplies.
     tunables: &'static [Tunable],
-    children: Arc<Children>,
+    pool: Arc<ChildPool>,
     compacts_on_request: bool,
 }
 
@@ -71,8 +71,8 @@ impl Program {
         }
         tunables.extend([Operation::READ_PERCENT_OF_LOG, Operation::KEYS]);
         tunables.extend(description.abilities.reads.then_some(Operation::LOG_READS));
-        let children = Arc::new(Children::new(description.name, description.invocation.clone()));
-        Program { description, tunables: tunables.leak(), children, compacts_on_request: false }
+        let pool = Arc::new(ChildPool::new(description.name, description.invocation.clone()));
+        Program { description, tunables: tunables.leak(), pool, compacts_on_request: false }
     }
 
     /// Declares that the program also compacts its log when it receives a SNAPSHOT that it did not ask for.
@@ -92,21 +92,21 @@ impl Program {
 
     /// Returns the first failure of any of the program's child processes.
     pub fn failure(&self) -> Option<&str> {
-        self.children.failure.get().map(String::as_str)
+        self.pool.failure.get().map(String::as_str)
     }
 
     /// Runs a short simulation, and replays it in a second process. This reports most broken programs, and most that are
     /// not deterministic, before anything is measured.
     pub fn try_out(&self) -> Result<(), LaunchError> {
         const COMMANDS: u64 = 20;
-        const MOST_EVENTS: u64 = 20_000;
+        const MAX_EVENTS: u64 = 20_000;
         let second = |count: u64| Time(0) + Duration::from_secs(count);
         let spec = SimulationSpec::uniform(self.descriptor().size_for(3), Duration::from_millis(1), 1);
         let spec = SimulationSpec { durable: true, ..spec };
-        let link = Link::open(&self.children, true)?;
+        let link = Link::open(&self.pool, true)?;
         let run = || {
             let mut simulation = self.replicas_on(link.clone(), ClusterSpec::from(&spec)).simulate(&spec)?;
-            simulation.limit_events(MOST_EVENTS);
+            simulation.limit_events(MAX_EVENTS);
             for id in 0..COMMANDS {
                 let at = second(1) + Duration::from_millis(100 * id);
                 simulation.submit(at, Command::new(CommandId(id), b"trial"), second(4));
@@ -135,8 +135,8 @@ impl Program {
         let Description { tunables, abilities, .. } = self.description;
         let largest_proposal = spec.settings.get(&DriverOptions::LARGEST_PROPOSAL) as usize;
         let options = DriverOptions { largest_proposal, ..DriverOptions::of(&self.descriptor()) };
-        let setup = Arc::new(Setup { link, spec, tunables, answers_reads: abilities.reads });
-        Replicas::new(options, move |boot| Ok(Remote::new(&setup, boot)))
+        let setup = Arc::new(ReplicaSetup { link, spec, tunables, answers_reads: abilities.reads });
+        Replicas::new(options, move |boot| Ok(RemoteReplica::new(&setup, boot)))
             .with_fifo_links(abilities.ordered_links)
     }
 }
@@ -152,9 +152,9 @@ impl Protocol for Program {
             commit_means: "on all replicas",
             quorums: |replicas, _| Ok(Quorums::from([("commit", replicas)])),
             floors: match family {
-                Family::Raft => |n| Floors::without_cryptography(2.0 * n.saturating_sub(1) as f64, delays(n)),
+                Family::Raft => |n| Floors::without_cryptography(2.0 * n.saturating_sub(1) as f64, commit_delays(n)),
                 // Other families may send to fewer replicas.
-                _ => |n| Floors::without_cryptography(0.0, delays(n)),
+                _ => |n| Floors::without_cryptography(0.0, commit_delays(n)),
             },
             tunables: self.tunables,
             // The allocations of this process are those of the frames, not those of the library.
@@ -188,12 +188,12 @@ impl Protocol for Program {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        Ok(self.replicas_on(Link::open(&self.children, false)?, spec))
+        Ok(self.replicas_on(Link::open(&self.pool, false)?, spec))
     }
 
     async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
         check_size(&self.descriptor(), spec.replicas)?;
-        let link = Link::open(&self.children, true)?;
+        let link = Link::open(&self.pool, true)?;
         let inner = self.replicas_on(link.clone(), ClusterSpec::from(&spec)).launch(&spec).await?;
         Ok(Arc::new(ProgramCluster { inner, link }))
     }
@@ -204,6 +204,6 @@ impl Protocol for Program {
 }
 
 /// Returns the number of one-way delays of the fastest commit.
-fn delays(replicas: usize) -> f64 {
+fn commit_delays(replicas: usize) -> f64 {
     if replicas > 1 { 2.0 } else { 0.0 }
 }

@@ -14,25 +14,25 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::child::Child;
 
 /// The maximum number of bytes of recorded frames that are kept in memory. The rest goes to a temporary file.
-const MOST_IN_MEMORY: usize = 128 << 20;
+const MAX_MEMORY_BYTES: usize = 128 << 20;
 /// The limits on the size of that file and on the number of frames awaiting replay. Later frames are not recorded.
-const MOST_IN_FILE: u64 = 4 << 30;
-const MOST_FRAMES: usize = 4 << 20;
+const MAX_FILE_BYTES: u64 = 4 << 30;
+const MAX_FRAMES: usize = 4 << 20;
 
 struct Exchange {
     at: Instant,
-    frame: Kept,
+    frame: StoredFrame,
     digest_of_answer: u64,
 }
 
-enum Kept {
+enum StoredFrame {
     InMemory(Box<[u8]>),
     InFile { offset: u64, length: usize },
 }
 
-impl Kept {
+impl StoredFrame {
     fn bytes_in_memory(&self) -> usize {
-        if let Kept::InMemory(frame) = self { frame.len() } else { 0 }
+        if let StoredFrame::InMemory(frame) = self { frame.len() } else { 0 }
     }
 }
 
@@ -49,8 +49,8 @@ pub(crate) struct Recording {
 impl Recording {
     pub(crate) fn add(&mut self, frame: &[u8], answer: &[u8]) {
         let at = Instant::now();
-        let has_room = self.full_since.is_none() && self.exchanges.len() < MOST_FRAMES;
-        match has_room.then(|| self.keep(frame)).flatten() {
+        let has_room = self.full_since.is_none() && self.exchanges.len() < MAX_FRAMES;
+        match has_room.then(|| self.store(frame)).flatten() {
             Some(frame) => {
                 self.exchanges.push_back(Exchange { at, frame, digest_of_answer: xxh3_64(answer) })
             }
@@ -59,18 +59,18 @@ impl Recording {
     }
 
     /// Stores a frame, or returns `None` if there is no space for it.
-    fn keep(&mut self, frame: &[u8]) -> Option<Kept> {
-        if self.bytes_in_memory + frame.len() <= MOST_IN_MEMORY {
+    fn store(&mut self, frame: &[u8]) -> Option<StoredFrame> {
+        if self.bytes_in_memory + frame.len() <= MAX_MEMORY_BYTES {
             self.bytes_in_memory += frame.len();
-            return Some(Kept::InMemory(frame.into()));
+            return Some(StoredFrame::InMemory(frame.into()));
         }
-        let offset = Some(self.bytes_in_file).filter(|offset| *offset < MOST_IN_FILE)?;
+        let offset = Some(self.bytes_in_file).filter(|offset| *offset < MAX_FILE_BYTES)?;
         if self.file.is_none() {
             self.file = Some(Arc::new(tempfile::tempfile().ok()?));
         }
         self.file.as_ref()?.write_all_at(frame, offset).ok()?;
         self.bytes_in_file += frame.len() as u64;
-        Some(Kept::InFile { offset, length: frame.len() })
+        Some(StoredFrame::InFile { offset, length: frame.len() })
     }
 
     /// Removes and returns the frames up to `until`, or returns `None` if the recording was full by then.
@@ -92,10 +92,10 @@ pub(crate) struct Frames {
 }
 
 impl Frames {
-    fn read<'a>(&self, frame: &'a Kept) -> io::Result<Cow<'a, [u8]>> {
+    fn read<'a>(&self, frame: &'a StoredFrame) -> io::Result<Cow<'a, [u8]>> {
         match *frame {
-            Kept::InMemory(ref frame) => Ok(Cow::Borrowed(frame)),
-            Kept::InFile { offset, length } => {
+            StoredFrame::InMemory(ref frame) => Ok(Cow::Borrowed(frame)),
+            StoredFrame::InFile { offset, length } => {
                 let mut frame = vec![0; length];
                 self.file.as_ref().ok_or(io::ErrorKind::NotFound)?.read_exact_at(&mut frame, offset)?;
                 Ok(frame.into())
@@ -111,7 +111,7 @@ pub(crate) struct Replay {
 }
 
 impl Replay {
-    pub(crate) fn by(child: Child) -> Replay {
+    pub(crate) fn new(child: Child) -> Replay {
         Replay { child, cpu_ns: 0 }
     }
 
@@ -139,10 +139,10 @@ mod tests {
 
     #[test]
     fn frames_over_the_memory_limit_spill_to_a_file() {
-        let mut recording = Recording { bytes_in_memory: MOST_IN_MEMORY - 3, ..Recording::default() };
+        let mut recording = Recording { bytes_in_memory: MAX_MEMORY_BYTES - 3, ..Recording::default() };
         let all: [&[u8]; 3] = [b"one", b"two", b"three"];
         all.iter().for_each(|frame| recording.add(frame, b""));
-        assert_eq!((recording.bytes_in_memory, recording.bytes_in_file), (MOST_IN_MEMORY, 8));
+        assert_eq!((recording.bytes_in_memory, recording.bytes_in_file), (MAX_MEMORY_BYTES, 8));
         let frames = recording.take_until(Instant::now()).unwrap();
         assert_eq!(Vec::from_iter(frames.exchanges.iter().map(|one| frames.read(&one.frame).unwrap())), all);
     }

@@ -10,16 +10,16 @@ use protocol_core::{
     Tunable,
 };
 
-use crate::answer::Reader;
+use crate::answer::AnswerReader;
 use crate::frame::{input, put};
 use crate::link::Link;
-use crate::message::{Packet, Record};
+use crate::message::{Packet, LogRecord};
 
 /// Seeds are below 2^53, so that a program can read every setting as a floating-point number.
 const SEED_BITS: u32 = 53;
 
 /// The state that the replicas of a cluster share.
-pub(crate) struct Setup {
+pub(crate) struct ReplicaSetup {
     pub(crate) link: Arc<Link>,
     pub(crate) spec: ClusterSpec,
     /// The program's own tunables.
@@ -28,20 +28,20 @@ pub(crate) struct Setup {
 }
 
 /// A replica in the child process.
-pub(crate) struct Remote {
-    setup: Arc<Setup>,
+pub(crate) struct RemoteReplica {
+    setup: Arc<ReplicaSetup>,
     handle: usize,
     has_started: bool,
     /// Whether the operator has asked for a compaction since the last round.
     must_compact: bool,
     /// The inputs since the last round.
     items: Vec<u8>,
-    reader: Reader,
+    reader: AnswerReader,
     application: Application,
 }
 
-impl Remote {
-    pub(crate) fn new(setup: &Arc<Setup>, boot: Boot<Record>) -> Self {
+impl RemoteReplica {
+    pub(crate) fn new(setup: &Arc<ReplicaSetup>, boot: Boot<LogRecord>) -> Self {
         let ClusterSpec { timing, settings, durable, seed, .. } = &setup.spec;
         // Each start of each replica gets its own seed.
         let life = [*seed, boot.id.0.into(), boot.now().0].map(u64::to_le_bytes);
@@ -60,13 +60,13 @@ impl Remote {
         let mut items = Vec::new();
         put(&mut items, input::BOOT, boot.id.0.into(), boot.replicas as u64, text.as_bytes());
         boot.records.iter().for_each(|record| put(&mut items, input::RECORD, 0, 0, &record.0));
-        Remote {
+        RemoteReplica {
             setup: setup.clone(),
             handle: setup.link.take_handle(),
             has_started: false,
             must_compact: false,
             items,
-            reader: Reader::new(boot.id, boot.replicas, setup.link.types),
+            reader: AnswerReader::new(boot.id, boot.replicas, setup.link.types),
             application: boot.application,
         }
     }
@@ -79,9 +79,9 @@ impl Remote {
     }
 }
 
-impl Replica for Remote {
+impl Replica for RemoteReplica {
     type Message = Packet;
-    type Record = Record;
+    type Record = LogRecord;
 
     fn step(&mut self, _: Time, what: Input<Packet>, _: &mut Effects<Self>) {
         let items = &mut self.items;
@@ -144,7 +144,7 @@ impl Replica for Remote {
     }
 }
 
-impl Drop for Remote {
+impl Drop for RemoteReplica {
     fn drop(&mut self) {
         self.setup.link.release(self.handle, self.has_started);
     }

@@ -9,18 +9,18 @@ use std::process::{Command, Stdio};
 use protocol_live::is_from;
 
 /// The oldest Erlang release that RabbitMQ 4 supports.
-const OF_4: u32 = 26;
+const MIN_RELEASE_FOR_4: u32 = 26;
 
 /// Returns the `PATH` for the server, on which an Erlang that was installed together with the server comes first.
 pub(crate) fn path(program: &Path) -> OsString {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let folders: Vec<PathBuf> = std::env::split_paths(&path).collect();
-    let own = own_folder(program).filter(|own| !folders.contains(own));
+    let own = find_bundled_erlang(program).filter(|own| !folders.contains(own));
     std::env::join_paths(own.into_iter().chain(folders)).unwrap_or(path)
 }
 
 /// Returns the nearest `bin` folder above the program that contains an Erlang.
-fn own_folder(program: &Path) -> Option<PathBuf> {
+fn find_bundled_erlang(program: &Path) -> Option<PathBuf> {
     let program = program.canonicalize().ok()?;
     program.ancestors().map(|folder| folder.join("bin")).find(|folder| folder.join("erl").is_file())
 }
@@ -34,12 +34,12 @@ pub(crate) fn check(version: &str, path: &OsStr) -> io::Result<()> {
     let mut erlang = Command::new("erl");
     erlang.args(["-noshell", "-eval", question]).env("PATH", path).stdin(Stdio::null());
     let said = erlang.output().map_err(|error| io::Error::new(error.kind(), format!("erl: {error}")))?;
-    let release = String::from_utf8_lossy(&said.stdout).trim().parse().unwrap_or(OF_4);
-    if release >= OF_4 {
+    let release = String::from_utf8_lossy(&said.stdout).trim().parse().unwrap_or(MIN_RELEASE_FOR_4);
+    if release >= MIN_RELEASE_FOR_4 {
         return Ok(());
     }
     Err(io::Error::other(format!(
-        "version {version} needs Erlang {OF_4} or later, and `erl` is {release}: put the folder of a newer one first in PATH"
+        "version {version} needs Erlang {MIN_RELEASE_FOR_4} or later, and `erl` is {release}: put the folder of a newer one first in PATH"
     )))
 }
 

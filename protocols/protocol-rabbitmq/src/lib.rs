@@ -27,20 +27,20 @@ const COOKIE: &str = "bench";
 /// The delivery mode of messages that survive a restart of the server.
 const PERSISTENT: u8 = 2;
 /// The maximum number of unacknowledged messages that a quorum queue delivers to one consumer.
-const UNACKNOWLEDGED: u64 = 2_000;
+const MAX_UNACKNOWLEDGED: u64 = 2_000;
 /// The maximum size of a message (`max_message_size`), from version 4 on and in earlier versions.
-const LARGEST_MESSAGE: usize = 16 << 20;
-const LARGEST_BEFORE_4: usize = 128 << 20;
+const MAX_MESSAGE_BYTES: usize = 16 << 20;
+const MAX_MESSAGE_BYTES_BEFORE_4: usize = 128 << 20;
 /// The free disk space that each node needs. By default a node rejects messages when less than 50 MB is free, and the
 /// nodes of a machine share that space.
-const FIRST_FILES: u64 = 20_000_000;
-const INTRODUCE_AGAIN_AFTER: Duration = Duration::from_millis(100);
+const MIN_FREE_BYTES: u64 = 20_000_000;
+const REGISTER_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The seconds by which all nodes but the first delay their start. All nodes of a new cluster compete for one lock and
 /// back off further after each failure, so the others wait until the first has released it.
-const FIRST_ALONE_S: u64 = 4;
+const JOIN_DELAY_S: u64 = 4;
 /// The configuration that shortens the delay of up to a minute before versions older than 4 form a cluster. Later
 /// versions have no such delay. They reject the setting in `rabbitmq.conf`, but accept it in `advanced.config`.
-const NO_DELAY: &str = "[{rabbit, [{cluster_formation, [\
+const FAST_FORMATION_CONFIG: &str = "[{rabbit, [{cluster_formation, [\
                         {peer_discovery_backend, rabbit_peer_discovery_classic_config}, \
                         {randomized_startup_delay_range, {0, 1}}]}]}].\n";
 
@@ -59,7 +59,7 @@ impl Service for RabbitMq {
             look_every: Duration::from_millis(500),
             family: Family::Raft,
             order: Order::Total,
-            largest_payload_bytes: Some(LARGEST_MESSAGE - Entry::HEADER_BYTES),
+            largest_payload_bytes: Some(MAX_MESSAGE_BYTES - Entry::HEADER_BYTES),
             commit_means: "a majority has flushed it to disk",
             worth: Worth::DisksOfMajority,
             quorums: majorities,
@@ -81,13 +81,13 @@ impl Service for RabbitMq {
     }
 
     fn product_of(&self, version: &str) -> Product {
-        let largest = if is_from(version, (4, 0)) { LARGEST_MESSAGE } else { LARGEST_BEFORE_4 };
-        let (tunables, largest) = (tunables::of(version), Some(largest - Entry::HEADER_BYTES));
+        let largest = if is_from(version, (4, 0)) { MAX_MESSAGE_BYTES } else { MAX_MESSAGE_BYTES_BEFORE_4 };
+        let (tunables, largest) = (tunables::for_version(version), Some(largest - Entry::HEADER_BYTES));
         Product { tunables, largest_payload_bytes: largest, ..self.product() }
     }
 
     fn first_bytes(&self) -> u64 {
-        FIRST_FILES
+        MIN_FREE_BYTES
     }
 
     fn version(&self, program: &Path) -> Command {
@@ -99,7 +99,7 @@ impl Service for RabbitMq {
     }
 
     fn companions(&self, nodes: &[Node], runtime: &Handle) -> io::Result<()> {
-        let known = |node: &Node| node.peers.iter().map(|peer| (name(peer.id), peer.ports[0])).collect();
+        let known = |node: &Node| node.peers.iter().map(|peer| (node_name(peer.id), peer.ports[0])).collect();
         nodes.iter().try_for_each(|node| ports::serve(node.other[0], known(node), runtime))
     }
 
@@ -120,7 +120,7 @@ impl Service for RabbitMq {
                 format!(
                     "cluster_formation.classic_config.nodes.{} = {}@localhost\n",
                     index + 1,
-                    name(peer.id)
+                    node_name(peer.id)
                 )
             })
             .collect();
@@ -130,10 +130,10 @@ impl Service for RabbitMq {
             node.address(),
             // The default user may otherwise connect only from the node's own machine.
             if node.is_on_network() { "loopback_users = none\n" } else { "" },
-            tunables::lines(&node.settings, &version)
+            tunables::config_lines(&node.settings, &version)
         );
         std::fs::write(at("rabbitmq.conf"), settings)?;
-        std::fs::write(at("advanced.config"), NO_DELAY)?;
+        std::fs::write(at("advanced.config"), FAST_FORMATION_CONFIG)?;
         std::fs::write(at("plugins"), "[].\n")?;
         let interface = node.host.replace('.', ",");
         let erlang =
@@ -141,12 +141,12 @@ impl Service for RabbitMq {
         let begins_cluster = node.id == ReplicaId(0) || at("data").exists();
         let mut command = Command::new(if begins_cluster { node.program.as_os_str() } else { "sh".as_ref() });
         if !begins_cluster {
-            command.args(["-c", &format!("sleep {FIRST_ALONE_S}; exec \"$0\"")]).arg(&node.program);
+            command.args(["-c", &format!("sleep {JOIN_DELAY_S}; exec \"$0\"")]).arg(&node.program);
         }
         command
             .env("PATH", &path)
             .env("HOME", &node.folder)
-            .env("RABBITMQ_NODENAME", format!("{}@localhost", name(node.id)))
+            .env("RABBITMQ_NODENAME", format!("{}@localhost", node_name(node.id)))
             .env("RABBITMQ_CONFIG_FILE", at("rabbitmq.conf"))
             .env("RABBITMQ_ADVANCED_CONFIG_FILE", at("advanced.config"))
             .env("RABBITMQ_MNESIA_BASE", at("data"))
@@ -171,20 +171,20 @@ impl Service for RabbitMq {
             lapin::Connection::connect(&address, ConnectionProperties::default()).await.map_err(refused)?;
         let channel = connection.create_channel().await.map_err(refused)?;
         channel.confirm_select(ConfirmSelectOptions::default()).await.map_err(refused)?;
-        tokio::spawn(introduce(channel.clone()));
+        tokio::spawn(register_publisher(channel.clone()));
         Ok(Box::new(Connection { connection, channel, node: node.clone() }))
     }
 }
 
 /// Publishes an empty message as soon as the queue exists. A queue notifies only earlier publishers of a new leader.
 /// Other clients may contact the old leader and get no response for ten seconds.
-async fn introduce(channel: Channel) {
+async fn register_publisher(channel: Channel) {
     while channel.status().connected() {
         let sent = publish(&channel, &[]).await;
         if matches!(sent, Ok(Confirmation::Ack(None))) {
             return;
         }
-        tokio::time::sleep(INTRODUCE_AGAIN_AFTER).await;
+        tokio::time::sleep(REGISTER_RETRY_DELAY).await;
     }
 }
 
@@ -196,7 +196,7 @@ async fn publish(channel: &Channel, message: &[u8]) -> lapin::Result<Confirmatio
 }
 
 /// Returns the Erlang name of a node.
-fn name(id: ReplicaId) -> String {
+fn node_name(id: ReplicaId) -> String {
     format!("r{id}")
 }
 
@@ -238,17 +238,17 @@ impl Client for Connection {
     }
 
     async fn status(&self) -> Result<Status, Failure> {
-        self.ask(OWN_COPY).await
+        self.query_status(LOCAL_COUNT_QUERY).await
     }
 
     async fn read_back(&self, take: &mut (dyn FnMut(Slot, Entry) + Send)) -> Result<(), Failure> {
         // The queue length that a declaration reports may be five seconds old, and a node's own copy may lag behind.
-        let mut count = self.ask(WHOLE_QUEUE).await?.held;
+        let mut count = self.query_status(CONSISTENT_COUNT_QUERY).await?.held;
         // No message is acknowledged, so the queue keeps them all and can be read again. Each consumer then receives
-        // only `UNACKNOWLEDGED` messages, so several are needed.
+        // only `MAX_UNACKNOWLEDGED` messages, so several are needed.
         let (mut channels, mut consumers) = (Vec::new(), Vec::new());
-        // One extra consumer covers the empty messages that `introduce` publishes meanwhile.
-        for _ in 0..=count.div_ceil(UNACKNOWLEDGED) {
+        // One extra consumer covers the empty messages that `register_publisher` publishes meanwhile.
+        for _ in 0..=count.div_ceil(MAX_UNACKNOWLEDGED) {
             let channel = self.connection.create_channel().await.map_err(refused)?;
             let options = BasicConsumeOptions::default();
             let consumer = channel.basic_consume(QUEUE.into(), "".into(), options, FieldTable::default());
@@ -261,12 +261,12 @@ impl Client for Connection {
             let message = messages.next().await.ok_or_else(|| refused("the queue has ended"))?;
             slot += 1;
             let data = message.map_err(refused)?.data;
-            // An empty message from `introduce` is not a command, but may precede the last command.
+            // An empty message from `register_publisher` is not a command, but may precede the last command.
             if !data.is_empty() {
                 take(Slot(slot), Entry::from_encoded(data.into()).map_err(refused)?);
             }
             if slot == count {
-                count = self.ask(WHOLE_QUEUE).await?.held;
+                count = self.query_status(CONSISTENT_COUNT_QUERY).await?.held;
             }
         }
         Ok(())
@@ -274,25 +274,25 @@ impl Client for Connection {
 }
 
 /// An Erlang expression for the number of messages in a node's own copy, which is 0 before the queue exists.
-const OWN_COPY: &str = "case catch ra:local_query({Q, node()}, fun rabbit_fifo:query_messages_total/1) of \
+const LOCAL_COUNT_QUERY: &str = "case catch ra:local_query({Q, node()}, fun rabbit_fifo:query_messages_total/1) of \
                         {ok, {_, M}, _} -> M; _ -> 0 end";
 /// An Erlang expression for the number of messages that a majority agrees on.
-const WHOLE_QUEUE: &str = "begin {ok, M, _} = \
+const CONSISTENT_COUNT_QUERY: &str = "begin {ok, M, _} = \
                            ra:consistent_query({Q, node()}, fun rabbit_fifo:query_messages_total/1), M end";
 
 impl Connection {
-    async fn ask(&self, count: &'static str) -> Result<Status, Failure> {
+    async fn query_status(&self, count: &'static str) -> Result<Status, Failure> {
         let address = format!("{}:{}", self.node.host, self.node.own[0]);
-        let answer = tokio::task::spawn_blocking(move || ask_erlang(&address, count)).await;
+        let answer = tokio::task::spawn_blocking(move || eval_status_query(&address, count)).await;
         let answer = answer.map_err(refused)?.map_err(refused)?;
         // A query occasionally fails to get through, which must not be mistaken for an empty queue.
-        if answer.starts_with("{ok") { Ok(parse(&answer)) } else { Err(refused("the node did not answer")) }
+        if answer.starts_with("{ok") { Ok(parse_status(&answer)) } else { Err(refused("the node did not answer")) }
     }
 }
 
 /// Evaluates Erlang on a node to get the queue's leader and its number of messages. There is no other way to see one
 /// replica's state.
-fn ask_erlang(address: &str, count: &str) -> io::Result<String> {
+fn eval_status_query(address: &str, count: &str) -> io::Result<String> {
     let question = format!("Q = '%2F_{QUEUE}', N = {count}, {{ra_leaderboard:lookup_leader(Q), N}}.\n");
     let mut asking = Command::new("erl_call")
         .args(["-c", COOKIE, "-address", address, "-e"])
@@ -310,7 +310,7 @@ fn ask_erlang(address: &str, count: &str) -> io::Result<String> {
 }
 
 /// Parses an answer such as `{ok, {{'%2F_bench',r1@localhost}, 123}}`.
-fn parse(answer: &str) -> Status {
+fn parse_status(answer: &str) -> Status {
     let leader =
         answer.split_once("@localhost").and_then(|(before, _)| before.rsplit_once('r')?.1.parse().ok());
     let held = answer
@@ -327,9 +327,9 @@ mod tests {
 
     #[test]
     fn erlang_answers_are_parsed() {
-        let status = parse("{ok, {{'%2F_bench',r1@localhost}, 123}}\n");
+        let status = parse_status("{ok, {{'%2F_bench',r1@localhost}, 123}}\n");
         assert_eq!((status.leader, status.held), (Some(ReplicaId(1)), 123));
-        assert_eq!(parse("{ok, {undefined, 0}}"), Status::default());
-        assert_eq!(parse(""), Status::default());
+        assert_eq!(parse_status("{ok, {undefined, 0}}"), Status::default());
+        assert_eq!(parse_status(""), Status::default());
     }
 }

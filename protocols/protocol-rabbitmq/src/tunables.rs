@@ -14,16 +14,16 @@ const WAL_BATCH: Tunable = Tunable::logarithmic("wal_max_batch_entries", (1.0, 1
 
 pub(crate) const ALL: [Tunable; 3] = [WAL_SIZE, SEGMENT_ENTRIES, WAL_BATCH];
 
-const OF_4_3: [Tunable; 3] = [WAL_SIZE, SEGMENT_ENTRIES, Tunable { default: 4_096.0, ..WAL_BATCH }];
+const ALL_SINCE_4_3: [Tunable; 3] = [WAL_SIZE, SEGMENT_ENTRIES, Tunable { default: 4_096.0, ..WAL_BATCH }];
 
 /// Returns the tunables with the defaults of this version.
-pub(crate) fn of(version: &str) -> &'static [Tunable] {
-    if is_from(version, (4, 3)) { &OF_4_3 } else { &ALL }
+pub(crate) fn for_version(version: &str) -> &'static [Tunable] {
+    if is_from(version, (4, 3)) { &ALL_SINCE_4_3 } else { &ALL }
 }
 
 /// Returns the settings as lines of this version's configuration file. From 4.3 on quorum queues have their own log,
 /// and the `raft` keys configure the log of everything else.
-pub(crate) fn lines(settings: &Settings, version: &str) -> String {
+pub(crate) fn config_lines(settings: &Settings, version: &str) -> String {
     const NAMES: [(Tunable, &str); 3] = [
         (WAL_SIZE, "wal_max_size_bytes"),
         (SEGMENT_ENTRIES, "segment_max_entries"),
@@ -41,10 +41,10 @@ mod tests {
     fn settings_have_the_names_of_the_version() {
         let settings = Settings::default().or(&WAL_SIZE, 1e6).or(&SEGMENT_ENTRIES, 16.0);
         assert_eq!(
-            lines(&settings, "4.3.0"),
+            config_lines(&settings, "4.3.0"),
             "quorum_queue.wal_max_size_bytes = 1000000\nquorum_queue.segment_max_entries = 16\n"
         );
-        assert!(lines(&settings, "4.2.5").starts_with("raft.wal_max_size_bytes = 1000000\n"));
-        assert_eq!(lines(&Settings::default(), "3.10.8"), "");
+        assert!(config_lines(&settings, "4.2.5").starts_with("raft.wal_max_size_bytes = 1000000\n"));
+        assert_eq!(config_lines(&Settings::default(), "3.10.8"), "");
     }
 }

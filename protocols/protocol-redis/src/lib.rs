@@ -21,14 +21,14 @@ use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, FromRedisValue, RedisError};
 
 /// The number of keys that one `SCAN` asks for.
-const PAGE: usize = 10_000;
+const KEYS_PER_SCAN: usize = 10_000;
 /// The maximum size of a value (`proto-max-bulk-len`).
-const LARGEST_STRING: usize = 512 << 20;
+const MAX_VALUE_BYTES: usize = 512 << 20;
 /// The name under which the sentinels monitor the master.
-const MASTER: &str = "bench";
+const MASTER_NAME: &str = "bench";
 /// The indices of a node's peer ports: replicas connect to the first, and sentinels to the second.
-const SERVER: usize = 0;
-const SENTINEL: usize = 1;
+const SERVER_PORT_INDEX: usize = 0;
+const SENTINEL_PORT_INDEX: usize = 1;
 
 /// The store Redis, version 6 or later.
 pub struct Redis;
@@ -49,7 +49,7 @@ impl Service for Redis {
             look_every: Duration::from_millis(50),
             family: Family::Quorum,
             order: Order::Total,
-            largest_payload_bytes: Some(LARGEST_STRING - Entry::HEADER_BYTES),
+            largest_payload_bytes: Some(MAX_VALUE_BYTES - Entry::HEADER_BYTES),
             commit_means: "the master has it in memory; it flushes once a second, and replicas follow later",
             worth: Worth::OneNode,
             quorums,
@@ -88,15 +88,15 @@ impl Service for Redis {
              replica-announce-ip {}\nreplica-announce-port {}\n{}",
             node.client,
             itself.host,
-            itself.ports[SERVER],
-            tunables::lines(&node.settings)
+            itself.ports[SERVER_PORT_INDEX],
+            tunables::config_lines(&node.settings)
         );
         if node.id != first.id {
-            server += &format!("replicaof {} {}\n", first.host, first.ports[SERVER]);
+            server += &format!("replicaof {} {}\n", first.host, first.ports[SERVER_PORT_INDEX]);
         }
         let sentinel = format!(
             "port {}\n{listens}sentinel announce-ip {}\nsentinel announce-port {}\n",
-            node.own[SENTINEL], itself.host, itself.ports[SENTINEL]
+            node.own[SENTINEL_PORT_INDEX], itself.host, itself.ports[SENTINEL_PORT_INDEX]
         );
         let command = |name: &str, text: &str, arguments: &[&str]| -> io::Result<Command> {
             let file = node.folder.join(name);
@@ -120,11 +120,11 @@ impl Service for Redis {
     }
 
     fn listener(&self) -> Option<Box<dyn Listener>> {
-        Some(Box::new(overhear::Commands::default()))
+        Some(Box::new(overhear::RequestParser::default()))
     }
 
     async fn connect(&self, node: &Node) -> Result<Box<dyn Client>, Failure> {
-        let sentinel = match node.own.get(SENTINEL) {
+        let sentinel = match node.own.get(SENTINEL_PORT_INDEX) {
             Some(port) => Some(open(&format!("{}:{port}", node.host)).await?),
             None => None,
         };
@@ -139,8 +139,8 @@ impl Service for Redis {
             sentinel,
             node: node.id,
             space: node.space.clone(),
-            seen: node.peers.iter().map(|peer| (peer.ports[SERVER], peer.id)).collect(),
-            first: node.peers[0].clone(),
+            server_ports: node.peers.iter().map(|peer| (peer.ports[SERVER_PORT_INDEX], peer.id)).collect(),
+            initial_master: node.peers[0].clone(),
             down_after_ms: tunables::down_after_ms(&node.settings),
             is_open: AtomicBool::new(true),
         }))
@@ -163,52 +163,52 @@ struct Connection {
     /// The prefix of all keys.
     space: String,
     /// Each node with the port by which the sentinels know it.
-    seen: Vec<(u16, ReplicaId)>,
+    server_ports: Vec<(u16, ReplicaId)>,
     /// The initial master, at the address by which the sentinels know it.
-    first: Peer,
+    initial_master: Peer,
     down_after_ms: u64,
     is_open: AtomicBool,
 }
 
 impl Connection {
-    async fn ask<T: FromRedisValue>(&self, question: &redis::Cmd) -> Result<T, Failure> {
-        question.query_async(&mut self.server.clone()).await.map_err(|error| self.failure(&error))
+    async fn query<T: FromRedisValue>(&self, question: &redis::Cmd) -> Result<T, Failure> {
+        question.query_async(&mut self.server.clone()).await.map_err(|error| self.classify_error(&error))
     }
 
-    async fn ask_sentinel<T: FromRedisValue>(&self, question: &[&str]) -> Result<T, Failure> {
+    async fn query_sentinel<T: FromRedisValue>(&self, question: &[&str]) -> Result<T, Failure> {
         let mut command = redis::cmd("SENTINEL");
         let missing = || Failure::Refused("there is no sentinel".into());
         let mut sentinel = self.sentinel.clone().ok_or_else(missing)?;
         let asked = command.arg(question).query_async(&mut sentinel).await;
-        asked.map_err(|error| self.failure(&error))
+        asked.map_err(|error| self.classify_error(&error))
     }
 
     /// Returns the sentinel's information about the master. It is empty until the sentinel has been told to monitor
     /// one.
-    async fn master(&self) -> Result<BTreeMap<String, String>, Failure> {
-        match self.ask_sentinel::<Vec<String>>(&["MASTER", MASTER]).await {
+    async fn master_info(&self) -> Result<BTreeMap<String, String>, Failure> {
+        match self.query_sentinel::<Vec<String>>(&["MASTER", MASTER_NAME]).await {
             Ok(known) => Ok(known.chunks_exact(2).map(|pair| (pair[0].clone(), pair[1].clone())).collect()),
             Err(Failure::Refused(why)) if why.contains("No such master") => Ok(BTreeMap::new()),
             Err(failure) => Err(failure),
         }
     }
 
-    fn register(&self, key: u64) -> String {
+    fn register_key(&self, key: u64) -> String {
         format!("{}r{key}", self.space)
     }
 
     /// Returns the next page of this run's keys, and advances the cursor.
-    async fn keys(&self, kind: &str, cursor: &mut u64) -> Result<Vec<String>, Failure> {
+    async fn scan_keys(&self, kind: &str, cursor: &mut u64) -> Result<Vec<String>, Failure> {
         let pattern = format!("{}{kind}*", self.space);
         let scan =
-            redis::cmd("SCAN").arg(*cursor).arg("MATCH").arg(pattern).arg("COUNT").arg(PAGE).to_owned();
-        let (next, keys) = self.ask(&scan).await?;
+            redis::cmd("SCAN").arg(*cursor).arg("MATCH").arg(pattern).arg("COUNT").arg(KEYS_PER_SCAN).to_owned();
+        let (next, keys) = self.query(&scan).await?;
         *cursor = next;
         Ok(keys)
     }
 
     /// Classifies an error. A command that the server answered with an error had no effect.
-    fn failure(&self, error: &RedisError) -> Failure {
+    fn classify_error(&self, error: &RedisError) -> Failure {
         if error.code() == Some("NOAUTH") {
             return Failure::Refused(format!(
                 "{error} Set the credentials with CONSENSUS_BENCH_USER and CONSENSUS_BENCH_PASSWORD_FILE; where only \
@@ -224,7 +224,7 @@ impl Connection {
 }
 
 /// Parses the memory usage from `INFO memory`. Beyond `maxmemory` a server rejects writes or evicts other users' keys.
-fn room_in(state: &str) -> Option<Room> {
+fn parse_memory_usage(state: &str) -> Option<Room> {
     let number = |name: &str| {
         let value = |line: &str| line.strip_prefix(name)?.strip_prefix(':')?.trim().parse::<u64>().ok();
         state.lines().find_map(value)
@@ -241,20 +241,20 @@ impl Client for Connection {
         if self.sentinel.is_none() {
             return Ok(());
         }
-        let others = self.seen.len() - 1;
-        let state: String = self.ask(redis::cmd("INFO").arg("replication")).await?;
+        let others = self.server_ports.len() - 1;
+        let state: String = self.query(redis::cmd("INFO").arg("replication")).await?;
         let says = |line: String| state.lines().any(|said| said == line);
         if !says("master_link_status:up".into()) && !says(format!("connected_slaves:{others}")) {
             return Err(Failure::Refused("its replicas are not replicating yet".into()));
         }
-        let known = self.master().await?;
+        let known = self.master_info().await?;
         if known.is_empty() {
             let (port, quorum) =
-                (self.first.ports[SERVER].to_string(), (self.seen.len() / 2 + 1).to_string());
-            self.ask_sentinel::<()>(&["MONITOR", MASTER, &self.first.host, &port, &quorum]).await?;
+                (self.initial_master.ports[SERVER_PORT_INDEX].to_string(), (self.server_ports.len() / 2 + 1).to_string());
+            self.query_sentinel::<()>(&["MONITOR", MASTER_NAME, &self.initial_master.host, &port, &quorum]).await?;
             let down_after = self.down_after_ms.to_string();
-            self.ask_sentinel::<()>(&["SET", MASTER, "down-after-milliseconds", &down_after]).await?;
-            self.ask_sentinel::<()>(&["SET", MASTER, "failover-timeout", "5000"]).await?;
+            self.query_sentinel::<()>(&["SET", MASTER_NAME, "down-after-milliseconds", &down_after]).await?;
+            self.query_sentinel::<()>(&["SET", MASTER_NAME, "failover-timeout", "5000"]).await?;
         }
         let knows = |name: &str| known.get(name).and_then(|count| count.parse().ok()) == Some(others);
         if knows("num-slaves") && knows("num-other-sentinels") {
@@ -270,23 +270,23 @@ impl Client for Connection {
     async fn call(&self, operation: Operation, command: Entry) -> Result<u64, Failure> {
         let key = match operation {
             Operation::Append => format!("{}c{}", self.space, command.id().0),
-            Operation::Write { key } => self.register(key),
+            Operation::Write { key } => self.register_key(key),
             Operation::Read { key } => {
-                let found: Option<Vec<u8>> = self.ask(redis::cmd("GET").arg(self.register(key))).await?;
+                let found: Option<Vec<u8>> = self.query(redis::cmd("GET").arg(self.register_key(key))).await?;
                 let seen = found.and_then(|value| Entry::from_encoded(value.into()).ok());
                 return Ok(seen.map_or(0, |seen| seen.id().0 + 1));
             }
         };
         let value: &[u8] = command.encoded();
-        self.ask::<()>(redis::cmd("SET").arg(key).arg(value)).await.map(|()| 0)
+        self.query::<()>(redis::cmd("SET").arg(key).arg(value)).await.map(|()| 0)
     }
 
     async fn clean_up(&self) -> Result<(), Failure> {
         let mut cursor = 0;
         loop {
-            let keys = self.keys("", &mut cursor).await?;
+            let keys = self.scan_keys("", &mut cursor).await?;
             if !keys.is_empty() {
-                self.ask::<()>(redis::cmd("UNLINK").arg(keys)).await?;
+                self.query::<()>(redis::cmd("UNLINK").arg(keys)).await?;
             }
             if cursor == 0 {
                 return Ok(());
@@ -295,32 +295,32 @@ impl Client for Connection {
     }
 
     async fn status(&self) -> Result<Status, Failure> {
-        let held = self.ask(&redis::cmd("DBSIZE")).await?;
+        let held = self.query(&redis::cmd("DBSIZE")).await?;
         if self.sentinel.is_none() {
-            let state: String = self.ask(redis::cmd("INFO").arg("replication")).await?;
+            let state: String = self.query(redis::cmd("INFO").arg("replication")).await?;
             let leads = state.lines().any(|line| line == "role:master");
             return Ok(Status { leader: leads.then_some(self.node), term: 0, held });
         }
         // After a partition two nodes may claim to be the master, and only the sentinels know the current one.
-        let known = self.master().await?;
+        let known = self.master_info().await?;
         let value = |name: &str| known.get(name);
         let port = value("port").and_then(|port| port.parse::<u16>().ok());
-        let leader = self.seen.iter().find(|(seen, _)| Some(*seen) == port).map(|&(_, id)| id);
+        let leader = self.server_ports.iter().find(|(seen, _)| Some(*seen) == port).map(|&(_, id)| id);
         let term = value("config-epoch").and_then(|epoch| epoch.parse().ok()).unwrap_or(0);
         Ok(Status { leader, term, held })
     }
 
     async fn room(&self) -> Result<Option<Room>, Failure> {
-        let state: String = self.ask(redis::cmd("INFO").arg("memory")).await?;
-        Ok(room_in(&state))
+        let state: String = self.query(redis::cmd("INFO").arg("memory")).await?;
+        Ok(parse_memory_usage(&state))
     }
 
     async fn read_back(&self, take: &mut (dyn FnMut(Slot, Entry) + Send)) -> Result<(), Failure> {
         let (mut cursor, mut found) = (0, Vec::new());
         loop {
-            let keys = self.keys("c", &mut cursor).await?;
+            let keys = self.scan_keys("c", &mut cursor).await?;
             if !keys.is_empty() {
-                let values: Vec<Option<Vec<u8>>> = self.ask(redis::cmd("MGET").arg(keys)).await?;
+                let values: Vec<Option<Vec<u8>>> = self.query(redis::cmd("MGET").arg(keys)).await?;
                 let entries = values.into_iter().flatten().map(|value| Entry::from_encoded(value.into()));
                 found.extend(
                     entries
@@ -351,8 +351,8 @@ mod tests {
                 "# Memory\r\nused_memory:1000\r\nused_memory_human:1K\r\ntotal_system_memory:9000\r\nmaxmemory:{most}\r\n"
             )
         };
-        assert_eq!(room_in(&state(5_000)), Some(Room { used: 1_000, most: Some(5_000), closed: None }));
-        assert_eq!(room_in(&state(0)).unwrap().most, Some(9_000));
-        assert_eq!(room_in("# Server\r\n"), None);
+        assert_eq!(parse_memory_usage(&state(5_000)), Some(Room { used: 1_000, most: Some(5_000), closed: None }));
+        assert_eq!(parse_memory_usage(&state(0)).unwrap().most, Some(9_000));
+        assert_eq!(parse_memory_usage("# Server\r\n"), None);
     }
 }

@@ -41,7 +41,7 @@ pub(crate) fn down_after_ms(settings: &Settings) -> u64 {
 }
 
 /// Returns the settings as lines of the server's configuration file.
-pub(crate) fn lines(settings: &Settings) -> String {
+pub(crate) fn config_lines(settings: &Settings) -> String {
     let flushed = if settings.get(&ALWAYS_FLUSHED) >= 0.5 { "always" } else { "everysec" };
     format!("appendfsync {flushed}\nmin-replicas-to-write {}\n", settings.get(&MIN_REPLICAS).round())
 }

@@ -11,20 +11,20 @@ use tokio::sync::Mutex;
 
 /// A connection that handles one request at a time.
 pub(crate) struct Agent {
-    talk: Mutex<Talk>,
+    rpc: Mutex<RpcStream>,
     is_open: AtomicBool,
 }
 
-struct Talk {
+struct RpcStream {
     stream: TcpStream,
     /// The bytes that have been read but not yet decoded.
     buffer: Vec<u8>,
-    questions: u64,
+    sequence: u64,
 }
 
 impl Agent {
     pub(crate) async fn connect(address: &str) -> io::Result<Agent> {
-        Ok(Agent { talk: Mutex::new(Talk::open(address).await?), is_open: AtomicBool::new(true) })
+        Ok(Agent { rpc: Mutex::new(RpcStream::open(address).await?), is_open: AtomicBool::new(true) })
     }
 
     pub(crate) fn is_open(&self) -> bool {
@@ -32,13 +32,13 @@ impl Agent {
     }
 
     /// Sends a request, and returns the body of the response if it has one.
-    pub(crate) async fn ask(&self, what: &str, body: Option<Value>) -> io::Result<Value> {
-        let mut talk = self.talk.lock().await;
+    pub(crate) async fn request(&self, what: &str, body: Option<Value>) -> io::Result<Value> {
+        let mut rpc = self.rpc.lock().await;
         let has_answer = what == "members";
         // Mark the connection as closed meanwhile, because a cancelled request would leave its response to the next
         // one.
         self.is_open.store(false, Relaxed);
-        let answer = talk.ask(what, body, has_answer).await?;
+        let answer = rpc.request(what, body, has_answer).await?;
         self.is_open.store(true, Relaxed);
         Ok(answer)
     }
@@ -46,11 +46,11 @@ impl Agent {
 
 /// Calls `take` with every user event until the agent exits.
 pub(crate) async fn watch(address: &str, mut take: impl FnMut(Command)) -> io::Result<()> {
-    let mut talk = Talk::open(address).await?;
-    talk.ask("stream", Some(Value::Map(vec![("Type".into(), "user".into())])), false).await?;
+    let mut rpc = RpcStream::open(address).await?;
+    rpc.request("stream", Some(Value::Map(vec![("Type".into(), "user".into())])), false).await?;
     loop {
-        talk.next().await?;
-        let event = talk.next().await?;
+        rpc.read_value().await?;
+        let event = rpc.read_value().await?;
         let payload = field(&event, "Payload").and_then(Value::as_slice).unwrap_or_default();
         take(Command::from_encoded(payload.to_vec().into()).map_err(io::Error::other)?);
     }
@@ -61,33 +61,33 @@ pub(crate) fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
     map.as_map()?.iter().find(|(key, _)| key.as_str() == Some(name)).map(|(_, value)| value)
 }
 
-impl Talk {
-    async fn open(address: &str) -> io::Result<Talk> {
+impl RpcStream {
+    async fn open(address: &str) -> io::Result<RpcStream> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        let mut talk = Talk { stream, buffer: Vec::new(), questions: 0 };
-        talk.ask("handshake", Some(Value::Map(vec![("Version".into(), 1.into())])), false).await?;
-        Ok(talk)
+        let mut rpc = RpcStream { stream, buffer: Vec::new(), sequence: 0 };
+        rpc.request("handshake", Some(Value::Map(vec![("Version".into(), 1.into())])), false).await?;
+        Ok(rpc)
     }
 
-    async fn ask(&mut self, what: &str, body: Option<Value>, has_answer: bool) -> io::Result<Value> {
-        self.questions += 1;
-        let head = Value::Map(vec![("Command".into(), what.into()), ("Seq".into(), self.questions.into())]);
+    async fn request(&mut self, what: &str, body: Option<Value>, has_answer: bool) -> io::Result<Value> {
+        self.sequence += 1;
+        let head = Value::Map(vec![("Command".into(), what.into()), ("Seq".into(), self.sequence.into())]);
         let mut message = Vec::new();
         for value in [Some(head), body].iter().flatten() {
             rmpv::encode::write_value(&mut message, value).map_err(io::Error::other)?;
         }
         self.stream.write_all(&message).await?;
-        let head = self.next().await?;
+        let head = self.read_value().await?;
         match field(&head, "Error").and_then(Value::as_str) {
-            None | Some("") if has_answer => self.next().await,
+            None | Some("") if has_answer => self.read_value().await,
             None | Some("") => Ok(Value::Nil),
             Some(error) => Err(io::Error::other(error.to_string())),
         }
     }
 
     /// Reads the next value, which may arrive in several pieces.
-    async fn next(&mut self) -> io::Result<Value> {
+    async fn read_value(&mut self) -> io::Result<Value> {
         loop {
             let mut rest = &self.buffer[..];
             match rmpv::decode::read_value(&mut rest) {

@@ -7,29 +7,29 @@ use protocol_core::{Command, CommandId, ReplicaId, locked};
 use tokio::sync::oneshot;
 
 /// The events of a cluster, by node.
-pub(crate) struct Announced {
+pub(crate) struct AnnouncedEvents {
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
-    nodes: Vec<OfNode>,
+    nodes: Vec<NodeEvents>,
     /// The events that clients wait for, each with the number of nodes that have announced it.
     waiting: BTreeMap<CommandId, (usize, oneshot::Sender<()>)>,
 }
 
 #[derive(Clone, Default)]
-struct OfNode {
+struct NodeEvents {
     is_watched: bool,
     entries: Vec<Command>,
     /// The events announced before the current watch began. A restarted agent announces them again.
     earlier: BTreeSet<CommandId>,
 }
 
-impl Announced {
-    pub(crate) fn to(nodes: usize) -> Self {
-        let state = State { nodes: vec![OfNode::default(); nodes], ..State::default() };
-        Announced { state: Mutex::new(state) }
+impl AnnouncedEvents {
+    pub(crate) fn new(nodes: usize) -> Self {
+        let state = State { nodes: vec![NodeEvents::default(); nodes], ..State::default() };
+        AnnouncedEvents { state: Mutex::new(state) }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -37,7 +37,7 @@ impl Announced {
     }
 
     /// Marks a node as watched. Returns `false` if it was already being watched.
-    pub(crate) fn begins_to_watch(&self, node: ReplicaId) -> bool {
+    pub(crate) fn start_watching(&self, node: ReplicaId) -> bool {
         let node = &mut self.state().nodes[node.index()];
         if std::mem::replace(&mut node.is_watched, true) {
             return false;
@@ -46,11 +46,11 @@ impl Announced {
         true
     }
 
-    pub(crate) fn ends_to_watch(&self, node: ReplicaId) {
+    pub(crate) fn stop_watching(&self, node: ReplicaId) {
         self.state().nodes[node.index()].is_watched = false;
     }
 
-    pub(crate) fn watches_all(&self) -> bool {
+    pub(crate) fn is_watching_all(&self) -> bool {
         self.state().nodes.iter().all(|node| node.is_watched)
     }
 
@@ -78,7 +78,7 @@ impl Announced {
         }
     }
 
-    pub(crate) fn by(&self, node: ReplicaId) -> Vec<Command> {
+    pub(crate) fn by_node(&self, node: ReplicaId) -> Vec<Command> {
         self.state().nodes[node.index()].entries.clone()
     }
 }
@@ -89,10 +89,10 @@ mod tests {
 
     #[test]
     fn an_event_is_everywhere_once_all_live_nodes_have_it() {
-        let announced = Announced::to(3);
+        let announced = AnnouncedEvents::new(3);
         let [a, b, c] = [0, 1, 2].map(ReplicaId);
         assert!(
-            announced.begins_to_watch(a) && announced.begins_to_watch(b) && !announced.begins_to_watch(a)
+            announced.start_watching(a) && announced.start_watching(b) && !announced.start_watching(a)
         );
         let event = Command::new(CommandId(7), b"x");
         let mut everywhere = announced.wait_for(event.id());
@@ -100,21 +100,21 @@ mod tests {
         assert!(everywhere.try_recv().is_err());
         announced.add(b, event.clone());
         assert!(everywhere.try_recv().is_ok(), "the third node is not there");
-        assert_eq!((announced.by(b), announced.by(c).len()), (vec![event], 0));
-        assert!(!announced.watches_all());
+        assert_eq!((announced.by_node(b), announced.by_node(c).len()), (vec![event], 0));
+        assert!(!announced.is_watching_all());
     }
 
     #[test]
     fn duplicates_count_but_replays_after_a_restart_do_not() {
-        let announced = Announced::to(1);
+        let announced = AnnouncedEvents::new(1);
         let (node, event) = (ReplicaId(0), Command::new(CommandId(7), b"x"));
-        assert!(announced.begins_to_watch(node));
+        assert!(announced.start_watching(node));
         announced.add(node, event.clone());
         announced.add(node, event.clone());
-        assert_eq!(announced.by(node).len(), 2);
-        announced.ends_to_watch(node);
-        assert!(announced.begins_to_watch(node));
+        assert_eq!(announced.by_node(node).len(), 2);
+        announced.stop_watching(node);
+        assert!(announced.start_watching(node));
         announced.add(node, event);
-        assert_eq!(announced.by(node).len(), 2);
+        assert_eq!(announced.by_node(node).len(), 2);
     }
 }

@@ -15,23 +15,23 @@ use protocol_live::{Client, Failure, Kept, Node, Product, Service, Status, Wirin
 use rmpv::Value;
 
 use agent::Agent;
-use announced::Announced;
+use announced::AnnouncedEvents;
 
 /// The maximum size of an event as agents send it, and an event's overhead in addition to the command.
-const LARGEST_EVENT: usize = 512;
-const ASIDE: usize = 40;
+const MAX_EVENT_BYTES: usize = 512;
+const EVENT_OVERHEAD_BYTES: usize = 40;
 
 /// The membership and event service Serf.
 #[derive(Default)]
 pub struct Serf {
     /// The announced events of each cluster, by the cluster's number.
-    clusters: Mutex<BTreeMap<u64, Arc<Announced>>>,
+    clusters: Mutex<BTreeMap<u64, Arc<AnnouncedEvents>>>,
 }
 
 impl Serf {
-    fn announced_to(&self, node: &Node) -> Arc<Announced> {
+    fn events_of_cluster(&self, node: &Node) -> Arc<AnnouncedEvents> {
         let mut clusters = locked(&self.clusters);
-        clusters.entry(node.cluster).or_insert_with(|| Arc::new(Announced::to(node.peers.len()))).clone()
+        clusters.entry(node.cluster).or_insert_with(|| Arc::new(AnnouncedEvents::new(node.peers.len()))).clone()
     }
 }
 
@@ -46,7 +46,7 @@ impl Service for Serf {
             look_every: Duration::from_millis(200),
             family: Family::Gossip,
             order: Order::Set,
-            largest_payload_bytes: Some(LARGEST_EVENT - ASIDE - Entry::HEADER_BYTES),
+            largest_payload_bytes: Some(MAX_EVENT_BYTES - EVENT_OVERHEAD_BYTES - Entry::HEADER_BYTES),
             commit_means: "the agents of all live nodes have announced it",
             worth: Worth::MemoryOfMajority,
             quorums: no_quorums,
@@ -86,14 +86,14 @@ impl Service for Serf {
     }
 
     async fn connect(&self, node: &Node) -> Result<Box<dyn Client>, Failure> {
-        let announced = self.announced_to(node);
+        let announced = self.events_of_cluster(node);
         let agent = Agent::connect(&node.address()).await.map_err(refused)?;
-        if announced.begins_to_watch(node.id) {
+        if announced.start_watching(node.id) {
             let (announced, node) = (announced.clone(), node.clone());
             tokio::spawn(async move {
                 // The watch ends when the agent exits. The next connection starts a new one.
                 agent::watch(&node.address(), |entry| announced.add(node.id, entry)).await.ok();
-                announced.ends_to_watch(node.id);
+                announced.stop_watching(node.id);
             });
         }
         Ok(Box::new(Connection { agent, announced, node: node.clone() }))
@@ -102,7 +102,7 @@ impl Service for Serf {
 
 struct Connection {
     agent: Agent,
-    announced: Arc<Announced>,
+    announced: Arc<AnnouncedEvents>,
     node: Node,
 }
 
@@ -113,12 +113,12 @@ fn refused(error: io::Error) -> Failure {
 #[async_trait]
 impl Client for Connection {
     async fn prepare(&self) -> Result<(), Failure> {
-        let answer = self.agent.ask("members", None).await.map_err(refused)?;
+        let answer = self.agent.request("members", None).await.map_err(refused)?;
         let members = agent::field(&answer, "Members").and_then(Value::as_array);
         let is_alive =
             |member: &&Value| agent::field(member, "Status").and_then(Value::as_str) == Some("alive");
         let alive = members.map_or(0, |members| members.iter().filter(is_alive).count());
-        if alive == self.node.peers.len() && self.announced.watches_all() {
+        if alive == self.node.peers.len() && self.announced.is_watching_all() {
             return Ok(());
         }
         Err(Failure::Refused(format!("the cluster is still forming: {alive} nodes have joined")))
@@ -139,7 +139,7 @@ impl Client for Connection {
             ("Coalesce".into(), false.into()),
         ]);
         let unknown = |error: io::Error| Failure::Unknown(error.to_string());
-        self.agent.ask("event", Some(event)).await.map_err(unknown)?;
+        self.agent.request("event", Some(event)).await.map_err(unknown)?;
         everywhere.await.map(|()| 0).map_err(|_| Failure::Unknown("the cluster has ended".into()))
     }
 
@@ -147,11 +147,11 @@ impl Client for Connection {
         if !self.agent.is_open() {
             return Err(Failure::Refused("the agent is gone".into()));
         }
-        Ok(Status { held: self.announced.by(self.node.id).len() as u64, ..Status::default() })
+        Ok(Status { held: self.announced.by_node(self.node.id).len() as u64, ..Status::default() })
     }
 
     async fn read_back(&self, take: &mut (dyn FnMut(Slot, Entry) + Send)) -> Result<(), Failure> {
-        for (slot, entry) in (1..).zip(self.announced.by(self.node.id)) {
+        for (slot, entry) in (1..).zip(self.announced.by_node(self.node.id)) {
             take(Slot(slot), entry);
         }
         Ok(())

@@ -14,88 +14,88 @@ use commonware_p2p::{BlockedSubscription, Blocker, CheckedSender, LimitedSender,
 use commonware_runtime::IoBufs;
 use commonware_utils::channel::{oneshot, ring};
 
-use crate::chain::Place;
+use crate::chain::ChainPosition;
 use crate::keys::Keyring;
 use crate::messages::{Channel, Packet};
 
 pub(crate) enum Call {
     Send(Vec<PublicKey>, Packet),
-    Propose(Place, oneshot::Sender<Digest>),
-    Verify(Place, Digest, oneshot::Sender<bool>),
+    Propose(ChainPosition, oneshot::Sender<Digest>),
+    Verify(ChainPosition, Digest, oneshot::Sender<bool>),
     /// The block with this digest must be sent to all replicas.
     Relay(Digest),
     /// This view has a certificate.
-    Ended(u64),
+    ViewEnded(u64),
     /// The block of this view is committed, together with all its ancestors.
     Finalized(u64, Digest),
     Accuse(PublicKey),
 }
 
 #[derive(Clone)]
-pub(crate) struct Calls(pub(crate) Sender<Call>);
+pub(crate) struct CallSender(pub(crate) Sender<Call>);
 
-impl Calls {
-    fn make(&self, call: Call) -> Feedback {
+impl CallSender {
+    fn send_call(&self, call: Call) -> Feedback {
         self.0.send(call).map_or(Feedback::Closed, |()| Feedback::Ok)
     }
 }
 
-fn place(context: &Context<Digest, PublicKey>) -> Place {
-    Place { view: context.round.view().get(), parent: context.parent.1 }
+fn to_position(context: &Context<Digest, PublicKey>) -> ChainPosition {
+    ChainPosition { view: context.round.view().get(), parent: context.parent.1 }
 }
 
-impl Automaton for Calls {
+impl Automaton for CallSender {
     type Context = Context<Digest, PublicKey>;
     type Digest = Digest;
 
     async fn propose(&mut self, context: Self::Context) -> oneshot::Receiver<Digest> {
         let (answer, receiver) = oneshot::channel();
-        self.make(Call::Propose(place(&context), answer));
+        self.send_call(Call::Propose(to_position(&context), answer));
         receiver
     }
 
     async fn verify(&mut self, context: Self::Context, block: Digest) -> oneshot::Receiver<bool> {
         let (answer, receiver) = oneshot::channel();
-        self.make(Call::Verify(place(&context), block, answer));
+        self.send_call(Call::Verify(to_position(&context), block, answer));
         receiver
     }
 }
 
 /// Every notarized block may be finalized, because the replicas that voted for it have it on their disks.
-impl CertifiableAutomaton for Calls {}
+impl CertifiableAutomaton for CallSender {}
 
-impl Relay for Calls {
+impl Relay for CallSender {
     type Digest = Digest;
     type PublicKey = PublicKey;
     type Plan = Plan<PublicKey>;
 
     /// Relays a block. Without forwarding and early hand-offs, the only possible plan is to propose.
     fn broadcast(&mut self, block: Digest, _: Self::Plan) -> Feedback {
-        self.make(Call::Relay(block))
+        self.send_call(Call::Relay(block))
     }
 }
 
-impl Reporter for Calls {
+impl Reporter for CallSender {
     type Activity = Activity<Keyring, Digest>;
 
     fn report(&mut self, activity: Self::Activity) -> Feedback {
         let view = activity.view().get();
         match activity {
             Activity::Finalization(finalization) => {
-                self.make(Call::Finalized(view, finalization.proposal.payload))
+                self.send_call(Call::Finalized(view, finalization.proposal.payload))
             }
-            Activity::Notarization(_) | Activity::Nullification(_) => self.make(Call::Ended(view)),
+            Activity::Notarization(_) | Activity::Nullification(_) => self.send_call(Call::ViewEnded(view)),
             _ => Feedback::Ok,
         }
     }
 }
 
 /// A blocked peer is reported but stays connected, as with the other protocols.
-impl Blocker for Calls {
+impl Blocker for CallSender {
     type PublicKey = PublicKey;
 
     fn block(&mut self, peer: PublicKey) -> Feedback {
-        self.make(Call::Accuse(peer))
+        self.send_call(Call::Accuse(peer))
     }
 
     fn blocked(&mut self) -> BlockedSubscription<PublicKey> {
@@ -106,38 +106,38 @@ impl Blocker for Calls {
 /// The sending half of a channel, without a rate limit.
 #[derive(Clone)]
 pub(crate) struct Outgoing {
-    pub(crate) calls: Calls,
+    pub(crate) calls: CallSender,
     pub(crate) channel: Channel,
     pub(crate) others: Vec<PublicKey>,
 }
 
 impl LimitedSender for Outgoing {
     type PublicKey = PublicKey;
-    type Checked<'a> = Addressed<'a>;
+    type Checked<'a> = AddressedSender<'a>;
 
-    fn check(&mut self, to: Recipients<PublicKey>) -> Result<Addressed<'_>, SystemTime> {
-        Ok(Addressed { over: self, to })
+    fn check(&mut self, to: Recipients<PublicKey>) -> Result<AddressedSender<'_>, SystemTime> {
+        Ok(AddressedSender { outgoing: self, to })
     }
 }
 
-pub(crate) struct Addressed<'a> {
-    over: &'a Outgoing,
+pub(crate) struct AddressedSender<'a> {
+    outgoing: &'a Outgoing,
     to: Recipients<PublicKey>,
 }
 
-impl CheckedSender for Addressed<'_> {
+impl CheckedSender for AddressedSender<'_> {
     type PublicKey = PublicKey;
 
     fn recipients(&self) -> Vec<PublicKey> {
         match &self.to {
-            Recipients::All => self.over.others.clone(),
+            Recipients::All => self.outgoing.others.clone(),
             Recipients::Some(some) => some.clone(),
             Recipients::One(one) => vec![one.clone()],
         }
     }
 
     fn send(self, message: impl Into<IoBufs> + Send, _: bool) -> Unreliable<Feedback> {
-        let packet = Packet::Library(self.over.channel, message.into().coalesce().into());
-        Unreliable::new(self.over.calls.make(Call::Send(self.recipients(), packet)))
+        let packet = Packet::Library(self.outgoing.channel, message.into().coalesce().into());
+        Unreliable::new(self.outgoing.calls.send_call(Call::Send(self.recipients(), packet)))
     }
 }

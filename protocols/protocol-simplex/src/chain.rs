@@ -8,21 +8,21 @@ use commonware_cryptography::Hasher;
 use commonware_cryptography::blake3::{Blake3, Digest};
 use protocol_core::{Batch, Command, Mempool, Wire};
 
-use crate::messages::{Packet, Queues, Record};
+use crate::messages::{Packet, SimplexEffects, LogRecord};
 
 pub(crate) const GENESIS: Digest = Digest([0; 32]);
 /// The size limit of a response to a fetch. The block that exceeds the limit is the last one included.
-const FETCHED_BYTES: usize = 1 << 20;
+const MAX_FETCH_BYTES: usize = 1 << 20;
 
 /// The position in the chain at which a block is proposed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct ChainPosition {
     pub(crate) view: u64,
     pub(crate) parent: Digest,
 }
 
 struct Block {
-    place: Place,
+    position: ChainPosition,
     batch: Batch,
     encoded: Bytes,
 }
@@ -32,7 +32,7 @@ impl Block {
         let (mut rest, mut parent) = (encoded.clone(), GENESIS);
         let view = rest.try_get_u64_le().ok()?;
         rest.try_copy_to_slice(&mut parent.0).ok()?;
-        Some(Block { place: Place { view, parent }, batch: Batch::decode(rest).ok()?, encoded })
+        Some(Block { position: ChainPosition { view, parent }, batch: Batch::decode(rest).ok()?, encoded })
     }
 }
 
@@ -57,12 +57,12 @@ impl Chain {
     }
 
     /// Stores a block. It is flushed together with the vote for it, which the library syncs to the same log.
-    pub(crate) fn keep(&mut self, encoded: Bytes, effects: &mut Queues) -> Digest {
+    pub(crate) fn store_block(&mut self, encoded: Bytes, effects: &mut SimplexEffects) -> Digest {
         let digest = Blake3::hash(&[&encoded]);
         if let Some(block) = Block::decode(encoded.clone())
             && self.blocks.insert(digest, block).is_none()
         {
-            effects.persist(Record::Block(encoded));
+            effects.persist(LogRecord::Block(encoded));
         }
         digest
     }
@@ -70,28 +70,28 @@ impl Chain {
     /// Builds a block from the pending commands that none of its ancestors contains.
     pub(crate) fn propose(
         &mut self,
-        place: Place,
+        position: ChainPosition,
         may_be_empty: bool,
-        effects: &mut Queues,
+        effects: &mut SimplexEffects,
     ) -> Option<Digest> {
-        let before = ancestry(&self.blocks, place.parent, self.executed.0);
-        let under_way: BTreeSet<_> = before.flat_map(|block| &block.batch.0).map(Command::id).collect();
-        let batch = self.mempool.batch(self.largest_batch, |id| under_way.contains(&id));
+        let before = ancestry(&self.blocks, position.parent, self.executed.0);
+        let in_flight: BTreeSet<_> = before.flat_map(|block| &block.batch.0).map(Command::id).collect();
+        let batch = self.mempool.batch(self.largest_batch, |id| in_flight.contains(&id));
         if !batch.0.is_empty() {
             effects.proposed_batch(batch.0.len() as u64);
         } else if !may_be_empty {
             return None;
         }
         let mut encoded = Vec::new();
-        encoded.put_u64_le(place.view);
-        encoded.put_slice(&place.parent);
+        encoded.put_u64_le(position.view);
+        encoded.put_slice(&position.parent);
         batch.encode(&mut encoded);
-        Some(self.keep(encoded.into(), effects))
+        Some(self.store_block(encoded.into(), effects))
     }
 
     /// Returns whether a block is valid to vote for, or `None` if it has not arrived yet.
-    pub(crate) fn verdict(&self, place: Place, digest: Digest) -> Option<bool> {
-        self.blocks.get(&digest).map(|block| block.place == place && self.mempool.accepts(&block.batch))
+    pub(crate) fn verify_block(&self, position: ChainPosition, digest: Digest) -> Option<bool> {
+        self.blocks.get(&digest).map(|block| block.position == position && self.mempool.accepts(&block.batch))
     }
 
     pub(crate) fn encoded(&self, digest: Digest) -> Option<Bytes> {
@@ -103,9 +103,9 @@ impl Chain {
     }
 
     /// Executes the finalized blocks, or returns the request for a missing block.
-    pub(crate) fn execute(&mut self, effects: &mut Queues) -> Option<Packet> {
+    pub(crate) fn execute(&mut self, effects: &mut SimplexEffects) -> Option<Packet> {
         let blocks = Vec::from_iter(ancestry(&self.blocks, self.finalized.1, self.executed.0));
-        let before = blocks.last().map_or(self.finalized.1, |oldest| oldest.place.parent);
+        let before = blocks.last().map_or(self.finalized.1, |oldest| oldest.position.parent);
         if before != self.executed.1 {
             assert!(
                 !self.blocks.contains_key(&before),
@@ -119,12 +119,12 @@ impl Chain {
     }
 
     /// Returns the response to a fetch, or `None` if this replica does not have the block.
-    pub(crate) fn serve(&self, digest: Digest, above: u64) -> Option<Packet> {
+    pub(crate) fn answer_fetch(&self, digest: Digest, above: u64) -> Option<Packet> {
         let (mut blocks, mut bytes) = (Vec::new(), 0);
         for block in ancestry(&self.blocks, digest, above) {
             blocks.push(block.encoded.clone());
             bytes += block.encoded.len();
-            if bytes > FETCHED_BYTES {
+            if bytes > MAX_FETCH_BYTES {
                 break;
             }
         }
@@ -134,6 +134,6 @@ impl Chain {
 
 /// Returns a block and its ancestors, for as long as they are available and their views are greater than `above`.
 fn ancestry(blocks: &BTreeMap<Digest, Block>, newest: Digest, above: u64) -> impl Iterator<Item = &Block> {
-    std::iter::successors(blocks.get(&newest), |block| blocks.get(&block.place.parent))
-        .take_while(move |block| block.place.view > above)
+    std::iter::successors(blocks.get(&newest), |block| blocks.get(&block.position.parent))
+        .take_while(move |block| block.position.view > above)
 }

@@ -19,7 +19,7 @@ use commonware_utils::channel::mpsc::{UnboundedReceiver, UnboundedSender, unboun
 use commonware_utils::{NZU16, NZUsize, NonZeroDuration};
 use protocol_core::{ReplicaId, Timing};
 
-use crate::calls::{Calls, Outgoing};
+use crate::calls::{CallSender, Outgoing};
 use crate::chain::GENESIS;
 use crate::keys::Keyring;
 use crate::messages::Channel;
@@ -34,10 +34,10 @@ pub(crate) fn start(
     context: Context,
     me: ReplicaId,
     keys: &Keyring,
-    calls: &Calls,
+    calls: &CallSender,
     timing: Timing,
 ) -> Inboxes {
-    let patience = timing.election_min;
+    let timeout = timing.election_min;
     let config = Config {
         scheme: keys.clone(),
         elector: <RoundRobin>::default(),
@@ -55,12 +55,12 @@ pub(crate) fn start(
         write_buffer: NZUsize!(4_096),
         // A page and its checksum fill one sector. Every sync writes a whole page.
         page_cache: CacheRef::new(NZU16!(500), NZUsize!(64)),
-        leader_timeout: patience,
-        certification_timeout: patience * 2,
-        timeout_retry: patience,
+        leader_timeout: timeout,
+        certification_timeout: timeout * 2,
+        timeout_retry: timeout,
         view_retention: ViewDelta::new(10),
-        skip: SkipPolicy::Enabled { timeout: patience * 3, budget: SkipBudget::Participants },
-        fetch_timeout: NonZeroDuration::new_panic(patience),
+        skip: SkipPolicy::Enabled { timeout: timeout * 3, budget: SkipBudget::Participants },
+        fetch_timeout: NonZeroDuration::new_panic(timeout),
         fetch_retry_delay: timing.heartbeat,
         forward: ForwardPolicy::Disabled,
     };

@@ -23,7 +23,7 @@ use commonware_utils::{N3f1, Participant};
 use protocol_core::{ClusterSpec, IdealKey, Mempool, ReplicaId, Seal};
 use rand_gossip::CryptoRng;
 
-use crate::messages::Queues;
+use crate::messages::SimplexEffects;
 
 const NAMESPACE: &[u8] = b"consensus-bench";
 
@@ -51,14 +51,14 @@ impl Keys {
         }
     }
 
-    pub(crate) fn of(&self, id: ReplicaId) -> Keyring {
+    pub(crate) fn keyring_for(&self, id: ReplicaId) -> Keyring {
         let ed25519 = Generic {
             participants: Set::from_iter_dedup(self.replicas.iter().map(PrivateKey::public_key)),
             signer: Some((Participant::new(id.0), self.replicas[id.index()].clone())),
             namespace: Namespace::new(NAMESPACE),
         };
         let (made, checked) = Default::default();
-        Keyring(Arc::new(Ring {
+        Keyring(Arc::new(KeyringState {
             ed25519,
             clients: self.clients.public_key(),
             is_ideal: self.is_ideal,
@@ -70,10 +70,10 @@ impl Keys {
 
 /// The keys with which one replica signs and verifies.
 #[derive(Clone, Debug)]
-pub(crate) struct Keyring(Arc<Ring>);
+pub(crate) struct Keyring(Arc<KeyringState>);
 
 #[derive(Debug)]
-struct Ring {
+struct KeyringState {
     ed25519: Generic<Namespace>,
     clients: PublicKey,
     is_ideal: bool,
@@ -89,7 +89,7 @@ impl Keyring {
             ring.checked.fetch_add(1, Relaxed);
             match ring.is_ideal {
                 true => IdealKey::new(&ring.clients).holds(command, seal),
-                false => signature(seal).is_some_and(|seal| ring.clients.verify(NAMESPACE, command, &seal)),
+                false => decode_signature(seal).is_some_and(|seal| ring.clients.verify(NAMESPACE, command, &seal)),
             }
         })
     }
@@ -99,7 +99,7 @@ impl Keyring {
     }
 
     /// Reports the signatures that were created and verified since the last call.
-    pub(crate) fn count(&self, effects: &mut Queues) {
+    pub(crate) fn report_counts(&self, effects: &mut SimplexEffects) {
         let (made, checked) = (self.0.made.swap(0, Relaxed), self.0.checked.swap(0, Relaxed));
         if made + checked > 0 {
             effects.signed(made);
@@ -107,22 +107,22 @@ impl Keyring {
         }
     }
 
-    fn ideal<D: Digest>(&self, signer: Participant, subject: &Subject<'_, D>) -> Option<Signature> {
+    fn ideal_signature<D: Digest>(&self, signer: Participant, subject: &Subject<'_, D>) -> Option<Signature> {
         let message = [subject.namespace(&self.0.ed25519.namespace), &subject.message()].concat();
-        signature(&IdealKey::new(self.participants().key(signer)?).sign(&message))
+        decode_signature(&IdealKey::new(self.participants().key(signer)?).sign(&message))
     }
 
-    fn holds<D: Digest>(
+    fn is_valid_ideal<D: Digest>(
         &self,
         signer: Participant,
         subject: &Subject<'_, D>,
         given: &Lazy<Signature>,
     ) -> bool {
-        self.ideal(signer, subject).is_some_and(|right| given.get() == Some(&right))
+        self.ideal_signature(signer, subject).is_some_and(|right| given.get() == Some(&right))
     }
 }
 
-fn signature(bytes: &[u8]) -> Option<Signature> {
+fn decode_signature(bytes: &[u8]) -> Option<Signature> {
     Signature::decode(Bytes::copy_from_slice(bytes)).ok()
 }
 
@@ -145,7 +145,7 @@ impl Verifier for Keyring {
             return self.0.ed25519.verify_certificate::<Self, _>(rng, subject, certificate, strategy);
         }
         signatures.len() >= self.participants().quorum::<N3f1>() as usize
-            && signers.iter().zip(signatures).all(|(signer, given)| self.holds(signer, &subject, given))
+            && signers.iter().zip(signatures).all(|(signer, given)| self.is_valid_ideal(signer, &subject, given))
     }
 
     fn is_batchable() -> bool {
@@ -182,7 +182,7 @@ impl Scheme for Keyring {
             return self.0.ed25519.sign(subject);
         }
         let signer = self.0.ed25519.signer_index()?;
-        Some(Attestation { signer, signature: self.ideal(signer, &subject)?.into() })
+        Some(Attestation { signer, signature: self.ideal_signature(signer, &subject)?.into() })
     }
 
     fn verify_attestation<R: CryptoRng, D: Digest>(
@@ -194,7 +194,7 @@ impl Scheme for Keyring {
     ) -> bool {
         self.0.checked.fetch_add(1, Relaxed);
         match self.0.is_ideal {
-            true => self.holds(vote.signer, &subject, &vote.signature),
+            true => self.is_valid_ideal(vote.signer, &subject, &vote.signature),
             false => self.0.ed25519.verify_attestation(subject, vote),
         }
     }
@@ -211,7 +211,7 @@ impl Scheme for Keyring {
         if !self.0.is_ideal {
             return self.0.ed25519.verify_attestations(rng, subject, votes, strategy);
         }
-        let invalid = votes.extract_if(.., |vote| !self.holds(vote.signer, &subject, &vote.signature));
+        let invalid = votes.extract_if(.., |vote| !self.is_valid_ideal(vote.signer, &subject, &vote.signature));
         let invalid = invalid.map(|vote| vote.signer).collect();
         Verification::new(votes, invalid)
     }

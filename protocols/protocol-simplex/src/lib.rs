@@ -26,7 +26,7 @@ use replica::Node;
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Simplex;
 
-fn tolerated(replicas: usize) -> usize {
+fn max_faulty(replicas: usize) -> usize {
     replicas.saturating_sub(1) / 3
 }
 
@@ -35,10 +35,10 @@ impl Protocol for Simplex {
         Descriptor {
             implementation: "commonware-consensus 2026.10.0, Ed25519",
             fault_model: FaultModel::Byzantine,
-            tolerates: |replicas, _| tolerated(replicas),
+            tolerates: |replicas, _| max_faulty(replicas),
             cluster_sizes: (4, 101),
             commit_means: "finalized by n − f, durably when the storage is, and applied by f + 1 that say so",
-            quorums: |n, _| Ok(Quorums::from([("commit", n - tolerated(n)), ("reply", tolerated(n) + 1)])),
+            quorums: |n, _| Ok(Quorums::from([("commit", n - max_faulty(n)), ("reply", max_faulty(n) + 1)])),
             // The block goes to all other replicas, and each replica sends two votes to all others.
             floors: |replicas| {
                 let n = replicas as f64;
@@ -72,13 +72,13 @@ impl Protocol for Simplex {
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
         let keys = Keys::new(&spec);
         let options = DriverOptions {
-            clients: ClientRule::Everyone { matching: tolerated(spec.replicas) + 1 },
+            clients: ClientRule::Everyone { matching: max_faulty(spec.replicas) + 1 },
             seal: Some(keys.seal()),
             ..DriverOptions::of(&self.descriptor())
         };
         Ok(Replicas::new(options, move |boot| {
             let (id, slow_by) = (boot.id, spec.timing.election_min.mul_f64(0.8));
-            Ok(Byzantine::new(Node::new(boot, &spec, keys.of(id)), id, spec.replicas, slow_by))
+            Ok(Byzantine::new(Node::new(boot, &spec, keys.keyring_for(id)), id, spec.replicas, slow_by))
         }))
     }
 }

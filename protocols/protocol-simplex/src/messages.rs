@@ -5,7 +5,7 @@ use postcard::ser_flavors::Size;
 use protocol_core::{EffectQueues, Message, MessageKind, Wire, WireError};
 use serde::{Deserialize, Serialize};
 
-pub(crate) type Queues = EffectQueues<Packet, Record>;
+pub(crate) type SimplexEffects = EffectQueues<Packet, LogRecord>;
 
 /// The library's network channels.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -41,14 +41,14 @@ impl Message for Packet {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Record {
+pub(crate) enum LogRecord {
     Block(Bytes),
     /// A change to one of the library's files.
-    File(Path, Edit),
+    File(FilePath, Edit),
 }
 
 /// The partition and the name of a file.
-pub(crate) type Path = (String, Vec<u8>);
+pub(crate) type FilePath = (String, Vec<u8>);
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum Edit {
@@ -83,4 +83,4 @@ macro_rules! wire {
 }
 
 wire!(Packet, "message");
-wire!(Record, "record");
+wire!(LogRecord, "record");

@@ -59,7 +59,7 @@ impl Runtime {
     }
 
     /// Returns the time at which the earliest sleep ends.
-    pub(crate) fn due(&self) -> Option<Time> {
+    pub(crate) fn next_wake_time(&self) -> Option<Time> {
         self.context.state.lock().sleepers.keys().next().map(|&(due, _)| due)
     }
 }

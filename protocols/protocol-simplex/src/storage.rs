@@ -9,15 +9,15 @@ use commonware_utils::channel::oneshot;
 use commonware_utils::sync::Mutex;
 use protocol_core::SyncToken;
 
-use crate::messages::{Edit, Path, Queues, Record};
+use crate::messages::{Edit, FilePath, SimplexEffects, LogRecord};
 
 #[derive(Clone, Default)]
 pub(crate) struct Files(Arc<Mutex<Disk>>);
 
 #[derive(Default)]
 struct Disk {
-    contents: BTreeMap<Path, Vec<u8>>,
-    unwritten: Vec<Record>,
+    contents: BTreeMap<FilePath, Vec<u8>>,
+    unwritten: Vec<LogRecord>,
     /// The number of syncs that were requested from the driver.
     syncs: u64,
     /// The waiting tasks, each with the number of the sync that it waits for.
@@ -26,7 +26,7 @@ struct Disk {
 
 impl Files {
     /// Applies a change in memory only.
-    pub(crate) fn apply(&self, path: &Path, edit: &Edit) {
+    pub(crate) fn apply(&self, path: &FilePath, edit: &Edit) {
         let contents = &mut self.0.lock().contents;
         match edit {
             Edit::Resize(length) => contents.entry(path.clone()).or_default().resize(*length, 0),
@@ -41,7 +41,7 @@ impl Files {
     }
 
     /// Passes changes and syncs on to the driver.
-    pub(crate) fn write_out(&self, effects: &mut Queues) {
+    pub(crate) fn flush_to_driver(&self, effects: &mut SimplexEffects) {
         let mut disk = self.0.lock();
         disk.unwritten.drain(..).for_each(|record| effects.persist(record));
         if disk.waiting.back().is_some_and(|&(sync, _)| sync > disk.syncs) {
@@ -58,7 +58,7 @@ impl Files {
     }
 
     /// Opens a file, creating it if necessary, and returns it with its length.
-    pub(crate) fn open(&self, path: Path) -> (File, u64) {
+    pub(crate) fn open(&self, path: FilePath) -> (File, u64) {
         let length = self.0.lock().contents.get(&path).map(Vec::len);
         if length.is_none() {
             self.edit(path.clone(), Edit::Resize(0));
@@ -66,7 +66,7 @@ impl Files {
         (File { files: self.clone(), path }, length.unwrap_or(0) as u64)
     }
 
-    pub(crate) fn remove(&self, path: Path) {
+    pub(crate) fn remove(&self, path: FilePath) {
         self.edit(path, Edit::Remove);
     }
 
@@ -74,15 +74,15 @@ impl Files {
         self.0.lock().contents.keys().filter(|path| path.0 == partition).map(|path| path.1.clone()).collect()
     }
 
-    fn edit(&self, path: Path, edit: Edit) {
+    fn edit(&self, path: FilePath, edit: Edit) {
         self.apply(&path, &edit);
-        self.0.lock().unwritten.push(Record::File(path, edit));
+        self.0.lock().unwritten.push(LogRecord::File(path, edit));
     }
 }
 
 pub(crate) struct File {
     files: Files,
-    path: Path,
+    path: FilePath,
 }
 
 impl Blob for File {

@@ -21,22 +21,22 @@ use tokio::task::JoinSet;
 use zookeeper_client::{Acls, CreateMode, CreateOptions, Error};
 
 /// The number of znodes that are deleted concurrently.
-const REMOVED_TOGETHER: usize = 256;
+const MAX_CONCURRENT_DELETES: usize = 256;
 /// The number of znodes in a tree without commands, including the benchmark's root.
-const OWN_NODES: u64 = 5;
+const BASE_ZNODE_COUNT: u64 = 5;
 /// The znode under the root that holds the clients' ephemeral entries and locks.
-const CLIENTS: &str = "clients";
+const CLIENTS_ZNODE: &str = "clients";
 /// The folder in which Debian installs the libraries that the server's jar needs.
-const LIBRARIES: &str = "/usr/share/java";
+const DEBIAN_JAR_FOLDER: &str = "/usr/share/java";
 /// The maximum size of a request (`jute.maxbuffer`), and a request's overhead in addition to the value.
-const LARGEST_REQUEST: usize = 0xF_FFFF;
-const ASIDE: usize = 256;
+const MAX_REQUEST_BYTES: usize = 0xF_FFFF;
+const REQUEST_OVERHEAD_BYTES: usize = 256;
 /// A logger that prints a stack trace whenever a client connects too early or disconnects, which would bury all other
 /// messages.
 const TALKATIVE: &str = "org.apache.zookeeper.server.NIOServerCnxn";
 /// The configuration files for the logging libraries that the server may use, one of which logs everything by default.
 /// `TALKATIVE` is replaced by that logger's name.
-const LOGGING: [(&str, &str); 2] = [
+const LOGGING_CONFIGS: [(&str, &str); 2] = [
     (
         "logback.xml",
         "<configuration><appender name=\"out\" class=\"ch.qos.logback.core.ConsoleAppender\"><encoder>\
@@ -57,15 +57,15 @@ pub struct ZooKeeper;
 /// Returns a `java` command with the program and its libraries on the class path. The release from apache.org has them
 /// next to the program, and Debian in a shared folder. The first logging library on the path is used, and one of
 /// Debian's discards all output.
-fn java(program: &Path, settings: &Path) -> Command {
+fn java_command(program: &Path, settings: &Path) -> Command {
     let (own, settings) = (program.parent().unwrap_or(Path::new(".")).display(), settings.display());
     let classes = [
         settings.to_string(),
         format!("{own}/slf4j-simple.jar"),
         program.display().to_string(),
         format!("{own}/*"),
-        format!("{LIBRARIES}/slf4j-simple.jar"),
-        format!("{LIBRARIES}/*"),
+        format!("{DEBIAN_JAR_FOLDER}/slf4j-simple.jar"),
+        format!("{DEBIAN_JAR_FOLDER}/*"),
     ];
     let mut command = Command::new("java");
     command.arg("-cp").arg(classes.join(":")).arg("-Dorg.slf4j.simpleLogger.defaultLogLevel=warn");
@@ -84,7 +84,7 @@ impl Service for ZooKeeper {
             look_every: Duration::from_millis(50),
             family: Family::Paxos,
             order: Order::Total,
-            largest_payload_bytes: Some(LARGEST_REQUEST - ASIDE),
+            largest_payload_bytes: Some(MAX_REQUEST_BYTES - REQUEST_OVERHEAD_BYTES),
             commit_means: "a majority has flushed it to disk, and the node asked has applied it",
             worth: Worth::DisksOfMajority,
             quorums: majorities,
@@ -102,7 +102,7 @@ impl Service for ZooKeeper {
     }
 
     fn version(&self, program: &Path) -> Command {
-        let mut command = java(program, Path::new("."));
+        let mut command = java_command(program, Path::new("."));
         command.arg("org.apache.zookeeper.version.VersionInfoMain");
         command
     }
@@ -133,7 +133,7 @@ impl Service for ZooKeeper {
         let text = format!(
             "{}dataDir={}\nclientPort={}\nclientPortAddress={}\nmaxClientCnxns=0\nadmin.enableServer=false\n\
              quorumListenOnAllIPs={}\n4lw.commands.whitelist=srvr\n{servers}",
-            tunables::lines(&node.settings),
+            tunables::config_lines(&node.settings),
             data.display(),
             node.client,
             node.host,
@@ -141,10 +141,10 @@ impl Service for ZooKeeper {
             node.is_on_network()
         );
         std::fs::write(&file, text)?;
-        for (name, text) in LOGGING {
+        for (name, text) in LOGGING_CONFIGS {
             std::fs::write(node.folder.join(name), text.replace("TALKATIVE", TALKATIVE))?;
         }
-        let mut command = java(&node.program, &node.folder);
+        let mut command = java_command(&node.program, &node.folder);
         command.args(["-Xmx512m", "org.apache.zookeeper.server.quorum.QuorumPeerMain"]).arg(file);
         Ok(vec![command])
     }
@@ -158,7 +158,7 @@ impl Service for ZooKeeper {
     }
 
     fn listener(&self) -> Option<Box<dyn Listener>> {
-        Some(Box::new(overhear::Records::default()))
+        Some(Box::new(overhear::RequestParser::default()))
     }
 
     async fn connect(&self, node: &Node) -> Result<Box<dyn Client>, Failure> {
@@ -191,7 +191,7 @@ fn refused(error: impl std::fmt::Display) -> Failure {
     Failure::Refused(error.to_string())
 }
 
-fn failure(error: Error) -> Failure {
+fn classify_error(error: Error) -> Failure {
     match error {
         Error::Throttled | Error::NotReadOnly | Error::NoHosts | Error::SessionExpired => refused(error),
         _ => Failure::Unknown(error.to_string()),
@@ -199,29 +199,29 @@ fn failure(error: Error) -> Failure {
 }
 
 /// Adds the likely cause to the failure of an oversized request. The server just closes the connection in that case.
-fn explained(failure: Failure, bytes: usize) -> Failure {
-    if bytes <= LARGEST_REQUEST - ASIDE {
+fn explain_if_too_large(failure: Failure, bytes: usize) -> Failure {
+    if bytes <= MAX_REQUEST_BYTES - REQUEST_OVERHEAD_BYTES {
         return failure;
     }
     let why = failure.why();
     Failure::Unknown(format!(
-        "{why}: {bytes} bytes are too large for a server with the default request limit of {LARGEST_REQUEST} \
+        "{why}: {bytes} bytes are too large for a server with the default request limit of {MAX_REQUEST_BYTES} \
          (`jute.maxbuffer`)"
     ))
 }
 
-fn open_to_all() -> CreateOptions<'static> {
+fn public_create_options() -> CreateOptions<'static> {
     CreateMode::Persistent.with_acls(Acls::anyone_all())
 }
 
 impl Connection {
-    fn register(&self, key: u64) -> String {
+    fn register_path(&self, key: u64) -> String {
         format!("{}/r{key}", self.root)
     }
 
     /// Creates a parent znode, unless it exists.
-    async fn make(&self, path: &str) -> Result<(), Failure> {
-        match self.client.create(path, &[], &open_to_all()).await {
+    async fn ensure_znode(&self, path: &str) -> Result<(), Failure> {
+        match self.client.create(path, &[], &public_create_options()).await {
             Ok(_) | Err(Error::NodeExists) => Ok(()),
             Err(error) => Err(refused(error)),
         }
@@ -233,7 +233,7 @@ impl Connection {
             Err(Error::NoNode) => return Ok(()),
             names => names.map_err(refused)?,
         };
-        for some in names.chunks(REMOVED_TOGETHER) {
+        for some in names.chunks(MAX_CONCURRENT_DELETES) {
             let mut removals = JoinSet::new();
             for name in some {
                 let (client, path) = (self.client.clone(), format!("{path}/{name}"));
@@ -244,7 +244,7 @@ impl Connection {
         self.client.delete(path, None).await.map_err(refused)
     }
 
-    async fn carry_out(&self, operation: Operation, command: Entry) -> Result<u64, Failure> {
+    async fn execute(&self, operation: Operation, command: Entry) -> Result<u64, Failure> {
         match operation {
             Operation::Append => {
                 let path = format!("{}/{}", self.root, command.id().0);
@@ -252,18 +252,18 @@ impl Connection {
                 self.create(manner, &path, command.encoded()).await.map(|()| 0)
             }
             Operation::Write { key } => {
-                self.write(&self.register(key), command.encoded()).await.map(|()| 0).map_err(failure)
+                self.write(&self.register_path(key), command.encoded()).await.map(|()| 0).map_err(classify_error)
             }
             Operation::Read { key } => {
-                let path = self.register(key);
+                let path = self.register_path(key);
                 // A plain read may be stale, because the connected node answers it locally. Even a read after `sync`
                 // may be stale, because the node only contacts the node that it believes to be the leader. Only a write
                 // reaches a majority, and a later read in the same session sees all earlier writes.
-                self.client.set_data(&self.root, &[], None).await.map_err(failure)?;
+                self.client.set_data(&self.root, &[], None).await.map_err(classify_error)?;
                 match self.client.get_data(&path).await {
                     Ok((value, _)) => Ok(Entry::from_encoded(value.into()).map_or(0, |seen| seen.id().0 + 1)),
                     Err(Error::NoNode) => Ok(0),
-                    Err(error) => Err(failure(error)),
+                    Err(error) => Err(classify_error(error)),
                 }
             }
         }
@@ -275,7 +275,7 @@ impl Connection {
             Err(Error::NoNode) => {}
             written => return written.map(drop),
         }
-        match self.client.create(path, value, &open_to_all()).await {
+        match self.client.create(path, value, &public_create_options()).await {
             Err(Error::NodeExists) => self.client.set_data(path, value, None).await.map(drop),
             created => created.map(drop),
         }
@@ -289,17 +289,17 @@ impl Client for Connection {
     }
 
     async fn prepare(&self) -> Result<(), Failure> {
-        self.make(&self.root).await?;
-        if Manner::any(&self.settings) { self.make(&self.clients()).await } else { Ok(()) }
+        self.ensure_znode(&self.root).await?;
+        if Manner::any(&self.settings) { self.ensure_znode(&self.clients_path()).await } else { Ok(()) }
     }
 
     async fn call(&self, operation: Operation, command: Entry) -> Result<u64, Failure> {
         let bytes = command.encoded().len();
-        self.carry_out(operation, command).await.map_err(|failure| explained(failure, bytes))
+        self.execute(operation, command).await.map_err(|failure| explain_if_too_large(failure, bytes))
     }
 
     async fn clean_up(&self) -> Result<(), Failure> {
-        self.remove(&self.clients()).await?;
+        self.remove(&self.clients_path()).await?;
         self.remove(&self.root).await
     }
 
@@ -318,13 +318,13 @@ impl Client for Connection {
         Ok(Status {
             leader: (mode == "leader").then_some(self.node),
             term: last >> 32,
-            held: nodes.saturating_sub(OWN_NODES),
+            held: nodes.saturating_sub(BASE_ZNODE_COUNT),
         })
     }
 
     async fn read_back(&self, take: &mut (dyn FnMut(Slot, Entry) + Send)) -> Result<(), Failure> {
         let names = self.client.list_children(&self.root).await.map_err(refused)?;
-        let ids = names.iter().filter(|name| *name != CLIENTS).map(|name| name.parse());
+        let ids = names.iter().filter(|name| *name != CLIENTS_ZNODE).map(|name| name.parse());
         let ids: Result<Vec<u64>, _> = ids.collect();
         let mut ids = ids.map_err(refused)?;
         ids.sort_unstable();
@@ -341,19 +341,19 @@ mod tests {
     #[test]
     fn only_large_values_explain_a_lost_connection() {
         let lost = || Failure::Unknown("connection loss".into());
-        assert_eq!(explained(lost(), 1_000), lost());
-        assert!(explained(lost(), 2_000_000).why().contains("connection loss: 2000000 bytes are too large"));
+        assert_eq!(explain_if_too_large(lost(), 1_000), lost());
+        assert!(explain_if_too_large(lost(), 2_000_000).why().contains("connection loss: 2000000 bytes are too large"));
     }
 
     #[test]
     fn bundled_jars_precede_system_jars_on_the_class_path() {
-        let command = java(Path::new("/opt/zk/lib/zookeeper-3.9.jar"), Path::new("/data"));
+        let command = java_command(Path::new("/opt/zk/lib/zookeeper-3.9.jar"), Path::new("/data"));
         let classes = command.get_args().nth(1).unwrap().to_string_lossy().into_owned();
         let place = |part: &str| classes.split(':').position(|one| one == part).unwrap();
         assert!(
             place("/data") < place("/opt/zk/lib/*") && place("/opt/zk/lib/*") < place("/usr/share/java/*")
         );
-        let command = java(Path::new("/usr/share/java/zookeeper.jar"), Path::new("/data"));
+        let command = java_command(Path::new("/usr/share/java/zookeeper.jar"), Path::new("/data"));
         let classes = command.get_args().nth(1).unwrap().to_string_lossy().into_owned();
         assert!(
             classes.find("slf4j-simple") < classes.find("zookeeper.jar"),

@@ -3,19 +3,19 @@
 use protocol_live::{Failure, Manner};
 use zookeeper_client::{Acls, CreateMode, Error, LockPrefix};
 
-use super::{CLIENTS, Connection, failure, open_to_all, refused};
+use super::{CLIENTS_ZNODE, Connection, classify_error, public_create_options, refused};
 
 impl Connection {
     /// Returns the path of the znode that holds the clients' ephemeral entries.
-    pub(crate) fn clients(&self) -> String {
-        format!("{}/{CLIENTS}", self.root)
+    pub(crate) fn clients_path(&self) -> String {
+        format!("{}/{CLIENTS_ZNODE}", self.root)
     }
 
     /// Writes a command in the given mode. The client's entry or lock is released afterwards. If that fails, it expires
     /// with the session.
     pub(crate) async fn create(&self, manner: Manner, path: &str, value: &[u8]) -> Result<(), Failure> {
         let plainly =
-            async || self.client.create(path, value, &open_to_all()).await.map(drop).map_err(failure);
+            async || self.client.create(path, value, &public_create_options()).await.map(drop).map_err(classify_error);
         match manner {
             Manner::Plain => plainly().await,
             Manner::Watched => {
@@ -25,7 +25,7 @@ impl Connection {
                 Ok(())
             }
             Manner::Leased => {
-                let entry = format!("{}/{}", self.clients(), path.rsplit('/').next().unwrap_or_default());
+                let entry = format!("{}/{}", self.clients_path(), path.rsplit('/').next().unwrap_or_default());
                 let mode = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
                 match self.client.create(&entry, &[], &mode).await {
                     // An earlier attempt may have left the entry behind.
@@ -38,7 +38,7 @@ impl Connection {
                 Ok(())
             }
             Manner::Locked(number) => {
-                let (clients, name) = (self.clients(), format!("lock-{number}-"));
+                let (clients, name) = (self.clients_path(), format!("lock-{number}-"));
                 let lock = LockPrefix::new_curator(&clients, &name).map_err(refused)?;
                 let held = self.client.lock(lock, &[], Acls::anyone_all()).await.map_err(refused)?;
                 plainly().await?;

@@ -22,7 +22,7 @@ const PRE_ALLOCATED: Tunable = Tunable::logarithmic("pre_alloc_size_kb", (64.0, 
 pub(crate) const ALL: [Tunable; 4] = [TICK, SYNC_LIMIT, SNAP_COUNT, PRE_ALLOCATED];
 
 /// The minimum time in milliseconds that followers get to synchronise with a new leader, however short a tick is.
-const UNTIL_FOLLOWED: f64 = 5_000.0;
+const MIN_INIT_LIMIT_MS: f64 = 5_000.0;
 
 /// Returns the timing. The leader sends two heartbeats per tick.
 pub(crate) fn timing(settings: &Settings) -> Timing {
@@ -32,12 +32,12 @@ pub(crate) fn timing(settings: &Settings) -> Timing {
 }
 
 /// Returns the settings as lines of the server's configuration file.
-pub(crate) fn lines(settings: &Settings) -> String {
+pub(crate) fn config_lines(settings: &Settings) -> String {
     const NAMES: [(Tunable, &str); 2] = [(SNAP_COUNT, "snapCount"), (PRE_ALLOCATED, "preAllocSize")];
     let tick = settings.get(&TICK).round();
     let times = [
         ("tickTime", tick),
-        ("initLimit", (UNTIL_FOLLOWED / tick).ceil().max(5.0)),
+        ("initLimit", (MIN_INIT_LIMIT_MS / tick).ceil().max(5.0)),
         ("syncLimit", settings.get(&SYNC_LIMIT).round()),
     ];
     let lines = times.into_iter().chain(set_by_name(settings, &NAMES));
@@ -50,9 +50,9 @@ mod tests {
 
     #[test]
     fn init_limit_grows_when_the_tick_is_short() {
-        assert_eq!(lines(&Settings::default()), "tickTime=500\ninitLimit=10\nsyncLimit=5\n");
+        assert_eq!(config_lines(&Settings::default()), "tickTime=500\ninitLimit=10\nsyncLimit=5\n");
         let settings = Settings::default().or(&TICK, 100.0).or(&SNAP_COUNT, 1_000.0);
-        assert_eq!(lines(&settings), "tickTime=100\ninitLimit=50\nsyncLimit=5\nsnapCount=1000\n");
+        assert_eq!(config_lines(&settings), "tickTime=100\ninitLimit=50\nsyncLimit=5\nsnapCount=1000\n");
         assert_eq!(timing(&settings).election_min, Duration::from_millis(500));
     }
 }

@@ -45,17 +45,17 @@ impl Link {
     }
 
     /// Returns the link's parameters with the current degradation applied.
-    fn now(&self) -> LinkSpec {
+    fn degraded_spec(&self) -> LinkSpec {
         self.spec.degraded(self.condition.borrow().degradation)
     }
 
     /// Returns whether the link is currently cut or loses everything.
     pub fn is_cut(&self) -> bool {
-        self.condition.borrow().cut || self.now().loss >= 1.0
+        self.condition.borrow().cut || self.degraded_spec().loss >= 1.0
     }
 
-    pub(super) fn passes_at_once(&self) -> bool {
-        !self.condition.borrow().cut && self.now().is_perfect()
+    pub(super) fn is_passthrough(&self) -> bool {
+        !self.condition.borrow().cut && self.degraded_spec().is_perfect()
     }
 
     /// Waits until the link is not cut.
@@ -69,8 +69,8 @@ impl Link {
     }
 
     /// Returns the arrival time of bytes that are sent now, assuming that the link is not cut before then.
-    pub(super) fn arrival(&self, bytes: usize) -> Instant {
-        let spec = self.now();
+    pub(super) fn arrival_time(&self, bytes: usize) -> Instant {
+        let spec = self.degraded_spec();
         let now_ns = self.epoch.elapsed().as_nanos() as u64;
         let mut state = locked(&self.state);
         let (link, chance) = &mut *state;
@@ -78,7 +78,7 @@ impl Link {
         self.epoch + Duration::from_nanos(link.pass(&spec, now_ns, bytes, chance).arrival.unwrap_or(now_ns))
     }
 
-    pub(super) fn count(&self, bytes: usize) {
+    pub(super) fn count_bytes(&self, bytes: usize) {
         self.bytes.fetch_add(bytes as u64, Relaxed);
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::net::TcpStream;
 
 pub use link::{Condition, Link};
-use pump::{Greeting, pump};
+use pump::{GreetingRewrite, pump};
 
 /// Spawns the tasks that copy between two connections until one closes. `greeting` is a text to find in the first bytes
 /// from `dialler`, and its replacement.
@@ -23,5 +23,5 @@ pub fn relay(
     let (from_dialler, to_dialler) = dialler.into_split();
     let (from_target, to_target) = target.into_split();
     tokio::spawn(pump(from_target, to_dialler, back, None));
-    tokio::spawn(pump(from_dialler, to_target, there, greeting.map(Greeting::new)));
+    tokio::spawn(pump(from_dialler, to_target, there, greeting.map(GreetingRewrite::new)));
 }

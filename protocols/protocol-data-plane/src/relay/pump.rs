@@ -10,22 +10,22 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use super::link::Link;
 
 /// The maximum number of bytes per read.
-const CHUNK: usize = 64 << 10;
+const MAX_READ_BYTES: usize = 64 << 10;
 /// The maximum number of chunks in flight. A real sender also stops when its window is full.
-const UNDER_WAY: usize = 4_096;
+const MAX_CHUNKS_IN_FLIGHT: usize = 4_096;
 
 /// A text replacement in the first bytes of a connection.
-pub(super) struct Greeting {
+pub(super) struct GreetingRewrite {
     old: String,
     new: String,
 }
 
-impl Greeting {
+impl GreetingRewrite {
     pub(super) fn new((old, new): (String, String)) -> Self {
-        Greeting { old, new }
+        GreetingRewrite { old, new }
     }
 
-    fn change(self, bytes: &mut [u8]) {
+    fn apply(self, bytes: &mut [u8]) {
         let length = self.old.len();
         if length == 0 || length != self.new.len() {
             return;
@@ -41,31 +41,31 @@ pub(super) async fn pump(
     mut from: OwnedReadHalf,
     mut to: OwnedWriteHalf,
     link: Arc<Link>,
-    mut greeting: Option<Greeting>,
+    mut greeting: Option<GreetingRewrite>,
 ) {
-    let mut buffer = vec![0; CHUNK];
-    let mut under_way: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
+    let mut buffer = vec![0; MAX_READ_BYTES];
+    let mut in_flight: VecDeque<(Instant, Vec<u8>)> = VecDeque::new();
     let mut open = true;
-    while open || !under_way.is_empty() {
-        let due = under_way.front().map(|(due, _)| *due);
+    while open || !in_flight.is_empty() {
+        let due = in_flight.front().map(|(due, _)| *due);
         tokio::select! {
             biased;
-            () = arrived(&link, due) => {
-                let Some((_, bytes)) = under_way.pop_front() else { continue };
+            () = wait_for_arrival(&link, due) => {
+                let Some((_, bytes)) = in_flight.pop_front() else { continue };
                 if bytes.is_empty() || to.write_all(&bytes).await.is_err() {
                     return;
                 }
             }
-            read = from.read(&mut buffer), if open && under_way.len() < UNDER_WAY => {
+            read = from.read(&mut buffer), if open && in_flight.len() < MAX_CHUNKS_IN_FLIGHT => {
                 let length = read.unwrap_or(0);
                 let bytes = &mut buffer[..length];
                 open = length > 0;
-                link.count(length);
+                link.count_bytes(length);
                 if let Some(greeting) = greeting.take() {
-                    greeting.change(bytes);
+                    greeting.apply(bytes);
                 }
-                if !under_way.is_empty() || !link.passes_at_once() {
-                    under_way.push_back((link.arrival(length), bytes.to_vec()));
+                if !in_flight.is_empty() || !link.is_passthrough() {
+                    in_flight.push_back((link.arrival_time(length), bytes.to_vec()));
                 } else if !open || to.write_all(bytes).await.is_err() {
                     return;
                 }
@@ -74,7 +74,7 @@ pub(super) async fn pump(
     }
 }
 
-async fn arrived(link: &Link, due: Option<Instant>) {
+async fn wait_for_arrival(link: &Link, due: Option<Instant>) {
     let Some(due) = due else { return std::future::pending().await };
     tokio::time::sleep_until(due.into()).await;
     link.until_whole().await;

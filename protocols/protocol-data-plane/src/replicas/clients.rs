@@ -17,7 +17,7 @@ use super::link::{Connection, Link};
 use crate::runtime::OwnRuntime;
 
 /// The interval between two scans for requests whose deadline has passed.
-const EXPIRE_EVERY: Duration = Duration::from_millis(50);
+const EXPIRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Connects a client to the replicas and starts serving their links. Must be called within the clients' runtime.
 pub fn connect(links: &Arc<Vec<Arc<Link>>>, connections: Vec<Connection>) -> Connected {
@@ -43,7 +43,7 @@ pub struct Connected {
 
 async fn expire(links: Arc<Vec<Arc<Link>>>) {
     loop {
-        tokio::time::sleep(EXPIRE_EVERY).await;
+        tokio::time::sleep(EXPIRY_INTERVAL).await;
         links.iter().for_each(|link| link.expire(Instant::now()));
     }
 }

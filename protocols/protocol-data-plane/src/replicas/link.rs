@@ -14,21 +14,21 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use super::wire::{Answer, Order, Report, State, Task, read, write};
 
-type Done = Box<dyn FnOnce(Report) + Send>;
+type ReportCallback = Box<dyn FnOnce(Report) + Send>;
 
 /// The coordinator's handle to one replica.
 #[derive(Default)]
 pub struct Link {
-    open: Mutex<Open>,
+    session: Mutex<Session>,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
-struct Open {
+struct Session {
     /// The channel to the replica, or `None` while the replica is down.
     orders: Option<UnboundedSender<Order>>,
     requests: HashMap<CommandId, Request>,
-    tasks: VecDeque<Done>,
+    tasks: VecDeque<ReportCallback>,
 }
 
 impl Link {
@@ -39,17 +39,17 @@ impl Link {
 
     /// Returns whether the connection to the replica is open.
     pub fn is_up(&self) -> bool {
-        locked(&self.open).orders.is_some()
+        locked(&self.session).orders.is_some()
     }
 
     /// Sends a request to the replica, or returns the request as the error if the replica is down.
     #[allow(clippy::disallowed_methods, reason = "a client of the real clock")]
     pub(super) fn offer(&self, request: Request) -> Result<(), Request> {
-        let mut open = locked(&self.open);
+        let mut open = locked(&self.session);
         let Some(orders) = &open.orders else { return Err(request) };
-        let patience = request.deadline.saturating_duration_since(Instant::now());
+        let timeout = request.deadline.saturating_duration_since(Instant::now());
         let (command, watches) = (request.command.clone(), request.watches);
-        if orders.send(Order::Submit { command, patience, watches }).is_err() {
+        if orders.send(Order::Submit { command, timeout, watches }).is_err() {
             return Err(request);
         }
         open.requests.insert(request.command.id(), request);
@@ -59,7 +59,7 @@ impl Link {
     /// Sends a task to the replica, and returns `false` if the replica is down. `done` is dropped without being called
     /// if the replica goes down before it reports.
     pub fn ask(&self, task: Task, done: impl FnOnce(Report) + Send + 'static) -> bool {
-        let mut open = locked(&self.open);
+        let mut open = locked(&self.session);
         let asked = open.orders.as_ref().is_some_and(|orders| orders.send(Order::Task(task)).is_ok());
         if asked {
             open.tasks.push_back(Box::new(done));
@@ -71,7 +71,7 @@ impl Link {
     pub(super) fn expire(&self, now: Instant) {
         let expired: Vec<Request> = {
             let late = |_: &CommandId, request: &mut Request| request.deadline <= now;
-            locked(&self.open).requests.extract_if(late).map(|(_, request)| request).collect()
+            locked(&self.session).requests.extract_if(late).map(|(_, request)| request).collect()
         };
         expired.into_iter().for_each(|request| request.reply.answer(Err(SubmitError::TimedOut)));
     }
@@ -81,12 +81,12 @@ impl Link {
         let Connection { mut answers, writer, state } = connection;
         let (orders, outgoing) = unbounded_channel();
         *locked(&self.state) = state;
-        locked(&self.open).orders = Some(orders);
+        locked(&self.session).orders = Some(orders);
         let (link, client) = (self.clone(), client.clone());
         tokio::spawn(async move {
             let reading = async {
                 while let Ok(answer) = read(&mut answers).await {
-                    link.take(id, answer, &client);
+                    link.handle_answer(id, answer, &client);
                 }
             };
             tokio::select! {
@@ -97,10 +97,10 @@ impl Link {
         });
     }
 
-    fn take(&self, id: ReplicaId, answer: Answer, client: &SharedClient) {
+    fn handle_answer(&self, id: ReplicaId, answer: Answer, client: &SharedClient) {
         match answer {
             Answer::Command(command, outcome) => {
-                let Some(request) = locked(&self.open).requests.remove(&command) else { return };
+                let Some(request) = locked(&self.session).requests.remove(&command) else { return };
                 match outcome {
                     Err(SubmitError::Redirected { leader }) => client.refused(id, request, leader),
                     Err(SubmitError::Unavailable) => client.refused(id, request, None),
@@ -116,7 +116,7 @@ impl Link {
                 }
             }
             Answer::Report(report) => {
-                let done = locked(&self.open).tasks.pop_front();
+                let done = locked(&self.session).tasks.pop_front();
                 if let Some(done) = done {
                     done(report);
                 }
@@ -126,7 +126,7 @@ impl Link {
 
     /// Marks the replica as down, and reports its pending requests to the client as lost.
     pub fn went_down(&self, id: ReplicaId, client: &SharedClient) {
-        let Open { requests, .. } = std::mem::take(&mut *locked(&self.open));
+        let Session { requests, .. } = std::mem::take(&mut *locked(&self.session));
         requests.into_values().for_each(|request| client.lost(id, request));
     }
 }

@@ -16,9 +16,9 @@ use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use super::wire::{Answer, Order, Report, State, Task, read, write};
 
 /// The time for which a replica waits for its coordinator to connect.
-const COORDINATOR: Duration = Duration::from_secs(30);
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(30);
 /// The interval between two polls of the replica's state.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Runs one replica until its coordinator disconnects. Clients connect to `control` and must send the password first.
 pub fn serve(
@@ -53,10 +53,10 @@ async fn run(
              hosts",
         ));
     }
-    let coordinator = tokio::time::timeout(patient(COORDINATOR), next_client(&control, password));
+    let coordinator = tokio::time::timeout(patient(COORDINATOR_TIMEOUT), accept_client(&control, password));
     let coordinator = coordinator.await.map_err(|_| io::Error::other("no coordinator connected"))??;
     let others = async {
-        while let Ok(generator) = next_client(&control, password).await {
+        while let Ok(generator) = accept_client(&control, password).await {
             let cluster = cluster.clone();
             tokio::spawn(async move { serve_client(&*cluster, None, generator).await });
         }
@@ -76,16 +76,16 @@ async fn run(
 async fn serve_client(cluster: &dyn Cluster, watched: Option<ReplicaId>, client: TcpStream) {
     let (read_half, write_half) = client.into_split();
     let (answers, outgoing) = unbounded_channel();
-    let client = Arc::new(Client(answers.clone()));
+    let client = Arc::new(AnswerSender(answers.clone()));
     tokio::select! {
         _ = write(write_half, outgoing) => {}
-        _ = obey(cluster, BufReader::new(read_half), &client) => {}
-        () = tell_state(cluster, watched, &answers) => {}
+        _ = execute_orders(cluster, BufReader::new(read_half), &client) => {}
+        () = report_state_changes(cluster, watched, &answers) => {}
     }
 }
 
 /// Accepts connections until a client sends the correct password, and returns that connection.
-async fn next_client(listener: &tokio::net::TcpListener, password: u64) -> io::Result<TcpStream> {
+async fn accept_client(listener: &tokio::net::TcpListener, password: u64) -> io::Result<TcpStream> {
     loop {
         let (mut stream, _) = listener.accept().await?;
         stream.set_nodelay(true)?;
@@ -96,16 +96,16 @@ async fn next_client(listener: &tokio::net::TcpListener, password: u64) -> io::R
 }
 
 #[allow(clippy::disallowed_methods, reason = "a client of the real clock")]
-async fn obey(
+async fn execute_orders(
     cluster: &dyn Cluster,
     mut orders: BufReader<impl tokio::io::AsyncRead + Unpin>,
-    client: &Arc<Client>,
+    client: &Arc<AnswerSender>,
 ) -> io::Result<()> {
     loop {
         let report = match read(&mut orders).await? {
-            Order::Submit { command, patience, watches } => {
+            Order::Submit { command, timeout, watches } => {
                 let (now, reply) = (Instant::now(), Reply::new(command.id(), client.clone()));
-                let deadline = now.checked_add(patience).unwrap_or(now + COORDINATOR);
+                let deadline = now.checked_add(timeout).unwrap_or(now + COORDINATOR_TIMEOUT);
                 cluster.submit(Request { watches, ..Request::new(command, now, deadline, reply) });
                 continue;
             }
@@ -129,7 +129,7 @@ async fn obey(
     }
 }
 
-async fn tell_state(cluster: &dyn Cluster, watched: Option<ReplicaId>, answers: &UnboundedSender<Answer>) {
+async fn report_state_changes(cluster: &dyn Cluster, watched: Option<ReplicaId>, answers: &UnboundedSender<Answer>) {
     let mut last = None;
     loop {
         let mut seen = cluster.observe();
@@ -145,14 +145,14 @@ async fn tell_state(cluster: &dyn Cluster, watched: Option<ReplicaId>, answers: 
             answers.send(Answer::Report(Report::State(Box::new(state.clone())))).ok();
             last = Some(state);
         }
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
 
 /// Forwards the answers of the replica to a client's connection.
-struct Client(UnboundedSender<Answer>);
+struct AnswerSender(UnboundedSender<Answer>);
 
-impl Answers for Client {
+impl Answers for AnswerSender {
     fn answer(&self, id: CommandId, outcome: Result<Committed, SubmitError>) {
         self.0.send(Answer::Command(id, outcome)).ok();
     }

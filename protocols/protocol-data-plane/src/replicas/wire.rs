@@ -15,15 +15,15 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 /// The maximum number of messages per write.
-const AT_ONCE: usize = 256;
-const OFTEN: u8 = 0;
-const JSON: u8 = 1;
+const MAX_MESSAGES_PER_WRITE: usize = 256;
+const KIND_BINARY: u8 = 0;
+const KIND_JSON: u8 = 1;
 
 /// A message to a replica.
 #[derive(Debug)]
 pub(super) enum Order {
     /// A client's command, with its timeout.
-    Submit { command: Command, patience: Duration, watches: bool },
+    Submit { command: Command, timeout: Duration, watches: bool },
     /// A task, which the replica answers with a report.
     Task(Task),
 }
@@ -93,9 +93,9 @@ pub(super) trait Framed: Sized {
 impl Framed for Order {
     fn encode(&self, buffer: &mut Vec<u8>) -> io::Result<()> {
         match self {
-            Order::Submit { command, patience, watches } => {
-                buffer.put_u8(OFTEN);
-                buffer.put_u64_le(u64::try_from(patience.as_nanos()).unwrap_or(u64::MAX));
+            Order::Submit { command, timeout, watches } => {
+                buffer.put_u8(KIND_BINARY);
+                buffer.put_u64_le(u64::try_from(timeout.as_nanos()).unwrap_or(u64::MAX));
                 buffer.put_u8(u8::from(*watches));
                 buffer.extend_from_slice(command.encoded());
                 Ok(())
@@ -105,12 +105,12 @@ impl Framed for Order {
     }
 
     fn decode(mut frame: Bytes) -> io::Result<Self> {
-        if frame.try_get_u8()? != OFTEN {
+        if frame.try_get_u8()? != KIND_BINARY {
             return Ok(Order::Task(decode_json(&frame)?));
         }
-        let (patience, watches) = (Duration::from_nanos(frame.try_get_u64_le()?), frame.try_get_u8()? != 0);
+        let (timeout, watches) = (Duration::from_nanos(frame.try_get_u64_le()?), frame.try_get_u8()? != 0);
         let command = Command::from_encoded(frame).map_err(io::Error::other)?;
-        Ok(Order::Submit { command, patience, watches })
+        Ok(Order::Submit { command, timeout, watches })
     }
 }
 
@@ -120,7 +120,7 @@ impl Framed for Answer {
             Answer::Command(id, outcome) => (id, outcome),
             Answer::Report(report) => return encode_json(report, buffer),
         };
-        buffer.put_u8(OFTEN);
+        buffer.put_u8(KIND_BINARY);
         buffer.put_u64_le(id.0);
         match *outcome {
             Ok(Committed { slot, output, phases }) => {
@@ -143,7 +143,7 @@ impl Framed for Answer {
     }
 
     fn decode(mut frame: Bytes) -> io::Result<Self> {
-        if frame.try_get_u8()? != OFTEN {
+        if frame.try_get_u8()? != KIND_BINARY {
             return Ok(Answer::Report(decode_json(&frame)?));
         }
         let id = CommandId(frame.try_get_u64_le()?);
@@ -174,7 +174,7 @@ impl Framed for Answer {
 }
 
 fn encode_json(message: &impl Serialize, buffer: &mut Vec<u8>) -> io::Result<()> {
-    buffer.put_u8(JSON);
+    buffer.put_u8(KIND_JSON);
     Ok(serde_json::to_writer(buffer, message)?)
 }
 
@@ -187,8 +187,8 @@ pub(super) async fn write<M: Framed>(
     mut connection: impl AsyncWrite + Unpin,
     mut messages: UnboundedReceiver<M>,
 ) -> io::Result<()> {
-    let (mut batch, mut buffer) = (Vec::with_capacity(AT_ONCE), Vec::new());
-    while messages.recv_many(&mut batch, AT_ONCE).await > 0 {
+    let (mut batch, mut buffer) = (Vec::with_capacity(MAX_MESSAGES_PER_WRITE), Vec::new());
+    while messages.recv_many(&mut batch, MAX_MESSAGES_PER_WRITE).await > 0 {
         for message in batch.drain(..) {
             let start = buffer.len();
             buffer.put_u32(0);
@@ -213,7 +213,7 @@ pub(super) async fn read<M: Framed>(connection: &mut (impl AsyncRead + Unpin)) -
 mod tests {
     use super::*;
 
-    fn again<M: Framed>(message: &M) -> M {
+    fn round_trip<M: Framed>(message: &M) -> M {
         let mut buffer = Vec::new();
         message.encode(&mut buffer).unwrap();
         M::decode(buffer.into()).unwrap()
@@ -223,11 +223,11 @@ mod tests {
     fn messages_round_trip() {
         let command = Command::new(CommandId(7), b"payload");
         let orders = [
-            Order::Submit { command, patience: Duration::from_millis(3), watches: true },
+            Order::Submit { command, timeout: Duration::from_millis(3), watches: true },
             Order::Task(Task::Inject(Fault::Cut { from: ReplicaId(0), to: ReplicaId(2) })),
         ];
         for order in &orders {
-            assert_eq!(format!("{:?}", again(order)), format!("{order:?}"));
+            assert_eq!(format!("{:?}", round_trip(order)), format!("{order:?}"));
         }
         let phases =
             Phases { submission_ns: 1, replication_ns: 2, quorum_wait_ns: 3, application_ns: 4, fsync_ns: 5 };
@@ -241,14 +241,14 @@ mod tests {
         ];
         for outcome in outcomes {
             let answer = Answer::Command(CommandId(9), outcome);
-            assert_eq!(format!("{:?}", again(&answer)), format!("{answer:?}"));
+            assert_eq!(format!("{:?}", round_trip(&answer)), format!("{answer:?}"));
         }
         let mut log = AppliedLog::default();
         for id in 0..70 {
             log.apply(Slot(id), &Command::new(CommandId(id), b""));
         }
         log.violate("something".into());
-        match again(&Answer::Report(Report::Audited(Some(Box::new(log.clone()))))) {
+        match round_trip(&Answer::Report(Report::Audited(Some(Box::new(log.clone()))))) {
             Answer::Report(Report::Audited(Some(read))) => assert_eq!(*read, log),
             other => panic!("{other:?}"),
         }

@@ -21,13 +21,13 @@ use protocol_data_plane::runtime::OwnRuntime;
 use tokio::sync::oneshot;
 
 use super::Assignment;
-use crate::hosts::{Agent, Answer, Crew, Fleet, HostSpec, Order, Reached};
+use crate::hosts::{Agent, HostAnswer, NodeKind, Fleet, HostSpec, HostOrder, PreparedHosts};
 
 /// The timeout for a replica's process to start.
-const START: Duration = Duration::from_secs(10);
-const AGAIN_AFTER: Duration = Duration::from_millis(5);
+const START_TIMEOUT: Duration = Duration::from_secs(10);
+const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(5);
 /// The timeout for a replica to return its applied log.
-const AUDIT: Duration = Duration::from_secs(30);
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct DistributedCluster {
     descriptor: Descriptor,
@@ -37,7 +37,7 @@ pub(super) struct DistributedCluster {
     links: Arc<Vec<Arc<Link>>>,
     client: Arc<SharedClient>,
     rule: ClientRule,
-    machinery: Mutex<Option<Arc<Machinery>>>,
+    resources: Mutex<Option<Arc<ReplicaResources>>>,
     /// The state that a restarted replica must be sent again: link faults, disk faults and changed tunables.
     link_faults: Mutex<Vec<Fault>>,
     disk_faults: Mutex<BTreeMap<ReplicaId, DiskFault>>,
@@ -53,16 +53,16 @@ struct Replica {
 }
 
 /// The running parts of a cluster. They are stopped in the order of the fields.
-struct Machinery {
+struct ReplicaResources {
     clients: OwnRuntime,
     fleet: Fleet,
 }
 
-impl Machinery {
+impl ReplicaResources {
     /// Starts the process of a replica, and connects to it once it is running.
     async fn start(&self, assignment: &Assignment) -> io::Result<Connection> {
-        let (id, deadline) = (assignment.replica, Instant::now() + patient(START));
-        self.fleet.host(id).order(Order::Replica(Box::new(assignment.clone())))?;
+        let (id, deadline) = (assignment.replica, Instant::now() + patient(START_TIMEOUT));
+        self.fleet.host(id).execute(HostOrder::Replica(Box::new(assignment.clone())))?;
         let (address, password) = (assignment.control, assignment.password);
         loop {
             let connecting = self.clients.handle().spawn(Connection::open(address, password));
@@ -70,21 +70,21 @@ impl Machinery {
                 Ok(connection) => return Ok(connection),
                 Err(error) => error,
             };
-            if let Answer::Ended(Some(how)) = self.fleet.host(id).tell(Order::Ended(id))? {
+            if let HostAnswer::Ended(Some(how)) = self.fleet.host(id).request(HostOrder::Ended(id))? {
                 return Err(io::Error::other(format!("replica {id} exited during start-up: {how}")));
             }
             if Instant::now() > deadline {
                 let why =
-                    format!("replica {id} at {address} did not answer within {:?}: {error}", patient(START));
+                    format!("replica {id} at {address} did not answer within {:?}: {error}", patient(START_TIMEOUT));
                 return Err(io::Error::other(why));
             }
-            tokio::time::sleep(AGAIN_AFTER).await;
+            tokio::time::sleep(CONNECT_RETRY_DELAY).await;
         }
     }
 }
 
 /// Assigns the replicas to the hosts round-robin.
-fn assignments(spec: &LaunchSpec, hosts: &[HostSpec], ports: &[Vec<u16>]) -> io::Result<Vec<Assignment>> {
+fn assign_replicas(spec: &LaunchSpec, hosts: &[HostSpec], ports: &[Vec<u16>]) -> io::Result<Vec<Assignment>> {
     let at = |id: ReplicaId, lane: usize| {
         let (host, turn) = (id.index() % hosts.len(), id.index() / hosts.len());
         SocketAddr::new(hosts[host].address, ports[host][2 * turn + lane])
@@ -112,23 +112,23 @@ impl DistributedCluster {
     pub(super) async fn launch(
         descriptor: Descriptor,
         spec: LaunchSpec,
-        crew: &Crew,
+        node_kind: &NodeKind,
         agent: &Agent,
         hosts: &[HostSpec],
     ) -> Result<Arc<Self>, LaunchError> {
         let failed = |error: io::Error| LaunchError::Library(error.to_string());
         // Each replica needs two ports: one for its peers and one for clients.
-        let reached = Fleet::reach(hosts, spec.replicas, 2, &spec.storage, crew, agent).map_err(failed)?;
-        let Reached { fleet, ports, measured } = reached;
-        let machinery = Machinery { clients: OwnRuntime::new("clients").map_err(failed)?, fleet };
-        let assignments = assignments(&spec, hosts, &ports).map_err(failed)?;
-        let starting = assignments.iter().map(|assignment| machinery.start(assignment));
+        let reached = Fleet::connect(hosts, spec.replicas, 2, &spec.storage, node_kind, agent).map_err(failed)?;
+        let PreparedHosts { fleet, ports, measured } = reached;
+        let resources = ReplicaResources { clients: OwnRuntime::new("clients").map_err(failed)?, fleet };
+        let assignments = assign_replicas(&spec, hosts, &ports).map_err(failed)?;
+        let starting = assignments.iter().map(|assignment| resources.start(assignment));
         let connections = futures::future::try_join_all(starting).await.map_err(failed)?;
         let replicas: Vec<Replica> = assignments.into_iter().map(Replica::new).collect();
 
         let links = Arc::new(replicas.iter().map(|replica| replica.link.clone()).collect());
         let Connected { client, rule } = {
-            let _clients = machinery.clients.handle().enter();
+            let _clients = resources.clients.handle().enter();
             connect(&links, connections)
         };
         Ok(Arc::new(DistributedCluster {
@@ -138,19 +138,19 @@ impl DistributedCluster {
             links,
             client,
             rule,
-            machinery: Mutex::new(Some(Arc::new(machinery))),
+            resources: Mutex::new(Some(Arc::new(resources))),
             link_faults: Mutex::default(),
             disk_faults: Mutex::default(),
             live: Mutex::default(),
         }))
     }
 
-    fn machinery(&self) -> Option<Arc<Machinery>> {
-        locked(&self.machinery).clone()
+    fn resources(&self) -> Option<Arc<ReplicaResources>> {
+        locked(&self.resources).clone()
     }
 
     /// Sends a task to a replica, and waits for its completion.
-    async fn tell(&self, id: ReplicaId, task: Task) -> Result<(), String> {
+    async fn run_task(&self, id: ReplicaId, task: Task) -> Result<(), String> {
         let (done, report) = oneshot::channel();
         if !self.replicas[id.index()].link.ask(task, |report| drop(done.send(report))) {
             return Err(format!("replica {id} is down"));
@@ -162,14 +162,14 @@ impl DistributedCluster {
     }
 
     /// Sends a network fault to all replicas that are up.
-    async fn tell_all(&self, fault: Fault) -> Result<(), FaultError> {
+    async fn broadcast_fault(&self, fault: Fault) -> Result<(), FaultError> {
         for replica in self.replicas.iter().filter(|replica| replica.link.is_up()) {
             let id = replica.assignment.replica;
             if replica.is_paused.load(Relaxed) {
                 // A paused replica applies the fault when it resumes, so do not wait for it.
                 replica.link.ask(Task::Inject(fault), drop);
             } else {
-                let told = self.tell(id, Task::Inject(fault)).await;
+                let told = self.run_task(id, Task::Inject(fault)).await;
                 told.map_err(|why| FaultError::NotApplicable { fault, why })?;
             }
         }
@@ -178,10 +178,10 @@ impl DistributedCluster {
 
     async fn crash(&self, fault: Fault, replica: &Replica) -> Result<(), FaultError> {
         let id = replica.assignment.replica;
-        let machinery = self.machinery().filter(|_| replica.link.is_up());
-        let machinery = machinery.ok_or_else(|| FaultError::is_down(fault, id))?;
+        let resources = self.resources().filter(|_| replica.link.is_up());
+        let resources = resources.ok_or_else(|| FaultError::is_down(fault, id))?;
         let refused = |error: io::Error| FaultError::NotApplicable { fault, why: error.to_string() };
-        machinery.fleet.host(id).order(Order::Kill(id)).map_err(refused)?;
+        resources.fleet.host(id).execute(HostOrder::Kill(id)).map_err(refused)?;
         replica.is_paused.store(false, Relaxed);
         while replica.link.is_up() {
             tokio::time::sleep(Duration::from_millis(1)).await;
@@ -202,10 +202,10 @@ impl DistributedCluster {
             // The replica has stopped, but its process is still running.
             self.crash(fault, replica).await?;
         }
-        let machinery = self.machinery().ok_or_else(|| refused("the cluster was stopped".into()))?;
-        let connection = machinery.start(assignment).await.map_err(|error| refused(error.to_string()))?;
+        let resources = self.resources().ok_or_else(|| refused("the cluster was stopped".into()))?;
+        let connection = resources.start(assignment).await.map_err(|error| refused(error.to_string()))?;
         {
-            let _clients = machinery.clients.handle().enter();
+            let _clients = resources.clients.handle().enter();
             replica.link.serve(assignment.replica, connection, &self.client);
         }
         replica.restarts.fetch_add(1, Relaxed);
@@ -216,7 +216,7 @@ impl DistributedCluster {
         let disk = locked(&self.disk_faults).get(&assignment.replica).copied();
         let broken = disk.map(|fault| Task::BreakDisk(assignment.replica, fault));
         for task in changed.chain(cut).chain(broken) {
-            self.tell(assignment.replica, task).await.map_err(refused)?;
+            self.run_task(assignment.replica, task).await.map_err(refused)?;
         }
         Ok(())
     }
@@ -224,16 +224,16 @@ impl DistributedCluster {
     /// Pauses or resumes a replica.
     fn pause(&self, fault: Fault, replica: &Replica, pauses: bool) -> Result<(), FaultError> {
         let id = replica.assignment.replica;
-        let machinery = self.machinery().filter(|_| replica.link.is_up());
-        let machinery = machinery.ok_or_else(|| FaultError::is_down(fault, id))?;
+        let resources = self.resources().filter(|_| replica.link.is_up());
+        let resources = resources.ok_or_else(|| FaultError::is_down(fault, id))?;
         let order = match (replica.is_paused.swap(pauses, Relaxed), pauses) {
-            (false, true) => Order::Stop(id),
-            (true, false) => Order::Continue(id),
+            (false, true) => HostOrder::Stop(id),
+            (true, false) => HostOrder::Continue(id),
             (true, true) => return Err(FaultError::is_paused(fault, id)),
             (false, false) => return Err(FaultError::is_running(fault, id)),
         };
         let refused = |error: io::Error| FaultError::NotApplicable { fault, why: error.to_string() };
-        machinery.fleet.host(id).order(order).map_err(refused)
+        resources.fleet.host(id).execute(order).map_err(refused)
     }
 }
 
@@ -253,11 +253,11 @@ impl Replica {
         self.link.state().status.failure.is_some()
     }
 
-    fn status(&self, machinery: Option<&Machinery>) -> ReplicaStatus {
+    fn status(&self, resources: Option<&ReplicaResources>) -> ReplicaStatus {
         let (id, live) = (self.assignment.replica, self.link.is_up() && !self.has_stopped());
         let mut failure = locked(&self.failure);
-        if let (false, None, Some(machinery)) = (live, &*failure, machinery)
-            && let Ok(Answer::Ended(how)) = machinery.fleet.host(id).tell(Order::Ended(id))
+        if let (false, None, Some(resources)) = (live, &*failure, resources)
+            && let Ok(HostAnswer::Ended(how)) = resources.fleet.host(id).request(HostOrder::Ended(id))
         {
             *failure = how;
         }
@@ -287,15 +287,15 @@ impl Cluster for DistributedCluster {
             Fault::Resume(id) => self.pause(fault, replica(id), false),
             Fault::Cut { .. } | Fault::Degrade { .. } => {
                 locked(&self.link_faults).push(fault);
-                self.tell_all(fault).await
+                self.broadcast_fault(fault).await
             }
             Fault::Heal => {
                 locked(&self.link_faults).clear();
-                self.tell_all(fault).await
+                self.broadcast_fault(fault).await
             }
             Fault::Corrupt(id, behaviour) => {
                 FaultError::check_behaviour(fault, behaviour, self.descriptor.particulars.behaviours)?;
-                let told = self.tell(id, Task::Inject(fault)).await;
+                let told = self.run_task(id, Task::Inject(fault)).await;
                 told.map_err(|why| FaultError::NotApplicable { fault, why })
             }
         }
@@ -313,7 +313,7 @@ impl Cluster for DistributedCluster {
         }
         // A replica that is down does not need to be told to heal.
         if fault != DiskFault::Heal || replica.link.is_up() {
-            self.tell(id, Task::BreakDisk(id, fault)).await.map_err(refused)?;
+            self.run_task(id, Task::BreakDisk(id, fault)).await.map_err(refused)?;
         }
         if fault == DiskFault::PowerFailure {
             let crashed = self.crash(Fault::Crash(id), replica).await;
@@ -346,12 +346,12 @@ impl Cluster for DistributedCluster {
     }
 
     fn observe(&self) -> Observation {
-        let machinery = self.machinery();
+        let resources = self.resources();
         let (leader, view) = leader(&self.links);
         Observation {
             leader,
             view,
-            replicas: self.replicas.iter().map(|replica| replica.status(machinery.as_deref())).collect(),
+            replicas: self.replicas.iter().map(|replica| replica.status(resources.as_deref())).collect(),
             resubmissions: self.client.resubmissions(),
         }
     }
@@ -361,7 +361,7 @@ impl Cluster for DistributedCluster {
         for replica in self.replicas.iter().filter(|replica| !replica.is_paused.load(Relaxed)) {
             let (done, report) = channel();
             if replica.link.ask(Task::Audit, move |report| drop(done.send(report)))
-                && let Ok(Report::Audited(Some(log))) = report.recv_timeout(patient(AUDIT))
+                && let Ok(Report::Audited(Some(log))) = report.recv_timeout(patient(AUDIT_TIMEOUT))
             {
                 logs.push((replica.assignment.replica, *log));
             }
@@ -393,19 +393,19 @@ impl Cluster for DistributedCluster {
     }
 
     fn processes(&self) -> Vec<ProcessUse> {
-        self.machinery().map(|machinery| machinery.fleet.processes()).unwrap_or_default()
+        self.resources().map(|resources| resources.fleet.processes()).unwrap_or_default()
     }
 
     fn host_use(&self) -> Vec<HostUse> {
-        self.machinery().map(|machinery| machinery.fleet.host_use()).unwrap_or_default()
+        self.resources().map(|resources| resources.fleet.host_use()).unwrap_or_default()
     }
 
     fn host_cores(&self) -> Vec<(String, usize)> {
-        self.machinery().map(|machinery| machinery.fleet.cores()).unwrap_or_default()
+        self.resources().map(|resources| resources.fleet.cores()).unwrap_or_default()
     }
 
     async fn stop(&self) {
-        drop(locked(&self.machinery).take());
+        drop(locked(&self.resources).take());
         // The pending requests will never be answered.
         for replica in self.replicas.iter() {
             replica.link.went_down(replica.assignment.replica, &self.client);

@@ -20,7 +20,7 @@ use protocol_core::{
 use protocol_data_plane::replicas::{self, Guest, Invitation};
 
 use crate::assignment::{Assignment, Start};
-use crate::hosts::{Agent, Crew, Hosts};
+use crate::hosts::{Agent, NodeKind, Hosts};
 
 /// Runs one replica until its coordinator disconnects.
 pub fn serve(protocol: &dyn Protocol, assignment: Assignment) -> io::Result<()> {
@@ -72,8 +72,8 @@ impl Protocol for Distributed {
 
     async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
         let hosts = (self.hosts)().map_err(|error| LaunchError::Library(error.to_string()))?;
-        let crew = Crew::Replicas(self.start.clone());
-        Ok(DistributedCluster::launch(self.protocol.descriptor(), spec, &crew, &self.agent, &hosts).await?)
+        let node_kind = NodeKind::Replicas(self.start.clone());
+        Ok(DistributedCluster::launch(self.protocol.descriptor(), spec, &node_kind, &self.agent, &hosts).await?)
     }
 
     async fn join(&self, invitation: &str) -> Result<Arc<dyn Cluster>, LaunchError> {

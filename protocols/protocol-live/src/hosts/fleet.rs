@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use protocol_core::{HostUse, HostsMeasured, ProcessUse, ReplicaId, StorageSpec};
 
-use super::{Agent, Answer, Crew, Host, HostSpec, LinkMeasured, Order, clock, misunderstood, network, reach};
-use crate::ports::Part;
+use super::{Agent, HostAnswer, NodeKind, Host, HostSpec, LinkMeasurement, HostOrder, clock, unexpected_answer, network, connect_host};
+use crate::ports::PortPartition;
 
 /// The hosts of a cluster. Nodes are assigned to them round-robin.
 pub(crate) struct Fleet {
@@ -17,7 +17,7 @@ pub(crate) struct Fleet {
 }
 
 /// Hosts that are ready for their nodes.
-pub(crate) struct Reached {
+pub(crate) struct PreparedHosts {
     pub(crate) fleet: Fleet,
     /// The free ports of each host.
     pub(crate) ports: Vec<Vec<u16>>,
@@ -28,20 +28,20 @@ pub(crate) struct Reached {
 impl Fleet {
     /// Connects to all hosts in parallel and measures them. Each host finds `ports` free ports per node, in a range
     /// that no other host uses.
-    pub(crate) fn reach(
+    pub(crate) fn connect(
         specs: &[HostSpec],
         nodes: usize,
         ports: usize,
         storage: &StorageSpec,
-        crew: &Crew,
+        node_kind: &NodeKind,
         agent: &Agent,
-    ) -> io::Result<Reached> {
+    ) -> io::Result<PreparedHosts> {
         let durable = *storage != StorageSpec::Memory;
         let ports = ports * nodes.div_ceil(specs.len());
         let prepare = |(index, one): (usize, &HostSpec)| {
-            let host = reach(one, storage, crew, agent)?;
+            let host = connect_host(one, storage, node_kind, agent)?;
             let answer =
-                host.tell(Order::Prepare { durable, ports, part: Part::of(index, specs.len() + 1) })?;
+                host.request(HostOrder::Prepare { durable, ports, part: PortPartition::new(index, specs.len() + 1) })?;
             Ok((host, answer))
         };
         let prepared: Vec<io::Result<_>> = std::thread::scope(|scope| {
@@ -50,15 +50,15 @@ impl Fleet {
             let gone = |_| Err(io::Error::other("a thread panicked"));
             running.into_iter().map(|one| one.join().unwrap_or_else(gone)).collect()
         });
-        let ours = if specs.iter().all(HostSpec::is_here) { None } else { Some(crew.programs()?) };
+        let ours = if specs.iter().all(HostSpec::is_local) { None } else { Some(node_kind.program_versions()?) };
         let (mut hosts, mut free) = (Vec::new(), Vec::new());
         for (prepared, spec) in prepared.into_iter().zip(specs) {
             let (host, answer) = prepared?;
-            let Answer::Ready { ports, has } = answer else { return Err(misunderstood(&answer)) };
+            let HostAnswer::Ready { ports, has } = answer else { return Err(unexpected_answer(&answer)) };
             if let (Some(theirs), Some(ours)) = (has, &ours)
                 && theirs != *ours
             {
-                return Err(io::Error::other(format!("{} {}", spec.name, theirs.difference(ours))));
+                return Err(io::Error::other(format!("{} {}", spec.name, theirs.describe_difference(ours))));
             }
             clock::check(&*host).map_err(|error| io::Error::other(format!("{}: {error}", spec.name)))?;
             hosts.push(host);
@@ -66,19 +66,19 @@ impl Fleet {
         }
         let addresses: Vec<SocketAddr> =
             specs.iter().zip(&free).map(|(spec, ports)| SocketAddr::new(spec.address, ports[0])).collect();
-        let names = specs.iter().map(|spec| (!spec.is_here()).then(|| spec.name.clone())).collect();
+        let names = specs.iter().map(|spec| (!spec.is_local()).then(|| spec.name.clone())).collect();
         let fleet = Fleet { hosts, names };
-        let measured = network::measure(&fleet.at(&addresses))?;
-        Ok(Reached { fleet, ports: free, measured })
+        let measured = network::measure(&fleet.with_addresses(&addresses))?;
+        Ok(PreparedHosts { fleet, ports: free, measured })
     }
 
-    fn at(&self, addresses: &[SocketAddr]) -> Vec<(Arc<dyn Host>, SocketAddr)> {
+    fn with_addresses(&self, addresses: &[SocketAddr]) -> Vec<(Arc<dyn Host>, SocketAddr)> {
         self.hosts.iter().cloned().zip(addresses.iter().copied()).collect()
     }
 
     /// Measures the link from each host to the next, using the free ports in `addresses`.
-    pub(crate) fn links(&self, addresses: &[SocketAddr]) -> io::Result<Vec<LinkMeasured>> {
-        network::links(&self.at(addresses))
+    pub(crate) fn measure_links(&self, addresses: &[SocketAddr]) -> io::Result<Vec<LinkMeasurement>> {
+        network::measure_links(&self.with_addresses(addresses))
     }
 
     /// Returns the host of a node.
@@ -94,8 +94,8 @@ impl Fleet {
     /// Returns those of `ports` that are free on all hosts.
     pub(crate) fn free_everywhere(&self, mut ports: Vec<u16>) -> io::Result<Vec<u16>> {
         for (_, host) in self.all() {
-            let answer = host.tell(Order::Free(ports))?;
-            let Answer::Ports(free) = answer else { return Err(misunderstood(&answer)) };
+            let answer = host.request(HostOrder::Free(ports))?;
+            let HostAnswer::Ports(free) = answer else { return Err(unexpected_answer(&answer)) };
             ports = free;
         }
         Ok(ports)
@@ -105,8 +105,8 @@ impl Fleet {
     pub(crate) fn host_use(&self) -> Vec<HostUse> {
         let of = |(host, name): (&Arc<dyn Host>, &Option<String>)| {
             let name = name.clone()?;
-            match host.tell(Order::Busy) {
-                Ok(Answer::Busy(Some(busy_ns))) => Some(HostUse { name, busy_ns }),
+            match host.request(HostOrder::Busy) {
+                Ok(HostAnswer::Busy(Some(busy_ns))) => Some(HostUse { name, busy_ns }),
                 _ => None,
             }
         };
@@ -115,8 +115,8 @@ impl Fleet {
 
     /// Returns the number of usable cores of each remote host.
     pub(crate) fn cores(&self) -> Vec<(String, usize)> {
-        let of = |(host, name): (&Arc<dyn Host>, &Option<String>)| match host.tell(Order::Cores) {
-            Ok(Answer::Cores(cores)) => Some((name.clone()?, cores)),
+        let of = |(host, name): (&Arc<dyn Host>, &Option<String>)| match host.request(HostOrder::Cores) {
+            Ok(HostAnswer::Cores(cores)) => Some((name.clone()?, cores)),
             _ => None,
         };
         self.hosts.iter().zip(&self.names).filter_map(of).collect()
@@ -124,8 +124,8 @@ impl Fleet {
 
     /// Returns the resource usage of the processes of all nodes.
     pub(crate) fn processes(&self) -> Vec<ProcessUse> {
-        let used = self.hosts.iter().filter_map(|host| match host.tell(Order::Use) {
-            Ok(Answer::Use(used)) => Some(used),
+        let used = self.hosts.iter().filter_map(|host| match host.request(HostOrder::Use) {
+            Ok(HostAnswer::Use(used)) => Some(used),
             _ => None,
         });
         used.flatten().collect()

@@ -11,52 +11,52 @@ use protocol_data_plane::error_messages::last_words;
 use rustix::process::Signal;
 
 use super::talk::said_to_us;
-use super::{Answer, Host, Order, Programs, clock, network};
+use super::{HostAnswer, Host, HostOrder, ProgramVersions, clock, network};
 use crate::assignment::{Assignment, Start};
 use crate::folder::{DataFolder, is_full};
-use crate::host_probe::{look, usable_cores};
+use crate::host_probe::{survey_host, usable_cores};
 use crate::netem::Netem;
 use crate::ports;
 use crate::process::Processes;
-use crate::process_use::{busy_ns, used_by};
-use crate::servers::{Installed, Servers, log_of};
+use crate::process_use::{busy_ns, read_usage};
+use crate::servers::{InstalledProduct, Servers, server_log_path};
 use crate::traced_disks::TracedDisks;
 
 /// The kind of nodes that a host runs.
 #[derive(Clone)]
-pub(crate) enum Crew {
+pub(crate) enum NodeKind {
     /// Replicas of a library, each in a process of this program.
     Replicas(Arc<Start>),
     /// Third-party servers.
-    Servers(Installed),
+    Servers(InstalledProduct),
 }
 
-impl Crew {
+impl NodeKind {
     /// Returns the program versions that every host must have.
-    pub(super) fn programs(&self) -> io::Result<Programs> {
+    pub(super) fn program_versions(&self) -> io::Result<ProgramVersions> {
         let server = match self {
-            Crew::Replicas(_) => None,
-            Crew::Servers(installed) => Some(installed.implementation.into()),
+            NodeKind::Replicas(_) => None,
+            NodeKind::Servers(installed) => Some(installed.implementation.into()),
         };
-        Ok(Programs { itself: own_program()?, server })
+        Ok(ProgramVersions { itself: executable_hash()?, server })
     }
 }
 
-pub(super) struct ThisHost {
+pub(super) struct LocalHost {
     /// The servers and the proxy between them. This field is dropped before `processes`.
     servers: Mutex<Option<Servers>>,
     netem: Mutex<Option<Netem>>,
     disks: Mutex<TracedDisks>,
     processes: Arc<Processes>,
-    crew: Crew,
+    node_kind: NodeKind,
     folder: Mutex<Option<DataFolder>>,
 }
 
-impl ThisHost {
-    pub(super) fn new(crew: Crew, folder: Option<DataFolder>) -> io::Result<Self> {
+impl LocalHost {
+    pub(super) fn new(node_kind: NodeKind, folder: Option<DataFolder>) -> io::Result<Self> {
         let (processes, folder) = (Arc::new(Processes::new()?), Mutex::new(folder));
         let (servers, netem, disks) = Default::default();
-        Ok(ThisHost { servers, netem, disks, processes, crew, folder })
+        Ok(LocalHost { servers, netem, disks, processes, node_kind, folder })
     }
 
     fn folder(&self) -> io::Result<PathBuf> {
@@ -76,31 +76,31 @@ impl ThisHost {
         let (command, input) = start(&assignment)?;
         let file = folder.join(format!("replica-{id}.json"));
         std::fs::write(&file, input)?;
-        self.processes.start((id.index(), 0), command, File::open(file)?, &self.log(&folder, id))
+        self.processes.start((id.index(), 0), command, File::open(file)?, &self.log_path(&folder, id))
     }
 
-    fn log(&self, folder: &Path, id: ReplicaId) -> PathBuf {
-        match &self.crew {
-            Crew::Replicas(_) => folder.join(format!("replica-{id}.log")),
-            Crew::Servers(installed) => log_of(&installed.folder_of(folder, id)),
+    fn log_path(&self, folder: &Path, id: ReplicaId) -> PathBuf {
+        match &self.node_kind {
+            NodeKind::Replicas(_) => folder.join(format!("replica-{id}.log")),
+            NodeKind::Servers(installed) => server_log_path(&installed.node_folder(folder, id)),
         }
     }
 
-    fn words(&self, id: ReplicaId) -> io::Result<String> {
+    fn last_message(&self, id: ReplicaId) -> io::Result<String> {
         let folder = self.folder()?;
         if is_full(&folder) {
             return Ok(format!("no space left on device: {}", folder.display()));
         }
-        Ok(last_words(&self.log(&folder, id)))
+        Ok(last_words(&self.log_path(&folder, id)))
     }
 
-    fn signal(&self, id: ReplicaId, signal: Signal) -> io::Result<Answer> {
-        self.processes.signal((id.index(), 0), signal).map(|()| Answer::Done)
+    fn signal(&self, id: ReplicaId, signal: Signal) -> io::Result<HostAnswer> {
+        self.processes.signal((id.index(), 0), signal).map(|()| HostAnswer::Done)
     }
 
-    fn ended(&self, id: ReplicaId) -> Option<String> {
-        let how = self.processes.ended((id.index(), 0))?;
-        Some(format!("{} ({how})", self.words(id).ok()?))
+    fn exit_reason(&self, id: ReplicaId) -> Option<String> {
+        let how = self.processes.exit_status((id.index(), 0))?;
+        Some(format!("{} ({how})", self.last_message(id).ok()?))
     }
 
     fn with_servers<T>(&self, act: impl FnOnce(&Servers) -> io::Result<T>) -> io::Result<T> {
@@ -108,83 +108,83 @@ impl ThisHost {
     }
 }
 
-impl Host for ThisHost {
-    fn tell(&self, order: Order) -> io::Result<Answer> {
-        match (order, &self.crew) {
-            (Order::Prepare { durable, ports, part }, _) => {
+impl Host for LocalHost {
+    fn request(&self, order: HostOrder) -> io::Result<HostAnswer> {
+        match (order, &self.node_kind) {
+            (HostOrder::Prepare { durable, ports, part }, _) => {
                 let mut folder = locked(&self.folder);
                 // A host that already has a folder is the caller's own machine, so its programs need no comparison.
-                let has = if folder.is_none() { Some(self.crew.programs()?) } else { None };
+                let has = if folder.is_none() { Some(self.node_kind.program_versions()?) } else { None };
                 if folder.is_none() {
-                    *folder = Some(DataFolder::of_host(durable)?);
+                    *folder = Some(DataFolder::for_remote_host(durable)?);
                 }
-                Ok(Answer::Ready { ports: ports::free(ports, part)?, has })
+                Ok(HostAnswer::Ready { ports: ports::find_free(ports, part)?, has })
             }
-            (Order::Clock, _) => Ok(Answer::Clock(clock::now())),
-            (Order::Free(wanted), _) => Ok(Answer::Ports(ports::free_of(wanted))),
-            (Order::Replica(assignment), Crew::Replicas(start)) => {
-                self.start_replica(&**start, *assignment).map(|()| Answer::Done)
+            (HostOrder::Clock, _) => Ok(HostAnswer::Clock(clock::now())),
+            (HostOrder::Free(wanted), _) => Ok(HostAnswer::Ports(ports::filter_free(wanted))),
+            (HostOrder::Replica(assignment), NodeKind::Replicas(start)) => {
+                self.start_replica(&**start, *assignment).map(|()| HostAnswer::Done)
             }
-            (Order::Servers(setup), Crew::Servers(installed)) => {
+            (HostOrder::Servers(setup), NodeKind::Servers(installed)) => {
                 let servers = Servers::start(installed, &self.folder()?, *setup, self.processes.clone())?;
                 *locked(&self.servers) = Some(servers);
-                Ok(Answer::Done)
+                Ok(HostAnswer::Done)
             }
-            (Order::Replica(_) | Order::Servers(_), _) => {
+            (HostOrder::Replica(_) | HostOrder::Servers(_), _) => {
                 Err(io::Error::other("this host is running something else"))
             }
-            (Order::Again(id), _) => self.with_servers(|all| all.start_again(id)).map(|()| Answer::Done),
-            (Order::Kill(id), _) => self.signal(id, Signal::KILL),
-            (Order::Terminate(id), _) => self.signal(id, Signal::TERM),
-            (Order::Stop(id), _) => self.signal(id, Signal::STOP),
-            (Order::Continue(id), _) => self.signal(id, Signal::CONT),
-            (Order::Ended(id), _) => Ok(Answer::Ended(self.ended(id))),
-            (Order::Words(id), _) => self.words(id).map(Answer::Words),
-            (Order::Ways(ways), _) => {
-                *locked(&self.netem) = Some(Netem::start(&ways)?);
-                Ok(Answer::Done)
+            (HostOrder::Again(id), _) => self.with_servers(|all| all.restart(id)).map(|()| HostAnswer::Done),
+            (HostOrder::Kill(id), _) => self.signal(id, Signal::KILL),
+            (HostOrder::Terminate(id), _) => self.signal(id, Signal::TERM),
+            (HostOrder::Stop(id), _) => self.signal(id, Signal::STOP),
+            (HostOrder::Continue(id), _) => self.signal(id, Signal::CONT),
+            (HostOrder::Ended(id), _) => Ok(HostAnswer::Ended(self.exit_reason(id))),
+            (HostOrder::Words(id), _) => self.last_message(id).map(HostAnswer::Words),
+            (HostOrder::Ways(peer_links), _) => {
+                *locked(&self.netem) = Some(Netem::start(&peer_links)?);
+                Ok(HostAnswer::Done)
             }
-            (Order::Links(fault), _) => {
+            (HostOrder::Links(fault), _) => {
                 let changed = match &*locked(&self.netem) {
                     Some(netem) => netem.change(fault),
                     None => self.with_servers(|all| all.change_links(fault)),
                 };
-                changed.map(|()| Answer::Done)
+                changed.map(|()| HostAnswer::Done)
             }
-            (Order::BreakDisk(id, fault), _) => {
+            (HostOrder::BreakDisk(id, fault), _) => {
                 let process = self.processes.all().into_iter().find(|(name, _)| *name == (id.index(), 0));
                 let (_, process) =
                     process.ok_or_else(|| io::Error::other("the host's process has exited"))?;
-                self.with_servers(|all| locked(&self.disks).give((id, fault), process, all.traceable(id)?))
-                    .map(|()| Answer::Done)
+                self.with_servers(|all| locked(&self.disks).inject((id, fault), process, all.traceable_folder(id)?))
+                    .map(|()| HostAnswer::Done)
             }
-            (Order::DiskSeen(id), _) => Ok(Answer::Disk(locked(&self.disks).seen(id))),
-            (Order::Bypass, _) => self.with_servers(|all| Ok(Answer::Bypass(all.bypass()))),
-            (Order::Look, _) => {
-                let mut seen = self.with_servers(|all| Ok(all.look()))?;
-                let ended = |&id: &ReplicaId| Some((id, self.ended(id)?));
+            (HostOrder::DiskSeen(id), _) => Ok(HostAnswer::Disk(locked(&self.disks).effects(id))),
+            (HostOrder::Bypass, _) => self.with_servers(|all| Ok(HostAnswer::Bypass(all.find_bypass()))),
+            (HostOrder::Look, _) => {
+                let mut seen = self.with_servers(|all| Ok(all.poll()))?;
+                let ended = |&id: &ReplicaId| Some((id, self.exit_reason(id)?));
                 seen.ended = seen.nodes.iter().filter_map(ended).collect();
-                Ok(Answer::Seen(seen))
+                Ok(HostAnswer::Seen(seen))
             }
-            (Order::Echo(address), _) => network::echo(address).map(|()| Answer::Done),
-            (Order::Probe(address), _) => network::probe(address).map(Answer::Link),
-            (Order::Survey { folder, lasts }, _) => {
-                look(&folder.unwrap_or_else(std::env::temp_dir), lasts).map(Answer::Survey)
+            (HostOrder::Echo(address), _) => network::echo(address).map(|()| HostAnswer::Done),
+            (HostOrder::Probe(address), _) => network::probe(address).map(HostAnswer::Link),
+            (HostOrder::Survey { folder, lasts }, _) => {
+                survey_host(&folder.unwrap_or_else(std::env::temp_dir), lasts).map(HostAnswer::Survey)
             }
-            (Order::Flush, _) => network::flush(&self.folder()?).map(Answer::Flush),
-            (Order::Busy, _) => Ok(Answer::Busy(busy_ns())),
-            (Order::Cores, _) => Ok(Answer::Cores(usable_cores())),
-            (Order::Use, _) => {
+            (HostOrder::Flush, _) => network::measure_flush(&self.folder()?).map(HostAnswer::Flush),
+            (HostOrder::Busy, _) => Ok(HostAnswer::Busy(busy_ns())),
+            (HostOrder::Cores, _) => Ok(HostAnswer::Cores(usable_cores())),
+            (HostOrder::Use, _) => {
                 let all = self.processes.all().into_iter();
-                let used = all.filter_map(|((id, _), process)| used_by(ReplicaId(id as u32), process));
-                Ok(Answer::Use(used.collect()))
+                let used = all.filter_map(|((id, _), process)| read_usage(ReplicaId(id as u32), process));
+                Ok(HostAnswer::Use(used.collect()))
             }
         }
     }
 }
 
 /// Returns a hash of this program's executable.
-fn own_program() -> io::Result<u64> {
+fn executable_hash() -> io::Result<u64> {
     let (mut program, mut hasher) = (File::open(std::env::current_exe()?)?, DefaultHasher::new());
     let mut part = vec![0; 1 << 20];
     loop {
@@ -197,20 +197,20 @@ fn own_program() -> io::Result<u64> {
 
 /// Runs replicas of a library on this machine as ordered on standard input, until the orders end.
 pub fn serve_replicas(start: Arc<Start>) -> io::Result<()> {
-    serve(Crew::Replicas(start))
+    serve(NodeKind::Replicas(start))
 }
 
 /// Runs servers on this machine as ordered on standard input, until the orders end.
-pub(crate) fn serve_servers(installed: Installed) -> io::Result<()> {
-    serve(Crew::Servers(installed))
+pub(crate) fn serve_servers(installed: InstalledProduct) -> io::Result<()> {
+    serve(NodeKind::Servers(installed))
 }
 
-fn serve(crew: Crew) -> io::Result<()> {
-    let host = ThisHost::new(crew, None)?;
+fn serve(node_kind: NodeKind) -> io::Result<()> {
+    let host = LocalHost::new(node_kind, None)?;
     let mut output = io::stdout().lock();
     for line in said_to_us() {
-        let answer = host.tell(serde_json::from_str(&line)?);
-        let answer = answer.unwrap_or_else(|error| Answer::Failed(error.to_string()));
+        let answer = host.request(serde_json::from_str(&line)?);
+        let answer = answer.unwrap_or_else(|error| HostAnswer::Failed(error.to_string()));
         writeln!(output, "{}", serde_json::to_string(&answer)?)?;
         output.flush()?;
     }

@@ -19,18 +19,18 @@ use serde::{Deserialize, Serialize};
 use crate::assignment::Assignment;
 use crate::folder::DataFolder;
 use crate::host_probe::HostSurvey;
-use crate::netem::Ways;
-use crate::ports::Part;
-use crate::servers::{Seen, Setup};
+use crate::netem::PeerLinks;
+use crate::ports::PortPartition;
+use crate::servers::{ServerPoll, ServersSetup};
 
-pub(crate) use fleet::{Fleet, Reached};
-pub(crate) use here::Crew;
+pub(crate) use fleet::{Fleet, PreparedHosts};
+pub(crate) use here::NodeKind;
 pub use here::serve_replicas;
 pub(crate) use here::serve_servers;
 pub use talk::{Talk, said_to_us};
 
 /// The timeout for a host's answer.
-const PATIENCE: Duration = Duration::from_secs(20);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A host that runs nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,12 +52,12 @@ impl HostSpec {
         HostSpec { name, address, reach: Vec::new(), has_shell: false }
     }
 
-    fn is_here(&self) -> bool {
+    fn is_local(&self) -> bool {
         self.reach.is_empty()
     }
 
     /// Returns the arguments, quoted if a shell interprets them on this host.
-    fn words<'a>(&'a self, words: &'a [String]) -> impl Iterator<Item = String> + 'a {
+    fn quote_args<'a>(&'a self, words: &'a [String]) -> impl Iterator<Item = String> + 'a {
         let quoted = |word: &String| format!("'{}'", word.replace('\'', r"'\''"));
         words.iter().map(move |word| if self.has_shell { quoted(word) } else { word.clone() })
     }
@@ -77,12 +77,12 @@ pub struct Agent {
 
 /// A request to a host. The host answers each order before it receives the next.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Order {
+pub(crate) enum HostOrder {
     /// Prepares a folder for logs, on disk or in memory, and finds `ports` free ports.
     Prepare {
         durable: bool,
         ports: usize,
-        part: Part,
+        part: PortPartition,
     },
     /// Reads the host's clock.
     Clock,
@@ -91,7 +91,7 @@ pub(crate) enum Order {
     /// Starts the process of a replica.
     Replica(Box<Assignment>),
     /// Starts servers, and the proxy through which they reach their peers.
-    Servers(Box<Setup>),
+    Servers(Box<ServersSetup>),
     /// Restarts a server that has exited.
     Again(ReplicaId),
     Kill(ReplicaId),
@@ -110,7 +110,7 @@ pub(crate) enum Order {
     /// Returns the number of usable cores.
     Cores,
     /// Sets up `tc netem` for the links of a server whose traffic the proxy cannot carry.
-    Ways(Box<Ways>),
+    Ways(Box<PeerLinks>),
     /// Applies a network fault to the links between servers.
     Links(Fault),
     /// Injects a fault into the disk of a server.
@@ -134,25 +134,25 @@ pub(crate) enum Order {
     },
 }
 
-impl Order {
+impl HostOrder {
     /// Returns the timeout for this order.
-    fn patience(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         match self {
-            Order::Survey { lasts, .. } => patient(PATIENCE) + *lasts,
-            _ => patient(PATIENCE),
+            HostOrder::Survey { lasts, .. } => patient(ANSWER_TIMEOUT) + *lasts,
+            _ => patient(ANSWER_TIMEOUT),
         }
     }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Answer {
+pub(crate) enum HostAnswer {
     /// The time since the Unix epoch.
     Clock(Duration),
     Ports(Vec<u16>),
     /// The free ports, and the program versions of a remote host.
     Ready {
         ports: Vec<u16>,
-        has: Option<Programs>,
+        has: Option<ProgramVersions>,
     },
     Done,
     /// The exit status and the last message of the process, if it has exited.
@@ -164,8 +164,8 @@ pub(crate) enum Answer {
     Cores(usize),
     Bypass(Option<(ReplicaId, ReplicaId)>),
     Disk(DiskSeen),
-    Seen(Seen),
-    Link(LinkMeasured),
+    Seen(ServerPoll),
+    Link(LinkMeasurement),
     /// The flush latency in nanoseconds.
     Flush(u64),
     Survey(HostSurvey),
@@ -174,23 +174,23 @@ pub(crate) enum Answer {
 
 /// The measurements of the link from one host to another.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
-pub(crate) struct LinkMeasured {
+pub(crate) struct LinkMeasurement {
     pub(crate) round_trip_ns: u64,
     pub(crate) bytes_per_s: u64,
 }
 
 /// The program versions, which must be the same on all hosts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Programs {
+pub(crate) struct ProgramVersions {
     /// A hash that identifies the build of this program.
     itself: u64,
     /// The server's version, or `None` for libraries, which are part of this program.
     server: Option<String>,
 }
 
-impl Programs {
+impl ProgramVersions {
     /// Describes how a remote host's programs differ from this machine's.
-    fn difference(&self, ours: &Programs) -> String {
+    fn describe_difference(&self, ours: &ProgramVersions) -> String {
         match (&self.server, &ours.server) {
             (Some(theirs), Some(ours)) if theirs != ours => format!("has {theirs}, and this machine {ours}"),
             _ => "has a different build of this program; copy this one there".into(),
@@ -200,37 +200,37 @@ impl Programs {
 
 /// A host that executes orders.
 pub(crate) trait Host: Send + Sync {
-    fn tell(&self, order: Order) -> io::Result<Answer>;
+    fn request(&self, order: HostOrder) -> io::Result<HostAnswer>;
 
     /// Executes an order and discards the answer.
-    fn order(&self, order: Order) -> io::Result<()> {
-        self.tell(order).map(drop)
+    fn execute(&self, order: HostOrder) -> io::Result<()> {
+        self.request(order).map(drop)
     }
 }
 
 /// Connects to a host, starting the agent if the host is remote. On-disk logs go to the folder of `storage` on this
 /// machine, and to a new folder on remote hosts.
-fn reach(spec: &HostSpec, storage: &StorageSpec, crew: &Crew, agent: &Agent) -> io::Result<Arc<dyn Host>> {
-    if spec.is_here() {
+fn connect_host(spec: &HostSpec, storage: &StorageSpec, node_kind: &NodeKind, agent: &Agent) -> io::Result<Arc<dyn Host>> {
+    if spec.is_local() {
         let folder = DataFolder::create(storage)?;
-        return Ok(Arc::new(here::ThisHost::new(crew.clone(), Some(folder))?));
+        return Ok(Arc::new(here::LocalHost::new(node_kind.clone(), Some(folder))?));
     }
-    Ok(Arc::new(OtherHost { talk: Mutex::new(Talk::start(spec, agent)?) }))
+    Ok(Arc::new(RemoteHost { talk: Mutex::new(Talk::start(spec, agent)?) }))
 }
 
 /// A host that is reached through another program.
-struct OtherHost {
+struct RemoteHost {
     /// The connection to the agent. The lock allows one order at a time.
     talk: Mutex<Talk>,
 }
 
-impl Host for OtherHost {
-    fn tell(&self, order: Order) -> io::Result<Answer> {
+impl Host for RemoteHost {
+    fn request(&self, order: HostOrder) -> io::Result<HostAnswer> {
         let talk = locked(&self.talk);
         talk.say(&serde_json::to_string(&order)?)?;
-        let answer = talk.hear(order.patience())?;
+        let answer = talk.hear(order.timeout())?;
         match serde_json::from_str(&answer) {
-            Ok(Answer::Failed(why)) => Err(io::Error::other(format!("{}: {why}", talk.name()))),
+            Ok(HostAnswer::Failed(why)) => Err(io::Error::other(format!("{}: {why}", talk.name()))),
             Ok(answer) => Ok(answer),
             Err(_) => {
                 Err(io::Error::other(format!("{}: unexpected output from the agent: {answer}", talk.name())))
@@ -240,6 +240,6 @@ impl Host for OtherHost {
 }
 
 /// Returns the error for an answer that does not match the order.
-pub(crate) fn misunderstood(answer: &Answer) -> io::Error {
+pub(crate) fn unexpected_answer(answer: &HostAnswer) -> io::Error {
     io::Error::other(format!("a host sent an unexpected response: {answer:?}"))
 }

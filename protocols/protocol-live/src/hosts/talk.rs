@@ -12,11 +12,11 @@ use protocol_core::locked;
 use super::{Agent, HostSpec};
 
 /// The timeout for the program to exit after its input is closed.
-const END: Duration = Duration::from_secs(20);
+const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
 /// The interval between the empty lines that are sent as keep-alives.
-const ALIVE_EVERY: Duration = Duration::from_secs(5);
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// The program exits after this long without a line, because a host that loses power does not close its connections.
-const SILENCE: Duration = Duration::from_secs(60);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A connection to a program that was started locally, or through `ssh` or a similar tool. Dropping it ends the
 /// program.
@@ -34,7 +34,7 @@ pub struct Talk {
 impl Talk {
     /// Starts the program on a host.
     pub fn start(host: &HostSpec, program: &Agent) -> io::Result<Self> {
-        let words: Vec<String> = host.reach.iter().cloned().chain(host.words(&program.command)).collect();
+        let words: Vec<String> = host.reach.iter().cloned().chain(host.quote_args(&program.command)).collect();
         let (first, rest) = words.split_first().ok_or_else(|| io::Error::other("no program"))?;
         let failed = |error: io::Error| io::Error::new(error.kind(), format!("{first}: {error}"));
         let mut command = Command::new(first);
@@ -44,15 +44,15 @@ impl Talk {
         let mut child = command.spawn().map_err(failed)?;
         let piped = || io::Error::other("no pipe");
         let mut input = child.stdin.take().ok_or_else(piped)?;
-        let lines = lines_of(child.stdout.take().ok_or_else(piped)?);
-        let errors = lines_of(child.stderr.take().ok_or_else(piped)?);
+        let lines = spawn_line_reader(child.stdout.take().ok_or_else(piped)?);
+        let errors = spawn_line_reader(child.stderr.take().ok_or_else(piped)?);
         // If the program has already exited, the next exchange reports the reason.
         writeln!(input, "{}", program.question).ok();
         let input = Arc::new(Mutex::new(Some(input)));
         let still_here = input.clone();
         std::thread::spawn(move || {
             while locked(&still_here).as_mut().is_some_and(|input| writeln!(input).is_ok()) {
-                std::thread::sleep(ALIVE_EVERY);
+                std::thread::sleep(KEEP_ALIVE_INTERVAL);
             }
         });
         Ok(Talk {
@@ -73,7 +73,7 @@ impl Talk {
     pub fn say(&self, line: &str) -> io::Result<()> {
         let mut input = locked(&self.input);
         let said = input.as_mut().map(|input| writeln!(input, "{line}").and_then(|()| input.flush()));
-        if matches!(said, Some(Ok(()))) { Ok(()) } else { Err(self.is_gone()) }
+        if matches!(said, Some(Ok(()))) { Ok(()) } else { Err(self.exit_error()) }
     }
 
     /// Receives the next line, waiting at most `patience`.
@@ -83,11 +83,11 @@ impl Talk {
             RecvTimeoutError::Timeout => {
                 io::Error::other(format!("{}: no answer within {patience:?}", self.name))
             }
-            RecvTimeoutError::Disconnected => self.is_gone(),
+            RecvTimeoutError::Disconnected => self.exit_error(),
         })
     }
 
-    fn is_gone(&self) -> io::Error {
+    fn exit_error(&self) -> io::Error {
         let errors = locked(&self.errors);
         // The last error line may arrive shortly after the program has exited.
         let first = errors.recv_timeout(Duration::from_secs(1)).ok();
@@ -105,7 +105,7 @@ impl Drop for Talk {
     fn drop(&mut self) {
         // Closing the input ends the agent and its children. The tool that reaches the host then exits too.
         drop(locked(&self.input).take());
-        let (mut child, deadline) = (locked(&self.child), Instant::now() + END);
+        let (mut child, deadline) = (locked(&self.child), Instant::now() + EXIT_TIMEOUT);
         while child.try_wait().is_ok_and(|ended| ended.is_none()) && Instant::now() < deadline {
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -116,11 +116,11 @@ impl Drop for Talk {
 
 /// Returns the lines of this program's standard input, until the input is closed or stays silent for too long.
 pub fn said_to_us() -> impl Iterator<Item = String> {
-    until_silent(io::stdin(), SILENCE)
+    lines_until_idle(io::stdin(), IDLE_TIMEOUT)
 }
 
-fn until_silent(input: impl Read + Send + 'static, silence: Duration) -> impl Iterator<Item = String> {
-    let lines = lines_of(input);
+fn lines_until_idle(input: impl Read + Send + 'static, silence: Duration) -> impl Iterator<Item = String> {
+    let lines = spawn_line_reader(input);
     std::iter::from_fn(move || {
         loop {
             match lines.recv_timeout(silence) {
@@ -131,7 +131,7 @@ fn until_silent(input: impl Read + Send + 'static, silence: Duration) -> impl It
     })
 }
 
-fn lines_of(output: impl Read + Send + 'static) -> Receiver<String> {
+fn spawn_line_reader(output: impl Read + Send + 'static) -> Receiver<String> {
     let (sender, lines) = channel();
     std::thread::spawn(move || {
         BufReader::new(output).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)).ok()
@@ -147,7 +147,7 @@ mod tests {
     #[test]
     fn input_ends_after_the_silence_timeout() {
         let (mut there, here) = UnixStream::pair().unwrap();
-        let mut said = until_silent(here, Duration::from_secs(2));
+        let mut said = lines_until_idle(here, Duration::from_secs(2));
         writeln!(there, "do this\n\nand that").unwrap();
         assert_eq!((said.next().as_deref(), said.next().as_deref()), (Some("do this"), Some("and that")));
         // The iterator ends although the connection is still open.

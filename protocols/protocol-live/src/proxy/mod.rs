@@ -17,28 +17,28 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 
 use crate::process::Processes;
-use crate::wiring::Door;
-use who::Diallers;
+use crate::wiring::PortForward;
+use who::DiallerLookup;
 
 /// The number of attempts to connect to the target. The dialling node is already connected, so a target that is not
 /// listening yet must appear slow rather than down.
-const DIALS: usize = 200;
-const BETWEEN_DIALS: Duration = Duration::from_millis(10);
+const MAX_DIAL_ATTEMPTS: usize = 200;
+const DIAL_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The links between all nodes. Connections end when it is dropped.
 pub(crate) struct Proxy {
-    links: Arc<Links>,
+    links: Arc<ProxyLinks>,
     runtime: OwnRuntime,
 }
 
-struct Links {
+struct ProxyLinks {
     nodes: usize,
     links: Vec<Arc<Link>>,
     processes: Arc<Processes>,
-    diallers: Diallers,
+    diallers: DiallerLookup,
 }
 
-impl Links {
+impl ProxyLinks {
     fn get(&self, from: ReplicaId, to: ReplicaId) -> &Arc<Link> {
         &self.links[from.index() * self.nodes + to.index()]
     }
@@ -61,8 +61,8 @@ impl Proxy {
         let links =
             (0..nodes * nodes).map(|index| Arc::new(Link::new(spec, seed ^ index as u64, epoch))).collect();
         let known = processes.clone();
-        let diallers = Diallers::new(nodes, move |node| known.of_node(node))?;
-        let links = Arc::new(Links { nodes, links, processes, diallers });
+        let diallers = DiallerLookup::new(nodes, move |node| known.pids_of_node(node))?;
+        let links = Arc::new(ProxyLinks { nodes, links, processes, diallers });
         Ok(Proxy { links, runtime: OwnRuntime::new("links")? })
     }
 
@@ -71,10 +71,10 @@ impl Proxy {
         self.runtime.handle()
     }
 
-    /// Listens on the door's local port, and forwards the connections that arrive there.
-    pub(crate) fn open(&self, door: Door) -> io::Result<()> {
-        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, door.at)).map_err(|error| {
-            io::Error::new(error.kind(), format!("the proxy can't listen at port {}: {error}", door.at))
+    /// Listens on the rule's local port, and forwards the connections that arrive there.
+    pub(crate) fn listen(&self, forward: PortForward) -> io::Result<()> {
+        let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, forward.at)).map_err(|error| {
+            io::Error::new(error.kind(), format!("the proxy can't listen at port {}: {error}", forward.at))
         })?;
         listener.set_nonblocking(true)?;
         let _inside = self.runtime.handle().enter();
@@ -83,9 +83,9 @@ impl Proxy {
         self.runtime.handle().spawn(async move {
             loop {
                 match listener.accept().await {
-                    Ok((dialler, _)) => drop(tokio::spawn(connect(links.clone(), dialler, door.clone()))),
+                    Ok((dialler, _)) => drop(tokio::spawn(forward_connection(links.clone(), dialler, forward.clone()))),
                     // The process has temporarily run out of file descriptors.
-                    Err(_) => tokio::time::sleep(BETWEEN_DIALS).await,
+                    Err(_) => tokio::time::sleep(DIAL_RETRY_DELAY).await,
                 }
             }
         });
@@ -113,14 +113,14 @@ impl Proxy {
     }
 
     /// Finds two nodes whose connection bypasses the proxy, so that faults would not affect it.
-    pub(crate) fn bypass(&self, ports: &[Vec<u16>]) -> Option<(ReplicaId, ReplicaId)> {
-        who::past_the_proxy(ports, |node| self.links.processes.of_node(node))
+    pub(crate) fn find_bypass(&self, ports: &[Vec<u16>]) -> Option<(ReplicaId, ReplicaId)> {
+        who::find_bypass(ports, |node| self.links.processes.pids_of_node(node))
             .map(|(from, to)| (ReplicaId(from as u32), ReplicaId(to as u32)))
     }
 }
 
-async fn connect(links: Arc<Links>, dialler: TcpStream, door: Door) {
-    let Door { from, to, address, port, greeting, .. } = door;
+async fn forward_connection(links: Arc<ProxyLinks>, dialler: TcpStream, forward: PortForward) {
+    let PortForward { from, to, address, port, greeting, .. } = forward;
     // A connection from an unknown process uses the target's link to itself, which is never cut.
     let from = match from {
         Some(from) => from,
@@ -140,11 +140,11 @@ async fn connect(links: Arc<Links>, dialler: TcpStream, door: Door) {
 }
 
 async fn dial(address: SocketAddr) -> Option<TcpStream> {
-    for _ in 0..DIALS {
+    for _ in 0..MAX_DIAL_ATTEMPTS {
         if let Ok(stream) = TcpStream::connect(address).await {
             return Some(stream);
         }
-        tokio::time::sleep(BETWEEN_DIALS).await;
+        tokio::time::sleep(DIAL_RETRY_DELAY).await;
     }
     None
 }
@@ -152,7 +152,7 @@ async fn dial(address: SocketAddr) -> Option<TcpStream> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ports::Part;
+    use crate::ports::PortPartition;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     const ONE: ReplicaId = ReplicaId(0);
@@ -171,9 +171,9 @@ mod tests {
             }
         });
         let proxy = Proxy::new(2, spec, 1, Arc::new(Processes::new().unwrap())).unwrap();
-        let at = crate::ports::free(1, Part::of(0, 1)).unwrap()[0];
+        let at = crate::ports::find_free(1, PortPartition::new(0, 1)).unwrap()[0];
         let (address, greeting) = (Ipv4Addr::LOCALHOST.into(), Some(("old".into(), "new".into())));
-        proxy.open(Door { at, from: Some(ONE), to: OTHER, address, port, greeting }).unwrap();
+        proxy.listen(PortForward { at, from: Some(ONE), to: OTHER, address, port, greeting }).unwrap();
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, at)).await.unwrap();
         (proxy, stream, at)
     }
@@ -195,13 +195,13 @@ mod tests {
 
     #[tokio::test]
     async fn one_way_cut_holds_back_data_until_healed() {
-        let (proxy, mut stream, door) = connected(LinkSpec::default()).await;
+        let (proxy, mut stream, proxy_port) = connected(LinkSpec::default()).await;
         echo(&mut stream, "hello").await;
         proxy.cut(OTHER, ONE);
         let late = tokio::time::timeout(Duration::from_millis(50), echo(&mut stream, "lost?")).await;
         assert!(late.is_err());
         // A connection opened during the cut is never forwarded, even after the link heals.
-        let mut dialled = TcpStream::connect((Ipv4Addr::LOCALHOST, door)).await.unwrap();
+        let mut dialled = TcpStream::connect((Ipv4Addr::LOCALHOST, proxy_port)).await.unwrap();
         tokio::time::sleep(Duration::from_millis(20)).await;
         proxy.heal();
         let mut answer = [0; 5];

@@ -12,7 +12,7 @@ use tokio::sync::oneshot;
 
 /// One end of a connection, as seen by the process that owns it.
 #[derive(Debug, PartialEq, Eq)]
-struct End {
+struct ConnectionEnd {
     local: u16,
     remote: u16,
     socket: u64,
@@ -20,53 +20,53 @@ struct End {
 
 /// Identifies dialling nodes on a separate thread, because a scan of all the machine's connections is slow enough to
 /// stall the links. Queries that arrive during a scan share the next scan.
-pub(super) struct Diallers {
-    questions: Option<Sender<Question>>,
+pub(super) struct DiallerLookup {
+    queries: Option<Sender<Query>>,
     thread: Option<JoinHandle<()>>,
 }
 
-struct Question {
+struct Query {
     /// The dialler's port, and the one that it dialled.
     ports: (u16, u16),
     answer: oneshot::Sender<Option<usize>>,
 }
 
-impl Diallers {
+impl DiallerLookup {
     /// Starts the thread for `nodes` nodes. `processes` returns the process ids of a node.
     pub(super) fn new(
         nodes: usize,
         processes: impl Fn(usize) -> Vec<u32> + Send + 'static,
     ) -> io::Result<Self> {
-        let (questions, asked) = channel::<Question>();
+        let (queries, asked) = channel::<Query>();
         let answer = move || {
             use_all_cores();
             while let Ok(first) = asked.recv() {
-                let all: Vec<Question> = std::iter::once(first).chain(asked.try_iter()).collect();
+                let all: Vec<Query> = std::iter::once(first).chain(asked.try_iter()).collect();
                 let sockets: BTreeMap<(u16, u16), u64> =
-                    ends().into_iter().map(|end| ((end.local, end.remote), end.socket)).collect();
-                let holders = holders(nodes, &processes);
-                for Question { ports, answer } in all {
-                    let node = sockets.get(&ports).and_then(|socket| holders.get(socket));
+                    established_connections().into_iter().map(|end| ((end.local, end.remote), end.socket)).collect();
+                let socket_owners = socket_owners(nodes, &processes);
+                for Query { ports, answer } in all {
+                    let node = sockets.get(&ports).and_then(|socket| socket_owners.get(socket));
                     answer.send(node.copied()).ok();
                 }
             }
         };
         let thread = std::thread::Builder::new().name("diallers".into()).spawn(answer)?;
-        Ok(Diallers { questions: Some(questions), thread: Some(thread) })
+        Ok(DiallerLookup { queries: Some(queries), thread: Some(thread) })
     }
 
     /// Returns the node whose process opened the connection from port `theirs` to port `ours`.
     pub(super) async fn node(&self, theirs: u16, ours: u16) -> Option<usize> {
         let (answer, answered) = oneshot::channel();
-        self.questions.as_ref()?.send(Question { ports: (theirs, ours), answer }).ok()?;
+        self.queries.as_ref()?.send(Query { ports: (theirs, ours), answer }).ok()?;
         answered.await.ok()?
     }
 }
 
-impl Drop for Diallers {
+impl Drop for DiallerLookup {
     /// Joins the thread, so that the values it captured do not outlive this object.
     fn drop(&mut self) {
-        drop(self.questions.take());
+        drop(self.queries.take());
         if let Some(thread) = self.thread.take() {
             thread.join().ok();
         }
@@ -74,38 +74,38 @@ impl Drop for Diallers {
 }
 
 /// Finds two nodes whose connection does not go through this process. `ports` lists the peer ports of each node.
-pub(super) fn past_the_proxy(
+pub(super) fn find_bypass(
     ports: &[Vec<u16>],
     processes: impl Fn(usize) -> Vec<u32>,
 ) -> Option<(usize, usize)> {
-    let (ours, holders) = (sockets_of(std::process::id()), holders(ports.len(), processes));
-    ends().into_iter().filter(|end| !ours.contains(&end.socket)).find_map(|end| {
+    let (ours, socket_owners) = (sockets_of(std::process::id()), socket_owners(ports.len(), processes));
+    established_connections().into_iter().filter(|end| !ours.contains(&end.socket)).find_map(|end| {
         let to = ports.iter().position(|own| own.contains(&end.remote))?;
-        let from = *holders.get(&end.socket)?;
+        let from = *socket_owners.get(&end.socket)?;
         (from != to).then_some((from, to))
     })
 }
 
 /// Maps each socket to the node that owns it.
-fn holders(nodes: usize, processes: impl Fn(usize) -> Vec<u32>) -> BTreeMap<u64, usize> {
-    let of_node = |node| processes(node).into_iter().flat_map(family).flat_map(sockets_of);
+fn socket_owners(nodes: usize, processes: impl Fn(usize) -> Vec<u32>) -> BTreeMap<u64, usize> {
+    let of_node = |node| processes(node).into_iter().flat_map(with_descendants).flat_map(sockets_of);
     (0..nodes).flat_map(|node| of_node(node).map(move |socket| (socket, node))).collect()
 }
 
 /// Returns all established TCP connections. The IPv6 table is included, because IPv6 sockets can carry IPv4
 /// connections.
-fn ends() -> Vec<End> {
+fn established_connections() -> Vec<ConnectionEnd> {
     let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
-    tables.iter().flat_map(|table| ends_in(&read_to_string(table).unwrap_or_default())).collect()
+    tables.iter().flat_map(|table| parse_connections(&read_to_string(table).unwrap_or_default())).collect()
 }
 
-fn ends_in(table: &str) -> Vec<End> {
+fn parse_connections(table: &str) -> Vec<ConnectionEnd> {
     const ESTABLISHED: &str = "01";
     let end = |line: &str| {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
         let port = |field: &str| u16::from_str_radix(field.rsplit_once(':')?.1, 16).ok();
         let [_, local, remote, state, _, _, _, _, _, socket, ..] = fields[..] else { return None };
-        let end = End { local: port(local)?, remote: port(remote)?, socket: socket.parse().ok()? };
+        let end = ConnectionEnd { local: port(local)?, remote: port(remote)?, socket: socket.parse().ok()? };
         (state == ESTABLISHED).then_some(end)
     };
     table.lines().filter_map(end).collect()
@@ -121,9 +121,9 @@ fn sockets_of(process: u32) -> BTreeSet<u64> {
 }
 
 /// Returns a process and its descendants. Some servers run below a wrapper script.
-fn family(process: u32) -> Vec<u32> {
+fn with_descendants(process: u32) -> Vec<u32> {
     let children = read_to_string(format!("/proc/{process}/task/{process}/children")).unwrap_or_default();
-    let below = children.split_ascii_whitespace().filter_map(|child| child.parse().ok()).flat_map(family);
+    let below = children.split_ascii_whitespace().filter_map(|child| child.parse().ok()).flat_map(with_descendants);
     std::iter::once(process).chain(below).collect()
 }
 
@@ -137,7 +137,7 @@ mod tests {
         let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n\
             0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 111 1 0 100 0 0 10 0\n\
             1: 0100007F:D431 0100007F:1F90 01 00000000:00000000 00:00000000 00000000     0        0 222 1 0 20 4 30 10 -1\n";
-        assert_eq!(ends_in(table), [End { local: 0xD431, remote: 0x1F90, socket: 222 }]);
+        assert_eq!(parse_connections(table), [ConnectionEnd { local: 0xD431, remote: 0x1F90, socket: 222 }]);
     }
 
     #[tokio::test]
@@ -148,9 +148,9 @@ mod tests {
         let dialler = TcpStream::connect(("127.0.0.1", ours)).unwrap();
         let theirs = dialler.local_addr().unwrap().port();
         let processes = |node| if node == 1 { vec![std::process::id()] } else { Vec::new() };
-        assert_eq!(Diallers::new(3, processes).unwrap().node(theirs, ours).await, Some(1));
-        assert_eq!(Diallers::new(3, |_| Vec::new()).unwrap().node(theirs, ours).await, None);
-        assert_eq!(past_the_proxy(&[vec![ours]], processes), None, "it is this process's own");
+        assert_eq!(DiallerLookup::new(3, processes).unwrap().node(theirs, ours).await, Some(1));
+        assert_eq!(DiallerLookup::new(3, |_| Vec::new()).unwrap().node(theirs, ours).await, None);
+        assert_eq!(find_bypass(&[vec![ours]], processes), None, "it is this process's own");
     }
 
     #[tokio::test]
@@ -159,7 +159,7 @@ mod tests {
         use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
         let (looks, (go_on, may_go_on)) = (Arc::new(AtomicUsize::new(0)), channel::<()>());
         let counted = looks.clone();
-        let diallers = Diallers::new(1, move |_| {
+        let diallers = DiallerLookup::new(1, move |_| {
             counted.fetch_add(1, Relaxed);
             may_go_on.recv().ok();
             Vec::new()

@@ -11,27 +11,27 @@ use std::time::Instant;
 
 use rustix::process::Signal;
 
-use super::{LOOK_AGAIN_AFTER, has, name, runs};
+use super::{POLL_INTERVAL, contains_bytes, tracer_key, is_tracer_running};
 use crate::process::Processes;
 use protocol_core::ReplicaId;
 
 /// Stops the tracer repeatedly until it is caught between calls. Returns `false`, leaving the tracer running, if that
 /// does not happen by the deadline.
 pub(super) fn stop(tracers: &Processes, id: ReplicaId, log: &Path, deadline: Instant) -> bool {
-    while runs(tracers, id) {
-        let Some(&tracer) = tracers.of_node(id.index()).first() else { break };
-        tracers.signal(name(id), Signal::STOP).ok();
-        while !is_stopped(tracer) && runs(tracers, id) && Instant::now() < deadline {
-            std::thread::sleep(LOOK_AGAIN_AFTER);
+    while is_tracer_running(tracers, id) {
+        let Some(&tracer) = tracers.pids_of_node(id.index()).first() else { break };
+        tracers.signal(tracer_key(id), Signal::STOP).ok();
+        while !is_stopped(tracer) && is_tracer_running(tracers, id) && Instant::now() < deadline {
+            std::thread::sleep(POLL_INTERVAL);
         }
         if is_stopped(tracer) && is_waiting(tracer) && fs::read(log).is_ok_and(|text| !has_open_call(&text)) {
             break;
         }
-        tracers.signal(name(id), Signal::CONT).ok();
+        tracers.signal(tracer_key(id), Signal::CONT).ok();
         if Instant::now() >= deadline {
             return false;
         }
-        std::thread::sleep(LOOK_AGAIN_AFTER);
+        std::thread::sleep(POLL_INTERVAL);
     }
     true
 }
@@ -53,7 +53,7 @@ fn is_waiting(tracer: u32) -> bool {
 fn has_open_call(log: &[u8]) -> bool {
     let lines = log.split(|&byte| byte == b'\n').filter(|line| !line.is_empty());
     let last: BTreeMap<_, _> = lines.map(|line| (line.split(|&byte| byte == b' ').next(), line)).collect();
-    last.values().any(|line| !has(line, b" = ") && !has(line, b"+++"))
+    last.values().any(|line| !contains_bytes(line, b" = ") && !contains_bytes(line, b"+++"))
 }
 
 #[cfg(test)]
