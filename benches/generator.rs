@@ -85,7 +85,7 @@ fn pace(id: &str, rate: f64, seconds: f64) {
     let Ok(lateness) = thread.join() else { return eprintln!("{id}: the pacer panicked") };
     let micros = |quantile| lateness.value_at_quantile(quantile) as f64 / 1e3;
     println!(
-        "{id}: sent against intended p50 {:.0} µs, p99 {:.0} µs, p99.9 {:.0} µs, worst {:.0} µs",
+        "{id}: send delay p50 {:.0} µs, p99 {:.0} µs, p99.9 {:.0} µs, worst {:.0} µs",
         micros(0.5),
         micros(0.99),
         micros(0.999),

@@ -46,11 +46,11 @@ impl Bare {
                 let log = LogStore::in_memory(ReplicaId(id as u32), Arc::new(CounterCell::default()));
                 let machine = StateMachine::new(Application::default(), log.clone());
                 let raft = Raft::new(id, config.clone(), Links(nodes.clone()), log, machine);
-                nodes[id as usize].set(raft.await.expect("a node starts")).ok();
+                nodes[id as usize].set(raft.await.expect("the node should start")).ok();
             }
-            let leader = nodes[0].get().expect("it was just set").clone();
+            let leader = nodes[0].get().expect("node 0 was set above").clone();
             let members: BTreeMap<u64, ()> = (0..NODES).map(|id| (id, ())).collect();
-            leader.initialize(members).await.expect("a fresh cluster");
+            leader.initialize(members).await.expect("a new cluster should initialise");
             leader
         });
         let bare = Bare { runtime, leader, clients, payload };
@@ -80,7 +80,7 @@ impl Bare {
                 })
                 .collect();
             for task in tasks {
-                task.await.expect("a client ends");
+                task.await.expect("a client should not panic");
             }
             started.elapsed()
         })

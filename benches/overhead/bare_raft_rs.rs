@@ -82,7 +82,7 @@ impl Bare {
                 })
                 .collect();
             for task in tasks {
-                task.await.expect("a client ends");
+                task.await.expect("a client should not panic");
             }
             started.elapsed()
         })
@@ -113,13 +113,14 @@ impl Node {
         let mut raft =
             RawNode::new(&config, MemStorage::new_with_conf_state(members), &logger).expect("a valid config");
         if id == 1 {
-            raft.campaign().expect("a fresh node may stand");
+            raft.campaign().expect("a new node should be able to campaign");
         }
         Node { raft, peers, waiting: VecDeque::new(), applied: 0, compacted: 0 }
     }
 
     async fn run(mut self, mut inbox: mpsc::UnboundedReceiver<Event>) {
-        let (mut events, mut entries, mut clients) = (Vec::with_capacity(MAX_EVENTS_PER_ROUND), Vec::new(), Vec::new());
+        let (mut events, mut entries, mut clients) =
+            (Vec::with_capacity(MAX_EVENTS_PER_ROUND), Vec::new(), Vec::new());
         while inbox.recv_many(&mut events, MAX_EVENTS_PER_ROUND).await > 0 {
             for event in events.drain(..) {
                 match event {
@@ -159,7 +160,7 @@ impl Node {
             self.send(ready.take_messages());
             self.apply(ready.take_committed_entries());
             let store = self.raft.store().clone();
-            store.wl().append(ready.entries()).expect("entries follow each other");
+            store.wl().append(ready.entries()).expect("entries should be consecutive");
             if let Some(state) = ready.hs() {
                 store.wl().set_hardstate(state.clone());
             }

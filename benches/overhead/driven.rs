@@ -32,7 +32,7 @@ impl Driven {
     pub fn run<T: Send + 'static>(&self, work: impl Future<Output = T> + Send + 'static) -> T {
         let (done, result) = mpsc::channel();
         self.handle.spawn(async move { done.send(work.await) });
-        result.recv().expect("it comes to its end")
+        result.recv().expect("the task should finish")
     }
 }
 

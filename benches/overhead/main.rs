@@ -33,6 +33,7 @@ fn main() -> ExitCode {
         Bare { protocol: "openraft-on-host", launch: &openraft },
     ];
     let suite = consensus_bench_suite::suite();
-    let on_host = hosted::Hosted(suite.get("openraft").expect("it is in the suite").protocol.clone());
+    let on_host =
+        hosted::Hosted(suite.get("openraft").expect("the suite should include openraft").protocol.clone());
     overhead(&suite.knowing("openraft-on-host", on_host), CLIENTS, &sides)
 }

@@ -20,7 +20,7 @@ pub const BYZANTINE: [&str; 2] = ["pbft", "tendermint-mac"];
 
 /// Returns the suite of all protocols for the bench targets and the command line, in the order of the tables.
 pub fn suite() -> Suite {
-    Suite::of(consensus_bench_protocols::all()).and_then(cryptography::with_microbenchmarks).unwrap_or_else(|error| {
-        unreachable!("the list names each protocol once, and all that are timed: {error}")
-    })
+    Suite::of(consensus_bench_protocols::all()).and_then(cryptography::with_microbenchmarks).unwrap_or_else(
+        |error| unreachable!("protocol names must be unique, and must include every timed protocol: {error}"),
+    )
 }

@@ -242,7 +242,7 @@ impl Session {
         };
         if let Err(error) = hooks::before(pair, &folder.path) {
             self.stopped = true;
-            return self.failed(id, &format!("{error}\nnothing more runs"));
+            return self.failed(id, &format!("{error}\nthe remaining benchmarks are skipped"));
         }
         self.record_topologies(job);
         let progress = Progress::default();

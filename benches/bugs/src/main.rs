@@ -37,7 +37,7 @@ fn main() -> ExitCode {
     let arguments = Vec::from_iter(std::env::args().skip(1));
     let outcome = match &arguments[..] {
         [judge, tree, work, names @ ..] => run(judge, tree.into(), work.into(), names),
-        _ => Err(anyhow::anyhow!("call it as `ci/study bugs gate|prove|stories|mutants [NAME…]`")),
+        _ => Err(anyhow::anyhow!("usage: `ci/study bugs gate|prove|stories|mutants [NAME…]`")),
     };
     outcome.unwrap_or_else(|error| {
         eprintln!("error: {error:#}");
@@ -67,7 +67,7 @@ fn run(judge: &str, tree: PathBuf, work: PathBuf, names: &[String]) -> Result<Ex
             ((study.stories(&bugs)?, bugs.len()), 80)
         }
         "mutants" => (study.mutants()?, 75),
-        other => bail!("`{other}` is none of `gate`, `prove`, `stories` and `mutants`"),
+        other => bail!("unknown study `{other}`; use `gate`, `prove`, `stories` or `mutants`"),
     };
     println!("{judge}: {caught} of {all} caught");
     Ok(ExitCode::from(u8::from(100 * caught < wanted_percent * all)))
@@ -167,7 +167,11 @@ impl Study {
             libraries_of(bug).map(|name| format!("{name}.path = {:?}\n", self.work.join(name))),
         );
         fs::write(&manifest, fs::read_to_string(&manifest)? + "[patch.crates-io]\n" + &patches)?;
-        run_checked(Command::new("cargo").current_dir(&self.tree).args(["update", "--quiet", "--workspace"]))?;
+        run_checked(Command::new("cargo").current_dir(&self.tree).args([
+            "update",
+            "--quiet",
+            "--workspace",
+        ]))?;
         self.git(&["commit", "--quiet", "--all", "--message", &bug.name])
     }
 

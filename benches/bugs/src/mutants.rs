@@ -132,7 +132,8 @@ mod tests {
 
     #[test]
     fn mutates_conditions_statements_and_plus_or_minus_one() {
-        let code = |before, line| Vec::from_iter(mutations_of(before, line).into_iter().map(|(_, code)| code));
+        let code =
+            |before, line| Vec::from_iter(mutations_of(before, line).into_iter().map(|(_, code)| code));
         assert_eq!(
             code("", "} else if a < b {"),
             ["} else if (a < b) != IS_CHOSEN {", "} else if (if IS_CHOSEN { a <= b } else { a < b }) {"]

@@ -28,7 +28,9 @@ pub fn scenarios_for(protocol: &str, data: &Path) -> Result<PathBuf, String> {
 
 fn with_costs(calibration: &Value, protocol: &str) -> Result<String, String> {
     let mut all = calibration["protocols"].as_array().into_iter().flatten();
-    let own = all.find(|one| one["protocol"] == protocol).ok_or(format!("{protocol} has no costs"))?;
+    let own = all
+        .find(|one| one["protocol"] == protocol)
+        .ok_or(format!("the calibration has no CPU costs for {protocol}"))?;
     let error = 100.0 * own["fit_error_median"].as_f64().unwrap_or(f64::NAN);
     let mark = if own["disturbed"][0].is_string() { ", doubtful" } else { "" };
     let costs = own["costs"].as_object().into_iter().flatten();

@@ -135,8 +135,10 @@ pub fn lines(
     let x = Axis::spanning(all().map(|point| point.0), (70.0, WIDTH - 130.0));
     let y = Axis::spanning(all().map(|point| point.1), (HEIGHT - 36.0, 26.0));
     let path = |line: &Line| {
-        Vec::from_iter(line.points.iter().map(|&(at, value)| format!("{},{}", x.position(at), y.position(value))))
-            .join(" ")
+        Vec::from_iter(
+            line.points.iter().map(|&(at, value)| format!("{},{}", x.position(at), y.position(value))),
+        )
+        .join(" ")
     };
     let mut names = Vec::from_iter(
         lines

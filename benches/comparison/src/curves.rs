@@ -32,12 +32,16 @@ fn sustained_points(row: &ScenarioResult) -> Vec<[f64; 3]> {
         cells(row).find_map(|cell| cell_value(row, cell, "client_latency_ns_p99")).unwrap_or(0.0) / 1e9;
     let point = |(cell, rate): (&ExactCell, f64)| {
         let had_time = 1.0 - unloaded_s * rate / cell.commits as f64;
-        let lowest =
-            cells(row).find_map(|cell| Some(cell_value(row, cell, "throughput_per_s")? / cell.offered_per_s?))?;
+        let lowest = cells(row)
+            .find_map(|cell| Some(cell_value(row, cell, "throughput_per_s")? / cell.offered_per_s?))?;
         // The same seed draws the same number of arrivals at every rate.
         cell_value(row, cell, "throughput_per_s")
             .filter(|served| *served >= MIN_SUSTAINED_RATIO * had_time * lowest * rate)?;
-        Some([rate, cell_value(row, cell, "client_latency_ns_p50")?, cell_value(row, cell, "client_latency_ns_p99")?])
+        Some([
+            rate,
+            cell_value(row, cell, "client_latency_ns_p50")?,
+            cell_value(row, cell, "client_latency_ns_p99")?,
+        ])
     };
     cells(row).filter_map(|cell| Some((cell, cell.offered_per_s?))).map_while(point).collect()
 }

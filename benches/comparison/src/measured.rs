@@ -44,7 +44,7 @@ impl Measured {
             measured.parts.push((part, rows));
         }
         if measured.parts.is_empty() {
-            return Err(format!("{}: nothing was measured yet: call this without --page", data.display()));
+            return Err(format!("{}: nothing was measured yet: run without --page first", data.display()));
         }
         Ok(measured)
     }

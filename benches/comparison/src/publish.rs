@@ -22,7 +22,7 @@ pub fn publish(data: &Path, page: &Path) -> Result<(), String> {
         let missing = section.parts().filter(|part| !measured.has(part));
         let missing = Vec::from_iter(missing.map(|part| part.name)).join(" ");
         if let Some(kept) = before.section(section.heading).filter(|_| !missing.is_empty()) {
-            eprintln!("{}: stays as it was; to renew it, measure {missing}", section.heading);
+            eprintln!("{}: section unchanged; to update it, measure {missing}", section.heading);
             pieces.push(kept);
         } else if let Some(blocks) = section.blocks(&measured) {
             pieces.push(Document::of(&blocks));

@@ -96,9 +96,9 @@ fn availability(row: &ScenarioResult, fault: &str) -> Option<String> {
 pub fn outages(rows: &[&ScenarioResult], faults: &[Fault]) -> Table {
     let line = |row: &&ScenarioResult| {
         let name = with_version(&row.protocol, &row.implementation);
-        let cells = faults
-            .iter()
-            .map(|(fault, _)| format_number(row, &outage_metric_name(fault)) + &availability(row, fault).unwrap_or_default());
+        let cells = faults.iter().map(|(fault, _)| {
+            format_number(row, &outage_metric_name(fault)) + &availability(row, fault).unwrap_or_default()
+        });
         Vec::from_iter([name, election_time_out(row).unwrap_or(NOTHING.into())].into_iter().chain(cells))
     };
     let heads = ["system", "election time-out"].into_iter().chain(faults.iter().map(|(_, head)| *head));
@@ -155,7 +155,8 @@ pub fn messages(rows: &[&ScenarioResult]) -> Table {
     ];
     let line = |row: &&ScenarioResult| {
         let cell = single_client_cells(row).next()?;
-        let of = |(name, _)| stable_metric(row, cell, name).map_or(NOTHING.into(), |metric| count(metric.value));
+        let of =
+            |(name, _)| stable_metric(row, cell, name).map_or(NOTHING.into(), |metric| count(metric.value));
         Some(Vec::from_iter(
             [row.protocol.clone(), cell.replicas.to_string()].into_iter().chain(COLUMNS.map(of)),
         ))
@@ -166,7 +167,9 @@ pub fn messages(rows: &[&ScenarioResult]) -> Table {
 
 /// Returns a metric for every cluster size, with one client.
 pub fn by_size(row: &ScenarioResult, name: &str) -> Vec<(f64, f64)> {
-    single_client_cells(row).filter_map(|cell| Some((cell.replicas as f64, stable_metric(row, cell, name)?.value))).collect()
+    single_client_cells(row)
+        .filter_map(|cell| Some((cell.replicas as f64, stable_metric(row, cell, name)?.value)))
+        .collect()
 }
 
 #[cfg(test)]

@@ -26,7 +26,11 @@ pub fn with_version(protocol: &str, implementation: &str) -> String {
     let of_program = || implementation.rsplit_once(' ').filter(|(name, _)| name.ends_with(')'));
     let Some((name, version)) = words.split_once(' ').filter(is_version).or(of_program().filter(is_version))
     else {
-        return if words.starts_with(OWN_PREFIX) { format!("{protocol}\n{OWN_PREFIX}") } else { protocol.into() };
+        return if words.starts_with(OWN_PREFIX) {
+            format!("{protocol}\n{OWN_PREFIX}")
+        } else {
+            protocol.into()
+        };
     };
     let old = SUPERSEDED
         .iter()

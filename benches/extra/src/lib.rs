@@ -29,7 +29,7 @@ pub fn suite() -> Suite {
         Arc::new(protocol_chitchat::Chitchat),
     ];
     Suite::of(protocols)
-        .unwrap_or_else(|error| unreachable!("the list names each protocol once: {error}"))
+        .unwrap_or_else(|error| unreachable!("protocol names must be unique: {error}"))
         // These run only when they are named, because they differ only with logs on disk.
         .knowing("raft-rs", RaftRs)
         .knowing("raft-rs-redb", OnStore::new(RaftRs, Redb))

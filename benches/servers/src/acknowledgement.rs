@@ -22,7 +22,7 @@ pub fn acknowledgement(suite: &Suite) -> ExitCode {
     }
     let commands = if args.test { COMMANDS_OF_TRIAL } else { COMMANDS };
     println!("Durability of acknowledged commands: {NODES} nodes, {commands} commands, one at a time");
-    println!("Bytes between nodes per command, beside the fewest that take it to all of them\n");
+    println!("Bytes between nodes per command, compared with the minimum needed to reach all nodes\n");
     println!("{:<12}{:<24}{:<20}{:<18}durability", "", "flushes/command", "bytes", "others paused");
     let mut as_said = true;
     for one in systems {
@@ -31,7 +31,11 @@ pub fn acknowledgement(suite: &Suite) -> ExitCode {
                 println!("{:<12}{}", one.name, format_line(&seen));
                 let promised = seen.worth.promise().unwrap_or(one.protocol.descriptor().promise());
                 if promised != one.protocol.promise() {
-                    println!("{:<12}it is ranked by another guarantee: {}", "", one.protocol.promise());
+                    println!(
+                        "{:<12}this server is ranked under a different guarantee: {}",
+                        "",
+                        one.protocol.promise()
+                    );
                     as_said = false;
                 }
             }

@@ -195,8 +195,16 @@ mod tests {
 
     #[test]
     fn a_bench_target_takes_the_flags_out_of_its_arguments_in_both_spellings() {
-        let arguments =
-            ["low", "--program", "etcd=a", "--bench", "--endpoints=etcd=b:1", CONFIRMATION.0, "--", "--program"];
+        let arguments = [
+            "low",
+            "--program",
+            "etcd=a",
+            "--bench",
+            "--endpoints=etcd=b:1",
+            CONFIRMATION.0,
+            "--",
+            "--program",
+        ];
         let (ours, others) = split(arguments.into_iter().map(OsString::from));
         assert_eq!(ours, ["--program", "etcd=a", "--endpoints=etcd=b:1", CONFIRMATION.0]);
         assert_eq!(others, ["low", "--bench", "--", "--program"]);
@@ -206,8 +214,12 @@ mod tests {
     fn flags_round_trip_through_environment_variables() {
         let itself = std::env::current_exe().unwrap();
         let program = format!("ETCD={}", itself.display());
-        let flags =
-            Flags::try_parse_from([PROGRAM.0, &program, "--endpoints=etcd-live=db1:2379,db2:2379", CONFIRMATION.0]);
+        let flags = Flags::try_parse_from([
+            PROGRAM.0,
+            &program,
+            "--endpoints=etcd-live=db1:2379,db2:2379",
+            CONFIRMATION.0,
+        ]);
         let variables = variables(vec![flags.unwrap()]).into_iter();
         let variables = Vec::from_iter(variables.map(|(name, value)| (name, value.into_string().unwrap())));
         let choice = ServerChoice::from(&variables).unwrap();

@@ -34,7 +34,9 @@ pub fn main(run: impl FnOnce(&Suite) -> ExitCode) -> ExitCode {
 /// Runs the command line over all servers that are found or were named.
 pub fn command_line() -> ExitCode {
     set_profile_and_command();
-    consensus_bench::cli::main_with_flags(|flags| ServerChoice::from_command_line(flags).and_then(build_suite))
+    consensus_bench::cli::main_with_flags(|flags| {
+        ServerChoice::from_command_line(flags).and_then(build_suite)
+    })
 }
 
 fn set_profile_and_command() {
@@ -176,7 +178,8 @@ mod tests {
         let program = folder.path().join("etcd");
         write(&program, "#!/bin/sh\necho etcd Version: 9.8.7\n").unwrap();
         std::fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
-        let suite = suite(&ServerChoice { chosen: vec![("etcd-next".into(), Source::Program(program))] }).unwrap();
+        let suite =
+            suite(&ServerChoice { chosen: vec![("etcd-next".into(), Source::Program(program))] }).unwrap();
         let next = suite.get("etcd-next").unwrap();
         assert_eq!(next.protocol.descriptor().implementation, "etcd 9.8.7");
         let usual = suite.get("etcd").map(|one| one.protocol.descriptor().implementation);

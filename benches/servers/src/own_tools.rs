@@ -94,16 +94,26 @@ pub(crate) fn compare(servers: &[Server]) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     println!(
-        "This benchmark beside the servers' own load generators, on one cluster: medians of {ROUNDS} rounds in turns\n"
+        "This benchmark and the servers' own load generators on one cluster: medians of {ROUNDS} interleaved rounds\n"
     );
-    println!("{:<8}{:<36}response time with one client", "", format!("throughput with {MANY_CLIENTS} clients"));
+    println!(
+        "{:<8}{:<36}response time with one client",
+        "",
+        format!("throughput with {MANY_CLIENTS} clients")
+    );
     for (tool, server) in asked {
         if Command::new(tool.program).arg("--help").output().is_err() {
-            println!("{:<8}there is no `{}` on PATH; get it by {}", tool.server, tool.program, tool.install_hint);
+            println!(
+                "{:<8}there is no `{}` on PATH; install it with {}",
+                tool.server, tool.program, tool.install_hint
+            );
             continue;
         }
-        let commands =
-            if args.test { [COMMANDS_OF_TRIAL * MANY_CLIENTS as u64, COMMANDS_OF_TRIAL] } else { tool.commands };
+        let commands = if args.test {
+            [COMMANDS_OF_TRIAL * MANY_CLIENTS as u64, COMMANDS_OF_TRIAL]
+        } else {
+            tool.commands
+        };
         match measure_interleaved(tool, server, commands) {
             Ok([many, one]) => println!(
                 "{:<8}{:<36}{:.3} ms, {:.3} ms: × {:.2}",
@@ -137,7 +147,8 @@ fn measure_interleaved(tool: &Tool, server: &Server, commands: [u64; 2]) -> Resu
     spec.settings = spec.settings.or(&CONNECTIONS, MANY_CLIENTS as f64);
     let (cluster, addresses) =
         runtime.block_on(server.launch_in_the_open(spec)).map_err(|error| error.to_string())?;
-    let ours = ClosedLoop::new(cluster.clone(), runtime.handle().clone(), PAYLOAD.len(), CLIENT_TIMEOUT, None);
+    let ours =
+        ClosedLoop::new(cluster.clone(), runtime.handle().clone(), PAYLOAD.len(), CLIENT_TIMEOUT, None);
     let measure = |(clients, commands): (usize, u64)| {
         let (mut of_ours, mut of_tool) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
@@ -150,7 +161,8 @@ fn measure_interleaved(tool: &Tool, server: &Server, commands: [u64; 2]) -> Resu
         }
         Ok([median_speed(&of_ours), median_speed(&of_tool)])
     };
-    let both = measure((MANY_CLIENTS, commands[0])).and_then(|many| Ok([many, measure((ONE_CLIENT, commands[1]))?]));
+    let both =
+        measure((MANY_CLIENTS, commands[0])).and_then(|many| Ok([many, measure((ONE_CLIENT, commands[1]))?]));
     runtime.block_on(cluster.stop());
     both
 }
@@ -170,7 +182,7 @@ fn run_tool(
     (tool.read)(&text).ok_or_else(|| {
         let said = String::from_utf8_lossy(&output.stderr);
         let last = said.lines().chain(text.lines()).last().unwrap_or("nothing");
-        format!("what `{}` prints can't be read; it ends with: {last}", tool.program)
+        format!("the output of `{}` can't be parsed; it ends with: {last}", tool.program)
     })
 }
 

@@ -22,7 +22,7 @@ pub fn proxy_cost(suite: &Suite) -> ExitCode {
     }
     let commands = if args.test { COMMANDS_OF_TRIAL } else { COMMANDS };
     println!(
-        "Time of a command with the proxy between the nodes, over the time without: medians of {commands}\n"
+        "Response time with the proxy between the nodes ÷ response time without: medians of {commands} commands\n"
     );
     for one in asked {
         match cost_of_proxy(&*one.protocol, commands) {

@@ -198,7 +198,10 @@ fn calibrate_replaces_truncated_files_but_not_foreign_ones() {
     let output = calibrate(&path);
     let (code, error) = refusal(&output);
     assert_eq!(code, Some(0), "{error}");
-    assert!(error.ends_with("costs.json: it is truncated: it is replaced, and raft-rs is kept\n"), "{error}");
+    assert!(
+        error.ends_with("costs.json: it is truncated: the file is replaced, and raft-rs is kept\n"),
+        "{error}"
+    );
     let report: Value = serde_json::from_slice(&output.stdout).unwrap();
     let protocols = report["calibration"]["protocols"].as_array().unwrap();
     let names: Vec<_> = protocols.iter().map(|costs| costs["protocol"].as_str().unwrap()).collect();
@@ -238,7 +241,7 @@ fn noise_of_an_earlier_version_is_replaced() {
     };
     let (code, error) = refusal(&calibrate(old.to_string()));
     assert_eq!(code, Some(0), "{error}");
-    assert!(error.contains("noise.json: ") && error.contains(": it is replaced; "), "{error}");
+    assert!(error.contains("noise.json: ") && error.contains(": the file is replaced; "), "{error}");
     let new: Value = serde_json::from_slice(&std::fs::read(&path).unwrap()).unwrap();
     assert!(new["schema_version"] == 2 && new["benches"]["commit/raft-rs"].is_object(), "{new}");
     let later = old.to_string().replace("\"schema_version\":1", "\"schema_version\":9");

@@ -176,7 +176,8 @@ fn bad_input_gets_one_line_and_its_exit_code() {
         (
             "run --file again.toml",
             2,
-            "again.toml: scenario `faults`: fault 1 (crash_majority): cycles = 3; expected none: the fault is injected once per seed",
+            "again.toml: scenario `faults`: fault 1 (crash_majority): cycles = 3; expected no value: \
+             the fault is injected once per seed",
         ),
         ("run --file wired.toml", 2, "wired.toml: scenario `faults`: network = given; expected"),
         ("run --scenario virtual_scalability --replicas 900", 2, "can't run 900 replicas"),
@@ -275,7 +276,7 @@ fn detuned_run_gets_advice_that_is_verified_and_saved() {
     let again = text(&place.run("recommend latest --protocol pbft").stdout);
     assert!(again.starts_with("1. pbft, detuned: set largest_batch_commands from 1 to 1024"), "{again}");
     assert!(again.contains("; verified: throughput_per_s"), "{again}");
-    assert!(again.contains("effect:   throughput +") && again.contains("no price was found"), "{again}");
+    assert!(again.contains("effect:   throughput +") && again.contains("no drawback was found"), "{again}");
     assert!(text(&place.run("recommend --format markdown").stdout).starts_with("|  | protocol |"));
     // A trial that cannot run loses neither the printed output nor the earlier findings.
     let mut results = results_in(&place);
@@ -330,7 +331,7 @@ fn a_run_is_exported_for_other_tools() {
 
     for (arguments, code, expected) in [
         ("export nothing --format bencher --output x.json", 5, "`nothing` is not a results file"),
-        ("export latest --format bencher --output ..", 2, "--output .. names no file"),
+        ("export latest --format bencher --output ..", 2, "--output .. is not a file name"),
         ("export latest --format bencher --output no/x.json", 1, "no/x.json: can't be written"),
     ] {
         let output = place.run(arguments);
@@ -379,7 +380,7 @@ fn a_run_in_virtual_time_is_compared_with_the_committed_counts() {
     let other = compare("").unwrap();
     assert_eq!(other.status.code(), Some(5));
     let reported = text(&other.stdout);
-    assert!(reported.contains("not in the old one: cost/raft-rs/seed=2"), "{reported}");
+    assert!(reported.contains("only in the head: cost/raft-rs/seed=2"), "{reported}");
 
     std::fs::remove_file(place.path().join("baselines/exact.json")).unwrap();
     let missing = compare("").unwrap();

@@ -226,7 +226,7 @@ fn invalid_input_gets_one_line_and_its_exit_code() {
     assert!(!repository.path().join("comment.md").exists());
     expect("--tier exact --protocol zab,raft-rs", 2, "no protocol `zab`");
     repository.write("other.toml", "[[rule]]\ntier = \"exact\"\nmetric = \"mesages*\"\neffect = \"warn\"");
-    expect("--tier exact --policy other.toml", 2, "rule 1: nothing in tier exact is called `mesages*`");
+    expect("--tier exact --policy other.toml", 2, "rule 1: tier exact has no metric `mesages*`");
     repository.write("other.toml", "[exact]\nscenarios = [\"costs\"]");
     expect("--tier exact --policy other.toml", 2, "no scenario `costs`");
     repository.write("other.toml", "[[rule]]\nprotocol = \"no-such\"\neffect = \"warn\"");
@@ -234,11 +234,7 @@ fn invalid_input_gets_one_line_and_its_exit_code() {
     repository
         .write("other.toml", "[[rule]]\ntier = \"targets\"\nmetric = \"respnse_ns_p99\"\nat_most = 1e6");
     // With two tiers, an error that occurred after a tier had run would be a line of the report instead.
-    expect(
-        "--tier exact,targets --policy other.toml",
-        2,
-        "nothing in tier targets is called `respnse_ns_p99`",
-    );
+    expect("--tier exact,targets --policy other.toml", 2, "tier targets has no metric `respnse_ns_p99`");
     expect("--tier paired", 5, "paired: there is no base: give one with `--base`");
     repository.write("baselines/exact.json", "{}");
     expect("--tier paired --base HEAD", 2, "the working tree has changes");
@@ -299,7 +295,7 @@ fn a_gate_that_judged_nothing_does_not_pass_and_says_why() {
     let (code, reported) = repository.gate("--strict --tier safety,exact --policy none.toml");
     assert!(code == Some(5) && reported.starts_with("no verdict on safety: "), "{reported}");
 
-    expect("", "--tier instructions", 5, "the policy ignores all of it");
+    expect("", "--tier instructions", 5, "the policy ignores this whole tier");
     let rule = "[[rule]]\ntier = \"exact\"\nmetric = \"*\"\neffect = \"ignore\"\n";
     expect(rule, "--tier exact", 5, "no verdict on exact: 0 metrics judged");
     expect(&rule.replace("ignore", "block"), "--tier exact", 0, "pass");

@@ -341,7 +341,7 @@ fn replicas_that_all_drop_the_payloads_violate_validity() {
     let found = place.run(&format!("explore --protocol {MANIFEST} --seeds 1 --commands 4"));
     let said = text(&found.stdout);
     assert_eq!(found.status.code(), Some(6), "{said}");
-    assert!(said.contains("a payload that its client did not send: 0 bytes, where 8 were sent"), "{said}");
+    assert!(said.contains("a payload that its client did not send: 0 bytes, but 8 were sent"), "{said}");
     let trace = std::fs::read_to_string(said.lines().find_map(|line| line.strip_prefix("trace: ")).unwrap());
     assert!(trace.unwrap().contains("sends 1: Accept of command 0 for slot "), "{said}");
     for scenario in ["cost", "low_load"] {

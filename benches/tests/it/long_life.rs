@@ -59,7 +59,7 @@ fn memory_that_never_settles_is_a_bound_and_meets_no_target() {
 fn long_life_reports_its_time_limit_and_runs_over_tcp() {
     let place = Place::with("s.toml", SCENARIOS);
     let said = place.says("run -q --file s.toml --scenario cut_short --protocol raft-rs");
-    assert!(said.contains("raft-rs: the time limit ended its life"), "{said}");
+    assert!(said.contains("raft-rs: the time limit ended the run"), "{said}");
     let found = run(&place, "--scenario life_over_tcp --protocol raft-rs");
     assert!(
         value(&found, "life_commands").unwrap() >= 1e4 && found["results"][0]["safety"]["checked"] == true

@@ -184,7 +184,7 @@ fn a_misplaced_event_gets_the_remedy_for_its_own_scenario() {
         (of_kind("a", "fault_tolerance") + &of_kind("b", "exact"), "with one of the kinds"),
         (
             format!("[[scenario]]\nname = 'a'\n{event}"),
-            "write `[scenario.measure]` with its `kind` above this line",
+            "add the table `[scenario.measure]` with the key `kind` above this line",
         ),
     ] {
         let error = Plans::parse("s.toml", &text).err().unwrap().to_string();
@@ -206,11 +206,11 @@ fn what_cannot_run_as_written_is_refused_with_its_line() {
             vec![fault("cut", "leader", 0.0, 1.0), removal()],
             "remove_follower at 0 s: unsupported by its adapter",
         ),
-        ("raft-rs", vec![removal(), fault("cut", "minority", 1.0, 1.0)], "their minority has no replica"),
+        ("raft-rs", vec![removal(), fault("cut", "minority", 1.0, 1.0)], "so `minority` selects no replica"),
         (
             "raft-rs",
             vec![fault("pause", "majority", 0.0, 2.0), fault("pause", "majority", 1.0, 1.0)],
-            "only 3 members run",
+            "only 3 members are running",
         ),
         (
             "abd",

@@ -180,7 +180,7 @@ fn tuning_in_virtual_time_is_verified_and_deterministic() {
     let best = tuning.best.as_ref().unwrap();
     let effect = best.effect.as_ref().unwrap();
     assert!(effect.upper < 1.0 && effect.basis.contains("virtual time"), "{tuning}");
-    assert!(effect.basis.contains("; a trade: p50 "), "{tuning}");
+    assert!(effect.basis.contains("; a trade-off: p50 "), "{tuning}");
     assert!(!best.changes.is_empty() && tuning.known == 0, "{tuning}");
     assert_eq!(tried.len(), tuning.trials);
     assert_eq!(tune(&trial, &options, None, &[], |one| again.push(one.clone())).unwrap(), tuning);
@@ -260,10 +260,7 @@ fn settings_that_miss_the_latency_target_are_always_replaced() {
         text.contains("the current settings miss p99<0.001ms: p99 is ") && tuning.best.is_none(),
         "{text}"
     );
-    assert!(
-        text.contains("Keeping current settings: none of the best candidates meets p99<0.001ms either"),
-        "{text}"
-    );
+    assert!(text.contains("Keeping current settings: the best candidates also miss p99<0.001ms"), "{text}");
 }
 
 #[test]

@@ -100,7 +100,7 @@ fn adapt_prints_a_table_over_time() {
         "tune raft-rs --file s.toml --scenario narrow --adapt --target p99<400ms --tunable linger_us \
          --rate-per-s 500 --intervals 12 --interval-ms 200",
     );
-    assert!(text.starts_with("narrow/raft-rs: linger_us follows p99<400ms"), "{text}");
+    assert!(text.starts_with("narrow/raft-rs: linger_us is adapted to meet p99<400ms"), "{text}");
     assert_eq!(text.lines().count(), 15, "{text}");
     assert!(text.contains("(last third of the intervals)"), "{text}");
 }
@@ -125,8 +125,8 @@ fn invalid_tuning_arguments_are_refused_in_one_line() {
             "--live --target p99<1s --rate-per-s 9 --tunable linger_us --tunable max_inflight_messages",
             "`--adapt` adapts one tunable",
         ),
-        ("--goal min-p99 --rate-per-s 0", "0 requests/s are not a load"),
-        ("--goal min-p99 --rate-per-s nan", "NaN requests/s are not a load"),
+        ("--goal min-p99 --rate-per-s 0", "0 requests/s is not a valid rate"),
+        ("--goal min-p99 --rate-per-s nan", "NaN requests/s is not a valid rate"),
         ("--goal max-throughput --clients 0", "0 clients send no requests"),
         ("--goal min-p99 --apply s.toml", "s.toml: "),
     ] {

@@ -65,7 +65,10 @@ impl Overrides {
         match self.size.map(|size| plan.resized(size)) {
             Some(Some(sized)) => *plan = sized,
             Some(None) => {
-                eprintln!("{}: it has no state and no groups, so --size changes nothing", plan.scenario.name)
+                eprintln!(
+                    "{}: this scenario has no state size or groups, so --size changes nothing",
+                    plan.scenario.name
+                )
             }
             None => {}
         }

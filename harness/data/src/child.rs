@@ -56,7 +56,7 @@ impl ChildError {
     /// Returns the error message without the program's name.
     pub fn reason(&self) -> String {
         match self {
-            ChildError::NotStarted { source, .. } => format!("its program does not start here: {source}"),
+            ChildError::NotStarted { source, .. } => format!("its program can't be started: {source}"),
             ChildError::NotUnderstood { reason, .. } => format!("its program can't measure this: {reason}"),
             ChildError::Failed { reason, .. } => reason.clone(),
             other => other.to_string(),

@@ -51,7 +51,7 @@ pub enum Difference {
     Workload(String),
     /// One of the rows is from a version that did not yet run timelines exactly as written.
     #[error(
-        "one of the timelines ran under an earlier version, whose events could wait or replace each other"
+        "one of the timelines ran under an earlier version, in which events could be delayed or replace each other"
     )]
     Rules,
 }

@@ -31,7 +31,7 @@ pub fn listen_silently() -> Result<(), ctrlc::Error> {
 }
 
 /// Signal dispositions.
-#[expect(unsafe_code, reason = "what a signal does is asked and said through the C library")]
+#[expect(unsafe_code, reason = "signal dispositions are read and set through the C library")]
 mod dispositions {
     use std::mem::zeroed;
     use std::ptr::null;

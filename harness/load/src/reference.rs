@@ -21,26 +21,26 @@ pub const WORK: Tunable = Tunable::logarithmic("work_us", (0.0, 1e4), 0.0)
     .about("CPU time that the leader spends on each command, in real time");
 /// The response time of ordinary commands.
 pub const DELAY: Tunable =
-    Tunable::logarithmic("delay_us", (0.0, 5e5), 0.0).about("how long a command is held back");
+    Tunable::logarithmic("delay_us", (0.0, 5e5), 0.0).about("the delay added to each command");
 /// The response time of commands in the tail.
-pub const TAIL: Tunable = Tunable::logarithmic("tail_us", (0.0, 5e5), 0.0)
-    .about("how long a command of the tail is held back instead");
+pub const TAIL: Tunable =
+    Tunable::logarithmic("tail_us", (0.0, 5e5), 0.0).about("the delay added instead to commands in the tail");
 /// The percentage of commands in the tail.
 pub const TAIL_SHARE: Tunable =
     Tunable::linear("tail_percent", (0.0, 100.0), 0.0).about("the share of commands that are in the tail");
 /// The memory retained per command.
 pub const KEPT: Tunable = Tunable::logarithmic("kept_bytes", (0.0, 65_536.0), 0.0)
-    .about("memory that the leader keeps of each command");
+    .about("memory that the leader retains per command");
 /// The length of the outage after the leader's crash.
 pub const SILENCE: Tunable = Tunable::logarithmic("silence_ms", (0.0, 5_000.0), 0.0)
     .about("how long nothing is committed after the leader's crash");
 /// The period with which the outage recurs.
 pub const SILENCE_PERIOD: Tunable = Tunable::logarithmic("silence_period_ms", (0.0, 10_000.0), 0.0)
-    .about("the time after which the silence begins again while the former leader is down; 0 for never");
+    .about("the interval at which the outage repeats while the former leader is down; 0 for never");
 
 /// The length of the leader's periodic pause.
 pub const PAUSE: Tunable = Tunable::logarithmic("pause_ms", (0.0, 5_000.0), 0.0)
-    .about("CPU time that the leader spends once in every 100,000 commands, on either clock");
+    .about("CPU time that the leader spends once in every 100,000 commands, in real or virtual time");
 /// The number of commands between two pauses.
 pub const PAUSE_EVERY: u64 = 100_000;
 /// The growth of the CPU time per command with age.
@@ -50,10 +50,10 @@ pub const AGEING: Tunable = Tunable::linear("ageing_percent", (0.0, 10_000.0), 0
 pub const AGEING_START_COMMANDS: u64 = 200_000;
 /// The number of commands after which memory stops growing.
 pub const KEPT_COMMANDS: Tunable = Tunable::logarithmic("kept_commands", (0.0, 1e9), 0.0)
-    .about("the number of commands after which the leader keeps no more; 0 for no limit");
+    .about("the number of commands after which the leader retains no more memory; 0 for no limit");
 /// The number of sequential flushes that a command waits for.
 pub const FLUSHES: Tunable = Tunable::linear("flushes", (0.0, 10.0), 0.0)
-    .about("flushes of the leader's log that a command waits for, one after the other");
+    .about("the number of sequential flushes of the leader's log that a command waits for");
 
 /// The protocol with planted properties.
 pub struct Reference;

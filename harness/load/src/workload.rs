@@ -121,8 +121,8 @@ impl Workload {
 
 fn describe_payload_mismatch(CommandId(id): CommandId, bytes: usize, sent_bytes: usize) -> String {
     let how = match bytes == sent_bytes {
-        true => format!("its {bytes} bytes have another content"),
-        false => format!("{bytes} bytes, where {sent_bytes} were sent"),
+        true => format!("its {bytes} bytes differ from those sent"),
+        false => format!("{bytes} bytes, but {sent_bytes} were sent"),
     };
     format!("applied command {id} with a payload that its client did not send: {how}")
 }

@@ -73,7 +73,7 @@ impl Server {
         };
         tokio::select! {
             finished = self.program.run(line, until) => finished,
-            () = notifications => Err(std::io::Error::other("it was not waited for")),
+            () = notifications => Err(std::io::Error::other("the server stopped waiting for it")),
         }
     }
 }

@@ -155,7 +155,7 @@ pub(crate) const COMMANDS: [Command; 9] = [
     },
     Command {
         name: "explain",
-        about: "Explains a rule that a recommendation names: how it is found, what helps, when it misleads.",
+        about: "Explains a rule from a recommendation: how it is detected, its remedies and its false alarms.",
         leading_arguments: &["explain"],
         arguments: &[optional("rule", ArgumentKind::Positional, "The rule's name; by default all rules")],
         measures: false,

@@ -117,7 +117,7 @@ mod tests {
         assert!(suite.reading(101.0).is_err());
         let writes = Suite::of([Arc::new(Toy(&[])) as Arc<dyn Protocol>]).unwrap();
         let refused = writes.reading(30.0).err().unwrap().to_string();
-        assert!(refused.ends_with("read_percent: the commands of toy only write"), "{refused}");
+        assert!(refused.ends_with("read_percent: reads are not supported by toy"), "{refused}");
     }
 
     #[test]

@@ -20,7 +20,9 @@ pub fn single_load_refusal(work: &Work, measurement: &str) -> Option<String> {
     let one_size = |sizes: &[usize]| {
         let known = sizes.iter().map(usize::to_string).collect::<Vec<_>>().join(", ");
         (sizes.len() > 1).then(|| {
-            format!("{measurement} measures one size; name one with `--replicas`; available: {known}")
+            format!(
+                "{measurement} measures only one cluster size; name one with `--replicas`; available: {known}"
+            )
         })
     };
     match work {
@@ -31,7 +33,7 @@ pub fn single_load_refusal(work: &Work, measurement: &str) -> Option<String> {
             "{measurement} measures one cluster, not many groups; choose a scenario such as `low_load`"
         )),
         Work::LongLife(_) => Some(format!(
-            "{measurement} measures a young cluster, not a long life; choose a scenario such as `high_load`"
+            "{measurement} measures a fresh cluster, not a long-life run; choose a scenario such as `high_load`"
         )),
         Work::Scalability(sweep) => one_size(&sweep.replicas),
         Work::Exact(plan) if plan.topologies.len() > 1 => {

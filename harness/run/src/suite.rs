@@ -312,7 +312,7 @@ impl Suite {
         if reading.registered.is_empty() {
             let names: Vec<&str> = self.registered.iter().map(|known| known.name.as_str()).collect();
             let why =
-                format!("{}: the commands of {} only write", Operation::READ_PERCENT.name, names.join(", "));
+                format!("{}: reads are not supported by {}", Operation::READ_PERCENT.name, names.join(", "));
             return Err(LaunchError::Settings(why).into());
         }
         Ok(reading)
@@ -382,7 +382,7 @@ impl Suite {
                 let (name, most) = (&one.name, protocol.cluster_sizes.1);
                 let which = too_large.join(", ");
                 lines.push(format!(
-                    "{}/{name}: without {which} replicas: it supports at most {most}",
+                    "{}/{name}: skipping {which} replicas: the protocol supports at most {most}",
                     scenario.name
                 ));
             }

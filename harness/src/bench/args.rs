@@ -155,7 +155,7 @@ pub(super) fn hide_baseline_from_criterion() {
         let Some((hidden, others)) = split_baseline_flag(std::env::args().skip(1)) else { return };
         let Ok(program) = std::env::current_exe() else { return };
         let error = std::process::Command::new(program).args(others).env(BASELINE_VARIABLE, hidden).exec();
-        eprintln!("--baseline beside --save-baseline: {error}");
+        eprintln!("--baseline can't be combined with --save-baseline, because the restart failed: {error}");
     }
 }
 

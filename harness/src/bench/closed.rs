@@ -214,13 +214,15 @@ pub(super) fn closed_loop(
     // Launch the cluster outside the benchmark, because Criterion would count the launch as the first sample.
     let stage = if wanted { Some(launch_checked(pair, logs.path())?) } else { None };
     if args.profile && stage.as_ref().is_some_and(|closed| !closed.stage().cluster().processes().is_empty()) {
-        let why = "`--profile-time` samples this process only, and the replicas run in others";
+        let why = "`--profile-time` samples this process only, and the replicas run in other processes";
         return Err(format!("{why}: attach `perf record -p` to those"));
     }
     let core_use = || stage.as_ref().map(|closed| CoreUse::of(&**closed.stage().cluster()));
     let before = core_use();
     time_rounds(group, (&pair.name, clients), shows_output, |commands| {
-        let Some(stage) = &stage else { unreachable!("Criterion runs what the filter wants") };
+        let Some(stage) = &stage else {
+            unreachable!("Criterion runs only benchmarks that match the filter")
+        };
         checked_round(stage, clients, commands, SAMPLE_TIMEOUT)
     })?;
     Ok(core_use().zip(before).map_or(0.0, |(after, before)| after.share_waited_since(&before)))

@@ -91,7 +91,9 @@ fn describe_no_match(pattern: &str, protocols: &[&str]) -> String {
     let meant = protocols.iter().find(|name| letters(name) == letters(pattern) && **name != pattern);
     let hint = match meant {
         Some(name) => format!("did you mean `{name}`?"),
-        None => format!("they are called SCENARIO/PROTOCOL/…, with the protocols {}:", protocols.join(", ")),
+        None => {
+            format!("names have the form SCENARIO/PROTOCOL/…, with the protocols {}:", protocols.join(", "))
+        }
     };
     format!("no benchmark matches `{pattern}`, so nothing ran; {hint} `-- --list` lists all benchmarks")
 }

@@ -129,7 +129,7 @@ fn select_protocols(target: &str, protocols: &[&str], suite: &Suite) -> Result<S
         let package =
             std::env::var("CARGO_PKG_NAME").map_or_else(|_| String::new(), |name| format!(" -p {name}"));
         eprintln!(
-            "{target}: {}; {others} more protocols with `cargo bench{package} --bench {target} -- NAME` or \
+            "{target}: {}; run {others} more protocols with `cargo bench{package} --bench {target} -- NAME` or \
              {PROTOCOLS_VARIABLE}=all",
             asked.join(", ")
         );

@@ -121,7 +121,8 @@ impl SampleStore {
         let copied = std::fs::create_dir_all(&to).and_then(|()| {
             BASELINE_FILES.iter().try_for_each(|file| std::fs::copy(from.join(file), to.join(file)).map(drop))
         });
-        copied.map_err(|error| format!("baseline `{name}` of Criterion in {}: {error}", to.display()))
+        copied
+            .map_err(|error| format!("can't save Criterion's baseline `{name}` in {}: {error}", to.display()))
     }
 
     /// Returns an error message if no benchmark of `group` has the requested baseline.

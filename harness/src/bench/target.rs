@@ -102,7 +102,7 @@ impl BenchTarget {
             !(has_loops || session.only_compares() || args.list) && session.results().results.is_empty();
         match session.finish() {
             EXIT_OK if is_relied_on && ran_nothing && !is_served => report_error(
-                &"every benchmark that was asked for is refused, so nothing ran; choose other protocols",
+                &"every requested benchmark is refused, so nothing ran; choose other protocols",
                 EXIT_BASELINE,
             ),
             code => ExitCode::from(code),

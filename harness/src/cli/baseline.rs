@@ -96,7 +96,7 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
                     .program_of(&run, results, first)
                     .and_then(|program| store.keep_program(&name, results, &saved, &program));
                 if let Err(error) = kept {
-                    eprintln!("baseline `{name}`: numbers are saved, its program is not: {error}");
+                    eprintln!("baseline `{name}`: the numbers are saved, but not the program: {error}");
                 }
             }
         }

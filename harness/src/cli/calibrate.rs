@@ -205,7 +205,7 @@ fn costs_to_keep(path: &Path, here: &str, is_own: bool) -> Result<Vec<ProtocolCo
     let kept = |reason| {
         let path = path.display();
         Failure::baseline(format!(
-            "{path}: {reason}: it can't be replaced here; remove it, or give another --output"
+            "{path}: {reason}: the file is not overwritten; remove it, or give another --output"
         ))
     };
     let (reason, left) = match calibration::read_for(path, here) {
@@ -233,8 +233,8 @@ fn costs_to_keep(path: &Path, here: &str, is_own: bool) -> Result<Vec<ProtocolCo
         Err(error) => return Err(error.into()),
     };
     let names: Vec<&str> = left.iter().map(|costs| costs.protocol.as_str()).collect();
-    let stays = if names.is_empty() { "nothing of it".into() } else { names.join(", ") };
-    eprintln!("{}: {reason}: it is replaced, and {stays} is kept", path.display());
+    let stays = if names.is_empty() { "no entry".into() } else { names.join(", ") };
+    eprintln!("{}: {reason}: the file is replaced, and {stays} is kept", path.display());
     Ok(left)
 }
 
@@ -258,9 +258,9 @@ fn print(calibration: &Calibration, not_calibrated: &[(String, String)], path: &
         if let Some(share) = costs.cryptography_share() {
             say!("    {} of a commit is cryptography, which no other cost includes", quantity::share(share));
         }
-        say!("    awake after {}", quantity::in_unit(costs.resume_ns, "ns"));
+        say!("    wake-up time {}", quantity::in_unit(costs.resume_ns, "ns"));
         say!(
-            "    fitted to {} closed loops within {:.1} % in the median, {:.0} % at most",
+            "    fitted to {} closed loops; median error {:.1} %, largest {:.0} %",
             costs.cells.len(),
             costs.fit_error_median * 100.0,
             costs.fit_error_max * 100.0

@@ -63,7 +63,9 @@ impl Conformance {
         let mut checks = of_crash_tolerant_log(program.description().abilities.leader_steps_down, &quiet);
         checks.retain(|check| self.check.as_ref().is_none_or(|text| check.name.contains(text)));
         if checks.is_empty() {
-            return Err(Failure::usage("`--check` selects no check; without it all checks are listed"));
+            return Err(Failure::usage(
+                "`--check` selects no check; leave it out to run and list all checks",
+            ));
         }
         let (left, ended) = (Mutex::new(checks.iter()), Mutex::new(Vec::new()));
         let next = || locked(&left).next().filter(|_| program.failure().is_none());
@@ -118,7 +120,7 @@ impl<'a> WithSettings<'a> {
         );
         if let Some((tunable, _)) = values.iter().find(|(tunable, _)| is_chosen_by_checks(tunable)) {
             return Err(Failure::usage(format!(
-                "the checks choose `{}` themselves; `--set` takes the program's own tunables",
+                "`{}` is set by the checks; `--set` accepts only the program's own tunables",
                 tunable.name
             )));
         }

@@ -57,7 +57,7 @@ impl RecordCommand {
         };
         let is_over = || interrupt::requested() || lasts.is_some_and(|lasts| started.elapsed() >= lasts);
         let (all, unknown) = overhear_all(&*registration.protocol, (self.port, &self.server), ready, is_over)
-            .ok_or_else(|| refused("it is not a server with clients of its own".into()))?
+            .ok_or_else(|| refused("this protocol is not a server whose clients can be recorded".into()))?
             .map_err(|error| refused(format!("{}: {error}", self.server)))?;
         if all.requests() == 0 {
             return Err(refused(format!(

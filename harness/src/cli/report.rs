@@ -59,7 +59,7 @@ enum ReportFormat {
 impl ReportCommand {
     pub(super) fn run(&self) -> Result<u8, Failure> {
         if let Some(path) = self.output.as_ref().filter(|path| path.file_name().is_none()) {
-            return Err(Failure::usage(format!("--output {} names no file", path.display())));
+            return Err(Failure::usage(format!("--output {} is not a file name", path.display())));
         }
         let store = store();
         match self.runs.as_slice() {
@@ -115,7 +115,7 @@ impl ReportCommand {
     fn compare(&self, store: &Store, a: &str, b: &str) -> Result<u8, Failure> {
         if self.format != ReportFormat::Html {
             return Err(Failure::usage(format!(
-                "a comparison of two runs is a page; `cargo consensus-bench compare {a} {b}` prints one"
+                "a report on two runs is only available as HTML; for text, use `cargo consensus-bench compare {a} {b}`"
             )));
         }
         let (a, b) = (load(store, a)?, load(store, b)?);

@@ -49,8 +49,8 @@ pub(super) struct Reproduce {
 impl Reproduce {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         let mut claimed = self.read_receipt()?;
-        let folder =
-            tempfile::tempdir().map_err(|error| Failure::tool(format!("a temporary folder: {error}")))?;
+        let folder = tempfile::tempdir()
+            .map_err(|error| Failure::tool(format!("can't create a temporary folder: {error}")))?;
         let jobs = claimed.rows.iter().map(|row| self.rebuild_job(&claimed, row, suite, folder.path()));
         let admission = self.admit(jobs.collect::<Result<_, _>>()?)?;
         check_costs(&Vec::from_iter(admission.admitted.iter().map(|(_, job)| job.pair.clone())))?;
@@ -90,7 +90,7 @@ impl Reproduce {
         if time_of(&admission) > budget {
             let (needs, budget) = (estimate(&admission), &self.budget);
             return Err(self.refusal(&format!(
-                "{needs}, and `--budget` is {budget}: raise it, or choose with --protocol"
+                "{needs}, and `--budget` is {budget}: raise the budget, or select rows with --protocol"
             )));
         }
         Ok(admission)
@@ -150,7 +150,7 @@ impl Reproduce {
             let kept = receipt.manifest.topologies.iter().enumerate().find(|(_, (known, _))| *known == name);
             let kept = kept.and_then(|(index, (_, topology))| Some((index, toml::to_string(topology).ok()?)));
             let (index, text) = kept.ok_or_else(|| {
-                self.refusal(&format!("it lacks the topology {}; ask for a new one", quoted(name)))
+                self.refusal(&format!("it lacks the topology {}; ask for a new receipt", quoted(name)))
             })?;
             let path = folder.join(format!("{index}.toml"));
             write_atomically(&path, text.as_bytes())?;

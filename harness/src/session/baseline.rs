@@ -67,7 +67,7 @@ impl Session {
                 self.exit_code = self.exit_code.max(EXIT_USAGE);
                 return false;
             }
-            eprintln!("{name}: it will get no verdict: {why}");
+            eprintln!("{name}: this row will get no verdict: {why}");
         }
         true
     }

@@ -97,7 +97,9 @@ pub struct UslIntervals {
 #[allow(missing_docs)]
 pub enum UslError {
     /// There are too few different loads.
-    #[error("{distinct} different loads were measured; the law has three parameters and needs three")]
+    #[error(
+        "{distinct} different loads were measured, but fitting the law's three parameters needs at least three"
+    )]
     TooFewLoads { distinct: usize },
     /// The law is undefined for a load below one or a throughput of zero.
     #[error("the load of {clients} clients has a round with zero throughput, or has less than one client")]

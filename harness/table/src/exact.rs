@@ -53,7 +53,8 @@ pub fn exact_table(rows: &[&Row]) -> String {
     }
     if cells().any(|(_, cell)| cell.metric("recovery_ns").is_some()) {
         legend += "\nRecovery: time from a leader crash to the next commit. In a leaderless protocol, the replica that\n\
-                   received the command counts as the leader. It is that of one seed; `virtual_fault_tolerance` shows the range.";
+                   received the command counts as the leader. The time is from one seed; \
+                   `virtual_fault_tolerance` shows the range.";
     }
     let mut parts = vec![render_columns(cells(), &COST_COLUMNS) + "\n" + &legend];
     let signs = |(_, cell): &(_, &ExactCell)| {

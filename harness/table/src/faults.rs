@@ -81,7 +81,7 @@ pub fn fault_lengths(rows: &[&Row], names: &[&str]) -> Option<String> {
         return Some(format!("Faults last {usual}"));
     }
     let others = lengths.iter().map(|(length, names)| format!("{length} ({})", names.join(", ")));
-    Some(format!("Faults last {}, and otherwise {usual}", Vec::from_iter(others).join(", ")))
+    Some(format!("Faults last {}; all others last {usual}", Vec::from_iter(others).join(", ")))
 }
 
 /// Returns the names of all faults, in order of first appearance.
@@ -132,13 +132,15 @@ pub(super) fn tolerance_note(result: &Row, fault: &FaultResult) -> Option<String
             "SAFETY: acknowledged commands with too many replicas faulty".into()
         }
         // The row's count covers the whole timeline.
-        _ if result.has_unrecorded_timeline() => "the results do not say when".into(),
+        _ if result.has_unrecorded_timeline() => {
+            "the results do not record when requests were acknowledged".into()
+        }
         _ => format!(
             "it acknowledged {} in that time, but none without a quorum",
             quantity::counted(acknowledged as usize, "request")
         ),
     };
-    Some(format!("! {about}: more than is tolerated: {became}"))
+    Some(format!("! {about}: exceeds the fault tolerance: {became}"))
 }
 
 /// Returns a note on how long the restart from the log took.

@@ -178,9 +178,9 @@ mod tests {
         let said = |rows: &[Row]| crate::response_notes(&[&rows[0], &rows[1]]).join("\n");
         let spun = Metric::measured("spin_cpu_ns_per_request", 9e4, None, 1);
         rows[0].metrics.push(spun.clone());
-        assert!(said(&rows).contains("Threads did not spin for openraft"), "{}", said(&rows));
+        assert!(said(&rows).contains("For openraft, threads slept"), "{}", said(&rows));
         rows[1].metrics.push(spun);
-        assert!(!said(&rows).contains("did not spin"), "{}", said(&rows));
+        assert!(!said(&rows).contains("threads slept"), "{}", said(&rows));
     }
 
     #[test]

@@ -21,7 +21,7 @@ pub(super) fn notes(rows: &[&Row]) -> String {
     let numbers = shown.iter().flat_map(|row| row.sound_metrics().map(|metric| row.number_of(metric)));
     legend(&Vec::from_iter(numbers)).into_iter().for_each(&mut note);
     if loads && !shown.is_empty() {
-        note("Times are response times; - is not measured.".into());
+        note("Times are response times; - means not measured.".into());
         if shown.iter().any(|row| row.metric("cpu_ns_per_commit").is_some()) {
             note(CPU_PER_COMMIT_NOTE.into());
         }
@@ -128,7 +128,7 @@ pub fn read_notes(rows: &[&ScenarioResult]) -> Vec<String> {
     let percent = |result: &ScenarioResult| {
         let mut of_faults = result.faults.iter().flat_map(|fault| &fault.metrics);
         let counted = match of_faults.any(|metric| metric.name == "reads_unavailability_ns") {
-            true => "; outages are those of writes",
+            true => "; outages refer to writes",
             false => ", which count as commits",
         };
         Some(format!("{} % of the requests are reads{counted}", result.read_percent()?))

@@ -70,7 +70,7 @@ pub fn response_notes(rows: &[&ScenarioResult]) -> Vec<String> {
         let slept = Vec::from_iter(slept.map(|row| row.protocol.as_str())).join(", ");
         if !slept.is_empty() {
             notes.push(format!(
-                "Threads did not spin for {slept}, which adds tens of µs to the response times"
+                "For {slept}, threads slept instead of spinning, which adds tens of µs to the response times"
             ));
         }
     }
@@ -85,7 +85,7 @@ fn overload_note(row: &ScenarioResult) -> Option<String> {
     let success =
         row.metric("success_ratio").filter(|success| success.value < row.scenario.target.success)?;
     Some(format!(
-        "{} does not carry {}: {} of the requests succeeded, and its times include those that failed",
+        "{} can't sustain {}: {} of the requests succeeded, and its times include failed requests",
         row.protocol,
         quantity::in_unit(phase.rate_per_s, "1/s"),
         quantity::share(success.value)

@@ -57,7 +57,7 @@ fn render_scenario(analysis: &Analysis, key: TableKey) -> String {
     } else {
         String::new()
     };
-    let mut lines = vec![format!("{scenario}{suffix}: protocols in order{among}")];
+    let mut lines = vec![format!("{scenario}{suffix}: ranking of protocols{among}")];
     if !rankings.is_empty() {
         lines.push(render_table(&rankings, short));
     }
@@ -162,7 +162,7 @@ fn describe_curves(curves: &CurveComparison) -> String {
     let rate = |rate: f64| quantity::in_unit(rate, "1/s");
     let what = match &curves.outcome {
         CurveOutcome::NotComparable => {
-            return format!("{metric} by rate: {a} and {b} share no range of rates");
+            return format!("{metric} by rate: {a} and {b} have no rates in common");
         }
         CurveOutcome::Alike => format!("{a} and {b} within 5 % of each other"),
         CurveOutcome::Throughout { lower } => {

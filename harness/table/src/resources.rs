@@ -35,7 +35,7 @@ pub fn resources_table(rows: &[&ScenarioResult]) -> String {
         + &render_table(&PER_COMMIT_HEADS, rows, per_commit_cells);
     let mut note = |line: &str| text += &format!("\n{line}");
     if rows.iter().any(|result| omission_reason(result).is_none()) {
-        note("Means of the measured phase; - is not measured.");
+        note("Means of the measured phase; - means not measured.");
         note(
             "Cores are CPU time per wall time, for this process, the thread that runs all replicas, and the",
         );

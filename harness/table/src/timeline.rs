@@ -22,7 +22,7 @@ pub(crate) fn describe_timeline(row: &Row) -> Vec<String> {
         .extend(truncate_list(describe_events(record).collect()).into_iter().map(|line| format!("  {line}")));
     let beyond = record.stretches(Demand::MayStop).into_iter();
     let beyond =
-        beyond.map(|time| format!("{}: more than is tolerated", format_time_span(time.start, time.end)));
+        beyond.map(|time| format!("{}: exceeds the fault tolerance", format_time_span(time.start, time.end)));
     lines.extend(truncate_list(beyond.collect()).into_iter().map(|line| format!("  {line}")));
     lines
 }
@@ -69,7 +69,7 @@ fn describe_strike(strike: &Strike) -> String {
 
 fn describe_missed_events(record: &CycleRecord) -> impl Iterator<Item = String> {
     record.missed.iter().map(|event| {
-        format!("{}, due at {} s, found no replica to hit", event.name(), event.at_s.unwrap_or(0.0))
+        format!("{}, due at {} s, had no replica to target", event.name(), event.at_s.unwrap_or(0.0))
     })
 }
 

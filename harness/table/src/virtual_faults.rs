@@ -64,7 +64,7 @@ fn legend(seeds: usize, timeout_ms: f64) -> String {
 fn cluster_size_note(row: &Row) -> Option<String> {
     let episodes = row.episodes().into_iter().filter(|episode| episode.members != row.scenario.replicas);
     let others = Vec::from_iter(episodes.map(|episode| format!("{} of {}", episode.name, episode.members)));
-    (!others.is_empty()).then(|| format!("In clusters of another size: {}", others.join(", ")))
+    (!others.is_empty()).then(|| format!("Faults with a different cluster size: {}", others.join(", ")))
 }
 
 fn row(result: &Row, fault: &FaultResult) -> Vec<String> {

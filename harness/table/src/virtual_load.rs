@@ -33,8 +33,8 @@ pub fn virtual_load_table(rows: &[&Row]) -> String {
     let columns = HEADS.len() - usize::from(rows.iter().all(|row| row.deployment.is_none()));
     let mut table = Table::new(&HEADS[..columns]);
     table.add_rows(cells.into_iter().map(|row| row[..columns].to_vec()));
-    let legend = "Virtual time, with the scenario's costs of work. Times are those of clients. In an open \
-                  loop, throughput counts\nwhat was acknowledged before the last request was due, and \
+    let legend = "Virtual time, with the scenario's costs of work. Times are measured at clients. In an open \
+                  loop, throughput counts\nrequests acknowledged before the last request was due, and \
                   percentiles exclude timeouts.";
     format!("{}\n{legend}", table.terminal())
 }

@@ -51,8 +51,8 @@ pub enum ChangeError {
 impl Change {
     /// The tunable that keeps removed members as learners, for libraries that can replicate to non-voting members.
     pub const LASTING_LEARNERS: Tunable = Tunable::flag("lasting_learners_flag", false)
-        .about("1: a replica that is no member any more stays as a learner, which gets all entries and has no vote")
-        .trades("messages to replicas that are no members");
+        .about("1: a removed member stays as a learner, which receives all entries but does not vote")
+        .trades("messages to replicas that are not members");
 
     /// Checks that replica `at` may be asked for this change. `live` tells for each replica whether it is running.
     pub fn check(&self, at: ReplicaId, live: &[bool]) -> Result<(), ChangeError> {

@@ -183,9 +183,9 @@ impl Fault {
             return refused(format!("there is no replica {id}; ids are 0 to {}", replicas.saturating_sub(1)));
         }
         match self {
-            Fault::Degrade { loss, .. } if !(0.0..=1.0).contains(&loss) => {
-                refused(format!("a loss of {loss} is not a fraction of messages; give a value from 0 to 1"))
-            }
+            Fault::Degrade { loss, .. } if !(0.0..=1.0).contains(&loss) => refused(format!(
+                "a loss of {loss} is not a valid fraction of messages; give a value from 0 to 1"
+            )),
             _ => Ok(()),
         }
     }

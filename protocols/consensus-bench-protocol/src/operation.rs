@@ -68,7 +68,7 @@ impl Operation {
     /// them](Operation::payload_of) itself.
     #[doc(hidden)]
     pub const SIZES: Tunable = Tunable::flag("payload_sizes_flag", false)
-        .about("1: payloads of all sizes up to the scenario's, evenly; 0: all of that size")
+        .about("1: payload sizes are uniform up to the scenario's size; 0: all have that size")
         .trades("the load itself");
 
     /// Returns a command's payload when sizes vary: a prefix of `largest` whose length is derived from the id, with all

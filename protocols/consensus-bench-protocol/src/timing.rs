@@ -34,24 +34,23 @@ impl Timing {
     /// The tunable that overrides the scenario's heartbeat interval.
     pub const HEARTBEAT: Tunable = Tunable::logarithmic("heartbeat_ms", (0.0, 60_000.0), 0.0)
         .about(
-            "time between heartbeats of an idle leader, and of other periodic messages; 0 is the \
-                scenario's",
+            "time between heartbeats of an idle leader, and of other periodic messages; 0: as in the scenario",
         )
         .role(Role::Heartbeat)
         .trades("time to detect a failed replica, and rate of false suspicions");
     /// The tunable that overrides the scenario's minimum election timeout.
     pub const ELECTION_MIN: Tunable = Tunable::logarithmic("election_min_ms", (0.0, 600_000.0), 0.0)
-        .about("shortest silence after which a replica suspects the leader; 0 is the scenario's")
+        .about("shortest silence after which a replica suspects the leader; 0: as in the scenario")
         .role(Role::ElectionMin)
         .trades("time to detect a failed replica, and rate of false suspicions");
     /// The tunable that overrides the scenario's maximum election timeout.
     pub const ELECTION_MAX: Tunable = Tunable::logarithmic("election_max_ms", (0.0, 600_000.0), 0.0)
-        .about("longest silence after which a replica suspects the leader; 0 is the scenario's")
+        .about("longest silence after which a replica suspects the leader; 0: as in the scenario")
         .role(Role::ElectionMax)
         .trades("time to detect a failed replica, and rate of false suspicions");
     /// The tunable that enables pre-vote, for libraries that support it (Ongaro, 2014, section 9.6).
     pub const PRE_VOTE: Tunable = Tunable::flag("pre_vote_flag", true)
-        .about("1: a replica raises its term only after a majority has said that it would vote for it")
+        .about("1: a replica raises its term only after a majority has granted its pre-vote")
         .trades("whether a replica that was cut off deposes the leader when it returns");
 
     /// Returns the default times, increased for links with this one-way delay so that no election starts before a

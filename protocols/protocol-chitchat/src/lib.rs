@@ -19,7 +19,7 @@ const MAX_PAYLOAD_BYTES: usize = 32_000;
 
 const RETENTION: Tunable = Tunable::logarithmic("retention_heartbeats", (10.0, 100_000.0), 20.0)
     .about("heartbeats for which each replica keeps an update and passes it on")
-    .trades("memory, and the longest absence after which a replica gets what it has missed");
+    .trades("memory, and how long a replica can be down and still receive the updates that it missed");
 
 /// The protocol `chitchat`.
 #[derive(Clone, Copy, Debug, Default)]

@@ -14,7 +14,7 @@ use protocol_core::{Command, IdSet, LaunchError, ReplicaId, Slot, locked};
 use protocol_tokio::{Library, Port};
 use tokio::sync::{mpsc, watch};
 
-use crate::transport::{Datagram, SingleSocketTransport, PortSocket, address_of, replica_at};
+use crate::transport::{Datagram, PortSocket, SingleSocketTransport, address_of, replica_at};
 
 /// The times that every replica of a cluster is started with.
 #[derive(Clone, Copy)]
@@ -65,7 +65,8 @@ impl Node {
     ) -> Result<Node, LaunchError> {
         let ((commands, from_clients), (inbox, from_peers)) =
             (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let transport = SingleSocketTransport(Mutex::new(Some(PortSocket { port: port.clone(), inbox: from_peers })));
+        let transport =
+            SingleSocketTransport(Mutex::new(Some(PortSocket { port: port.clone(), inbox: from_peers })));
         let library = spawn_chitchat(setup.config(id, replicas), Vec::new(), &transport).await;
         let library = library.map_err(|error| LaunchError::Library(error.to_string()))?;
 

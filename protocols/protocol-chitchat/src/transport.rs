@@ -102,6 +102,6 @@ pub(crate) struct SingleSocketTransport(pub(crate) Mutex<Option<PortSocket>>);
 #[async_trait]
 impl Transport for SingleSocketTransport {
     async fn open(&self, _: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
-        Ok(Box::new(locked(&self.0).take().context("the library opens a second socket")?))
+        Ok(Box::new(locked(&self.0).take().context("the library tried to open a second socket")?))
     }
 }

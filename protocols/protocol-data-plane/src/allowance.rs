@@ -49,8 +49,8 @@ impl Allowance {
             Some((left, used, all)) if left / FREE_SPACE_DIVISOR < limit => (
                 left / FREE_SPACE_DIVISOR,
                 format!(
-                    "a quarter of what was free ({} of {} were used), so that others can keep writing; give it more \
-                     space, or send less",
+                    "a quarter of what was free ({} of {} were used), so that others can keep writing; give \
+                     the cluster more space, or send less data",
                     in_mb(used),
                     in_mb(all)
                 ),

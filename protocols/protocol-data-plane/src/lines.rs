@@ -114,7 +114,10 @@ impl Client for Connection {
 
     /// Appends the command whatever the operation is, because a manifest always describes a log.
     async fn call(&self, _: Operation, command: Command) -> Result<u64, Failure> {
-        let line = self.send_request(&format!("append {}", BASE64_STANDARD.encode(command.encoded())))?.next().await?;
+        let line = self
+            .send_request(&format!("append {}", BASE64_STANDARD.encode(command.encoded())))?
+            .next()
+            .await?;
         if line == "ok" { Ok(0) } else { Err(unexpected_answer(&line, "`ok`")) }
     }
 
@@ -145,7 +148,8 @@ impl Client for Connection {
                     Command::from_encoded(BASE64_STANDARD.decode(command).ok()?.into()).ok()?,
                 ))
             };
-            let (slot, command) = entry().ok_or_else(|| unexpected_answer(&line, "`entry SLOT BASE64` or `ok`"))?;
+            let (slot, command) =
+                entry().ok_or_else(|| unexpected_answer(&line, "`entry SLOT BASE64` or `ok`"))?;
             take(slot, command);
         }
     }
@@ -166,7 +170,9 @@ async fn receive(reader: impl AsyncRead + Unpin, pending: &Mutex<Pending>) -> St
         }
         let parts = line.trim_end().split_once(' ');
         let Some((Ok(number), answer)) = parts.map(|(number, answer)| (number.parse(), answer)) else {
-            return unexpected_answer(&line, "a line that begins with the number of its request").why().into();
+            return unexpected_answer(&line, "a line that begins with the number of its request")
+                .why()
+                .into();
         };
         // A request that has timed out is no longer in the map.
         if let Some(request) = locked(pending).by_number.get(&number) {
@@ -216,7 +222,8 @@ mod tests {
 
     #[tokio::test]
     async fn answers_match_out_of_order_and_lost_ones_are_unknown() {
-        let connection = connect_to_mock(4, "3 unknown leadership lost\r\n9 ok\n2 refused not the leader\n1 ok\n");
+        let connection =
+            connect_to_mock(4, "3 unknown leadership lost\r\n9 ok\n2 refused not the leader\n1 ok\n");
         let append = || connection.call(Operation::Append, Command::new(CommandId(0), b"x"));
         let (first, second, third, lost) = tokio::join!(biased; append(), append(), append(), append());
         assert_eq!(first, Ok(0));

@@ -7,7 +7,7 @@ use std::time::Duration;
 use protocol_core::{ReplicaId, locked};
 use tokio::time::timeout;
 
-use crate::node::{Node, NODE_TIMEOUT};
+use crate::node::{NODE_TIMEOUT, Node};
 use crate::service::{Client, Failure, Room, Service, Status};
 
 /// The timeout for checking that a node of an externally managed cluster is usable.
@@ -178,7 +178,9 @@ impl Members {
         for member in &self.members {
             let client = member.clients().first().cloned().flatten();
             rooms.push(match client {
-                Some(client) => timeout(NODE_TIMEOUT, client.room()).await.ok().and_then(Result::ok).flatten(),
+                Some(client) => {
+                    timeout(NODE_TIMEOUT, client.room()).await.ok().and_then(Result::ok).flatten()
+                }
                 None => None,
             });
         }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 
 use protocol_core::locked;
 
-use crate::error_messages::{is_permanent, is_full, to_single_line};
+use crate::error_messages::{is_full, is_permanent, to_single_line};
 
 /// The maximum number of distinct messages that are counted. Some servers put varying details into every message.
 const MAX_DISTINCT_MESSAGES: usize = 20;
@@ -127,7 +127,9 @@ mod tests {
     fn too_large_ends_the_run_only_if_nothing_was_served() {
         let (all, some) = (Refusals::default(), Refusals::default());
         some.record_served();
-        [&all, &some].iter().for_each(|refusals| refusals.record_failure(Some("etcdserver: request is too large")));
+        [&all, &some]
+            .iter()
+            .for_each(|refusals| refusals.record_failure(Some("etcdserver: request is too large")));
         assert!(all.end().is_some() && some.end().is_none());
     }
 

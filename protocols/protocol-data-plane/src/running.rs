@@ -62,7 +62,11 @@ impl Access {
         let password = match value(PASSWORD_FILE_VAR) {
             Some(file) => {
                 let text = std::fs::read_to_string(&file);
-                Some(text.map_err(|error| format!("{PASSWORD_FILE_VAR}: {file}: {error}"))?.trim_end().to_owned())
+                Some(
+                    text.map_err(|error| format!("{PASSWORD_FILE_VAR}: {file}: {error}"))?
+                        .trim_end()
+                        .to_owned(),
+                )
             }
             None => value(PASSWORD_VAR),
         };
@@ -72,7 +76,7 @@ impl Access {
             (Some(_), None) => return Err(format!("{USER_VAR} needs {PASSWORD_FILE_VAR} or {PASSWORD_VAR}")),
             (None, Some(_)) => {
                 return Err(format!(
-                    "a password needs {USER_VAR}; where only a password is set, as in Redis, it is `default`"
+                    "a password needs {USER_VAR}; if the server has only a password, as in Redis, the user is `default`"
                 ));
             }
         };
@@ -103,7 +107,9 @@ pub fn endpoints(text: &str) -> Result<Vec<(String, u16)>, String> {
     for one in text.split(',').map(str::trim).filter(|one| !one.is_empty()) {
         let address = one.split_once("://").map_or(one, |(_, address)| address).trim_end_matches('/');
         if address.contains('@') {
-            return Err(format!("credentials belong in {USER_VAR} and {PASSWORD_FILE_VAR}, not in an endpoint"));
+            return Err(format!(
+                "credentials belong in {USER_VAR} and {PASSWORD_FILE_VAR}, not in an endpoint"
+            ));
         }
         let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
         let Some((host, port)) = parts.filter(|(host, _)| !host.is_empty()) else {
@@ -196,7 +202,9 @@ mod tests {
         std::fs::write(&file, "secret\n").unwrap();
         let file = file.to_str().unwrap();
         let read = |set: &[(&str, &str)]| {
-            Access::from_lookup(|name| set.iter().find(|(set, _)| *set == name).map(|(_, value)| value.to_string()))
+            Access::from_lookup(|name| {
+                set.iter().find(|(set, _)| *set == name).map(|(_, value)| value.to_string())
+            })
         };
         let access = read(&[(USER_VAR, "me"), (PASSWORD_FILE_VAR, file), (CA_FILE_VAR, file)]).unwrap();
         assert_eq!(access.user, Some(("me".into(), "secret".into())));

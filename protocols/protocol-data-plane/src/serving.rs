@@ -60,7 +60,9 @@ impl Serving {
     async fn handle_request(self: Arc<Self>, request: Request) {
         let Request { command, deadline, reply, .. } = request;
         let mut last_error = None;
-        let answered = tokio::time::timeout_at(deadline.into(), self.submit_with_retries(command, &mut last_error)).await;
+        let answered =
+            tokio::time::timeout_at(deadline.into(), self.submit_with_retries(command, &mut last_error))
+                .await;
         let answered = answered.unwrap_or(Err(SubmitError::TimedOut));
         match answered {
             Ok(_) => self.refusals.record_served(),
@@ -71,7 +73,11 @@ impl Serving {
 
     /// Tries one node after another until one accepts the command. A command that may have taken effect is not retried.
     /// `last_error` is set to the latest error message.
-    async fn submit_with_retries(&self, command: Command, last_error: &mut Option<String>) -> Result<Committed, SubmitError> {
+    async fn submit_with_retries(
+        &self,
+        command: Command,
+        last_error: &mut Option<String>,
+    ) -> Result<Committed, SubmitError> {
         let operation = (self.operation)(command.id(), &self.settings);
         let command = match self.settings.get(&Operation::SIZES) == 0.0 {
             true => command,

@@ -13,7 +13,7 @@ pub const PROXY: Tunable = Tunable::flag("proxy_flag", true)
 /// Whether flushes to storage are counted.
 pub const COUNT_FLUSHES: Tunable = Tunable::flag("count_flushes_flag", false)
     .about("1: flushes of the servers are counted by strace, which slows them; 0: flushes are not counted")
-    .trades("speed, which counting reduces");
+    .trades("speed, because counting slows the servers");
 
 /// Whether a crash is a graceful shutdown instead of a kill.
 pub const ENDS_IN_ORDER: Tunable = Tunable::flag("orderly_end_flag", false)

@@ -5,11 +5,14 @@ use protocol_core::{CommandId, Constraint, Role, Scale, Settings, Situation, Tun
 /// The number of locks that commands share.
 const LOCK_COUNT: u64 = 16;
 
-const WATCHED_PERCENT: Tunable = percent_tunable("watched_percent", "percentage of writes that wait for a watch notification");
+const WATCHED_PERCENT: Tunable =
+    percent_tunable("watched_percent", "percentage of writes that wait for a watch notification");
 const LEASED_PERCENT: Tunable =
     percent_tunable("leased_percent", "percentage of writes that are attached to a lease of their client");
-const LOCKED_PERCENT: Tunable =
-    percent_tunable("locked_percent", "percentage of writes made under one of 16 locks, each held with a lease");
+const LOCKED_PERCENT: Tunable = percent_tunable(
+    "locked_percent",
+    "percentage of writes made under one of 16 locks, each held with a lease",
+);
 
 /// The tunables that set the percentage of each write mode.
 pub const MANNERS: [Tunable; 3] = [WATCHED_PERCENT, LEASED_PERCENT, LOCKED_PERCENT];
@@ -84,7 +87,8 @@ mod tests {
     #[test]
     fn write_modes_match_their_percentages_and_use_all_locks() {
         assert_eq!(Manner::of(CommandId(7), &Settings::default()), Manner::Plain);
-        let settings = Settings::default().or(&WATCHED_PERCENT, 20.0).or(&LEASED_PERCENT, 5.0).or(&LOCKED_PERCENT, 50.0);
+        let settings =
+            Settings::default().or(&WATCHED_PERCENT, 20.0).or(&LEASED_PERCENT, 5.0).or(&LOCKED_PERCENT, 50.0);
         let manners: Vec<Manner> = (0..10_000).map(|id| Manner::of(CommandId(id), &settings)).collect();
         let share =
             |is: &dyn Fn(&Manner) -> bool| manners.iter().filter(|one| is(one)).count() as f64 / 100.0;

@@ -144,9 +144,14 @@ impl Service for Etcd {
         let mut connection = Connection { grpc, node: node.id, space, settings, quota, token: None };
         if let Some((name, password)) = node.access.user.clone() {
             let who = AuthenticateRequest { name, password };
-            let known: AuthenticateResponse = connection.unary_call("/etcdserverpb.Auth/Authenticate", who).await?;
-            connection.token =
-                Some(known.token.parse().map_err(|_| Failure::Refused("the token is not text".into()))?);
+            let known: AuthenticateResponse =
+                connection.unary_call("/etcdserverpb.Auth/Authenticate", who).await?;
+            connection.token = Some(
+                known
+                    .token
+                    .parse()
+                    .map_err(|_| Failure::Refused("the authentication token is not valid text".into()))?,
+            );
         }
         Ok(Box::new(connection))
     }
@@ -261,7 +266,8 @@ impl Client for Connection {
                 self.put(put(self.key(REGISTER_PREFIX, register), command.into_encoded())).await.map(|()| 0)
             }
             Operation::Read { key: register } => {
-                let one = RangeRequest { key: self.key(REGISTER_PREFIX, register), ..RangeRequest::default() };
+                let one =
+                    RangeRequest { key: self.key(REGISTER_PREFIX, register), ..RangeRequest::default() };
                 let found = self.range(one).await?;
                 Ok(found
                     .into_iter()
@@ -272,7 +278,8 @@ impl Client for Connection {
     }
 
     async fn clean_up(&self) -> Result<(), Failure> {
-        let all = DeleteRequest { key: self.space.clone().into(), range_end: self.prefix_end(REGISTER_PREFIX) };
+        let all =
+            DeleteRequest { key: self.space.clone().into(), range_end: self.prefix_end(REGISTER_PREFIX) };
         self.unary_call::<_, DeleteResponse>("/etcdserverpb.KV/DeleteRange", all).await.map(drop)
     }
 
@@ -296,8 +303,9 @@ impl Client for Connection {
         let mut found = Vec::new();
         loop {
             let range_end = self.prefix_end(COMMAND_PREFIX);
-            let page =
-                self.range(RangeRequest { key: from, range_end, limit: KEYS_PER_PAGE, serializable: true }).await?;
+            let page = self
+                .range(RangeRequest { key: from, range_end, limit: KEYS_PER_PAGE, serializable: true })
+                .await?;
             let Some(last) = page.last() else { break };
             from = [&last.key, &[0][..]].concat().into();
             found.extend(page.into_iter().map(|pair| (pair.mod_revision as u64, pair.value)));

@@ -89,7 +89,12 @@ impl Listener for RequestParser {
 }
 
 impl RequestParser {
-    fn handle_frame(&mut self, (kind, flags, stream): (u8, u8, u32), content: &[u8], heard: &mut dyn FnMut(Heard)) {
+    fn handle_frame(
+        &mut self,
+        (kind, flags, stream): (u8, u8, u32),
+        content: &[u8],
+        heard: &mut dyn FnMut(Heard),
+    ) {
         match kind {
             HEADERS | CONTINUATION => {
                 let content = if kind == HEADERS { strip_padding(flags, content) } else { content };

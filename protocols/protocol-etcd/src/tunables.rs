@@ -77,7 +77,9 @@ mod tests {
 
     #[test]
     fn defaults_are_those_of_the_version() {
-        let count = |version| for_version(version).iter().find(|one| one.name == SNAPSHOT_COUNT.name).unwrap().default;
+        let count = |version| {
+            for_version(version).iter().find(|one| one.name == SNAPSHOT_COUNT.name).unwrap().default
+        };
         assert_eq!(
             ["3.4.23", "3.5.21", "3.6.0", "4.0"].map(count),
             [100_000.0, 100_000.0, 10_000.0, 10_000.0]
@@ -87,7 +89,11 @@ mod tests {
     #[test]
     fn election_timeout_must_span_five_heartbeats() {
         let broken = |settings: &Settings| {
-            (ELECTION_SPANS_HEARTBEATS.broken)(&Situation { replicas: 3, timing: Timing::default(), settings })
+            (ELECTION_SPANS_HEARTBEATS.broken)(&Situation {
+                replicas: 3,
+                timing: Timing::default(),
+                settings,
+            })
         };
         assert_eq!(broken(&Settings::default().or(&HEARTBEAT, 200.0)), None);
         let said = broken(&Settings::default().or(&HEARTBEAT, 201.0)).unwrap();

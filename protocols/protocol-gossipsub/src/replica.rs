@@ -92,7 +92,7 @@ impl Node {
         self.prepared.send((self.peers[peer.index()], streams)).ok();
         if self.should_dial(peer) {
             let dialled = self.swarm.dial(Multiaddr::empty());
-            assert!(dialled.is_ok(), "the transport takes every address: {dialled:?}");
+            assert!(dialled.is_ok(), "the transport must accept every address: {dialled:?}");
         }
         self.poll_swarm(effects);
     }

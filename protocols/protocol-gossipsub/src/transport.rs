@@ -37,7 +37,10 @@ impl Connection {
             let (arrived, outbox) = (arrived.into_async_read(), outbox.clone());
             (feed, Some(Stream { peer, connection: number, outbound, arrived, outbox }))
         });
-        (Connection { number, feeds: [to_own, to_other] }, StreamMuxerBox::new(TwoStreamMuxer { outbound, inbound }))
+        (
+            Connection { number, feeds: [to_own, to_other] },
+            StreamMuxerBox::new(TwoStreamMuxer { outbound, inbound }),
+        )
     }
 
     /// Passes a frame on to its stream, unless it belongs to an earlier connection.

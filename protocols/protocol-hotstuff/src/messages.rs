@@ -90,7 +90,7 @@ impl Content for Writes {
 
 fn write(value: &impl BorshSerialize, buffer: &mut Vec<u8>) {
     let written = value.serialize(buffer);
-    assert!(written.is_ok(), "a vector takes every write: {written:?}");
+    assert!(written.is_ok(), "writing to a `Vec` can't fail: {written:?}");
 }
 
 fn read<T: BorshDeserialize>(what: &'static str, bytes: &[u8]) -> Result<T, WireError> {

@@ -121,7 +121,8 @@ mod tests {
     #[test]
     fn a_replica_has_its_broadcast_before_the_others() {
         let (outbox, outputs) = Outbox::new();
-        let mut links = LinkNetwork::new(ReplicaId(0), Keys::new(5, 1).public_keys(), outbox.clone(), Duration::ZERO);
+        let mut links =
+            LinkNetwork::new(ReplicaId(0), Keys::new(5, 1).public_keys(), outbox.clone(), Duration::ZERO);
         outbox.wake_with(Arc::new(links.clone()).into());
         links.broadcast(
             Packet::advance_view(ProgressCertificate::PhaseCertificate(PhaseCertificate::genesis_pc())).0,

@@ -57,7 +57,8 @@ impl Node {
             .network(links.clone())
             .kv_store(store.clone())
             .configuration(configuration(keys.replicas[boot.id.index()].clone(), spec));
-        let genesis = Packet::advance_view(ProgressCertificate::PhaseCertificate(PhaseCertificate::genesis_pc()));
+        let genesis =
+            Packet::advance_view(ProgressCertificate::PhaseCertificate(PhaseCertificate::genesis_pc()));
         let advance = store.get(ADVANCE_VIEW_KEY).and_then(|bytes| Encoded::decode(bytes.into()).ok());
         Node {
             id: boot.id,
@@ -97,8 +98,10 @@ impl Node {
                 if packet.is_vote() {
                     effects.signed(1);
                 } else if packet.is_advance_view() {
-                    effects
-                        .persist(Encoded::new(Writes(vec![(ADVANCE_VIEW_KEY.into(), Some(packet.bytes().to_vec()))])));
+                    effects.persist(Encoded::new(Writes(vec![(
+                        ADVANCE_VIEW_KEY.into(),
+                        Some(packet.bytes().to_vec()),
+                    )])));
                     self.advance = packet;
                 }
             }

@@ -137,10 +137,11 @@ impl Experiment<'_> {
                 (Worth::MemoryOfMajority, Some(seen))
             }
         };
-        let doubt = asynchronous.map(|(node, name)| format!("node {node} uses {name}, which can't be held"));
-        let doubt = doubt
-            .or(has_new_files
-                .then(|| "it writes synchronously to ever new files, which can't be held".into()));
+        let doubt =
+            asynchronous.map(|(node, name)| format!("node {node} uses {name}, which can't be delayed"));
+        let doubt = doubt.or(has_new_files.then(|| {
+            "the server keeps opening new files for synchronous writes, which can't be delayed".into()
+        }));
         let doubt = doubt.filter(|_| worth == Worth::MemoryOfMajority);
         Ok(Examined { seen: Seen { flushes, bytes, alone, worth }, with_held_disks, doubt })
     }
@@ -199,8 +200,12 @@ impl Experiment<'_> {
             let (held, mut fastest) = (Vec::from_iter(ReplicaId::all(NODES).filter(|id| *id != free)), hold);
             for variant in 0..holds.iter().map(Vec::len).max().unwrap_or(1) {
                 for &id in &held {
-                    self.hold_flushes(id, holds.get(id.index()).map(|holds| &holds[variant % holds.len()][..]), hold)
-                        .await?;
+                    self.hold_flushes(
+                        id,
+                        holds.get(id.index()).map(|holds| &holds[variant % holds.len()][..]),
+                        hold,
+                    )
+                    .await?;
                 }
                 let answer = self.early_answer(hold).await;
                 for &id in &held {
@@ -218,7 +223,12 @@ impl Experiment<'_> {
     }
 
     /// Holds the flushes of a node: for a server by a tracer with these options, and for a library by a disk fault.
-    async fn hold_flushes(&mut self, id: ReplicaId, options: Option<&[String]>, time: Duration) -> io::Result<()> {
+    async fn hold_flushes(
+        &mut self,
+        id: ReplicaId,
+        options: Option<&[String]>,
+        time: Duration,
+    ) -> io::Result<()> {
         let Some(options) = options else {
             return self.cluster.break_disk(id, DiskFault::Slow(time)).await.map_err(io::Error::other);
         };

@@ -24,7 +24,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use crate::hosts::{HostAnswer, HostOrder};
 use crate::read_back::{is_responsive, read_back};
 use crate::servers::ServerPoll;
-use crate::start::{LinkControl, ClusterResources, StartedServers};
+use crate::start::{ClusterResources, LinkControl, StartedServers};
 
 /// The timeout for a graceful shutdown, after which the server is killed. A fault may take at most ten seconds.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
@@ -70,7 +70,10 @@ impl LiveCluster {
         let members = self.members.clone();
         if let Err(failure) = self.run_on_client_thread(async move { members.clean_up().await }).await {
             let space = self.members.nodes().next().map_or("", |node| node.space.as_str());
-            eprintln!("{name}: what this run wrote is still there, below `{space}`: {}", failure.why());
+            eprintln!(
+                "{name}: this run's data was not deleted and remains under `{space}`: {}",
+                failure.why()
+            );
         }
         if let Some(refusals) = self.limit.as_ref().and_then(|limit| limit.refusals()) {
             eprintln!("{name}: {refusals}");
@@ -114,7 +117,9 @@ impl LiveCluster {
         &self,
         task: impl Future<Output = Result<(), Failure>> + Send + 'static,
     ) -> Result<(), Failure> {
-        let Some(resources) = self.resources() else { return Err(Failure::Refused("it was stopped".into())) };
+        let Some(resources) = self.resources() else {
+            return Err(Failure::Refused("the cluster was stopped".into()));
+        };
         let done = resources.clients.handle().spawn(task).await;
         done.unwrap_or_else(|_| Err(Failure::Refused("the clients have ended".into())))
     }
@@ -299,7 +304,9 @@ impl Cluster for LiveCluster {
             // The disk of a node that is down has no fault to heal.
             return if fault == DiskFault::Heal { Ok(()) } else { Err(refused("it is down")) };
         }
-        self.request(id, HostOrder::BreakDisk(id, fault)).map(drop).map_err(|error| refused(&error.to_string()))
+        self.request(id, HostOrder::BreakDisk(id, fault))
+            .map(drop)
+            .map_err(|error| refused(&error.to_string()))
     }
 
     fn disk_seen(&self, id: ReplicaId) -> DiskSeen {

@@ -67,7 +67,7 @@ fn free_bytes(folder: &Path) -> Option<u64> {
 pub(crate) fn check_free_space(folder: &Path, bytes: u64) -> io::Result<()> {
     let Some(free) = free_bytes(folder).filter(|&free| free < bytes) else { return Ok(()) };
     let remedy = if folder.starts_with(SHM_FOLDER) {
-        "a container gets more with `--shm-size`, and `--storage wal` keeps data on disk"
+        "give the container more with `--shm-size`, or keep data on disk with `--storage wal`"
     } else {
         "free some space there, or set CONSENSUS_BENCH_HOME to a folder on a larger disk"
     };

@@ -91,7 +91,9 @@ fn time_flushes(folder: &Path, deadline: Instant) -> io::Result<Vec<u64>> {
     // Not every file system supports preallocation.
     rustix::fs::fallocate(&file, FallocateFlags::empty(), 0, PREALLOCATED_BYTES).ok();
     let mut times = Vec::new();
-    while times.is_empty() || (Instant::now() < deadline && (times.len() * WRITE_PAYLOAD.len()) < PREALLOCATED_BYTES as usize) {
+    while times.is_empty()
+        || (Instant::now() < deadline && (times.len() * WRITE_PAYLOAD.len()) < PREALLOCATED_BYTES as usize)
+    {
         let started = Instant::now();
         file.write_all(&WRITE_PAYLOAD).and_then(|()| file.sync_data()).map_err(named)?;
         times.push(started.elapsed().as_nanos() as u64);

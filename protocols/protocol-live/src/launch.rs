@@ -15,7 +15,7 @@ use protocol_data_plane::serving::{AGAIN_AFTER, Serving};
 use protocol_data_plane::tunables::{LIMIT, LIMIT_MB};
 
 use crate::cluster::{LiveCluster, Owner};
-use crate::start::{ClusterResources, Origin, LaunchPlan, start};
+use crate::start::{ClusterResources, LaunchPlan, Origin, start};
 
 /// The products for which the notice about writing to an externally managed cluster has been printed.
 static ANNOUNCED: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
@@ -40,9 +40,15 @@ impl LiveCluster {
         let settings = &plan.spec.settings;
         let limit = (owner == Owner::External).then(|| Arc::new(Limit::new(settings.get(&LIMIT))));
         let allowance = match owner {
-            Owner::External => {
-                Some(check_external_cluster(&*plan.service, &resources, &members, (settings.get(&LIMIT_MB), &refusals)).await?)
-            }
+            Owner::External => Some(
+                check_external_cluster(
+                    &*plan.service,
+                    &resources,
+                    &members,
+                    (settings.get(&LIMIT_MB), &refusals),
+                )
+                .await?,
+            ),
             _ => None,
         };
         let serving = Serving {
@@ -145,7 +151,7 @@ async fn check_external_cluster(
         }
     };
     if locked(&ANNOUNCED).insert(name) {
-        let stays = service.stays().map_or_else(String::new, |stays| format!("; what stays is {stays}"));
+        let stays = service.stays().map_or_else(String::new, |stays| format!(", except for {stays}"));
         let most = in_mb(allowance.most());
         eprintln!("{name}: a run writes at most {most}, and removes that data when it ends{stays}");
     }

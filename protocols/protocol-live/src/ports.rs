@@ -83,7 +83,9 @@ mod tests {
             "they may not be in use yet"
         );
         let taken = TcpListener::bind((Ipv4Addr::LOCALHOST, ports[0])).unwrap();
-        assert!(!find_free(20, PortPartition::new(0, 1)).unwrap().contains(&taken.local_addr().unwrap().port()));
+        assert!(
+            !find_free(20, PortPartition::new(0, 1)).unwrap().contains(&taken.local_addr().unwrap().port())
+        );
         // Exhaust only a small part of the range, because other tests need ports at the same time.
         assert!(find_free(20, PortPartition::new(0, 1_000)).is_err());
     }

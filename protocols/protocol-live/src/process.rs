@@ -98,8 +98,10 @@ impl Processes {
 
     /// Returns the ids of all processes.
     pub(crate) fn all(&self) -> Vec<(ProcessKey, u32)> {
-        self.run_on_parent_thread(|children| children.iter().map(|(&name, child)| (name, child.id())).collect())
-            .unwrap_or_default()
+        self.run_on_parent_thread(|children| {
+            children.iter().map(|(&name, child)| (name, child.id())).collect()
+        })
+        .unwrap_or_default()
     }
 
     /// Returns the process ids of one node.

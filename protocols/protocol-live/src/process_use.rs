@@ -61,6 +61,9 @@ mod tests {
         assert_eq!(parse_stat("1 (x) R 2"), None);
         assert_eq!(parse_busy_ns("cpu  5 4 3 900 90 2 1 6 7 0\ncpu0 1 2\n"), Some(210_000_000));
         assert_eq!(parse_busy_ns("cpu 1 2"), None);
-        assert_eq!(parse_stored_bytes("wchar: 9\nwrite_bytes: 4096\ncancelled_write_bytes: 0\n"), Some(4_096));
+        assert_eq!(
+            parse_stored_bytes("wchar: 9\nwrite_bytes: 4096\ncancelled_write_bytes: 0\n"),
+            Some(4_096)
+        );
     }
 }

@@ -22,7 +22,7 @@ impl std::fmt::Display for Missing {
         write!(
             f,
             "{name} is left out: there is no `{program}` on PATH. Install it (Debian: `apt install {package}`), or \
-             name it: `--program {name}=FILE`"
+             give its path: `--program {name}=FILE`"
         )
     }
 }

@@ -27,7 +27,7 @@ use crate::cluster::LiveCluster;
 use crate::hosts::{Agent, HostSpec, Hosts, serve_servers};
 use crate::program::{find_program, version};
 use crate::servers::InstalledProduct;
-use crate::start::{Origin, LaunchPlan};
+use crate::start::{LaunchPlan, Origin};
 
 /// A product whose program was found.
 #[derive(Clone)]
@@ -74,8 +74,9 @@ impl Server {
         // The cluster's operators may have raised the payload limit.
         let product = Product { largest_payload_bytes: None, ..service.product() };
         let name = product.name;
-        service.attach(&running.access).map_err(|why| format!("{name} can't be attached to: {why}"))?;
-        let implementation = leak_string(format!("{name}, a running cluster, {} nodes", running.endpoints.len()));
+        service.attach(&running.access).map_err(|why| format!("can't attach to {name}: {why}"))?;
+        let implementation =
+            leak_string(format!("{name}, a running cluster, {} nodes", running.endpoints.len()));
         Ok(Server::new(service, product, Origin::Running(running), implementation))
     }
 

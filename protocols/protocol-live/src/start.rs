@@ -12,11 +12,11 @@ use protocol_data_plane::running::{Access, Running};
 use protocol_data_plane::runtime::OwnRuntime;
 use protocol_data_plane::service::{Service, Wiring};
 
-use crate::hosts::{Agent, NodeKind, Fleet, HostSpec, HostOrder, PreparedHosts};
+use crate::hosts::{Agent, Fleet, HostOrder, HostSpec, NodeKind, PreparedHosts};
 use crate::netem::PeerLinks;
 use crate::ports::{self, PortPartition};
 use crate::servers::{InstalledProduct, ServersSetup};
-use crate::wiring::{PortForward, ListenAddress, wire_through_proxy, wire_directly, count_forwards};
+use crate::wiring::{ListenAddress, PortForward, count_forwards, wire_directly, wire_through_proxy};
 
 /// The number of extra ports to look for, because some may be in use on other hosts.
 const SPARE_PORTS: usize = 3;
@@ -141,8 +141,10 @@ fn start_servers(plan: &LaunchPlan, installed: &InstalledProduct) -> io::Result<
         &free[host][turn * each..][..each]
     };
     let ids = || ReplicaId::all(spec.replicas);
-    let listens =
-        |id| ListenAddress { address: hosts[place(id).0].address, ports: own(id)[1..=product.peer_ports].into() };
+    let listens = |id| ListenAddress {
+        address: hosts[place(id).0].address,
+        ports: own(id)[1..=product.peer_ports].into(),
+    };
     let listens: Vec<ListenAddress> = ids().map(listens).collect();
     let (peers, doors) = if plan.uses_proxy() {
         let count = count_forwards(product.wiring, spec.replicas, product.peer_ports);
@@ -179,7 +181,11 @@ fn start_servers(plan: &LaunchPlan, installed: &InstalledProduct) -> io::Result<
         let setup = ServersSetup {
             nodes: nodes.iter().filter(|node| is_here(node.id)).cloned().collect(),
             listens: listens.iter().map(|node| node.ports.clone()).collect(),
-            doors: doors.iter().filter(|forward: &&PortForward| forward.from.is_none_or(is_here)).cloned().collect(),
+            doors: doors
+                .iter()
+                .filter(|forward: &&PortForward| forward.from.is_none_or(is_here))
+                .cloned()
+                .collect(),
             link: plan.uses_proxy().then_some(spec.network.link),
             seed: spec.seed ^ index as u64,
             counts_flushes: plan.counts_flushes,
@@ -200,7 +206,9 @@ fn start_netem(plan: &LaunchPlan, fleet: &Fleet, nodes: &[ListenAddress]) -> Lin
     }
     let no_proxy = "its nodes talk over UDP, which the proxy does not carry";
     if plan.hosts.len() < nodes.len() || nodes.len() < 2 {
-        return LinkControl::Unavailable(format!("{no_proxy}, and `tc netem` needs a host for each of them"));
+        return LinkControl::Unavailable(format!(
+            "{no_proxy}, and `tc netem` needs a separate host for each node"
+        ));
     }
     let ids = || ReplicaId::all(nodes.len()).zip(nodes);
     let started = ids().try_for_each(|(from, node)| {
@@ -226,13 +234,13 @@ fn check_hosts(hosts: &[HostSpec], plan: &LaunchPlan) -> io::Result<()> {
         return Ok(());
     }
     if !plan.is_proxied {
-        return Err(io::Error::other("between hosts its nodes need the proxy: leave proxy_flag at 1"));
+        return Err(io::Error::other("nodes on different hosts need the proxy: leave proxy_flag at 1"));
     }
     let same = |(index, one): (usize, &HostSpec)| {
         let address: IpAddr = one.address;
         let other = hosts[..index].iter().find(|other| other.address == address)?;
         Some(format!(
-            "{} and {} are the same machine, {address}; name it once to run several nodes on it",
+            "{} and {} are the same machine, {address}; list the machine once to run several nodes on it",
             other.name, one.name
         ))
     };

@@ -76,7 +76,9 @@ fn start_guard() {
         return;
     }
     let mut guard = Command::new("/bin/sh");
-    guard.args(["-c", GUARD_SCRIPT, "consensus-bench-guard", MARK_LIMIT_NAME, &MARK_PREFIX.to_string()]).current_dir("/");
+    guard
+        .args(["-c", GUARD_SCRIPT, "consensus-bench-guard", MARK_LIMIT_NAME, &MARK_PREFIX.to_string()])
+        .current_dir("/");
     guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
     // SAFETY: this is one system call that allocates nothing.
     // The mark is cleared because this process may be the child of another run, whose end must not kill the guard

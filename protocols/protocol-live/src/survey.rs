@@ -10,7 +10,9 @@ use protocol_core::StorageSpec;
 use serde::{Deserialize, Serialize};
 
 use crate::host_probe::HostSurvey;
-use crate::hosts::{Agent, HostAnswer, NodeKind, Fleet, HostSpec, LinkMeasurement, HostOrder, unexpected_answer};
+use crate::hosts::{
+    Agent, Fleet, HostAnswer, HostOrder, HostSpec, LinkMeasurement, NodeKind, unexpected_answer,
+};
 
 /// The measurements of all hosts, and of the link from each host to the next. A single host has no links.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -30,7 +32,8 @@ pub fn survey(
     lasts: Duration,
 ) -> io::Result<Survey> {
     // A survey starts no nodes.
-    let node_kind = NodeKind::Replicas(Arc::new(|_| Err(io::Error::other("nothing runs during a survey"))));
+    let node_kind =
+        NodeKind::Replicas(Arc::new(|_| Err(io::Error::other("a survey of the hosts starts no replicas"))));
     let reached = Fleet::connect(hosts, hosts.len(), 1, &StorageSpec::Memory, &node_kind, agent)?;
     let order = || HostOrder::Survey { folder: folder.map(PathBuf::from), lasts };
     let surveyed: Vec<io::Result<HostAnswer>> = std::thread::scope(|scope| {

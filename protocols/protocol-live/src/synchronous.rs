@@ -68,8 +68,9 @@ impl DurableWrites {
             .into_iter()
             .chain(ASYNC_CALLS.map(|(call, _)| call));
         // The `?` lets the tracer ignore calls that an architecture lacks.
-        let calls =
-            Vec::from_iter(DURABLE_FLUSH_CALLS.into_iter().chain(WRITE_CALLS).chain(others).map(|call| format!("?{call}")));
+        let calls = Vec::from_iter(
+            DURABLE_FLUSH_CALLS.into_iter().chain(WRITE_CALLS).chain(others).map(|call| format!("?{call}")),
+        );
         ["-z", "-y", "-xx", "-s0", &format!("--trace={}", calls.join(","))].map(String::from).into()
     }
 

@@ -16,7 +16,7 @@ use protocol_core::{DiskFault, DiskSeen, ReplicaId, locked};
 use protocol_data_plane::error_messages::last_words;
 use rustix::process::Signal;
 
-use crate::flushes::{FLUSH_CALLS, TRACER, count_calls, check_tracer};
+use crate::flushes::{FLUSH_CALLS, TRACER, check_tracer, count_calls};
 use crate::process::{ProcessKey, Processes};
 use crate::supervisor::{family_of, is_alive};
 
@@ -104,7 +104,9 @@ impl TracedDisks {
     /// Returns the effects of a disk's latest fault so far. The counts are final once the fault has ended.
     pub(crate) fn effects(&self, id: ReplicaId) -> DiskSeen {
         let text = self.faults.get(&id).and_then(|fault| fs::read(&fault.log).ok()).unwrap_or_default();
-        let failed = text.split(|&byte| byte == b'\n').filter(|line| contains_bytes(line, INJECTED_MARKER)).count() as u64;
+        let failed =
+            text.split(|&byte| byte == b'\n').filter(|line| contains_bytes(line, INJECTED_MARKER)).count()
+                as u64;
         DiskSeen { held: count_calls(&text).saturating_sub(failed), failed }
     }
 
@@ -357,8 +359,12 @@ mod tests {
     fn permission_error_is_a_refusal_only_for_live_processes() {
         let line =
             |whom: &str| format!("strace: attach: ptrace(PTRACE_SEIZE, {whom}): Operation not permitted");
-        assert!(is_permission_error(&line(&std::process::id().to_string())) && is_permission_error(&line("...")));
-        assert!(!is_permission_error(&line("1073741823")) && !is_permission_error("strace: Process 1 attached"));
+        assert!(
+            is_permission_error(&line(&std::process::id().to_string())) && is_permission_error(&line("..."))
+        );
+        assert!(
+            !is_permission_error(&line("1073741823")) && !is_permission_error("strace: Process 1 attached")
+        );
     }
 
     #[test]
@@ -376,7 +382,11 @@ mod tests {
     fn impossible_faults_fail_and_leave_no_tracer_attached() {
         let Some(mut writer) = Writer::start() else { return };
         assert!(
-            writer.inject(DiskFault::Full).unwrap_err().to_string().contains("fsync calls can be intercepted")
+            writer
+                .inject(DiskFault::Full)
+                .unwrap_err()
+                .to_string()
+                .contains("fsync calls can be intercepted")
         );
         assert!(writer.inject(DiskFault::PowerFailure).is_err());
         // This process id stands for a process that exited before the tracer attached.

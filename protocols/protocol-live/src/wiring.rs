@@ -54,7 +54,11 @@ pub(crate) fn wire_directly(nodes: &[ListenAddress]) -> Vec<Peer> {
 }
 
 /// Returns each node's list of peers, and the forwarding rules. The ports in `free` must be free on all hosts.
-pub(crate) fn wire_through_proxy(wiring: Wiring, nodes: &[ListenAddress], free: &[u16]) -> (Vec<Vec<Peer>>, Vec<PortForward>) {
+pub(crate) fn wire_through_proxy(
+    wiring: Wiring,
+    nodes: &[ListenAddress],
+    free: &[u16],
+) -> (Vec<Vec<Peer>>, Vec<PortForward>) {
     let ids = || ReplicaId::all(nodes.len());
     let mut free = free.iter().copied();
     let mut doors = Vec::new();
@@ -94,7 +98,8 @@ mod tests {
 
     /// Returns two nodes on separate hosts, with two ports each.
     fn nodes() -> [ListenAddress; 2] {
-        let node = |last, ports: [u16; 2]| ListenAddress { address: [10, 0, 0, last].into(), ports: ports.into() };
+        let node =
+            |last, ports: [u16; 2]| ListenAddress { address: [10, 0, 0, last].into(), ports: ports.into() };
         [node(1, [11, 12]), node(2, [21, 22])]
     }
 

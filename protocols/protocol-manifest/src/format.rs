@@ -175,8 +175,10 @@ impl Manifest {
 
     pub(crate) fn check_keys(&self) -> Result<(), Slip> {
         if self.format != FORMAT_VERSION {
-            let why =
-                format!("it has format {}, but this program reads format {FORMAT_VERSION}: update it", self.format);
+            let why = format!(
+                "it has format {}, but this program reads format {FORMAT_VERSION}: update it",
+                self.format
+            );
             return Err(Slip::at("format", why));
         }
         check_name("name", &self.name, '-').map_err(|why| Slip::at("name", why))?;

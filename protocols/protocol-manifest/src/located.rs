@@ -7,7 +7,9 @@ use protocol_core::Protocol;
 use protocol_live::{Server, Service, output_of};
 use protocol_program::{Abilities, Description, Invocation, Program};
 
-use crate::format::{Ability, Ends, Guarantee, Manifest, ReplicaTable, Tolerates, check_distinct, leak_string};
+use crate::format::{
+    Ability, Ends, Guarantee, Manifest, ReplicaTable, Tolerates, check_distinct, leak_string,
+};
 use crate::server::ManifestService;
 
 /// The number of lines of a failed build that an error quotes.
@@ -33,16 +35,17 @@ impl Located {
         // Joined to a folder, an absolute path stays as it is.
         match std::env::split_paths(&path).any(|folder| folder.join(&program).is_file()) {
             true => Ok(()),
-            false => {
-                Err(self
-                    .explain_start_failure(&words[0], format!("the program `{}` of `command` was not found", words[0])))
-            }
+            false => Err(self.explain_start_failure(
+                &words[0],
+                format!("the program `{}` of `command` was not found", words[0]),
+            )),
         }
     }
 
     fn run_build(&self, words: &[String]) -> Result<(), String> {
-        let not_started =
-            |error| self.explain_start_failure(&words[0], format!("`{}` can't be started: {error}", words[0]));
+        let not_started = |error| {
+            self.explain_start_failure(&words[0], format!("`{}` can't be started: {error}", words[0]))
+        };
         let (status, printed) = output_of(self.invocation(words).command()).map_err(not_started)?;
         if status.success() {
             return Ok(());
@@ -67,7 +70,7 @@ impl Located {
             }
             0 | 1 => self.with_remedy(failure),
             _ => format!(
-                "{failure}; no shell splits it, so write each argument as a separate string: {words:?}"
+                "{failure}; the command is not run by a shell, so write each argument as a separate string: {words:?}"
             ),
         }
     }

@@ -97,7 +97,8 @@ impl ManifestService {
     fn placeholder_value(&self, node: &Node, name: &str) -> Option<String> {
         let peer = |peer: &Peer| {
             let values = [peer.id.to_string(), peer.host.clone(), peer.ports[0].to_string()];
-            let value = |name: &str| Some(values[PEER_PLACEHOLDERS.iter().position(|known| *known == name)?].clone());
+            let value =
+                |name: &str| Some(values[PEER_PLACEHOLDERS.iter().position(|known| *known == name)?].clone());
             fill(self.table.peer.as_deref().unwrap_or(DEFAULT_PEER_TEMPLATE), value).ok()
         };
         Some(match name {
@@ -136,8 +137,9 @@ impl Service for ManifestService {
         self.edition.check(&self.invocation).map_err(|why| io::Error::other(format!("the program {why}")))?;
         // Nodes run in the manifest's folder.
         let node = &Node { folder: std::path::absolute(&node.folder)?, ..node.clone() };
-        let filled =
-            |template: &String| fill(template, |name| self.placeholder_value(node, name)).map_err(io::Error::other);
+        let filled = |template: &String| {
+            fill(template, |name| self.placeholder_value(node, name)).map_err(io::Error::other)
+        };
         for (name, template) in &self.table.files {
             // A server may rewrite its files, and needs them at a restart.
             if !node.folder.join(name).exists() {
@@ -173,12 +175,16 @@ impl Manifest {
 }
 
 /// Checks the times, the names and the placeholders. Returns the times as tunables, and the placeholders that are used.
-fn check_server_table(manifest: &Manifest, table: &ServerTable) -> Result<([Tunable; 2], BTreeSet<String>), Slip> {
+fn check_server_table(
+    manifest: &Manifest,
+    table: &ServerTable,
+) -> Result<([Tunable; 2], BTreeSet<String>), Slip> {
     let (own, times) =
         (manifest.tunables(), timing_tunables(table).map_err(|why| Slip::at("server.election_ms", why))?);
     let of_tunable = |index, why| Slip { index, ..Slip::at("tunable.name", why) };
     for index in 0..own.len() {
-        check_distinct(&[&times, &own[..=index]].concat(), &NODE_PLACEHOLDERS).map_err(|why| of_tunable(index, why))?;
+        check_distinct(&[&times, &own[..=index]].concat(), &NODE_PLACEHOLDERS)
+            .map_err(|why| of_tunable(index, why))?;
     }
     let used = used_placeholders(table, &[&own[..], &times].concat())?;
     if let Some(index) = own.iter().position(|tunable| !used.contains(tunable.name)) {
@@ -217,7 +223,8 @@ fn used_placeholders(table: &ServerTable, tunables: &[Tunable]) -> Result<BTreeS
     fill(peer, |name| PEER_PLACEHOLDERS.contains(&name).then(String::new)).map_err(|why| {
         Slip::at("server.peer", format!("`peer`: {why}; available: {}", PEER_PLACEHOLDERS.join(", ")))
     })?;
-    let known = Vec::from_iter(NODE_PLACEHOLDERS.into_iter().chain(tunables.iter().map(|tunable| tunable.name)));
+    let known =
+        Vec::from_iter(NODE_PLACEHOLDERS.into_iter().chain(tunables.iter().map(|tunable| tunable.name)));
     let mut used = BTreeSet::new();
     let command = table.command[1..].iter().map(|word| ("command".to_string(), word));
     let join = table.join.iter().map(|word| ("join".to_string(), word));
@@ -235,7 +242,10 @@ fn used_placeholders(table: &ServerTable, tunables: &[Tunable]) -> Result<BTreeS
     Ok(used)
 }
 
-fn find_client(table: &ServerTable, clients: &[Arc<dyn Service>]) -> Result<Option<Arc<dyn Service>>, String> {
+fn find_client(
+    table: &ServerTable,
+    clients: &[Arc<dyn Service>],
+) -> Result<Option<Arc<dyn Service>>, String> {
     let name = match table.client {
         ClientName::Lines => return Ok(None),
         ClientName::Etcd => "etcd",

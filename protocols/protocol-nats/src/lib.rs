@@ -186,7 +186,7 @@ impl Client for Connection {
 
     async fn call(&self, operation: Operation, command: Entry) -> Result<u64, Failure> {
         if operation != Operation::Append {
-            return Err(Failure::Refused("a stream has no registers".into()));
+            return Err(Failure::Refused("a stream does not support register reads or writes".into()));
         }
         let sent =
             self.context.publish(self.stream.clone(), command.into_encoded()).await.map_err(refused)?;
@@ -215,10 +215,11 @@ impl Client for Connection {
         let is_own = |name: &Value| name.as_str() == Some(&server);
         // Only the names that the benchmark assigned identify a node. In other clusters each node can report only
         // whether it is the leader itself.
-        let leader = info["cluster"]["leader"].as_str().and_then(|name| match name.strip_prefix(NODE_NAME_PREFIX) {
-            Some(number) => number.parse().ok().map(ReplicaId),
-            None => (name == server).then_some(self.node),
-        });
+        let leader =
+            info["cluster"]["leader"].as_str().and_then(|name| match name.strip_prefix(NODE_NAME_PREFIX) {
+                Some(number) => number.parse().ok().map(ReplicaId),
+                None => (name == server).then_some(self.node),
+            });
         let messages = info["state"]["messages"].as_u64().unwrap_or(0);
         let own = info["cluster"]["replicas"].as_array().into_iter().flatten();
         let lag = own.filter(|replica| is_own(&replica["name"])).find_map(|replica| replica["lag"].as_u64());

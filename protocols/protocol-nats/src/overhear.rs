@@ -8,7 +8,8 @@ const MAX_PARSED_BYTES: usize = 64 << 20;
 const IGNORED_SUBJECTS: [&str; 2] = ["$JS.", "_INBOX."];
 
 /// The prefixes of the subjects at which consumers fetch messages.
-const FETCH_SUBJECTS: [&str; 3] = ["$JS.API.CONSUMER.MSG.NEXT", "$JS.API.STREAM.MSG.GET", "$JS.API.DIRECT.GET"];
+const FETCH_SUBJECTS: [&str; 3] =
+    ["$JS.API.CONSUMER.MSG.NEXT", "$JS.API.STREAM.MSG.GET", "$JS.API.DIRECT.GET"];
 
 /// The parser for one connection.
 #[derive(Default)]

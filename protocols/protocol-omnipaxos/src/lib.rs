@@ -19,11 +19,11 @@ pub use replica::{OmniReplica, Setup};
 pub use storage::LogStore;
 
 const READ_QUORUM: Tunable = Tunable::linear("read_quorum_replicas", (0.0, 101.0), 0.0)
-    .about("replicas whose promises make a leader; 0 is a majority")
+    .about("replicas needed to elect a leader; 0 is a majority")
     .role(Role::ReadQuorum)
     .trades("how many replicas may fail");
 const WRITE_QUORUM: Tunable = Tunable::linear("write_quorum_replicas", (0.0, 101.0), 0.0)
-    .about("replicas whose logs make a commit, the leader's included; 0 is a majority")
+    .about("replicas that must log a command to commit it, leader included; 0 is a majority")
     .role(Role::WriteQuorum)
     .trades("how many replicas may fail");
 const BATCH: Tunable = Tunable::logarithmic("batch_commands", (1.0, 65_536.0), 1.0)
@@ -42,7 +42,7 @@ const RESEND: Tunable = Tunable::logarithmic("resend_heartbeats", (1.0, 1_000.0)
     .about("heartbeat intervals until a message of an election or a recovery is sent again")
     .trades("how soon a recovery continues after a lost message");
 const FORWARD_WRITES: Tunable = Tunable::flag("forward_writes_flag", false)
-    .about("1: a follower passes commands on to the leader; 0: it sends the client there")
+    .about("1: a follower forwards commands to the leader; 0: it redirects the client")
     .trades("the latency of clients that ask a follower");
 
 /// Requires intersecting quorums, because a new leader must see every commit of earlier leaders.
@@ -149,7 +149,7 @@ fn flexible_quorum(settings: &Settings, replicas: usize) -> Result<Option<Flexib
         return Err(LaunchError::Settings(format!(
             "a read quorum of {read} and a write quorum of {write} of {replicas} replicas: both have to be 2 to \
              {replicas}, together more than {replicas}, and the read quorum no smaller than the write quorum; \
-             nearest is `{}` = {nearest_read} with `{}` = {nearest_write}",
+             the nearest valid setting is `{}` = {nearest_read} with `{}` = {nearest_write}",
             READ_QUORUM.name, WRITE_QUORUM.name,
         )));
     }
@@ -181,7 +181,7 @@ mod tests {
             for (read, write) in (0..12).flat_map(|read| (0..12).map(move |write| (read, write))) {
                 let Err(error) = quorum(replicas, read, write) else { continue };
                 let sizes: Vec<usize> = error
-                    .rsplit_once("nearest is")
+                    .rsplit_once("valid setting is")
                     .unwrap()
                     .1
                     .split(|c: char| !c.is_ascii_digit())

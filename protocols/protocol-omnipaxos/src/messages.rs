@@ -108,7 +108,10 @@ impl Wire for OmniMessage {
         match &self.0 {
             Message::SequencePaxos(PaxosMessage { from, to, msg: PaxosMsg::AcceptDecide(accept) }) => {
                 let AcceptDecide { n, seq_num, decided_idx, entries } = accept;
-                TAG_BYTES + TAG_BYTES + serde_len(&(from, to, n, seq_num, decided_idx)) + proposals_len(entries)
+                TAG_BYTES
+                    + TAG_BYTES
+                    + serde_len(&(from, to, n, seq_num, decided_idx))
+                    + proposals_len(entries)
             }
             other => serde_len(other),
         }
@@ -192,7 +195,7 @@ impl Wire for Record {
 
 fn write<T: Serialize>(value: &T, buffer: &mut Vec<u8>) {
     let written = postcard::to_io(value, buffer);
-    assert!(written.is_ok(), "memory takes every message, and every message has an encoding");
+    assert!(written.is_ok(), "encoding a message into memory can't fail");
 }
 
 fn read<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, WireError> {
@@ -204,7 +207,7 @@ fn read<T: DeserializeOwned>(what: &'static str, bytes: &[u8]) -> Result<T, Wire
 /// Returns the encoded size of a value, computed through serde.
 fn serde_len<T: Serialize>(value: &T) -> usize {
     let counted = postcard::experimental::serialized_size(value);
-    assert!(counted.is_ok(), "every message has an encoding");
+    assert!(counted.is_ok(), "computing the encoded size can't fail");
     counted.unwrap_or(0)
 }
 

@@ -273,7 +273,7 @@ impl OmniReplica {
             match entry {
                 LogEntry::Decided(proposal) => self.apply(proposal, effects),
                 LogEntry::Snapshotted(snapshot) => self.restore(snapshot.snapshot, effects),
-                other => self.application.log().violate(format!("decided, but not to be read: {other:?}")),
+                other => self.application.log().violate(format!("a decided entry can't be read: {other:?}")),
             }
         }
     }

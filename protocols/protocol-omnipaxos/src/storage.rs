@@ -102,7 +102,7 @@ impl Log {
             Change::AcceptedRound(ballot) => self.accepted_round = Some(ballot),
             Change::Decided(decided) => self.decided = decided,
             Change::Entries(from, entries) => {
-                assert!(from <= self.end(), "a gap between {} and {from}", self.end());
+                assert!(from <= self.end(), "the log has a gap between {} and {from}", self.end());
                 // Entries that the snapshot covers may reappear when a log is replayed.
                 let known = self.compacted.saturating_sub(from).min(entries.len());
                 self.entries.truncate(from.saturating_sub(self.compacted));

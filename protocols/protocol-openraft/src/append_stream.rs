@@ -106,7 +106,7 @@ where
                         return Some(Ok(result));
                     }
                     Reply::Broken => {
-                        let error = NetworkError::from_string("the follower misses a request");
+                        let error = NetworkError::from_string("an append request to the follower was lost");
                         return Some(Err(error.into()));
                     }
                 },
@@ -206,7 +206,7 @@ mod tests {
 
     use super::*;
     use crate::gate::GatedTasks;
-    use crate::network::{TransportConfig, Carrier};
+    use crate::network::{Carrier, TransportConfig};
     use crate::types::{LogId, Vote};
 
     fn log_id(index: u64) -> LogId {

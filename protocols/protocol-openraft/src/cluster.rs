@@ -111,7 +111,8 @@ impl OpenraftCluster {
             incarnation.crash().await;
         }
         let started = self.start(id).await;
-        let incarnation = started.map_err(|error| FaultError::NotApplicable { fault, why: error.to_string() })?;
+        let incarnation =
+            started.map_err(|error| FaultError::NotApplicable { fault, why: error.to_string() })?;
         incarnations[id.index()] = Some(incarnation);
         Ok(())
     }

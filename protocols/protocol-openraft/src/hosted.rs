@@ -19,9 +19,9 @@ use crate::Openraft;
 use crate::changes::ChangeExecutor;
 use crate::gate::GatedTasks;
 use crate::log_store::{LogStore, Record};
-use crate::network::{TransportConfig, Carrier, Endpoint, Links};
+use crate::network::{Carrier, Endpoint, Links, TransportConfig};
 use crate::reads::Reads;
-use crate::replica::{MONITOR_INTERVAL, stop_reason, has_lost_its_quorum};
+use crate::replica::{MONITOR_INTERVAL, has_lost_its_quorum, stop_reason};
 use crate::responder::{RequestTicket, Responder};
 use crate::state_machine::StateMachine;
 use crate::types::{Proposal, Raft, Rpc, TypeConfig};
@@ -89,7 +89,8 @@ impl Hosted {
             // This is refused only if another leader was elected first.
             endpoint.spawn(async move { drop(raft.initialize(members).await) });
         }
-        let (server, data, reads) = (raft.server_metrics(), raft.data_metrics(), Reads::from_settings(&setup.settings));
+        let (server, data, reads) =
+            (raft.server_metrics(), raft.data_metrics(), Reads::from_settings(&setup.settings));
         Ok(Hosted { port, raft, endpoint, log, commands, reads, changes, server, data })
     }
 }

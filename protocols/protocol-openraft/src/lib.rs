@@ -58,7 +58,7 @@ const API_BATCH_ENTRIES: Tunable = Tunable::logarithmic("api_batch_entries", (1.
     .about("maximum number of commands that the leader accepts at once")
     .role(Role::BatchSize);
 const WINDOW_REQUESTS: Tunable = Tunable::logarithmic("window_requests", (1.0, 4096.0), 64.0)
-    .about("messages to one follower that may wait for their answers")
+    .about("maximum unacknowledged messages in flight to one follower")
     .role(Role::Window);
 const SNAPSHOT_INTERVAL_ENTRIES: Tunable =
     Tunable::logarithmic("snapshot_interval_entries", (10.0, 1e9), 100_000.0)
@@ -72,8 +72,8 @@ const PROMPT_STEP_DOWN: Tunable = Tunable::flag("prompt_step_down_flag", false)
     .about("1: a leader that was removed hands over at once; 0: after the library's 150 ms")
     .trades("whether followers hear from the old leader that its removal is committed");
 const CHECK_QUORUM: Tunable = Tunable::flag("check_quorum_flag", true)
-    .about("1: a leader that hears no majority stops its heartbeats, so that the others can elect a new one")
-    .trades("whether a leader that has lost its quorum gives way");
+    .about("1: a leader cut off from a majority stops its heartbeats, so that the others can elect a new one")
+    .trades("whether a leader that has lost its quorum is replaced");
 
 /// Requires a heartbeat within every lease. Followers grant a leader a lease of half the longest election timeout.
 const LEASE: Constraint = Constraint {
@@ -85,7 +85,7 @@ fn lease_violation(Timing { heartbeat, election_min, .. }: Timing) -> Option<Str
     (heartbeat >= election_min / 2).then(|| {
         format!(
             "heartbeat = {heartbeat:?} has to be shorter than half the shortest election time-out, \
-             {election_min:?}, or a leader may lose the lease that openraft's followers grant it between two of them"
+             {election_min:?}, or the lease that openraft's followers grant the leader may expire between two heartbeats"
         )
     })
 }
@@ -218,8 +218,8 @@ fn configure(timing: Timing, settings: &Settings, one_way: Duration) -> Result<C
     if heartbeat <= round_trip {
         return Err(LaunchError::Settings(format!(
             "heartbeat = {heartbeat:?}: openraft waits one interval for the answer to a heartbeat, and a \
-             round trip takes up to {round_trip:?}; a leader would lose its right to write. Take a longer \
-             heartbeat, as of `Timing::for_delay`"
+             round trip takes up to {round_trip:?}; a leader would lose its right to write. Use a longer \
+             heartbeat, such as that of `Timing::for_delay`"
         )));
     }
     if let Some(broken) = lease_violation(timing) {
@@ -263,7 +263,7 @@ fn millis(what: &str, time: Duration) -> Result<u64, LaunchError> {
     match u64::try_from(time.as_millis()) {
         Ok(millis) if millis > 0 => Ok(millis),
         _ => Err(LaunchError::Settings(format!(
-            "{what} = {time:?}: openraft counts whole milliseconds, from 1"
+            "{what} = {time:?}: openraft uses whole milliseconds and needs at least 1"
         ))),
     }
 }

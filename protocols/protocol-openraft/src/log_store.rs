@@ -320,7 +320,7 @@ impl Log {
         match record {
             Record::Entries(entries) => {
                 self.append(entries).map_err(|(last, first)| {
-                    let gap = format!("entry {first} comes after entry {last}");
+                    let gap = format!("the log has a gap: entry {first} comes after entry {last}");
                     io::Error::new(io::ErrorKind::InvalidData, gap)
                 })?;
             }

@@ -76,7 +76,12 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Creates an endpoint. The replica is attached later with `serve_with`.
-    pub(crate) fn new(id: ReplicaId, carrier: Carrier, tasks: GatedTasks, transport: TransportConfig) -> Self {
+    pub(crate) fn new(
+        id: ReplicaId,
+        carrier: Carrier,
+        tasks: GatedTasks,
+        transport: TransportConfig,
+    ) -> Self {
         Endpoint {
             id,
             carrier,
@@ -300,7 +305,7 @@ impl Link {
         endpoint.send(self.to, Rpc::Ask { number, question });
         match GatedRuntime::timeout(response_timeout, answer).await {
             Ok(Ok(answer)) => expected(answer)
-                .ok_or_else(|| NetworkError::from_string("an answer to another question").into()),
+                .ok_or_else(|| NetworkError::from_string("the response does not match the request").into()),
             Ok(Err(_)) => Err(NetworkError::from_string("the replica crashed").into()),
             Err(_) => Err(timed_out(endpoint.id, self.to, action, response_timeout).into()),
         }
@@ -417,8 +422,13 @@ impl RaftNetworkV2<TypeConfig> for Link {
         let sending = async {
             // Probe first, because the library sends snapshots even to a follower that is down, and expects the
             // transport to fail quickly.
-            self.ask(Question::Connect, RPCTypes::InstallSnapshot, self.endpoint.transport.response_timeout, Some)
-                .await?;
+            self.ask(
+                Question::Connect,
+                RPCTypes::InstallSnapshot,
+                self.endpoint.transport.response_timeout,
+                Some,
+            )
+            .await?;
             self.ask(question, RPCTypes::InstallSnapshot, response_timeout, expected).await
         };
         tokio::select! {

@@ -19,7 +19,7 @@ use tokio::time::MissedTickBehavior;
 use crate::changes::ChangeExecutor;
 use crate::gate::GatedTasks;
 use crate::log_store::LogStore;
-use crate::network::{TransportConfig, Carrier, Endpoint, Links};
+use crate::network::{Carrier, Endpoint, Links, TransportConfig};
 use crate::reads::Reads;
 use crate::responder::PendingRequests;
 use crate::state_machine::StateMachine;

@@ -341,8 +341,13 @@ mod tests {
             let offer = move |to, request| offered.send((to, request)).map_err(|error| error.0.1);
             let (client, _) = SharedClient::start(3, ClientRule::Leader, None, Box::new(offer));
             let (sender, outcomes) = mpsc::unbounded_channel();
-            let waiting =
-                Arc::new(PendingRequests::new(ReplicaId(0), client, Application::default(), Arc::default(), None));
+            let waiting = Arc::new(PendingRequests::new(
+                ReplicaId(0),
+                client,
+                Application::default(),
+                Arc::default(),
+                None,
+            ));
             Fixture { waiting, answers: Arc::new(Record(sender)), outcomes, offers }
         }
 

@@ -243,7 +243,8 @@ impl Wire for Rpc {
         match self {
             Rpc::Append { stream, sequence, request } => {
                 let AppendEntriesRequest { vote, prev_log_id, entries, leader_commit } = request;
-                TAG_BYTES + varint_len(*stream)
+                TAG_BYTES
+                    + varint_len(*stream)
                     + varint_len(*sequence)
                     + vote_len(vote)
                     + option_len(prev_log_id.as_ref())
@@ -261,7 +262,7 @@ const TAG_BYTES: usize = 1;
 /// Writes a value in postcard's encoding.
 pub(crate) fn encode<T: Serialize>(value: &T, buffer: &mut Vec<u8>) {
     let written = postcard::to_io(value, buffer);
-    assert!(written.is_ok(), "memory takes every message, and every message has an encoding");
+    assert!(written.is_ok(), "encoding a message into memory can't fail");
 }
 
 /// Decodes a value that must occupy all of `bytes`.
@@ -274,7 +275,7 @@ pub(crate) fn decode<'de, T: Deserialize<'de>>(what: &'static str, bytes: &'de [
 /// Returns the encoded size of a value, computed through serde.
 pub(crate) fn serde_len<T: Serialize>(value: &T) -> usize {
     let counted = postcard::experimental::serialized_size(value);
-    assert!(counted.is_ok(), "every message has an encoding");
+    assert!(counted.is_ok(), "computing the encoded size can't fail");
     counted.unwrap_or(0)
 }
 
@@ -360,7 +361,11 @@ mod tests {
             };
             assert_round_trip(Rpc::Append { stream: number, sequence: number - 1, request: request.clone() });
             assert_round_trip(Rpc::Ask { number, question: Question::Heartbeat(request) });
-            assert_round_trip(Rpc::Appended { stream: number, sequence: 0, result: Ok(Some(log_id(3, number))) });
+            assert_round_trip(Rpc::Appended {
+                stream: number,
+                sequence: 0,
+                result: Ok(Some(log_id(3, number))),
+            });
         }
         let refused = Err(StreamAppendError::HigherVote(Vote::new(4, 2)));
         assert_round_trip(Rpc::Appended { stream: 1, sequence: 9, result: refused });

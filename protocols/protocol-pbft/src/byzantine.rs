@@ -38,7 +38,11 @@ impl PbftReplica {
     /// Returns the vote for the conflicting batch, which half of the peers received instead of the real one.
     fn conflicting_vote(&self, vote: &Vote) -> Vote {
         let content = self.log.get(vote.seq).and_then(|slot| slot.content(&vote.digest));
-        Vote { digest: content.map_or(Digest::of(FAKE_CONTENT), |content| conflicting_batch(&content.batch).digest()), ..*vote }
+        Vote {
+            digest: content
+                .map_or(Digest::of(FAKE_CONTENT), |content| conflicting_batch(&content.batch).digest()),
+            ..*vote
+        }
     }
 
     /// Forges a view change that omits the prepared batches, or claims other batches in their place.

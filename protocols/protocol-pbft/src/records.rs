@@ -78,11 +78,7 @@ impl Wire for Record {
     fn decode(bytes: Bytes) -> Result<Self, WireError> {
         let mut reader = Reader::new("pbft log record", bytes);
         let vote = |reader: &mut Reader| {
-            Ok::<_, WireError>(Vote {
-                view: reader.u64()?,
-                seq: reader.u64()?,
-                digest: reader.digest()?,
-            })
+            Ok::<_, WireError>(Vote { view: reader.u64()?, seq: reader.u64()?, digest: reader.digest()? })
         };
         let record = match reader.byte()? {
             Self::VIEW_CHANGE => Record::ViewChange(Arc::new(ViewChange::decode(&mut reader)?)),

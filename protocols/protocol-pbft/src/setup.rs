@@ -26,7 +26,7 @@ pub(crate) const LOG_WINDOW: Tunable = Tunable::logarithmic("log_window_batches"
     .trades("memory, and how soon a restarted replica catches up");
 pub(crate) const TENTATIVE: Tunable = Tunable::flag("tentative_flag", false)
     .about("1: answers are given once a batch is prepared, and clients wait for 2f + 1 of them")
-    .trades("answers that a change of view may have to take back");
+    .trades("answers that a view change may roll back");
 
 /// Returns the tunable for client signatures. By default clients authenticate in the same way as replicas.
 pub(crate) const fn client_signatures(replicas: Authentication) -> Tunable {
@@ -46,8 +46,8 @@ fn no_room_for_a_checkpoint(settings: &Settings) -> Option<String> {
     let [window, interval] = [LOG_WINDOW, CHECKPOINT_INTERVAL].map(|tunable| settings.get(&tunable) as u64);
     (window < interval).then(|| {
         format!(
-            "`{}` = {window} is less than `{}` = {interval}, so the log would be full before a checkpoint; raise \
-             the first",
+            "`{}` = {window} is less than `{}` = {interval}, so the log would be full before a checkpoint; \
+             enlarge the window",
             LOG_WINDOW.name, CHECKPOINT_INTERVAL.name
         )
     })

@@ -12,7 +12,7 @@ pub struct GossipMessage(pub Message<u32>);
 impl Wire for GossipMessage {
     fn encode(&self, buffer: &mut Vec<u8>) {
         let written = postcard::to_io(&self.0, buffer);
-        assert!(written.is_ok(), "memory takes every message, and every message has an encoding");
+        assert!(written.is_ok(), "encoding a message into memory can't fail");
     }
 
     fn decode(bytes: Bytes) -> Result<Self, WireError> {
@@ -27,7 +27,7 @@ impl Wire for GossipMessage {
 
     fn encoded_len(&self) -> usize {
         let counted = self.0.size();
-        assert!(counted.is_ok(), "every message has an encoding");
+        assert!(counted.is_ok(), "computing the encoded size can't fail");
         counted.unwrap_or(0)
     }
 }

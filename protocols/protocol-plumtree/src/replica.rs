@@ -158,7 +158,8 @@ impl GossipReplica {
     /// not know which others restarted with it, so it joins those with higher ids.
     fn on_link_up(&mut self, now: Time, peer: ReplicaId, effects: &mut Effects<Self>) {
         self.handle(now, InEvent::PeerDisconnected(peer.0), effects);
-        let is_back = self.restarted_at.is_some_and(|restarted_at| now < restarted_at + self.timing.heartbeat);
+        let is_back =
+            self.restarted_at.is_some_and(|restarted_at| now < restarted_at + self.timing.heartbeat);
         if is_back && peer < self.id {
             return;
         }

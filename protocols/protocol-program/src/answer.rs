@@ -11,7 +11,7 @@ use protocol_core::{
 };
 
 use crate::frame::{self, Item, NoFrame, output};
-use crate::message::{MessageType, Packet, LogRecord};
+use crate::message::{LogRecord, MessageType, Packet};
 
 /// The parser for the answers of one replica, with the state needed to validate them.
 pub(crate) struct AnswerReader {
@@ -64,7 +64,10 @@ impl AnswerReader {
                 output::SET_TIMER => effects.set_timer(decode_timer(a)?, Duration::from_nanos(b)),
                 output::CANCEL_TIMER => effects.cancel_timer(decode_timer(a)?),
                 output::DELIVER => {
-                    let short = |_| "delivered fewer than 8 bytes: deliver a command as REQUEST had it, and no empty entries";
+                    let short = |_| {
+                        "delivered fewer than 8 bytes: deliver a command exactly as received in \
+                     REQUEST, and skip empty entries"
+                    };
                     effects.deliver(Slot(a), Command::from_encoded(data).map_err(short)?);
                 }
                 output::REJECT => {
@@ -122,7 +125,9 @@ impl AnswerReader {
 }
 
 fn decode_timer(number: u64) -> Result<TimerId, String> {
-    u32::try_from(number).map(TimerId).map_err(|_| format!("named timer {number}; timers are below 2^32"))
+    u32::try_from(number)
+        .map(TimerId)
+        .map_err(|_| format!("named timer {number}; timer ids must be below 2^32"))
 }
 
 /// Parses a program's output as the answer to HELLO and as the answer to a round of three replicas. For fuzzers.

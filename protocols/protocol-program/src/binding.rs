@@ -69,7 +69,8 @@ mod tests {
     fn affinity_is_restored_when_the_last_binding_drops() {
         let cores = || rustix::thread::sched_getaffinity(None).unwrap().count();
         let before = cores();
-        let (first, second) = (CoreBinding::for_current_thread().unwrap(), CoreBinding::for_current_thread().unwrap());
+        let (first, second) =
+            (CoreBinding::for_current_thread().unwrap(), CoreBinding::for_current_thread().unwrap());
         drop(first);
         assert_eq!(cores(), 1);
         drop(second);

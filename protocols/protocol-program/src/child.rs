@@ -223,7 +223,8 @@ fn supervise(process: &mut process::Child, watch: &WatchState, stop: &Receiver<(
         && stop.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout)
     {
         let exchanges = watch.exchanges.load(Relaxed);
-        waited = if exchanges == seen && exchanges % 2 == 1 { waited + CHECK_INTERVAL } else { Duration::ZERO };
+        waited =
+            if exchanges == seen && exchanges % 2 == 1 { waited + CHECK_INTERVAL } else { Duration::ZERO };
         seen = exchanges;
     }
     watch.hung.store(is_hung(waited), Relaxed);

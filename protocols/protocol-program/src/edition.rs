@@ -28,7 +28,8 @@ impl Edition {
                 if modified(file) != Some(*then) && digest(file) != Some(*content) =>
             {
                 Err(format!(
-                    "has changed since this command first started it: run the command again, and leave {} as it is meanwhile",
+                    "has changed since this command first started it: run the command again, and do not \
+                     modify {} while it runs",
                     file.display()
                 ))
             }

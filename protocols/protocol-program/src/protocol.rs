@@ -152,7 +152,9 @@ impl Protocol for Program {
             commit_means: "on all replicas",
             quorums: |replicas, _| Ok(Quorums::from([("commit", replicas)])),
             floors: match family {
-                Family::Raft => |n| Floors::without_cryptography(2.0 * n.saturating_sub(1) as f64, commit_delays(n)),
+                Family::Raft => {
+                    |n| Floors::without_cryptography(2.0 * n.saturating_sub(1) as f64, commit_delays(n))
+                }
                 // Other families may send to fewer replicas.
                 _ => |n| Floors::without_cryptography(0.0, commit_delays(n)),
             },

@@ -13,7 +13,7 @@ use protocol_core::{
 use crate::answer::AnswerReader;
 use crate::frame::{input, put};
 use crate::link::Link;
-use crate::message::{Packet, LogRecord};
+use crate::message::{LogRecord, Packet};
 
 /// Seeds are below 2^53, so that a program can read every setting as a floating-point number.
 const SEED_BITS: u32 = 53;

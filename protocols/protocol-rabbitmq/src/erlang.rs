@@ -39,7 +39,8 @@ pub(crate) fn check(version: &str, path: &OsStr) -> io::Result<()> {
         return Ok(());
     }
     Err(io::Error::other(format!(
-        "version {version} needs Erlang {MIN_RELEASE_FOR_4} or later, and `erl` is {release}: put the folder of a newer one first in PATH"
+        "version {version} needs Erlang {MIN_RELEASE_FOR_4} or later, but `erl` is {release}: put the folder of a newer \
+         Erlang first in PATH"
     )))
 }
 

@@ -227,7 +227,7 @@ impl Client for Connection {
 
     async fn call(&self, operation: Operation, command: Entry) -> Result<u64, Failure> {
         if operation != Operation::Append {
-            return Err(refused("a queue has no registers"));
+            return Err(refused("a queue does not support register reads or writes"));
         }
         let sent = publish(&self.channel, command.encoded()).await;
         match sent.map_err(|error| Failure::Unknown(error.to_string()))? {
@@ -258,7 +258,8 @@ impl Client for Connection {
         let mut messages = futures::stream::select_all(consumers);
         let mut slot = 0;
         while slot < count {
-            let message = messages.next().await.ok_or_else(|| refused("the queue has ended"))?;
+            let message =
+                messages.next().await.ok_or_else(|| refused("the queue's stream of messages ended early"))?;
             slot += 1;
             let data = message.map_err(refused)?.data;
             // An empty message from `register_publisher` is not a command, but may precede the last command.
@@ -286,7 +287,11 @@ impl Connection {
         let answer = tokio::task::spawn_blocking(move || eval_status_query(&address, count)).await;
         let answer = answer.map_err(refused)?.map_err(refused)?;
         // A query occasionally fails to get through, which must not be mistaken for an empty queue.
-        if answer.starts_with("{ok") { Ok(parse_status(&answer)) } else { Err(refused("the node did not answer")) }
+        if answer.starts_with("{ok") {
+            Ok(parse_status(&answer))
+        } else {
+            Err(refused("the node did not answer"))
+        }
     }
 }
 

@@ -24,7 +24,7 @@ pub use setup::{Elections, RaftSetup};
 pub use storage::LogStore;
 
 const MAX_SIZE_PER_MSG: Tunable = Tunable::logarithmic("max_size_per_msg_bytes", (0.0, 1e9), 1_048_576.0)
-    .about("entries in one append message, at most this many bytes; 0 is one entry per message")
+    .about("maximum bytes of entries in one append message; 0 is one entry per message")
     .role(Role::BatchSize)
     .live();
 const MAX_INFLIGHT: Tunable = Tunable::logarithmic("max_inflight_messages", (1.0, 65_536.0), 256.0)
@@ -37,13 +37,15 @@ const BATCH_APPEND: Tunable = Tunable::flag("batch_append_flag", false)
     .about("1: append messages to a follower that wait to be sent are merged")
     .trades("safety: the library may merge entries that do not belong together, and panic");
 const CHECK_QUORUM: Tunable = Tunable::flag("check_quorum_flag", true)
-    .about("1: a leader that hears no majority steps down, and its followers ignore candidates while they hear it")
-    .trades("how soon a leader that is cut off gives way");
+    .about(
+        "1: a leader cut off from a majority steps down, and followers with a live leader ignore candidates",
+    )
+    .trades("how soon a leader that is cut off steps down");
 const JOINT_CONSENSUS: Tunable = Tunable::flag("joint_consensus_flag", false)
     .about("1: all voters change at once, through a joint configuration; 0: one at a time")
     .trades("how long a change of members takes");
 const FORWARD_WRITES: Tunable = Tunable::flag("forward_writes_flag", false)
-    .about("1: a follower passes commands on to the leader; 0: it sends the client there")
+    .about("1: a follower forwards commands to the leader; 0: it redirects the client")
     .trades("the latency of clients that ask a follower");
 const FOLLOWER_READS: Tunable = Tunable::flag("follower_reads_flag", false)
     .about("1: a follower answers reads, at an index that the leader confirms; 0: it sends the client to the leader")
@@ -59,7 +61,7 @@ const KEPT_ENTRIES: Tunable = Tunable::linear("kept_entries", (0.0, 1e9), 1_000.
     .trades("memory, and whether a follower that lags needs a snapshot");
 const REQUEST_SNAPSHOTS: Tunable = Tunable::flag("request_snapshots_flag", false)
     .about("1: a follower that is asked to compact its log also requests a snapshot from the leader")
-    .trades("what a compaction on request costs");
+    .trades("the cost of a requested compaction");
 
 const HEARTBEAT_TICKS: Tunable = Tunable::logarithmic("heartbeat_ticks", (1.0, 1_000.0), 5.0)
     .about("ticks in a heartbeat interval; the library counts all time-outs in ticks. In real time a tick takes at least 1 ms")

@@ -39,7 +39,11 @@ pub(crate) fn voters(configuration: &ConfState) -> Members {
 
 /// Takes the next step towards the `wanted` members, if one is possible now. Returns `false` if this replica has
 /// nothing more to do.
-pub(crate) fn step_towards(node: &mut RawNode<impl Storage>, wanted: &Members, rules: MembershipRules) -> bool {
+pub(crate) fn step_towards(
+    node: &mut RawNode<impl Storage>,
+    wanted: &Members,
+    rules: MembershipRules,
+) -> bool {
     let raft = &node.raft;
     if raft.state != StateRole::Leader {
         return false;

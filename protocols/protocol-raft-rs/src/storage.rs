@@ -94,7 +94,7 @@ impl LogStore {
     /// Appends entries, replacing any existing ones from the first new index on.
     pub(crate) fn append(&mut self, mut entries: Vec<Entry>) {
         let Some(first) = entries.first().map(|first| first.index) else { return };
-        assert!(first <= self.last() + 1, "a gap between {} and {first}", self.last());
+        assert!(first <= self.last() + 1, "the log has a gap between {} and {first}", self.last());
         // Entries up to the snapshot point may come again when a log is replayed.
         let known = (self.truncated.0 + 1).saturating_sub(first) as usize;
         entries.drain(..known.min(entries.len()));

@@ -200,8 +200,13 @@ impl Connection {
     /// Returns the next page of this run's keys, and advances the cursor.
     async fn scan_keys(&self, kind: &str, cursor: &mut u64) -> Result<Vec<String>, Failure> {
         let pattern = format!("{}{kind}*", self.space);
-        let scan =
-            redis::cmd("SCAN").arg(*cursor).arg("MATCH").arg(pattern).arg("COUNT").arg(KEYS_PER_SCAN).to_owned();
+        let scan = redis::cmd("SCAN")
+            .arg(*cursor)
+            .arg("MATCH")
+            .arg(pattern)
+            .arg("COUNT")
+            .arg(KEYS_PER_SCAN)
+            .to_owned();
         let (next, keys) = self.query(&scan).await?;
         *cursor = next;
         Ok(keys)
@@ -249,9 +254,12 @@ impl Client for Connection {
         }
         let known = self.master_info().await?;
         if known.is_empty() {
-            let (port, quorum) =
-                (self.initial_master.ports[SERVER_PORT_INDEX].to_string(), (self.server_ports.len() / 2 + 1).to_string());
-            self.query_sentinel::<()>(&["MONITOR", MASTER_NAME, &self.initial_master.host, &port, &quorum]).await?;
+            let (port, quorum) = (
+                self.initial_master.ports[SERVER_PORT_INDEX].to_string(),
+                (self.server_ports.len() / 2 + 1).to_string(),
+            );
+            self.query_sentinel::<()>(&["MONITOR", MASTER_NAME, &self.initial_master.host, &port, &quorum])
+                .await?;
             let down_after = self.down_after_ms.to_string();
             self.query_sentinel::<()>(&["SET", MASTER_NAME, "down-after-milliseconds", &down_after]).await?;
             self.query_sentinel::<()>(&["SET", MASTER_NAME, "failover-timeout", "5000"]).await?;
@@ -272,7 +280,8 @@ impl Client for Connection {
             Operation::Append => format!("{}c{}", self.space, command.id().0),
             Operation::Write { key } => self.register_key(key),
             Operation::Read { key } => {
-                let found: Option<Vec<u8>> = self.query(redis::cmd("GET").arg(self.register_key(key))).await?;
+                let found: Option<Vec<u8>> =
+                    self.query(redis::cmd("GET").arg(self.register_key(key))).await?;
                 let seen = found.and_then(|value| Entry::from_encoded(value.into()).ok());
                 return Ok(seen.map_or(0, |seen| seen.id().0 + 1));
             }
@@ -351,7 +360,10 @@ mod tests {
                 "# Memory\r\nused_memory:1000\r\nused_memory_human:1K\r\ntotal_system_memory:9000\r\nmaxmemory:{most}\r\n"
             )
         };
-        assert_eq!(parse_memory_usage(&state(5_000)), Some(Room { used: 1_000, most: Some(5_000), closed: None }));
+        assert_eq!(
+            parse_memory_usage(&state(5_000)),
+            Some(Room { used: 1_000, most: Some(5_000), closed: None })
+        );
         assert_eq!(parse_memory_usage(&state(0)).unwrap().most, Some(9_000));
         assert_eq!(parse_memory_usage("# Server\r\n"), None);
     }

@@ -21,7 +21,7 @@ pub use setup::{RegisterSetup, Rules};
 pub use tag::Tag;
 
 const READ_QUORUM: Tunable = Tunable::linear("read_quorum", (0.0, 101.0), 0.0)
-    .about("answers that a read waits for, and the query of an abd write; 0 is a majority")
+    .about("answers needed by a read, and by the query phase of an abd write; 0 is a majority")
     .role(Role::ReadQuorum)
     .trades("how many replicas may fail, and how stale a read may be");
 const WRITE_QUORUM: Tunable = Tunable::linear("write_quorum", (0.0, 101.0), 0.0)
@@ -29,7 +29,7 @@ const WRITE_QUORUM: Tunable = Tunable::linear("write_quorum", (0.0, 101.0), 0.0)
     .role(Role::WriteQuorum)
     .trades("how many replicas may fail, and how stale a read may be");
 const ONE_ROUND_READ: Tunable = Tunable::flag("one_round_read_flag", true)
-    .about("1: a read whose value a write quorum has already does not write it back");
+    .about("1: a read skips the write-back if a write quorum already has the value");
 const READ_REPAIR: Tunable = Tunable::flag("read_repair_flag", true)
     .about("1: replicas that answer a read with an old value are sent the new one")
     .trades("how long replicas stay stale");
@@ -80,7 +80,7 @@ fn quorum(settings: &Settings, tunable: &Tunable, replicas: usize) -> Result<usi
     match settings.get(tunable) as usize {
         0 => Ok(replicas / 2 + 1),
         size if size > replicas => Err(LaunchError::Settings(format!(
-            "{} = {size} of {replicas} replicas; at most {replicas}",
+            "{} = {size} is too large for {replicas} replicas; use at most {replicas}",
             tunable.name
         ))),
         size => Ok(size),

@@ -254,7 +254,7 @@ impl Reader {
         match self.u8()? {
             0 => Ok(false),
             1 => Ok(true),
-            other => Err(self.malformed(format!("{other} is neither yes nor no"))),
+            other => Err(self.malformed(format!("{other} is not a valid boolean"))),
         }
     }
 

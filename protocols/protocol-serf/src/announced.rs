@@ -91,9 +91,7 @@ mod tests {
     fn an_event_is_everywhere_once_all_live_nodes_have_it() {
         let announced = AnnouncedEvents::new(3);
         let [a, b, c] = [0, 1, 2].map(ReplicaId);
-        assert!(
-            announced.start_watching(a) && announced.start_watching(b) && !announced.start_watching(a)
-        );
+        assert!(announced.start_watching(a) && announced.start_watching(b) && !announced.start_watching(a));
         let event = Command::new(CommandId(7), b"x");
         let mut everywhere = announced.wait_for(event.id());
         announced.add(a, event.clone());

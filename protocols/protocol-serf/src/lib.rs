@@ -31,7 +31,10 @@ pub struct Serf {
 impl Serf {
     fn events_of_cluster(&self, node: &Node) -> Arc<AnnouncedEvents> {
         let mut clusters = locked(&self.clusters);
-        clusters.entry(node.cluster).or_insert_with(|| Arc::new(AnnouncedEvents::new(node.peers.len()))).clone()
+        clusters
+            .entry(node.cluster)
+            .or_insert_with(|| Arc::new(AnnouncedEvents::new(node.peers.len())))
+            .clone()
     }
 }
 
@@ -130,7 +133,7 @@ impl Client for Connection {
 
     async fn call(&self, operation: Operation, command: Entry) -> Result<u64, Failure> {
         if operation != Operation::Append {
-            return Err(Failure::Refused("events have no registers".into()));
+            return Err(Failure::Refused("events do not support register reads or writes".into()));
         }
         let everywhere = self.announced.wait_for(command.id());
         let event = Value::Map(vec![
@@ -145,7 +148,7 @@ impl Client for Connection {
 
     async fn status(&self) -> Result<Status, Failure> {
         if !self.agent.is_open() {
-            return Err(Failure::Refused("the agent is gone".into()));
+            return Err(Failure::Refused("the connection to the agent is closed".into()));
         }
         Ok(Status { held: self.announced.by_node(self.node.id).len() as u64, ..Status::default() })
     }

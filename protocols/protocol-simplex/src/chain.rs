@@ -8,7 +8,7 @@ use commonware_cryptography::Hasher;
 use commonware_cryptography::blake3::{Blake3, Digest};
 use protocol_core::{Batch, Command, Mempool, Wire};
 
-use crate::messages::{Packet, SimplexEffects, LogRecord};
+use crate::messages::{LogRecord, Packet, SimplexEffects};
 
 pub(crate) const GENESIS: Digest = Digest([0; 32]);
 /// The size limit of a response to a fetch. The block that exceeds the limit is the last one included.
@@ -109,7 +109,7 @@ impl Chain {
         if before != self.executed.1 {
             assert!(
                 !self.blocks.contains_key(&before),
-                "a final block does not follow the one that was executed"
+                "a finalized block does not follow the last executed block"
             );
             return Some(Packet::Fetch { digest: before.0, above: self.executed.0 });
         }

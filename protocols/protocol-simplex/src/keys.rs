@@ -89,7 +89,9 @@ impl Keyring {
             ring.checked.fetch_add(1, Relaxed);
             match ring.is_ideal {
                 true => IdealKey::new(&ring.clients).holds(command, seal),
-                false => decode_signature(seal).is_some_and(|seal| ring.clients.verify(NAMESPACE, command, &seal)),
+                false => {
+                    decode_signature(seal).is_some_and(|seal| ring.clients.verify(NAMESPACE, command, &seal))
+                }
             }
         })
     }
@@ -145,7 +147,10 @@ impl Verifier for Keyring {
             return self.0.ed25519.verify_certificate::<Self, _>(rng, subject, certificate, strategy);
         }
         signatures.len() >= self.participants().quorum::<N3f1>() as usize
-            && signers.iter().zip(signatures).all(|(signer, given)| self.is_valid_ideal(signer, &subject, given))
+            && signers
+                .iter()
+                .zip(signatures)
+                .all(|(signer, given)| self.is_valid_ideal(signer, &subject, given))
     }
 
     fn is_batchable() -> bool {
@@ -211,7 +216,8 @@ impl Scheme for Keyring {
         if !self.0.is_ideal {
             return self.0.ed25519.verify_attestations(rng, subject, votes, strategy);
         }
-        let invalid = votes.extract_if(.., |vote| !self.is_valid_ideal(vote.signer, &subject, &vote.signature));
+        let invalid =
+            votes.extract_if(.., |vote| !self.is_valid_ideal(vote.signer, &subject, &vote.signature));
         let invalid = invalid.map(|vote| vote.signer).collect();
         Verification::new(votes, invalid)
     }

@@ -66,7 +66,7 @@ macro_rules! wire {
         impl Wire for $type {
             fn encode(&self, buffer: &mut Vec<u8>) {
                 let written = postcard::to_io(self, buffer).map(drop);
-                assert!(written.is_ok(), "a vector takes every write: {written:?}");
+                assert!(written.is_ok(), "writing to a `Vec` can't fail: {written:?}");
             }
 
             fn decode(bytes: Bytes) -> Result<Self, WireError> {

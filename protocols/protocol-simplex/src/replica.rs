@@ -14,7 +14,7 @@ use crate::calls::{Call, CallSender};
 use crate::chain::{Chain, ChainPosition};
 use crate::engine::{self, Inboxes};
 use crate::keys::Keyring;
-use crate::messages::{Packet, SimplexEffects, LogRecord};
+use crate::messages::{LogRecord, Packet, SimplexEffects};
 use crate::runtime::Runtime;
 use crate::storage::Files;
 
@@ -103,7 +103,9 @@ impl Node {
                     .filter_map(|key| self.keys.id_of(key))
                     .for_each(|to| effects.send(to, packet.clone()));
             }
-            Call::Propose(position, answer) => self.proposing = Some((position, now + self.heartbeat, answer)),
+            Call::Propose(position, answer) => {
+                self.proposing = Some((position, now + self.heartbeat, answer))
+            }
             Call::Verify(position, digest, answer) => self.verifying.push((position, digest, answer)),
             Call::Relay(digest) => {
                 if let Some(block) = self.chain.encoded(digest) {
@@ -136,7 +138,8 @@ impl Node {
     /// Answers the engine's pending proposal and verifications where possible. Returns whether any was answered.
     fn answer_pending(&mut self, now: Time, effects: &mut SimplexEffects) -> bool {
         let mut answered = false;
-        if let Some((position, idle, answer)) = self.proposing.take().filter(|(.., answer)| !answer.is_closed())
+        if let Some((position, idle, answer)) =
+            self.proposing.take().filter(|(.., answer)| !answer.is_closed())
         {
             match self.chain.propose(position, now >= idle, effects) {
                 Some(digest) => answered |= answer.send(digest).is_ok(),
@@ -197,8 +200,12 @@ impl Replica for Node {
         self.execute(effects);
         self.files.flush_to_driver(effects);
         self.keys.report_counts(effects);
-        let next =
-            self.runtime.next_wake_time().into_iter().chain(self.proposing.as_ref().map(|&(_, idle, _)| idle)).min();
+        let next = self
+            .runtime
+            .next_wake_time()
+            .into_iter()
+            .chain(self.proposing.as_ref().map(|&(_, idle, _)| idle))
+            .min();
         if let Some(next) = next.filter(|&next| self.due.is_none_or(|due| next < due)) {
             self.due = Some(next);
             effects.set_timer(CLOCK_TIMER, Duration::from_nanos(next.0.saturating_sub(now.0)));

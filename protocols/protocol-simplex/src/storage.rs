@@ -9,7 +9,7 @@ use commonware_utils::channel::oneshot;
 use commonware_utils::sync::Mutex;
 use protocol_core::SyncToken;
 
-use crate::messages::{Edit, FilePath, SimplexEffects, LogRecord};
+use crate::messages::{Edit, FilePath, LogRecord, SimplexEffects};
 
 #[derive(Clone, Default)]
 pub(crate) struct Files(Arc<Mutex<Disk>>);

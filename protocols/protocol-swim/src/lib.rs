@@ -24,7 +24,7 @@ pub use replica::{SwimReplica, SwimSetup};
 const MAX_PAYLOAD_BYTES: usize = PACKET.range.0 as usize - 32 - 2 - 8;
 
 const FANOUT: Tunable = Tunable::linear("gossip_fanout_replicas", (1.0, 100.0), 3.0)
-    .about("members that each one sends its news to at every heartbeat")
+    .about("number of peers that each member gossips to at every heartbeat")
     .role(Role::Fanout);
 const PUSH: Tunable = Tunable::flag("push_flag", false)
     .about("1: new updates are passed on at once, not only with the next gossip");
@@ -40,8 +40,8 @@ const PROBES_AFTER_GOSSIP: Constraint = Constraint {
     broken: |Situation { timing, .. }| {
         (timing.election_max <= timing.heartbeat).then(|| {
             format!(
-                "election_max_ms, the period of probes, is {:?}, and has to be longer than heartbeat_ms, that of \
-                 gossip, which is {:?}",
+                "election_max_ms (the probe interval) is {:?}, and has to be longer than heartbeat_ms (the \
+                 gossip interval), which is {:?}",
                 timing.election_max, timing.heartbeat
             )
         })

@@ -234,7 +234,8 @@ impl Host {
         if !self.durable {
             return;
         }
-        if let Some(record) = Record::from_input(height, input).filter(|record| !self.replayed.contains(record))
+        if let Some(record) =
+            Record::from_input(height, input).filter(|record| !self.replayed.contains(record))
         {
             self.persist(record, effects);
         }
@@ -259,7 +260,9 @@ impl Host {
             return false;
         }
         match &message.message {
-            ConsensusMsg::Proposal(proposal) if author != self.me => self.validate_proposal(proposal, effects),
+            ConsensusMsg::Proposal(proposal) if author != self.me => {
+                self.validate_proposal(proposal, effects)
+            }
             _ => true,
         }
     }
@@ -280,7 +283,7 @@ impl Host {
             self.checked = Some(batch.id());
         } else {
             self.refused = Some(proposal.round);
-            self.accuse(proposal.proposer.0, "a proposal that is not in order", effects);
+            self.accuse(proposal.proposer.0, "a proposal with an invalid batch", effects);
         }
         in_order
     }

@@ -107,7 +107,9 @@ impl Corruptible for TendermintReplica {
     fn spoil(&self, message: &TendermintMessage) -> Option<TendermintMessage> {
         Some(match message {
             TendermintMessage::Vote(vote) => TendermintMessage::Vote(with_corrupt_proof(vote)),
-            TendermintMessage::Proposal(proposal) => TendermintMessage::Proposal(with_corrupt_proof(proposal)),
+            TendermintMessage::Proposal(proposal) => {
+                TendermintMessage::Proposal(with_corrupt_proof(proposal))
+            }
             TendermintMessage::Polka(polka) => TendermintMessage::Polka(Arc::new(corrupt_polka(polka))),
             TendermintMessage::Round(round) => TendermintMessage::Round(Arc::new(corrupt_round(round))),
             TendermintMessage::Decisions(decisions) => {

@@ -41,7 +41,7 @@ impl Recovery {
                 Record::Decided { height, round, batch, certificate } => {
                     let Some(batch) = proposed.remove(&batch) else {
                         return Err(LaunchError::Library(format!(
-                            "the log is damaged: batch {batch} was decided at height {height} and is not in it"
+                            "the log is damaged: batch {batch} was decided at height {height} but is missing from the log"
                         )));
                     };
                     recovery.decide(Decision { height, round, batch, certificate });

@@ -251,9 +251,11 @@ impl Connection {
                 let manner = Manner::of(command.id(), &self.settings);
                 self.create(manner, &path, command.encoded()).await.map(|()| 0)
             }
-            Operation::Write { key } => {
-                self.write(&self.register_path(key), command.encoded()).await.map(|()| 0).map_err(classify_error)
-            }
+            Operation::Write { key } => self
+                .write(&self.register_path(key), command.encoded())
+                .await
+                .map(|()| 0)
+                .map_err(classify_error),
             Operation::Read { key } => {
                 let path = self.register_path(key);
                 // A plain read may be stale, because the connected node answers it locally. Even a read after `sync`
@@ -342,7 +344,11 @@ mod tests {
     fn only_large_values_explain_a_lost_connection() {
         let lost = || Failure::Unknown("connection loss".into());
         assert_eq!(explain_if_too_large(lost(), 1_000), lost());
-        assert!(explain_if_too_large(lost(), 2_000_000).why().contains("connection loss: 2000000 bytes are too large"));
+        assert!(
+            explain_if_too_large(lost(), 2_000_000)
+                .why()
+                .contains("connection loss: 2000000 bytes are too large")
+        );
     }
 
     #[test]

@@ -14,8 +14,9 @@ impl Connection {
     /// Writes a command in the given mode. The client's entry or lock is released afterwards. If that fails, it expires
     /// with the session.
     pub(crate) async fn create(&self, manner: Manner, path: &str, value: &[u8]) -> Result<(), Failure> {
-        let plainly =
-            async || self.client.create(path, value, &public_create_options()).await.map(drop).map_err(classify_error);
+        let plainly = async || {
+            self.client.create(path, value, &public_create_options()).await.map(drop).map_err(classify_error)
+        };
         match manner {
             Manner::Plain => plainly().await,
             Manner::Watched => {
@@ -25,7 +26,8 @@ impl Connection {
                 Ok(())
             }
             Manner::Leased => {
-                let entry = format!("{}/{}", self.clients_path(), path.rsplit('/').next().unwrap_or_default());
+                let entry =
+                    format!("{}/{}", self.clients_path(), path.rsplit('/').next().unwrap_or_default());
                 let mode = CreateMode::Ephemeral.with_acls(Acls::anyone_all());
                 match self.client.create(&entry, &[], &mode).await {
                     // An earlier attempt may have left the entry behind.

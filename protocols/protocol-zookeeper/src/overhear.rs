@@ -76,7 +76,8 @@ fn parse_operation(kind: i32, record: &[u8]) -> Option<Heard> {
         return None;
     }
     let (path, rest) = split_bytes(record)?;
-    let bytes = if DATA_OPCODES.contains(&kind) { split_bytes(rest).map_or(0, |(data, _)| data.len()) } else { 0 };
+    let bytes =
+        if DATA_OPCODES.contains(&kind) { split_bytes(rest).map_or(0, |(data, _)| data.len()) } else { 0 };
     Some(Heard { reads, key: path.to_vec(), bytes })
 }
 

@@ -37,9 +37,9 @@ fn main() -> ExitCode {
 
 fn run(name: &'static str, per: Per) -> Result<Counted, String> {
     let mut workload = prepare(name)?;
-    let before = ThreadHeapCounts::now().ok_or("the heap is not counted")?;
+    let before = ThreadHeapCounts::now().ok_or("heap allocations are not being counted")?;
     let operations = workload.run();
-    let after = ThreadHeapCounts::now().ok_or("the heap is not counted")?;
+    let after = ThreadHeapCounts::now().ok_or("heap allocations are not being counted")?;
     workload.check()?;
     let ThreadHeapCounts { allocations, allocated_bytes } = after - before;
     Ok(Counted { per, operations, allocations, allocated_bytes })

@@ -52,6 +52,6 @@ fn writes_that_cannot_be_stalled_give_no_verdict() {
     check(
         "new-files",
         7,
-        "can't tell whether it is on their disks: it writes synchronously to ever new files",
+        "can't tell whether it is on their disks: the server keeps opening new files for synchronous writes",
     );
 }

@@ -92,7 +92,7 @@ fn entry<'a>(row: &'a ScenarioResult, name: &str) -> Result<Entry<'a>, String> {
     let metric = number.metric;
     let is_sampled = number.kind == NumberKind::Range && metric.class != Class::Exact && knee.is_none();
     if is_sampled && metric.n < 2 {
-        return Err("it was observed once".into());
+        return Err("it has only one observation".into());
     }
     let is_narrow = is_sampled && metric.n < MIN_RANGE_OBSERVATIONS && upper.is_finite();
     Ok(Entry { row, metric, bracket: knee.is_some(), margin: if is_narrow { upper - lower } else { 0.0 } })
@@ -116,7 +116,7 @@ fn ranking(group: &Group, name: &str) -> Option<Ranking> {
     for row in &group.rows {
         match entry(row, name) {
             Ok(_) if is_piped(row) && !are_all_piped => {
-                let reason = "it runs through a pipe, and the others do not".into();
+                let reason = "its times include a pipe to its program, unlike the other rows".into();
                 not_ranked.push(NotRanked { protocol: row.row_name(), reason });
             }
             Ok(entry) => entries.push(entry),

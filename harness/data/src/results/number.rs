@@ -285,7 +285,7 @@ impl ScenarioResult {
                 }
             },
             ("settled_heap_bytes", _) if self.metric("unsettled_bytes_per_commit").is_some() => {
-                "memory was still growing at the end of the long life"
+                "memory was still growing at the end of the long-life run"
             }
             ("throughput_per_s" | "maximum_per_s" | "optimal_per_s", _) if self.kept_up(success()) => {
                 "the cluster committed the entire offered load"

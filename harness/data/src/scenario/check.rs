@@ -77,7 +77,12 @@ impl Checker<'_> {
             self.require(measured, "phase", "none measured", "at least one `steady` or `stress` phase")?;
         } else {
             let none = scenario.phases.is_empty();
-            self.require(none, "phase", "given", "none: this kind of measurement generates its own load")?;
+            self.require(
+                none,
+                "phase",
+                "given",
+                "no phases: this kind of measurement generates its own load",
+            )?;
         }
         scenario.phases.iter().enumerate().try_for_each(|(index, phase)| self.check_phase(index, phase))
     }
@@ -100,14 +105,14 @@ impl Checker<'_> {
             above,
             "timing.election_min_ms",
             timing.election_min_ms,
-            "heartbeat_ms (excluded) to 600000",
+            "more than heartbeat_ms and at most 600000",
         )?;
         let above = timing.election_max_ms > timing.election_min_ms && timing.election_max_ms <= 600_000.0;
         self.require(
             above,
             "timing.election_max_ms",
             timing.election_max_ms,
-            "election_min_ms (excluded) to 600000",
+            "more than election_min_ms and at most 600000",
         )
     }
 
@@ -123,7 +128,12 @@ impl Checker<'_> {
     fn check_knee_search(&self, search: &KneeSearch) -> Result<(), ScenarioError> {
         let (low, high) = (search.start_per_s, search.highest_per_s);
         self.check_range("measure.start_per_s", low, 1.0, 1e7, "1 to 10000000")?;
-        self.require(high >= low && high <= 1e7, "measure.highest_per_s", high, "start_per_s to 10000000")?;
+        self.require(
+            high >= low && high <= 1e7,
+            "measure.highest_per_s",
+            high,
+            "a value from start_per_s to 10000000",
+        )?;
         self.check_range("measure.probe_s", search.probe_s, 0.05, 3_600.0, "0.05 to 3600")?;
         self.check_range("measure.confirm_s", search.confirm_s, 0.05, 3_600.0, "0.05 to 3600")?;
         self.check_range("measure.precision", search.precision, 0.005, 1.0, "0.005 to 1")
@@ -183,10 +193,10 @@ impl Checker<'_> {
         self.check_range(key, most as f64, 1.0, MAX_VIRTUAL_CLIENTS as f64, "1 to 100000 in virtual time")?;
         let replicas = plan.replicas.last().copied().unwrap_or(1);
         let given = format!("{most} with {replicas} replicas");
-        let allowed = "2000000 clients times replicas, which fit in memory";
+        let allowed = "clients times replicas of at most 2000000, to fit in memory";
         self.require(most * replicas <= MAX_COMMAND_COPIES, key, given, allowed)?;
         let given = format!("{most} with payload_bytes = {}", scenario.payload_bytes);
-        let allowed = "1 GiB of payloads in flight, which fits in memory";
+        let allowed = "at most 1 GiB of payloads in flight, to fit in memory";
         self.require(most * scenario.payload_bytes <= MAX_PAYLOAD_BYTES, key, given, allowed)?;
         let at_once = if plan.rates_per_s.is_empty() { 0.0 } else { plan.commits as f64 };
         let allowed = "1 to 10000000 with `rates_per_s`, because all requests are submitted at once";
@@ -265,7 +275,7 @@ impl Checker<'_> {
                 // Every interval keeps its histograms (about half a mebibyte) until the phase ends.
                 let interval = ramp.interval_s;
                 let fits = interval <= phase.duration_s && phase.duration_s / interval <= MAX_INTERVALS;
-                let allowed = "duration_s / 500 to duration_s";
+                let allowed = "a value between duration_s / 500 and duration_s";
                 self.require(fits, &key("ramp.interval_s"), interval, allowed)
             }
             None => Ok(()),

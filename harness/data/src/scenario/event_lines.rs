@@ -83,7 +83,7 @@ mod tests {
             (second("kind = 'cut'\nlink = [0, 1, 2]"), "line 11 ", "write one event for each link"),
             (second("kind = 'cut'\nlink = [1, 1]"), "line 9: ", "two different replicas"),
             (second("kind = 'cut'\nlink = [1, 'leader']"), "line 9: ", "may be the same replica"),
-            (second("kind = 'crash'\nlink = [0, 1]"), "line 9: ", "hit a link"),
+            (second("kind = 'crash'\nlink = [0, 1]"), "line 9: ", "apply to a link"),
             (second("kind = 'cut'\nreplica = 1\ntarget = 'leader'"), "line 9: ", "`replica` and `link`"),
             (format!("{HEAD}fault = [{{ kind = 'cut', replica = 1 }}]"), "fault 1 ", "`[[scenario.measure.event]]`"),
             (

@@ -253,7 +253,7 @@ mod tests {
             (
                 "rate_per_s = 10",
                 "rate_per_s = 10\nramp = { increment_per_s = 1, interval_s = 0.001 }",
-                "ramp.interval_s = 0.001; expected duration_s / 500 to duration_s",
+                "ramp.interval_s = 0.001; expected a value between duration_s / 500 and duration_s",
             ),
             ("steady", "ramp_up", "at least one `steady` or `stress` phase"),
             ("[[scenario]]", "[[scenario", "s.toml: line 1"),

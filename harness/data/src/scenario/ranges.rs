@@ -34,7 +34,8 @@ impl Plan {
 }
 
 fn check_deployment(checker: &Checker, deployment: &Deployment, work: &Work) -> CheckResult {
-    let allowed = "none, or a scenario in virtual time: in real time `place` and `hosts` choose the machines";
+    let allowed =
+        "no deployment, or a scenario in virtual time: in real time, `place` and `hosts` choose the machines";
     checker.require(work.is_virtual(), "deployment", "given", allowed)?;
     checker.check_range("deployment.cores", deployment.cores as f64, 1.0, 1_000.0, "1 to 1000")?;
     if let Work::Exact(plan) = work {
@@ -48,7 +49,7 @@ fn check_deployment(checker: &Checker, deployment: &Deployment, work: &Work) -> 
             .try_for_each(|&rate| checker.check_range(key, rate, 1e3, 1e15, "1000 to 1e15"))?;
         let moves_state =
             work.events().any(|event| matches!(event.kind, EventKind::Join | EventKind::Return));
-        let allowed = "none with `join` and `return`, whose time-outs follow the `bandwidth_bytes_per_s` of the topology";
+        let allowed = "no value with `join` or `return`, whose time-outs depend on the topology's `bandwidth_bytes_per_s`";
         checker.require(!moves_state, key, card.outgoing, allowed)?;
     }
     let (key, topologies) = ("deployment.client_regions", work.topologies());
@@ -94,14 +95,19 @@ impl EventChecker<'_> {
             (1..=MAX_EVENTS).contains(&count),
             "measure: events",
             count,
-            "1 to 1000 in a list",
+            "1 to 1000 events in each list",
         )?;
         let names: Vec<String> = faults.iter().map(Event::name).collect();
         for (index, event) in faults.iter().enumerate() {
             let key = |name: &str| format!("fault {} ({}): {name}", index + 1, names[index]);
             let again = names[..index].contains(&names[index]);
-            checker.require(!again, &key("kind"), event.kind.name(), "each kind and target once")?;
-            let allowed = "none: events with times belong in `[[scenario.measure.event]]`";
+            checker.require(
+                !again,
+                &key("kind"),
+                event.kind.name(),
+                "each combination of kind and target only once",
+            )?;
+            let allowed = "no value: events with a start time belong in `[[scenario.measure.event]]`";
             checker.require(event.at_s.is_none(), &key("at_s"), event.at_s.unwrap_or_default(), allowed)?;
             if let Some(named) = event.named().next() {
                 let allowed =
@@ -119,11 +125,11 @@ impl EventChecker<'_> {
             let key =
                 |name: &str| event.line.before(format!("event {} ({}): {name}", index + 1, event.name()));
             for (name, value) in [("replicas", event.replicas), ("cycles", event.cycles)] {
-                let allowed = "none: all events of a timeline use the scenario's value";
+                let allowed = "no value: all events of a timeline use the scenario's value";
                 checker.require(value.is_none(), &key(name), value.unwrap_or_default(), allowed)?;
             }
             let is_two = matches!(event.procedure(), Some(Procedure::AddWithCrash | Procedure::AddWithCut));
-            let allowed = "`add_member` and the fault as two events";
+            let allowed = "two separate events: `add_member` and the fault";
             checker.require(!is_two, &key("kind"), event.kind.name(), allowed)?;
             checker.check_range(&key("at_s"), event.at_s.unwrap_or(0.0), 0.0, 3_600.0, "0 to 3600")?;
             self.check_event(&key, event)?;
@@ -140,7 +146,8 @@ impl EventChecker<'_> {
             None => "`storage = \"wal\"`: a restart needs a log",
         };
         checker.require(has_log, &key("kind"), &kind, allowed)?;
-        let allowed = "a scenario of the kind `virtual_fault_tolerance`: only a simulation can do this";
+        let allowed =
+            "a scenario of the kind `virtual_fault_tolerance`: only a simulation can inject this event";
         checker.require(is_virtual || !event.kind.needs_virtual_time(), &key("kind"), &kind, allowed)?;
         match event.named().next() {
             Some(_) => self.check_named(key, event)?,
@@ -149,13 +156,13 @@ impl EventChecker<'_> {
         for (name, value, (low, high, allowed), belongs) in event.kind_specific_keys() {
             let Some(value) = value else { continue };
             checker.check_range(&key(name), value, low, high, allowed)?;
-            checker.require(belongs, &key(name), value, "none: this kind of event has no such key")?;
+            checker.require(belongs, &key(name), value, "no value: this kind of event has no such key")?;
         }
         let replicas = event.replicas.unwrap_or(self.scenario.replicas);
         let allowed = "3 to 1000: with fewer, one absent member leaves no quorum";
         checker.check_range(&key("replicas"), replicas as f64, 3.0, 1_000.0, allowed)?;
         let cycles = event.cycles.unwrap_or(1);
-        let allowed = "none: the fault is injected once per seed";
+        let allowed = "no value: the fault is injected once per seed";
         checker.require(!is_virtual || event.cycles.is_none(), &key("cycles"), cycles, allowed)?;
         checker.check_range(&key("cycles"), cycles as f64, 1.0, 100_000.0, "1 to 100000")
     }
@@ -170,7 +177,7 @@ impl EventChecker<'_> {
             ways.iter().filter(|is_given| **is_given).count() == 1,
             "only one of `target`, `replica` and `link`",
         )?;
-        require(event.procedure().is_none(), "none: the operator chooses the replica")?;
+        require(event.procedure().is_none(), "no value: this kind of event chooses its own replica")?;
         let allowed = "`target = \"leader\"`, or one event of the kind `cut` for each link";
         require(event.kind != EventKind::Fault(PartialConnectivity), allowed)?;
         if let Some([one, other]) = event.link {
@@ -178,7 +185,7 @@ impl EventChecker<'_> {
                 matches!(event.kind, EventKind::Fault(Cut | CutIncoming | CutOutgoing | Loss | Slow));
             require(
                 is_of_links,
-                "`replica`: only `cut`, `cut_incoming`, `cut_outgoing`, `loss` and `slow` hit a link",
+                "`replica`: only `cut`, `cut_incoming`, `cut_outgoing`, `loss` and `slow` apply to a link",
             )?;
             require(one != other, "two different replicas")?;
             let allowed = "two numbers or two roles: a number and a role may be the same replica";
@@ -193,14 +200,14 @@ impl EventChecker<'_> {
     fn check_target(&self, key: &str, event: &Event) -> CheckResult {
         let refused = match (event.procedure(), event.target) {
             (Some(_), None) => None,
-            (Some(_), Some(_)) => Some("none: the operator chooses the replica"),
+            (Some(_), Some(_)) => Some("no value: this kind of event chooses its own replica"),
             (None, None) => Some("leader, follower, minority or majority"),
             (None, Some(FaultTarget::Leader)) => None,
             _ if event.kind == EventKind::Fault(FaultKind::PartialConnectivity) => {
-                Some("leader: the hub is chosen among the other replicas")
+                Some("leader: the hub, which keeps all its links, is chosen among the other replicas")
             }
             (None, Some(FaultTarget::Majority)) if event.behaviour().is_some() => Some(
-                "at most as many as the protocol tolerates: a Byzantine majority makes every answer meaningless",
+                "at most as many replicas as the protocol tolerates: a Byzantine majority makes every answer meaningless",
             ),
             (None, Some(_)) => None,
         };
@@ -240,7 +247,7 @@ impl EventChecker<'_> {
         {
             let key = |name: &str| event.line.before(format!("{}: {name}", event.name()));
             if let Some(bytes) = procedure.state_bytes() {
-                let allowed = "one size for all events: a cluster has one state";
+                let allowed = "the same size in all events, because they share the cluster's state";
                 checker.require(
                     Some(bytes) == episode.state_bytes(),
                     &key("state_mb"),
@@ -255,7 +262,7 @@ impl EventChecker<'_> {
                 _ => members += usize::from(procedure.needs_spare()),
             }
             has_quorum &= members > 2 * down && members >= 2;
-            let allowed = "more replicas: the procedures of its timeline would leave no quorum";
+            let allowed = "more replicas: the timeline's membership changes would leave no quorum";
             checker.require(has_quorum, &key("the scenario's replicas"), episode.members, allowed)?;
         }
         Ok(())

@@ -178,7 +178,7 @@ impl EventsTable {
         ];
         if let Some((key, _)) = given.iter().find(|(_, is_given)| *is_given) {
             return Err(format!(
-                "measure.{key} is a key of virtual time: remove it, or put `virtual_` before the kind"
+                "measure.{key} applies only to virtual time: remove it, or prefix the kind with `virtual_`"
             ));
         }
         let rate_per_s = self.rate_per_s.unwrap_or_else(default_fault_rate);
@@ -188,7 +188,7 @@ impl EventsTable {
 
     fn into_virtual_work(mut self, built_in: BuiltInEvents) -> Result<Work, String> {
         if self.cycles.is_some() {
-            return Err("measure.cycles is a key of real time: write `seeds` instead".into());
+            return Err("measure.cycles applies only to real time: write `seeds` instead".into());
         }
         let topology = self.topology.take().unwrap_or_else(default_topology);
         let clock =
@@ -211,7 +211,11 @@ impl EventsTable {
 
     fn into_work(self, load: EventLoad, built_in: BuiltInEvents) -> Result<Work, String> {
         if self.state_mb.is_some() && built_in != BuiltInEvents::Joining {
-            return Err("measure.state_mb is a key of the kinds `joining` and `virtual_joining`, and of the events `join` and `return`".into());
+            return Err(
+                "measure.state_mb applies only to the kinds `joining` and `virtual_joining`, and the \
+                events `join` and `return`"
+                    .into(),
+            );
         }
         let has_list = !self.fault.is_empty() || !self.event.is_empty();
         Ok(match built_in {
@@ -221,7 +225,11 @@ impl EventsTable {
                 timeline: self.event,
             },
             BuiltInEvents::Members | BuiltInEvents::Joining if has_list => {
-                return Err("this kind has its own events: list yours under the kind `fault_tolerance` or `virtual_fault_tolerance`".into());
+                return Err(
+                    "this kind has built-in events: to list your own, use the kind `fault_tolerance` or \
+                    `virtual_fault_tolerance`"
+                        .into(),
+                );
             }
             BuiltInEvents::Nothing => Work::apart(load, []),
             BuiltInEvents::Disks => Work::apart(load, disk_faults()),
@@ -302,7 +310,7 @@ mod tests {
         let on_timeline = |events: &str| format!("kind = 'fault_tolerance', event = [{events}]");
         for (measure, expected) in [
             (on_timeline("{ kind = 'crash' }"), "event 1 (crash): target = none; expected leader"),
-            (on_timeline("{ kind = 'join', target = 'leader' }"), "the operator chooses"),
+            (on_timeline("{ kind = 'join', target = 'leader' }"), "chooses its own replica"),
             (on_timeline("{ kind = 'add_member', for_s = 1 }"), "for_s = 1; expected none"),
             (on_timeline("{ kind = 'cut', target = 'leader', state_mb = 1 }"), "state_mb = 1; expected none"),
             (
@@ -310,16 +318,19 @@ mod tests {
                 "at_s = NaN; expected 0 to 3600",
             ),
             (on_timeline("{ kind = 'cut', target = 'leader', replicas = 5 }"), "use the scenario's value"),
-            (on_timeline("{ kind = 'join', state_mb = 1 }, { kind = 'return' }"), "a cluster has one state"),
+            (
+                on_timeline("{ kind = 'join', state_mb = 1 }, { kind = 'return' }"),
+                "the same size in all events",
+            ),
             (
                 on_timeline("{ kind = 'remove_leader' }, { kind = 'remove_follower' }"),
                 "would leave no quorum",
             ),
             (on_timeline("{ kind = 'return' }, { kind = 'replace_dead' }"), "would leave no quorum"),
-            (on_timeline("{ kind = 'add_with_cut' }"), "as two events"),
+            (on_timeline("{ kind = 'add_with_cut' }"), "two separate events"),
             ("kind = 'disks', fault = [{ kind = 'cut', target = 'leader', at_s = 1 }]".into(), "belong in"),
-            ("kind = 'members', fault = [{ kind = 'add_member' }]".into(), "has its own events"),
-            ("kind = 'members', seeds = 1".into(), "a key of virtual time"),
+            ("kind = 'members', fault = [{ kind = 'add_member' }]".into(), "has built-in events"),
+            ("kind = 'members', seeds = 1".into(), "applies only to virtual time"),
             ("kind = 'joining', state_mb = []".into(), "events = 0; expected 1 to 1000"),
             ("kind = 'groups', groups = []".into(), "ascending numbers from 1"),
         ] {

@@ -89,13 +89,16 @@ pub enum ProgramError {
     #[error("its program has changed since it was saved ({}); save it again", path.display())]
     Changed { path: PathBuf },
     /// The program of a run was rebuilt or removed. Unlike a baseline, a run records only its program's path.
-    #[error("its program has since been rebuilt or removed ({}); `run --save-baseline NAME` keeps one", path.display())]
+    #[error("its program has since been rebuilt or removed ({}); `run --save-baseline NAME` keeps a copy \
+        of the program", path.display())]
     BuiltAgain { path: PathBuf },
     /// There is no folder in which to run the programs.
-    #[error("no folder for copies of both programs: {reason}")]
+    #[error("can't create a folder for copies of the base and head programs: {reason}")]
     NoStage { reason: String },
     /// The run has no record of its program.
-    #[error("there is no record of the program that measured it; `run --save-baseline NAME` keeps one")]
+    #[error(
+        "there is no record of the program that measured it; `run --save-baseline NAME` keeps a copy of the program"
+    )]
     NoNote,
 }
 

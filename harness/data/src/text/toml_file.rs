@@ -157,7 +157,7 @@ fn suggest_parent_table(error: &Error, text: &str) -> Option<String> {
     let start = text.get(..span.start)?.rfind('\n').map_or(0, |index| index + 1);
     let path = text.get(start..span.end)?.trim_start().strip_prefix('[')?.trim_start_matches('[');
     let is_above = text.get(span.end..)?.starts_with('.');
-    is_above.then(|| format!("write `[{path}]` with its {key} above this line"))
+    is_above.then(|| format!("add the table `[{path}]` with the key {key} above this line"))
 }
 
 fn unknown_key(error: &Error) -> Option<&str> {
@@ -338,7 +338,11 @@ impl<'a> SchemaIndex<'a> {
             let path: Vec<&str> = path.split('.').map(str::trim).collect();
             let (_, table) =
                 self.keys.iter().find(|(_, table)| table.path == path && table.is_array != is_array)?;
-            let reason = if is_array { "there is only one" } else { "there can be several" };
+            let reason = if is_array {
+                "this table can occur only once"
+            } else {
+                "this table can occur several times"
+            };
             Some(format!("write {} instead of `{line}`: {reason}", table.header()))
         })
     }

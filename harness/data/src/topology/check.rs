@@ -29,7 +29,7 @@ impl TopologyChecker<'_> {
         }
         if let Some(placement) = &topology.placement {
             let some = !placement.is_empty();
-            self.require(some, "placement", "[]", "one region for each replica, or no such key")?;
+            self.require(some, "placement", "[]", "one region for each replica, or no `placement` key")?;
             let mut places = placement.iter().enumerate();
             places.try_for_each(|(replica, region)| {
                 self.check_region_exists(&format!("placement[{replica}]"), region)

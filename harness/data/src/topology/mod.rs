@@ -136,7 +136,7 @@ pub enum TopologyError {
         allowed: &'static str,
     },
     /// A region that is given twice.
-    #[error("{file}: regions names `{region}` twice; rename one of them")]
+    #[error("{file}: `{region}` appears twice in `regions`; rename one of them")]
     RepeatedRegion { file: String, region: String },
     /// A reference to a region that does not exist.
     #[error("{}: {key} = `{region}` is not in `regions`; available: {known}", file_with_line(file, key))]
@@ -307,7 +307,7 @@ impl Topology {
     /// Returns the index of a region in `regions`. The topology's check guarantees that the region exists.
     fn index_of(&self, region: &str) -> usize {
         let index = self.regions.iter().position(|known| known == region);
-        assert!(index.is_some(), "region `{region}` of an unchecked topology");
+        assert!(index.is_some(), "unknown region `{region}`: the topology was not validated");
         index.unwrap_or_default()
     }
 }

@@ -148,7 +148,7 @@ fn values_out_of_range_are_named_with_their_key() {
         ("duplication = -0.1", "duplication = -0.1; expected 0 to 1"),
         ("bandwidth_bytes_per_s = 0", "bandwidth_bytes_per_s = 0.0; expected 1 to 1e15"),
         ("bandwidth_bytes_per_s = inf", "bandwidth_bytes_per_s = inf; expected 1 to 1e15"),
-        ("placement = []", "placement = []; expected one region for each replica, or no such key"),
+        ("placement = []", "placement = []; expected one region for each replica, or no `placement` key"),
         ("placement = [\"a\", \"c\"]", "placement[1] = `c` is not in `regions`; available: a, b"),
         ("client = \"A\"", "client = `A` is not in `regions`; available: a, b"),
         ("client = \"x\\ny\"", "client = `x\\ny` is not in `regions`; available: a, b"),
@@ -165,7 +165,7 @@ fn regions_and_their_matrix_have_to_fit() {
     let names = "letters, digits, `_` and `-`";
     let cases = [
         ("[]", "[]", "regions = []; expected at least one region".to_string()),
-        ("['a', 'a']", "[]", "regions names `a` twice; rename one of them".into()),
+        ("['a', 'a']", "[]", "`a` appears twice in `regions`; rename one of them".into()),
         ("['a', 'b c']", "[]", format!("regions[1] = b c; expected {names}")),
         ("['']", "[[1]]", format!("regions[0] = ; expected {names}")),
         ("['a', 'b']", "[[1, 2]]", "one_way_ms has 1 rows; give 2, one for each of `regions`".into()),

@@ -186,7 +186,7 @@ pub fn stalled_ns(stalls: &[Stall], from_ns: u64, to_ns: u64) -> u64 {
 fn new_delay_histogram() -> Histogram<u64> {
     match Histogram::new_with_bounds(1, MAX_DELAY_NS, 3) {
         Ok(histogram) => histogram,
-        Err(error) => unreachable!("bounds 1 to {MAX_DELAY_NS} are valid: {error}"),
+        Err(error) => unreachable!("histogram bounds 1 to {MAX_DELAY_NS} should be valid: {error}"),
     }
 }
 

@@ -45,6 +45,6 @@ pub(super) mod all {
     ) -> Result<[Histogram<u64>; N], D::Error> {
         let all: Vec<EncodedHistogram> = Vec::deserialize(deserializer)?;
         let all: Vec<Histogram<u64>> = all.into_iter().map(|EncodedHistogram(histogram)| histogram).collect();
-        all.try_into().map_err(|_| D::Error::custom("a different number of histograms"))
+        all.try_into().map_err(|_| D::Error::custom("unexpected number of histograms"))
     }
 }

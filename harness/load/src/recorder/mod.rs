@@ -108,13 +108,13 @@ pub(crate) fn new_histogram(timeout: Duration) -> Histogram<u64> {
     let highest = max_recordable_ns(timeout);
     match Histogram::new_with_bounds(1, highest, PRECISION) {
         Ok(histogram) => histogram,
-        Err(error) => unreachable!("bounds 1 to {highest} are valid: {error}"),
+        Err(error) => unreachable!("histogram bounds 1 to {highest} should be valid: {error}"),
     }
 }
 
 /// Adds a histogram to another with the same bounds.
 pub(crate) fn add_histogram(to: &mut Histogram<u64>, more: &Histogram<u64>) {
     if let Err(error) = to.add(more) {
-        unreachable!("histograms of one time-out have the same bounds: {error:?}");
+        unreachable!("histograms with the same time-out should have the same bounds: {error:?}");
     }
 }

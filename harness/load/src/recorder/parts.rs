@@ -57,7 +57,7 @@ impl PartTimes {
     pub fn new(highest: u64) -> Self {
         let histogram = |_| match Histogram::new_with_bounds(1, highest.max(2), PRECISION) {
             Ok(histogram) => histogram,
-            Err(error) => unreachable!("bounds 1 to {highest} are valid: {error}"),
+            Err(error) => unreachable!("histogram bounds 1 to {highest} should be valid: {error}"),
         };
         PartTimes { histograms: std::array::from_fn(histogram), totals: [0; Part::ALL.len()] }
     }

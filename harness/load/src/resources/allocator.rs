@@ -154,7 +154,10 @@ fn count_deallocation(bytes: usize) {
 #[derive(Debug)]
 pub struct CountingAllocator;
 
-#[expect(unsafe_code, reason = "the trait is unsafe; every call goes to the system's allocator as it came")]
+#[expect(
+    unsafe_code,
+    reason = "the trait is unsafe; every call is forwarded unchanged to the system allocator"
+)]
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         // SAFETY: the caller upholds this function's contract, which is the same as the inner allocator's.

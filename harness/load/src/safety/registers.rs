@@ -83,7 +83,7 @@ impl Registers {
         let broken = self.registers.iter_mut().filter_map(|(key, register)| {
             let reason = match register.check()? {
                 Broken::NoSuchValue { value } => format!(
-                    "a read returned {}, which was replaced before it began or not yet written",
+                    "a read returned {}, which was overwritten before the read began, or not yet written",
                     describe_value(value)
                 ),
                 Broken::BothBeforeEachOther { values: [one, other] } => {

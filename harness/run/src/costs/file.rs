@@ -89,7 +89,7 @@ pub fn reason_to_replace(error: &FileError) -> Option<String> {
         FileError::CutOff { .. } => Some("it is truncated".into()),
         FileError::NotJson { .. } => Some("it is not JSON".into()),
         FileError::WrongShape { reason, .. } => {
-            Some(format!("it is broken or of an earlier version ({reason})"))
+            Some(format!("it is damaged or from an earlier version ({reason})"))
         }
         _ => None,
     }

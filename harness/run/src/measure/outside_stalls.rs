@@ -69,7 +69,7 @@ pub(crate) fn disturbances_outside_stalls(record: &PhaseRecord, metrics: &[Metri
         let (share, all) = (quantity::share(stalled.value), stalled.n);
         let why = if may_leave_out(stalled.value) { "too few to exclude any" } else { "too many to exclude" };
         reasons.push(format!(
-            "machine stalls delayed {share} of the {all} requests, {why}: at least as fast as shown"
+            "machine stalls delayed {share} of the {all} requests, {why}: the protocol is at least as fast as shown"
         ));
     }
     // The generator shares its quota with the system under test.
@@ -153,8 +153,16 @@ mod tests {
     #[test]
     fn nothing_is_excluded_if_too_few_requests_would_remain() {
         for (remaining, others, reason) in [
-            (3, 1_451, "99.79 % of the 1454 requests, too many to exclude: at least as fast as shown"),
-            (60, 50, "45.45 % of the 110 requests, too few to exclude any: at least as fast as shown"),
+            (
+                3,
+                1_451,
+                "99.79 % of the 1454 requests, too many to exclude: the protocol is at least as fast as shown",
+            ),
+            (
+                60,
+                50,
+                "45.45 % of the 110 requests, too few to exclude any: the protocol is at least as fast as shown",
+            ),
         ] {
             let (median, metrics, reasons) = phase(remaining, others, UNTHROTTLED);
             let of_all = metrics.iter().find(|metric| metric.name == "response_ns_p50").unwrap();

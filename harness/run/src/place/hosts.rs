@@ -66,7 +66,8 @@ fn parse_host_list(list: &str) -> io::Result<Vec<NamedHost>> {
 /// Returns the nodes of this process's Slurm allocation.
 fn slurm_nodes() -> io::Result<Vec<NamedHost>> {
     let Ok(nodes) = std::env::var("SLURM_JOB_NODELIST") else {
-        let why = "no Slurm allocation: start it in one, as in `salloc --exclusive --nodes 3 cargo consensus-bench run …`";
+        let why = "no Slurm allocation: run the command inside one, as in `salloc --exclusive --nodes 3 cargo \
+            consensus-bench run …`";
         return Err(io::Error::other(why));
     };
     let names = command_output("scontrol", &["show", "hostnames", &nodes])?;

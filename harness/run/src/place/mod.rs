@@ -64,7 +64,7 @@ pub fn start_again(arguments: Vec<OsString>, variables: BTreeMap<String, OsStrin
             .exec(),
         Err(error) => error,
     };
-    format!("this program can't start itself again: {error}")
+    format!("this program can't restart itself: {error}")
 }
 
 /// Returns whether a descriptor belongs to a server. Only servers have the proxy tunable.

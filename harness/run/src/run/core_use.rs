@@ -61,7 +61,7 @@ impl CoreUse {
     pub fn disturbance(shares: &[f64], scenario: &Scenario) -> Option<String> {
         let mean = shares.iter().sum::<f64>() / shares.len().max(1) as f64;
         (mean > max_wait_share(scenario)).then(|| {
-            format!("other programs had the cluster's core for {} of the time", quantity::share(mean))
+            format!("other programs used the cluster's core for {} of the time", quantity::share(mean))
         })
     }
 }

@@ -143,7 +143,7 @@ impl Job {
         match &self.work {
             Work::Groups { .. } => Ok(groups::refusal(pair).map(String::from)),
             Work::Events { .. } if protocol.descriptor().name == NO_OP => Ok(Some(
-                "it has no replicas to spare for faults or changes; use `reference`, which has a planted outage".into(),
+                "it can't run faults or membership changes; use `reference`, which has a configurable outage".into(),
             )),
             Work::Events { .. } if is_external(protocol) => Ok(Some(
                 "this cluster is managed externally, so no faults are injected; use a scenario without faults, such \
@@ -307,7 +307,8 @@ impl Job {
         let writes = scenario.storage == StorageConfig::Wal && !self.work.is_virtual();
         let kind = in_memory(folder).filter(|_| writes)?;
         Some(format!(
-            "logs are on {kind}, in memory, where an fsync costs nothing: set CONSENSUS_BENCH_HOME to a folder on a disk"
+            "logs are on {kind}, which is in memory, so an fsync costs nothing: set CONSENSUS_BENCH_HOME to a \
+             folder on a disk"
         ))
     }
 }

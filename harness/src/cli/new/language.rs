@@ -51,7 +51,7 @@ pub(super) fn make_example(asked: &Path, language: Language, source: Option<&str
     write_files(files, (&folder, top), &["target", "replica.bin"], &name)?;
     if matches!(&source, PackageSource::Folder(clone) if clone.is_absolute()) {
         say!(
-            "The workflow installs consensus-bench from a folder of this machine: write `--git ADDRESS --rev COMMIT` there."
+            "The workflow installs consensus-bench from a local folder: replace that path with `--git ADDRESS --rev COMMIT`."
         );
     }
     say!("Next:\n");

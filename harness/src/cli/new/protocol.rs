@@ -35,7 +35,7 @@ pub(super) fn add_protocol(package: &Path, name: &str, template: Template) -> Re
         Some((before, after)) => {
             let text = format!("{before}{entry}\n        {LIST_END_MARKER}{after}");
             write(&list, &with_module(&text, &declared))?;
-            say!("put `{name}` into the list of {}", list.display());
+            say!("added `{name}` to the list in {}", list.display());
         }
         None => say!("now add to {}:\n\n  {declared}\n  {entry}\n", list.display()),
     }
@@ -58,7 +58,7 @@ fn add_host(manifest: &Path) -> Result<(), Failure> {
         Some(text) if text == before => {}
         Some(text) => {
             write(manifest, &text)?;
-            say!("put `{HOST_CRATE}` into the dependencies of {}", manifest.display());
+            say!("added `{HOST_CRATE}` to the dependencies in {}", manifest.display());
         }
         None => say!("now add `{HOST_CRATE}` to [dependencies], from the same source as `{CONTRACT_CRATE}`"),
     }
@@ -93,7 +93,7 @@ fn add_tests(package: &Path, name: &str) -> Result<(), Failure> {
     match std::fs::read_to_string(&file) {
         Ok(others) => {
             write(&file, &format!("{}\n\n{test}", others.trim_end()))?;
-            say!("put its tests into {}", file.display());
+            say!("added its tests to {}", file.display());
         }
         Err(_) => say!("now add to your tests:\n\n{test}"),
     }

@@ -61,9 +61,9 @@ pub(super) fn print(comparison: &Comparison, verbose: bool) {
 
 fn detectable_difference(kind: Kind) -> Option<String> {
     match kind {
-        Kind::Count => Some("any difference in 12 digits".into()),
+        Kind::Count => Some("any difference in the first 12 digits".into()),
         Kind::Ratio => Some(format!(
-            "where they agree, a factor of {TIME_MARGIN} in times and of {TRAFFIC_MARGIN} in messages and bytes"
+            "for ratios that agree, a factor of {TIME_MARGIN} in times and of {TRAFFIC_MARGIN} in messages and bytes"
         )),
         Kind::Verdict => Some("a different outcome in half of the cycles".into()),
         Kind::Time => Some(format!(

@@ -67,7 +67,7 @@ pub(super) fn layout(first: &Row, plan: &ExactPlan, shown: &[&Row]) -> Layout {
         shown.iter().filter(|row| cells(row).iter().any(|cell| cell.metric(WRITE_LATENCY).is_some()));
     let reading = Vec::from_iter(reading.map(|row| row.protocol.as_str())).join(", ");
     let note = match has_places {
-        true => "these are the times of writes alone",
+        true => "these times cover only writes",
         false => "reads of keys that were not written yet carry no value, so longer runs send more bytes",
     };
     let notes =

@@ -87,7 +87,7 @@ fn timer_notes(shown: &[&Row], episodes: &[String]) -> Vec<String> {
     let gossip = shown.iter().filter(|row| row.family == "gossip").map(|row| row.protocol.as_str());
     let gossip = Vec::from_iter(gossip).join(", ");
     let gossip = (!gossip.is_empty())
-        .then(|| format!("{gossip}: gossip has no leader; its outage follows its own time-outs for repairs"));
+        .then(|| format!("{gossip}: gossip has no leader; its outage depends on its own repair time-outs"));
     late.into_iter().chain(gossip).collect()
 }
 

@@ -24,7 +24,7 @@ pub(super) fn layout(first: &Row, shown: &[&Row]) -> Layout {
     let cut_short = |row: &&Row| {
         let (planned, protocol) = (quantity::count(row.record.life_planned? as f64), &row.protocol);
         Some(format!(
-            "{protocol}: the time limit ended its life before {planned} commands; `limit_s` sets that limit"
+            "{protocol}: the time limit ended the run before {planned} commands; `limit_s` sets that limit"
         ))
     };
     let short =

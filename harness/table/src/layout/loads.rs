@@ -32,7 +32,7 @@ pub(super) fn load(first: &Row, shown: &[&Row]) -> Layout {
             Column::number("time to recover", |row| row.recovery_time()),
             Column::text("p99 at the end", last_p99),
         ];
-        ("a steady load, one that rises beyond the breaking point, and the steady one again".into(), columns)
+        ("a steady load, a ramp beyond the breaking point, and the steady load again".into(), columns)
     } else if is_rising(first) {
         let reached = Column::number("reached", |row| row.reached_rate());
         ("a load that rises for as long as requests succeed".into(), vec![offered_rate_column(), reached])

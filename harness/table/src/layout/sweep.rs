@@ -18,7 +18,8 @@ pub(super) fn layout(first: &Row, sweep: &Sweep, shown: &[&Row]) -> Layout {
     let replicas = sweep.replicas.first().copied().unwrap_or(first.scenario.replicas);
     let clients = sweep.clients.iter().copied().max().unwrap_or(1);
     let most = counted(clients, "client");
-    let note = "On shared cores, all replicas' work limits the rate. With a core each, the busiest does, and the ranking may differ";
+    let note = "On shared cores, total work limits the rate. With a core each, the busiest replica does, so the \
+        ranking may differ";
     Layout {
         notes: Vec::from_iter((sizes.len() > 1 && shown.len() > 1).then(|| note.into())),
         about: format!(

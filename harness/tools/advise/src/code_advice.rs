@@ -122,7 +122,7 @@ pub fn of_newest(
                     .as_deref()
                     .map_or("another build".into(), |commit| format!("commit {commit}"));
                 Some(format!(
-                    "its newest profile is of {other}: {} makes one of this scenario",
+                    "its newest profile is of {other}: {} profiles this build",
                     profile_command(&profile)
                 ))
             }
@@ -232,7 +232,7 @@ fn advise_on_hotspot(
     let worth = match places.sensitivity {
         Some(measured) if measured.throughput.value < MIN_CPU_SENSITIVITY => describe_longest_wait(profile),
         Some(measured) => format!(
-            ". By the measured sensitivity, throughput would be {} higher without any of this cost",
+            ". Without this cost, throughput would be {} higher, based on the measured sensitivity",
             format_percent(measured.throughput_without(share.value).value - 1.0)
         ),
         None => String::new(),
@@ -285,12 +285,16 @@ fn describe_growth(place: &CodePlace) -> Option<String> {
     let is_more = |growth: &Bounded| growth.lower > MIN_GROWTH_FACTOR;
     if let Some(growth) = place.growth.filter(is_more) {
         return Some(format!(
-            ". A commit cost {:.1} times as much there in the second half of the profile as in the first",
+            ". This code cost {:.1} times as much per commit in the second half of the profile as in the first",
             growth.value
         ));
     }
     let (size, growth) = place.growth_with.iter().find(|(_, growth)| is_more(growth))?;
-    Some(format!(". A commit costs {:.1} times as much there with more {}", growth.value, size.in_words()))
+    Some(format!(
+        ". This code costs {:.1} times as much per commit with more {}",
+        growth.value,
+        size.in_words()
+    ))
 }
 
 /// Chooses the rule that matches a function's work.
@@ -327,7 +331,7 @@ fn counted_label(counted: Counted) -> &'static str {
         Counted::Allocations => "allocations",
         Counted::AllocatedBytes => "allocated bytes",
         Counted::Messages => "messages to peers",
-        Counted::Flushes => "flushes asked for",
+        Counted::Flushes => "flushes requested",
         Counted::Signatures => "signatures created or verified",
     }
 }

@@ -127,7 +127,7 @@ pub fn setting_owner(setting: &str) -> Option<&'static str> {
     }
 }
 
-/// Describes the gain and the price of a confirmed setting, as in `a trade: CPU time -25 %, p50 20.0 µs → 550 µs`. For
+/// Describes the gain and the price of a confirmed setting, as in `a trade-off: CPU time -25 %, p50 20.0 µs → 550 µs`. For
 /// an unconfirmed setting it returns only a price that is known in advance.
 pub fn describe_trade_off(one: &Recommendation) -> Option<String> {
     let shifts = trial_shifts(one);
@@ -139,16 +139,16 @@ pub fn describe_trade_off(one: &Recommendation) -> Option<String> {
         Status::Rescued { .. } if is_measured(one) => {
             ("commits where the current settings do not".into(), Vec::new())
         }
-        _ => return known_price(&one.rule).map(|price| format!("a trade: {price}")),
+        _ => return known_price(&one.rule).map(|price| format!("a trade-off: {price}")),
     };
     // A trial measures the price of a linger, but not the prices that only show under faults.
     if one.rule != UNBATCHED || price.is_empty() {
         price.extend(known_price(&one.rule).map(|price| format!("but {price}")));
     }
     Some(match (price.is_empty(), shifts.is_empty()) {
-        (false, _) => format!("a trade: {gain}, {}", price.join(", ")),
-        (true, false) => format!("{gain}, and no price was found"),
-        (true, true) => format!("{gain}; its price was not measured"),
+        (false, _) => format!("a trade-off: {gain}, {}", price.join(", ")),
+        (true, false) => format!("{gain}, and no drawback was found"),
+        (true, true) => format!("{gain}; drawbacks were not measured"),
     })
 }
 

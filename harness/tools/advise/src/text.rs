@@ -149,7 +149,7 @@ fn describe_status(status: &Status) -> String {
         Status::Verified { effect: found, .. } => format!("verified: {}", format_effect(found)),
         Status::Refuted { effect: found, .. } => format!("refuted: {}", format_effect(found)),
         Status::Rescued { rounds, .. } => {
-            format!("verified: commits in all of {rounds} rounds, and in none before")
+            format!("verified: commits in all {rounds} rounds, and in none without the change")
         }
         Status::Refused { reason } => format!("tested and rejected: {reason}"),
         Status::Inconclusive { effect: found, .. } => {

@@ -251,7 +251,10 @@ impl Answer {
             self.cells.iter().filter(|cell| cell.basis == Basis::Busy).map(|cell| cell.column.as_str()),
         );
         let busy = (!busy.is_empty()).then(|| {
-            format!("Left out where a cell has `-`, because other work took the cores: {}.", busy.join(", "))
+            format!(
+                "Cells with `-` are left out, because other programs used the cores: {}.",
+                busy.join(", ")
+            )
         });
         let not_run =
             self.judged.side_by_side.iter().filter_map(|row| Some((&row.name, row.why_not.as_deref()?)));

@@ -109,7 +109,7 @@ pub fn compare_rows_exact<'a>(
 /// them.
 pub fn other_settings(row: &Row, committed: &BTreeMap<String, f64>) -> Option<String> {
     let (name, value) = row.settings.iter().find(|(name, value)| committed.get(*name) != Some(value))?;
-    Some(format!("it ran with {name} = {value}, the committed one with the defaults"))
+    Some(format!("it ran with {name} = {value}, but the committed row used the defaults"))
 }
 
 impl fmt::Display for ExactComparison {
@@ -124,8 +124,7 @@ impl fmt::Display for ExactComparison {
         for (what, names) in [("gone", &self.gone), ("new", &self.new)] {
             names.iter().try_for_each(|name| writeln!(f, "{what}: {name}"))?;
         }
-        for (what, rows) in [("not in the new one", &self.rows_gone), ("not in the old one", &self.rows_new)]
-        {
+        for (what, rows) in [("only in the base", &self.rows_gone), ("only in the head", &self.rows_new)] {
             match rows.len() {
                 0..=MAX_ROWS_NAMED => rows.iter().try_for_each(|row| writeln!(f, "{what}: {row}"))?,
                 count => writeln!(f, "{what}: {count} rows of {}", distinct_scenarios(rows).join(", "))?,
@@ -213,11 +212,11 @@ mod tests {
         assert_eq!(found.to_string(), "no exact metric changed (1 compared)");
         let found = compare_exact(&side, &ExactValues::default());
         assert!(!found.is_same());
-        assert_eq!(found.to_string(), "not in the new one: cost/a\nno exact metric could be compared");
+        assert_eq!(found.to_string(), "only in the base: cost/a\nno exact metric could be compared");
         let names: Vec<String> = (0..5).flat_map(|n| [format!("cost/{n}"), format!("wan/{n}")]).collect();
         let rows: Vec<_> = names.iter().map(|name| (name.as_str(), &[("messages", 1.0)][..])).collect();
         let found = compare_exact(&values(&rows), &ExactValues::default());
-        let expected = "not in the new one: 10 rows of cost, wan\nno exact metric could be compared";
+        let expected = "only in the base: 10 rows of cost, wan\nno exact metric could be compared";
         assert_eq!(found.to_string(), expected);
     }
 
@@ -244,7 +243,10 @@ mod tests {
         assert_eq!(refused(&other).unwrap(), "scenario differs: payload_bytes 128 ≠ 129");
         let mut other = result.clone();
         other.settings.insert("batch".into(), 3.0);
-        assert_eq!(refused(&other).unwrap(), "it ran with batch = 3, the committed one with the defaults");
+        assert_eq!(
+            refused(&other).unwrap(),
+            "it ran with batch = 3, but the committed row used the defaults"
+        );
         let mut other = result.clone();
         other.outcome = Outcome::Interrupted;
         assert_eq!(refused(&other).unwrap(), "it was interrupted");

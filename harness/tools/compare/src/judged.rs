@@ -117,7 +117,7 @@ impl JudgedComparison {
             || self.side_by_side.iter().any(|ran| ran.lost_program);
         let or_save = if is_outdated { ", or save the baseline again" } else { "" };
         Some(format!(
-            "a regression can't be ruled out in {named}{more}: leave out what can't be compared{or_save}"
+            "a regression can't be ruled out in {named}{more}: leave out rows that can't be compared{or_save}"
         ))
     }
 

@@ -233,8 +233,8 @@ fn compare_row(a: RowOfRun, b: RowOfRun) -> Result<ComparedRow, String> {
     let served = ServingSides::from_results(a.row, b.row);
     match served {
         ServingSides::Alike => {}
-        ServingSides::OnlyBase => notes.push("B served nothing".into()),
-        ServingSides::OnlyHead => notes.push("A served nothing".into()),
+        ServingSides::OnlyBase => notes.push("B served no requests".into()),
+        ServingSides::OnlyHead => notes.push("A served no requests".into()),
     }
     let mut metrics = Vec::new();
     let (in_base, in_head) = (sound_metrics_by_name(a.row), sound_metrics_by_name(b.row));

@@ -22,7 +22,7 @@ pub(super) fn check(a: RowOfRun, b: RowOfRun) -> Result<(), String> {
         }
     }
     check_equal("family", &a.row.family, &b.row.family)?;
-    check_equal("what a commit means", &a.row.commit_means, &b.row.commit_means)?;
+    check_equal("definition of a commit", &a.row.commit_means, &b.row.commit_means)?;
     check_equal("clients", &a.run.manifest.client_placement, &b.run.manifest.client_placement)?;
     match a.row.task().difference(&b.row.task()) {
         Some(other @ Difference::Scenario(_)) => return Err(other.to_string()),

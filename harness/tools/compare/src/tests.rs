@@ -109,7 +109,7 @@ fn what_cannot_be_compared_is_refused_with_the_first_reason() {
         (|run| run.results[0].family = "paxos".into(), "family differs: raft ≠ paxos"),
         (
             |run| run.results[0].commit_means = "sent".into(),
-            "what a commit means differs: a majority has the command in its log ≠ sent",
+            "definition of a commit differs: a majority has the command in its log ≠ sent",
         ),
         (|run| run.schema_version = 0, "results schema differs: 1 ≠ 0"),
         (

@@ -376,7 +376,7 @@ fn byzantine_refusal(
         let remedy = "list those that it supports in `particulars.behaviours` of its descriptor";
         Some(format!("{name} has no Byzantine behaviours: {remedy}"))
     } else {
-        let why = || format!("{name} with {replicas} replicas tolerates {most} Byzantine");
+        let why = || format!("{name} with {replicas} replicas tolerates {most} Byzantine replica(s)");
         (byzantine > most).then(why)
     }
 }

@@ -136,7 +136,7 @@ impl Parser {
 
     fn mark_seen(&mut self, what: &str) -> Result<(), String> {
         if self.seen_sentences.iter().any(|said| said == what) {
-            return Err("an earlier line says this too: remove one of them".into());
+            return Err("this line repeats an earlier statement: remove one of them".into());
         }
         self.seen_sentences.push(what.into());
         Ok(())
@@ -162,7 +162,8 @@ impl Parser {
                 self.mark_seen(name)
             }
             ("seed", seed) => {
-                self.case.timeline.seed = seed.parse().map_err(|_| "a seed is a whole number, 0 or more")?;
+                self.case.timeline.seed =
+                    seed.parse().map_err(|_| "the seed must be a whole number, 0 or more")?;
                 self.mark_seen("seed")
             }
             ("strike", strike) => {
@@ -271,7 +272,7 @@ impl Parser {
 fn parse_event(shape: &str, numbers: &[f64], replicas: usize) -> Result<Event, String> {
     let id = |number| check_replica_id(number, replicas);
     let link = |from, to| match (id(from)?, id(to)?) {
-        (from, to) if from == to => Err("a link is between two different replicas".to_string()),
+        (from, to) if from == to => Err("a link must connect two different replicas".to_string()),
         link => Ok(link),
     };
     let task = Task::ALL.into_iter().find(|task| shape == format!("{task} #"));
@@ -434,7 +435,7 @@ mod tests {
             (
                 "replicas 3",
                 "replicas 3\nreplicas 5",
-                "line 4 (\"replicas 5\"): an earlier line says this too",
+                "line 4 (\"replicas 5\"): this line repeats an earlier statement",
             ),
             ("replicas 3", "replicas 3\nstrike after 1 ms, when in doubt", "unknown strike"),
             ("replicas 3", "", "write `replicas N` above"),

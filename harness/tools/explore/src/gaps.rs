@@ -25,8 +25,8 @@ pub fn out_of_reach(protocol: &dyn Protocol) -> Vec<String> {
         (Task::MoveLeader.is_supported(protocol), "transfers of the leadership"),
         (Task::Compact.is_supported(protocol), "compaction on request"),
         (descriptor.lists(&Operation::READ_PERCENT_OF_LOG), "reads"),
-        (shows_state(protocol), "inner invariants, because the adapter shows no inner state"),
-        (descriptor.family != Family::Paxos, "two leaders in one term, which only the family Raft forbids"),
+        (shows_state(protocol), "inner invariants, because the adapter exposes no inner state"),
+        (descriptor.family != Family::Paxos, "two leaders in one term, which only the Raft family forbids"),
     ];
     let lacking = lacking.into_iter().filter(|(has, _)| descriptor.order == Order::Total && !has);
     let memory = memory::skip_reason(protocol).map(|why| format!("growth of memory, because {why}"));

@@ -161,7 +161,7 @@ impl LinkedEntry {
             EntryKind::Step(_, step) => self.describe_step(step),
             EntryKind::Events(events) => describe_events(events),
             EntryKind::MessagesDropped(replica) => {
-                format!("lose the messages on their way to and from {replica}")
+                format!("drop the messages in flight to and from {replica}")
             }
             EntryKind::Members(members) => {
                 format!("has the members {:?}", Vec::from_iter(members.iter().map(|id| id.0)))
@@ -192,7 +192,7 @@ impl LinkedEntry {
             Step::Installed => "installs a snapshot".into(),
             Step::Flushes(token) => format!("begins flush {}", token.0),
             Step::Flushed(token) => format!("completes flush {}", token.0),
-            Step::Sent(sent, _) if self.is_lost => format!("sends {} in vain: {}", sent.peer, sent.words),
+            Step::Sent(sent, _) if self.is_lost => format!("sends {} (lost): {}", sent.peer, sent.words),
             Step::Sent(sent, _) => format!("sends {}: {}", sent.peer, sent.words),
             Step::Received(received) => format!("receives from {}: {}", received.peer, received.words),
             Step::Requested(id) => format!("gets command {} from a client", id.0),

@@ -89,7 +89,7 @@ impl InnerInvariants {
             state.voters.iter().flatten().chain(state.matched.iter().map(|(follower, _)| follower));
         if let Some(unknown) = numbers.find(|&&number| number as usize >= self.held.len()) {
             let what = format!(
-                "the adapter of replica {replica} shows a replica {unknown}, but their numbers count from 0"
+                "the adapter of replica {replica} reports an unknown replica {unknown}; replica ids start at 0"
             );
             return Err((what, None));
         }
@@ -341,7 +341,7 @@ mod tests {
     fn a_replica_that_does_not_exist_is_blamed_on_the_adapter() {
         assert!(
             verdict(&[(0, leader(1, &[], 0, &[(3, 0)]))])
-                .starts_with("the adapter of replica 0 shows a replica 3")
+                .starts_with("the adapter of replica 0 reports an unknown replica 3")
         );
     }
 

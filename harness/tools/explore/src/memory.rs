@@ -45,7 +45,7 @@ pub(super) fn skip_reason(protocol: &dyn Protocol) -> Option<&'static str> {
         || descriptor.lists(&StorageSpec::COMPACTION)
         || descriptor.tunables.iter().any(is_snapshot_interval);
     if is_program(protocol) {
-        Some("it is in another process")
+        Some("the replicas run in other processes")
     } else if descriptor.order == Order::Total && !compacts {
         Some("the adapter never compacts its log")
     } else {

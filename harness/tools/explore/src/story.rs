@@ -93,7 +93,7 @@ impl Story {
             };
             let words = match (history[index].replica, alike.len() - 1) {
                 (Some(_), folded @ 1..) => {
-                    format!("{} (after {folded} like it)", short_description(&history[index]))
+                    format!("{} (after {folded} similar)", short_description(&history[index]))
                 }
                 _ => Vec::from_iter(alike.iter().map(|&one| short_description(&history[one]))).join(", "),
             };

@@ -372,7 +372,7 @@ impl Policy {
                 continue;
             }
             let Rule { scenario, protocol, metric, .. } = rule;
-            let reason = format!("nothing in tier {tier} is called `{metric}` of {scenario}/{protocol}");
+            let reason = format!("tier {tier} has no metric `{metric}` for {scenario}/{protocol}");
             return Err(PolicyError::Rule { path: path.into(), number, reason });
         }
         Ok(())

@@ -55,7 +55,7 @@ pub fn can_take_turns(pairs: &[(String, Job)]) -> bool {
 pub fn run_in_turns(pairs: &[(String, Job)], folder: &Path, progress: &Progress) -> Vec<(usize, Row)> {
     let mut participants: Vec<Participant<'_>> =
         pairs.iter().map(|(_, job)| Participant::start(job, folder)).collect();
-    progress.step("all clusters start");
+    progress.step("starting all clusters");
     participants.iter_mut().for_each(Participant::wait_for_child);
     let seed = participants.first().map_or(0, |participant| participant.job.pair.scenario.seed);
     for round in 0.. {
@@ -102,7 +102,7 @@ impl<'a> Participant<'a> {
         let mut participant = Participant { job, progress, _listed, process: None, result: None };
         match ChildProcess::start(job, folder) {
             Ok(process) => participant.process = Some(process),
-            Err(reason) => participant.fail(format!("its process: {reason}")),
+            Err(reason) => participant.fail(format!("its process can't be started: {reason}")),
         }
         participant
     }

@@ -214,7 +214,9 @@ fn trials(filter: &Filter, format: Format) -> Result<(), Failure> {
     let found = open_history()?.trials(filter)?;
     match format {
         Format::Json => say!("{}", serde_json::to_string_pretty(&found)?),
-        Format::Text if found.is_empty() => say!("no trial matches; `cargo consensus-bench tune` makes some"),
+        Format::Text if found.is_empty() => {
+            say!("no trial matches; `cargo consensus-bench tune` records trials")
+        }
         Format::Text => say!("{}", text::trials(&found)),
     }
     Ok(())
@@ -289,7 +291,7 @@ fn open_history() -> Result<History, Failure> {
 
 fn no_history_message(path: &Path) -> String {
     format!(
-        "no run was recorded yet ({} is not there); `cargo consensus-bench run` records one",
+        "no run was recorded yet ({} does not exist); `cargo consensus-bench run` records one",
         path.display()
     )
 }

@@ -99,10 +99,10 @@ pub enum HistoryError {
         reason: String,
     },
     /// Entries can't be written as JSON.
-    #[error("history as JSON: {0}")]
+    #[error("the history can't be written as JSON: {0}")]
     Json(#[from] serde_json::Error),
     /// Entries can't be written as CSV.
-    #[error("history as CSV: {0}")]
+    #[error("the history can't be written as CSV: {0}")]
     Csv(#[from] csv::Error),
 }
 

@@ -355,7 +355,7 @@ pub fn format_checks(checks: &[AnswerCheck]) -> String {
         lines.extend(of_run[0].disturbed.iter().map(|reason| format!("* {quantities}: {reason}")));
     }
     lines.push(
-        "Times include the instrument's floor, so a planted time near the floor reads too high.".into(),
+        "Times include the instrument's floor, so a planted time near the floor is overestimated.".into(),
     );
     lines.join("\n")
 }

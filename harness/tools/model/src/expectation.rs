@@ -81,7 +81,7 @@ fn predict_rate(usual: &Usual, survey: &Survey) -> (Option<f64>, String) {
     // A command waits for a flush in progress and then for its own, at both ends of a round trip.
     let slow = [
         (2 * max_over_hosts(survey, |host| host.flush.p99_ns), "flushes of the slowest disk"),
-        (2 * max_round_trip(survey), "the round trip between hosts"),
+        (2 * max_round_trip(survey), "round trips between hosts"),
     ];
     if let Some((_, reason)) = slow.iter().find(|(time, _)| *time > P99_TARGET) {
         return (None, format!("{reason} take too long for a target of 100 ms"));

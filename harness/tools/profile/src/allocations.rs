@@ -37,7 +37,7 @@ const DOCUMENT: Document = Document { what: "profile of allocations", version: A
 pub enum HeapProfileError {
     /// This build's allocator does not record allocations.
     #[error(
-        "this build can't profile allocations; this one can: \
+        "this build can't profile allocations; use the `dhat` feature: \
          `cargo run --release -p consensus-bench-suite --features dhat --bin consensus-bench -- profile …`"
     )]
     NotBuilt,

@@ -34,8 +34,7 @@ const GROWTH_CLIENT_FACTOR: usize = 4;
 const MAX_EXTRA_REPLICAS: usize = 4;
 /// The minimum and maximum duration of a profile.
 const DURATION_LIMITS: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(600));
-const MISSING_ARGUMENTS: &str =
-    "what to profile? `cargo consensus-bench profile SCENARIO PROTOCOL`, or `profile diff A B`";
+const MISSING_ARGUMENTS: &str = "name a scenario and a protocol: `cargo consensus-bench profile SCENARIO PROTOCOL`, or `profile diff A B`";
 /// The file name of the differential flame graph, in the folder of the second profile.
 const DIFFERENCE_GRAPH_FILE: &str = "flamegraph-diff.svg";
 

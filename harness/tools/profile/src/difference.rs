@@ -138,7 +138,7 @@ fn comparability_notes(before: &Attribution, after: &Attribution) -> Vec<String>
             notes.push(format!("{what} differs: {one} and {other}"));
         }
     };
-    differs("what ran", before.name() == after.name(), before.name(), after.name());
+    differs("the scenario or protocol", before.name() == after.name(), before.name(), after.name());
     differs("the load", a.load == b.load, a.load.in_words(), b.load.in_words());
     differs("the machine", a.machine == b.machine, a.machine.clone(), b.machine.clone());
     for (which, profile) in [("the first", before), ("the second", after)] {

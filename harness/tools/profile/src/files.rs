@@ -46,7 +46,7 @@ pub enum ProfileError {
     #[error("{}: can't make this folder: {source}", path.display())]
     Folder { path: PathBuf, source: std::io::Error },
     /// The stacks can't be read.
-    #[error("{}: not collapsed stacks: {source}", path.display())]
+    #[error("{}: not a file of collapsed stacks: {source}", path.display())]
     Folded { path: PathBuf, source: FoldedError },
     /// The flame graph could not be drawn.
     #[error(transparent)]
@@ -64,7 +64,7 @@ pub enum ProfileError {
     },
     /// The reference is neither the path of a profile nor a run that has one.
     #[error(
-        "`{reference}` is not a profile: neither a {ATTRIBUTION_FILE}, nor a folder or a run with one; \
+        "`{reference}` is not a profile: expected a {ATTRIBUTION_FILE}, or a folder or run that has one; \
          `cargo consensus-bench profile SCENARIO PROTOCOL` makes one"
     )]
     Unknown { reference: String },
@@ -284,7 +284,7 @@ mod tests {
         for (reference, expected) in [
             ("", "`` is not a profile"),
             ("latest", "`latest` is not a profile"),
-            ("nowhere", "nor a folder or a run with one"),
+            ("nowhere", "or a folder or run that has one"),
             (text.to_str().unwrap(), "notes.txt: not JSON"),
         ] {
             let error = ProfileFiles::find(reference, &store).unwrap_err().to_string();

@@ -34,7 +34,7 @@ pub struct Folded(BTreeMap<String, u64>);
 #[derive(Debug, PartialEq, Eq, Error)]
 pub enum FoldedError {
     /// A line that does not end in a number.
-    #[error("line {line}: not `stack count`")]
+    #[error("line {line}: expected a stack followed by a count")]
     NoCount {
         /// The line number, starting at 1.
         line: usize,

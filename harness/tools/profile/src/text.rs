@@ -93,12 +93,12 @@ fn places_text(places: &Places) -> String {
         .take(TOP_FUNCTIONS)
         .map(|place| format!("{} {}", shorten_name(&place.name), format_percent(place.alone.share.value)))
         .collect();
-    lines.push(format!(" most is spent in these and the libraries that they use: {}", spent.join(", ")));
+    lines.push(format!(" costliest functions, including their library calls: {}", spent.join(", ")));
     if shown.len() > MAX_ROWS {
         lines.push(format!(" {} more functions cost less", shown.len() - MAX_ROWS));
     }
     if !passing.is_empty() {
-        lines.push(format!(" left out because they only call another one: {}", passing.len()));
+        lines.push(format!(" functions left out because they only call another: {}", passing.len()));
     }
     let without_lines: BTreeSet<&str> = shown
         .iter()
@@ -121,7 +121,8 @@ fn sampling_text(attribution: &Attribution) -> String {
     if let (Some(cpu_s), Some(rate)) = (facts.cpu_s, facts.per_cpu_s) {
         line += &format!(" of {cpu_s:.2} CPU seconds in {:.2} s: {rate:.0} per CPU second", facts.wall_s);
         if facts.capped {
-            line += &format!(" ({:.0} asked for; the kernel's clock tick caps it)", facts.asked_per_s);
+            line +=
+                &format!(" ({:.0} requested; the kernel's clock tick limits the rate)", facts.asked_per_s);
         }
     }
     if let Some(cpu) = attribution.cpu_ns_per_commit {

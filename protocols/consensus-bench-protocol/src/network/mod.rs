@@ -145,7 +145,7 @@ impl<M: Message> Network<M> {
         seed: u64,
     ) -> Result<Self, LaunchError> {
         let replicas = inboxes.len();
-        assert_eq!(replicas, counters.len(), "one counter cell per inbox");
+        assert_eq!(replicas, counters.len(), "each inbox needs one counter cell");
         let peers = Arc::new(Peers::new(replicas));
         let carrier = match (Seat::current(), spec.kind) {
             (Some(seat), _) => {

@@ -39,7 +39,10 @@ impl TcpLinks {
         for to in ReplicaId::all(inboxes.replicas()) {
             let port = match base_port {
                 Some(base) => base.checked_add(to.0 as u16).ok_or_else(|| {
-                    refused(SocketAddr::new(address, base), io::Error::other("ports beyond 65535"))
+                    refused(
+                        SocketAddr::new(address, base),
+                        io::Error::other("the port numbers would exceed 65535"),
+                    )
                 })?,
                 None => 0,
             };

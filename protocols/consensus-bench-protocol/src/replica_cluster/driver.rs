@@ -74,7 +74,7 @@ impl<R: Replica> Rounds for Driver<R> {
             match event {
                 Event::Message(from, message) => {
                     let Ok(message) = message.downcast().map(|message| *message) else {
-                        unreachable!("all replicas of a cluster have one type of message")
+                        unreachable!("all replicas of a cluster must use the same message type")
                     };
                     messages += 1;
                     self.replica.step(now, Input::Message { from, message }, &mut self.effects);

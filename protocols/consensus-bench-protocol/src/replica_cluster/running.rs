@@ -87,7 +87,9 @@ impl RunningCluster {
         let wakers = nodes.clone();
         let wake = move |id: ReplicaId| drop(wakers[id.index()].post(Event::Wake));
         let linger = Linger::start(spec.settings.get(&DriverOptions::LINGER), epoch, Arc::new(wake))
-            .map_err(|error| LaunchError::Library(format!("the linger timer thread: {error}")))?;
+            .map_err(|error| {
+                LaunchError::Library(format!("the linger timer thread can't be started: {error}"))
+            })?;
         let mut cluster = RunningCluster {
             typed,
             options,
@@ -239,7 +241,7 @@ fn offer_to(nodes: Vec<Arc<Node>>) -> Box<crate::client::Offer> {
     Box::new(move |to, request| match nodes[to.index()].post(Event::Request(request)) {
         Ok(()) => Ok(()),
         Err(Event::Request(request)) => Err(request),
-        Err(_) => unreachable!("an inbox gives back what it was given"),
+        Err(_) => unreachable!("a failed post returns the event that was posted"),
     })
 }
 
@@ -319,7 +321,7 @@ impl Cluster for RunningCluster {
             let refused = |error: io::Error| LiveError::Refused {
                 name: name.into(),
                 value,
-                why: format!("the linger timer thread: {error}"),
+                why: format!("the linger timer thread can't be started: {error}"),
             };
             return self.linger.set(value).map_err(refused);
         }

@@ -27,7 +27,7 @@ pub fn on_fresh_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
         };
         match std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, fresh) {
             Ok(thread) => thread.join().unwrap_or_else(|panic| resume_unwind(panic)),
-            Err(error) => panic!("no thread for a simulation: {error}"),
+            Err(error) => panic!("the simulation's thread can't be started: {error}"),
         }
     })
 }

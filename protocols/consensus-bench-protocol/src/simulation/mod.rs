@@ -136,7 +136,7 @@ impl SimulationSpec {
         let square = self.links.len() == self.replicas
             && self.links.iter().all(|row| row.len() == self.replicas)
             && self.client_delays.len() == self.replicas;
-        assert!(square, "links and client delays for each of {} replicas", self.replicas);
+        assert!(square, "links and client delays are required for each of {} replicas", self.replicas);
     }
 
     /// Returns the amount by which the clock of replica `index` runs fast, in parts per million.

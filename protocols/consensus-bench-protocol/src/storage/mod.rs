@@ -43,8 +43,8 @@ impl StorageSpec {
     /// The tunable for how often a log on disk is compacted. All protocols use the same rule, so that they do the same
     /// amount of this work.
     pub const COMPACTION: Tunable = Tunable::logarithmic("compaction_mib", (0.001, 65_536.0), 64.0)
-        .about("with a log on disk, MiB appended before it is rewritten as a snapshot and what follows it")
-        .trades("disk space, and how long a restart reads");
+        .about("with a log on disk, MiB appended before the log is compacted to a snapshot and later entries")
+        .trades("disk space, and the time to read the log at a restart");
 
     /// The tunable that makes all messages wait for pending flushes, for libraries that let their user decide whether a
     /// leader with a stalled disk keeps sending.

@@ -36,7 +36,7 @@ fn set_members(simulation: &mut dyn Simulation, wanted: &Members) {
         }
         run_for(simulation, ASK_AGAIN);
     }
-    panic!("no leader among {wanted:?} reported them as the members");
+    panic!("no leader in {wanted:?} reported that set as the membership");
 }
 
 /// Removes the leader. The remaining members must tolerate a crash without it, even after a restart, and it must catch

@@ -67,7 +67,10 @@ async fn commit_once(protocol: &dyn Protocol, bench: Bench, on_disk: bool) {
         if !on_disk {
             assert_eq!(log_bytes, 0, "bytes logged without a disk");
         } else if bears_faults(protocol) {
-            assert!(log_bytes >= payload, "bytes logged by a replica: {log_bytes} for {payload} of commands");
+            assert!(
+                log_bytes >= payload,
+                "bytes logged by a replica: {log_bytes}, fewer than the {payload} bytes of the commands"
+            );
             assert!(syncs > 0, "no flush of the log was counted");
         }
     }
@@ -132,7 +135,7 @@ pub fn answers_tell_what_every_replica_applied(protocol: &dyn Protocol) {
     for (id, log) in &logs {
         assert!(
             log.agrees_with(&expected.log()) == Ok(true),
-            "replica {id} did not apply all 40 commands with their payloads, each in the slot that its client was told"
+            "replica {id} did not apply all 40 commands with their payloads, each in the slot reported to its client"
         );
     }
 }

@@ -35,7 +35,7 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
             let counted = count as f64 >= COMMANDS as f64 * floor;
             assert!(
                 counted,
-                "{count} {what} for {COMMANDS} commands; the floor of the descriptor is {floor} each"
+                "{count} {what} for {COMMANDS} commands; the descriptor's floor is {floor} per command"
             );
         };
         let proposed = (spent.proposals, spent.proposed_commands);
@@ -59,7 +59,10 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
         let sent: u64 = spent.traffic.iter().map(|traffic| traffic.messages).sum();
         for traffic in spent.traffic {
             let headers = traffic.messages * FRAME_HEADER_BYTES as u64;
-            assert!(traffic.bytes >= headers, "fewer bytes than the messages' headers take: {traffic:?}");
+            assert!(
+                traffic.bytes >= headers,
+                "fewer bytes were counted than the message headers alone need: {traffic:?}"
+            );
         }
         // A library with its own runtime counts neither wake-ups nor drained messages.
         let received = spent.drained_messages;

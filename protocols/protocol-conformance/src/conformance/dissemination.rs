@@ -90,7 +90,7 @@ pub async fn every_replica_gets_updates(protocol: &dyn Protocol, count: u64, at_
         let reached = commit(&cluster, 0..count).await;
         assert!(
             reached.len() >= at_least,
-            "{} of {count} updates reached all replicas, and {at_least} must",
+            "{} of {count} updates reached all replicas, but at least {at_least} are required",
             reached.len()
         );
         for (id, log) in &cluster.audit() {
@@ -111,7 +111,10 @@ pub async fn a_replica_comes_back_empty(protocol: &dyn Protocol) {
     assert!(!commit(&cluster, 0..20).await.is_empty(), "none of 20 updates reached all replicas");
     assert!(cluster.audit()[2].1.delivered() > 0, "replica {victim} delivered nothing before its crash");
     cluster.inject(Fault::Crash(victim)).await.unwrap();
-    assert!(!commit(&cluster, 20..40).await.is_empty(), "the other replicas must continue without it");
+    assert!(
+        !commit(&cluster, 20..40).await.is_empty(),
+        "the other replicas must continue without the crashed one"
+    );
     cluster.inject(Fault::Restart(victim)).await.unwrap();
     let observation = cluster.observe();
     assert_eq!(

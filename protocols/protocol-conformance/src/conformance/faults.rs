@@ -116,13 +116,16 @@ pub async fn pauses_that_make_no_sense_say_so(protocol: &dyn Protocol) {
     ];
     for fault in senseless {
         let refused = bench.cluster.inject(fault).await;
-        assert!(matches!(refused, Err(FaultError::NotApplicable { .. })), "{fault:?} gave {refused:?}");
+        assert!(
+            matches!(refused, Err(FaultError::NotApplicable { .. })),
+            "{fault:?} must fail with `NotApplicable`, but gave {refused:?}"
+        );
     }
     bench.inject(Fault::Resume(paused)).await;
     let twice = bench.cluster.inject(Fault::Resume(paused)).await;
     assert!(
         matches!(twice, Err(FaultError::NotApplicable { .. })),
-        "resuming a replica twice gave {twice:?}"
+        "resuming a replica twice must fail with `NotApplicable`, but gave {twice:?}"
     );
     // The crashed replica may have been the leader, and its successor may need an entry of its own to commit earlier
     // ones.

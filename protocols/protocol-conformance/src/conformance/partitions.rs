@@ -125,7 +125,7 @@ pub async fn only_the_hub_can_lead(protocol: &dyn Protocol) {
     {
         bench.inject(Fault::Cut { from, to }).await;
     }
-    bench.progress("commits through the hub", 200).await;
+    bench.progress("commits through the only replica that reaches a majority", 200).await;
     assert_eq!(bench.leader().await, hub, "the leader must be the only replica that can reach a majority");
     heal_and_agree(bench, 5).await;
 }

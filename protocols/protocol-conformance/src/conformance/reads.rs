@@ -122,7 +122,7 @@ pub fn a_read_sees_the_last_write(protocol: &dyn Protocol) {
             assert_eq!(
                 [cluster.read(), cluster.read()],
                 [written + 1; 2],
-                "values of two reads after command {written} had written"
+                "values of two reads after the write of command {written}"
             );
         }
     }

@@ -18,19 +18,25 @@ async fn faults(protocol: &dyn Protocol) {
     let restart = bench.cluster.inject(Fault::Restart(ReplicaId(1))).await;
     assert!(
         matches!(restart, Err(FaultError::Unsupported { .. })),
-        "a restart without a log gave {restart:?}"
+        "a restart without a log must fail with `Unsupported`, but gave {restart:?}"
     );
     let stranger = ReplicaId(size(protocol) as u32);
     for fault in
         [Fault::Crash(ReplicaId(1)), Fault::Crash(stranger), Fault::Cut { from: ReplicaId(0), to: stranger }]
     {
         let refused = bench.cluster.inject(fault).await;
-        assert!(matches!(refused, Err(FaultError::NotApplicable { .. })), "{fault:?} gave {refused:?}");
+        assert!(
+            matches!(refused, Err(FaultError::NotApplicable { .. })),
+            "{fault:?} must fail with `NotApplicable`, but gave {refused:?}"
+        );
     }
     for behaviour in Behaviour::LIES {
         if !protocol.descriptor().particulars.behaviours.contains(&behaviour) {
             let refused = bench.cluster.inject(Fault::Corrupt(ReplicaId(0), behaviour)).await;
-            assert!(matches!(refused, Err(FaultError::Unsupported { .. })), "{behaviour:?} gave {refused:?}");
+            assert!(
+                matches!(refused, Err(FaultError::Unsupported { .. })),
+                "{behaviour:?} must fail with `Unsupported`, but gave {refused:?}"
+            );
         }
     }
     bench.stop().await;
@@ -41,7 +47,7 @@ async fn restarts_of_what_runs(protocol: &dyn Protocol) {
     let running = bench.cluster.inject(Fault::Restart(ReplicaId(0))).await;
     assert!(
         matches!(running, Err(FaultError::NotApplicable { .. })),
-        "a restart of a running replica gave {running:?}"
+        "a restart of a running replica must fail with `NotApplicable`, but gave {running:?}"
     );
     bench.stop().await;
 }

@@ -10,7 +10,7 @@ const REPETITIONS: u64 = 3;
 
 fn repetitions() -> u64 {
     match std::env::var("SOAK_REPETITIONS") {
-        Ok(number) => number.parse().expect("SOAK_REPETITIONS is a number"),
+        Ok(number) => number.parse().expect("SOAK_REPETITIONS must be a number"),
         Err(_) => REPETITIONS,
     }
 }
@@ -19,7 +19,7 @@ fn repetitions() -> u64 {
 pub async fn leaders_crash_and_restart_under_load(protocol: &dyn Protocol) {
     let bench = Bench::launch_on_disk(protocol, spec(protocol)).await;
     for _ in 0..repetitions() {
-        bench.progress("commits with all", 100).await;
+        bench.progress("commits with all replicas running", 100).await;
         let leader = bench.leader().await;
         bench.submit(200);
         bench.inject(Fault::Crash(leader)).await;

@@ -23,7 +23,7 @@ fn records(ids: std::ops::Range<u64>) -> Vec<Command> {
 fn flush(log: &Wal) {
     let (sender, flushed) = channel();
     log.sync(move |result| sender.send(result).unwrap());
-    flushed.recv().unwrap().expect("the store flushes");
+    flushed.recv().unwrap().expect("the store failed to flush");
 }
 
 /// Returns the ids that a log would recover if its process were killed now, by copying its folder while it is open.
@@ -47,7 +47,8 @@ fn copy_all(from: &Path, to: &Path) {
 
 fn open(store: &dyn Store, folder: &Path) -> (Wal, Vec<u64>) {
     let (log, held): (Wal, Recovered<Command>) =
-        Wal::open_in(store, &FaultyDisk::default(), &folder.join("replica-0.wal")).expect("the log opens");
+        Wal::open_in(store, &FaultyDisk::default(), &folder.join("replica-0.wal"))
+            .expect("the log can't be opened");
     let intact = |record: &Command| *record == records(record.id().0..record.id().0 + 1)[0];
     assert!(held.records.iter().all(intact), "a record was read back with different contents");
     (log, held.records.iter().map(|record| record.id().0).collect())
@@ -79,15 +80,19 @@ pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
     );
     log.replace(&records(45..50));
     flush(&log);
-    assert_eq!(after_a_crash(store, folder.path()), ids(45..50), "the records that replaced all others");
+    assert_eq!(
+        after_a_crash(store, folder.path()),
+        ids(45..50),
+        "records after the log's contents were replaced"
+    );
     log.append(&records(50..60));
     flush(&log);
     drop(log);
     let (log, held_again) = open(store, folder.path());
-    assert_eq!(held_again, ids(45..60), "a log that was closed");
+    assert_eq!(held_again, ids(45..60), "records after the log was closed and reopened");
     log.append(&records(60..61));
     flush(&log);
-    assert_eq!(after_a_crash(store, folder.path()), ids(45..61), "a log that was opened again");
+    assert_eq!(after_a_crash(store, folder.path()), ids(45..61), "records after an append to a reopened log");
     if let Err(why) = flushes_reach_the_disk(store) {
         // Avoid `eprintln!`, whose output is hidden for a passing test.
         writeln!(std::io::stderr(), "not checked whether the store's flushes reach the disk: {why}").ok();

@@ -16,7 +16,7 @@ fn cases(protocol: &dyn Protocol) -> Vec<(usize, usize, bool)> {
     let more = size_that_bears_more(protocol, least, tolerates(least));
     if more.is_none() {
         let why = format!(
-            "no cluster tolerates more than {}, which a cluster of {least} already tolerates",
+            "no cluster size tolerates more faults than the {} that {least} replicas tolerate",
             tolerates(least)
         );
         not_tried(protocol, "a larger cluster that tolerates more", &why);

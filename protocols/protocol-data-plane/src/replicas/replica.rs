@@ -129,7 +129,11 @@ async fn execute_orders(
     }
 }
 
-async fn report_state_changes(cluster: &dyn Cluster, watched: Option<ReplicaId>, answers: &UnboundedSender<Answer>) {
+async fn report_state_changes(
+    cluster: &dyn Cluster,
+    watched: Option<ReplicaId>,
+    answers: &UnboundedSender<Answer>,
+) {
     let mut last = None;
     loop {
         let mut seen = cluster.observe();

@@ -21,7 +21,7 @@ use protocol_data_plane::runtime::OwnRuntime;
 use tokio::sync::oneshot;
 
 use super::Assignment;
-use crate::hosts::{Agent, HostAnswer, NodeKind, Fleet, HostSpec, HostOrder, PreparedHosts};
+use crate::hosts::{Agent, Fleet, HostAnswer, HostOrder, HostSpec, NodeKind, PreparedHosts};
 
 /// The timeout for a replica's process to start.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
@@ -74,8 +74,10 @@ impl ReplicaResources {
                 return Err(io::Error::other(format!("replica {id} exited during start-up: {how}")));
             }
             if Instant::now() > deadline {
-                let why =
-                    format!("replica {id} at {address} did not answer within {:?}: {error}", patient(START_TIMEOUT));
+                let why = format!(
+                    "replica {id} at {address} did not answer within {:?}: {error}",
+                    patient(START_TIMEOUT)
+                );
                 return Err(io::Error::other(why));
             }
             tokio::time::sleep(CONNECT_RETRY_DELAY).await;
@@ -91,7 +93,9 @@ fn assign_replicas(spec: &LaunchSpec, hosts: &[HostSpec], ports: &[Vec<u16>]) ->
     };
     let listens = |id: ReplicaId| match spec.network.kind {
         NetworkKind::Tcp { base_port: Some(base), .. } => {
-            let port = base.checked_add(id.0 as u16).ok_or_else(|| io::Error::other("ports beyond 65535"))?;
+            let port = base
+                .checked_add(id.0 as u16)
+                .ok_or_else(|| io::Error::other("the port numbers would exceed 65535"))?;
             Ok(SocketAddr::new(at(id, 0).ip(), port))
         }
         _ => Ok(at(id, 0)),
@@ -118,7 +122,8 @@ impl DistributedCluster {
     ) -> Result<Arc<Self>, LaunchError> {
         let failed = |error: io::Error| LaunchError::Library(error.to_string());
         // Each replica needs two ports: one for its peers and one for clients.
-        let reached = Fleet::connect(hosts, spec.replicas, 2, &spec.storage, node_kind, agent).map_err(failed)?;
+        let reached =
+            Fleet::connect(hosts, spec.replicas, 2, &spec.storage, node_kind, agent).map_err(failed)?;
         let PreparedHosts { fleet, ports, measured } = reached;
         let resources = ReplicaResources { clients: OwnRuntime::new("clients").map_err(failed)?, fleet };
         let assignments = assign_replicas(&spec, hosts, &ports).map_err(failed)?;

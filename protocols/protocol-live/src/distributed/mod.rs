@@ -20,7 +20,7 @@ use protocol_core::{
 use protocol_data_plane::replicas::{self, Guest, Invitation};
 
 use crate::assignment::{Assignment, Start};
-use crate::hosts::{Agent, NodeKind, Hosts};
+use crate::hosts::{Agent, Hosts, NodeKind};
 
 /// Runs one replica until its coordinator disconnects.
 pub fn serve(protocol: &dyn Protocol, assignment: Assignment) -> io::Result<()> {
@@ -73,7 +73,8 @@ impl Protocol for Distributed {
     async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
         let hosts = (self.hosts)().map_err(|error| LaunchError::Library(error.to_string()))?;
         let node_kind = NodeKind::Replicas(self.start.clone());
-        Ok(DistributedCluster::launch(self.protocol.descriptor(), spec, &node_kind, &self.agent, &hosts).await?)
+        Ok(DistributedCluster::launch(self.protocol.descriptor(), spec, &node_kind, &self.agent, &hosts)
+            .await?)
     }
 
     async fn join(&self, invitation: &str) -> Result<Arc<dyn Cluster>, LaunchError> {

@@ -4,7 +4,7 @@
 use std::io;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use super::{HostAnswer, Host, HostOrder, unexpected_answer};
+use super::{Host, HostAnswer, HostOrder, unexpected_answer};
 
 /// The largest tolerated clock offset. Clocks that NTP synchronises are much closer.
 const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(1);

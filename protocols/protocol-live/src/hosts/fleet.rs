@@ -6,7 +6,10 @@ use std::sync::Arc;
 
 use protocol_core::{HostUse, HostsMeasured, ProcessUse, ReplicaId, StorageSpec};
 
-use super::{Agent, HostAnswer, NodeKind, Host, HostSpec, LinkMeasurement, HostOrder, clock, unexpected_answer, network, connect_host};
+use super::{
+    Agent, Host, HostAnswer, HostOrder, HostSpec, LinkMeasurement, NodeKind, clock, connect_host, network,
+    unexpected_answer,
+};
 use crate::ports::PortPartition;
 
 /// The hosts of a cluster. Nodes are assigned to them round-robin.
@@ -40,8 +43,11 @@ impl Fleet {
         let ports = ports * nodes.div_ceil(specs.len());
         let prepare = |(index, one): (usize, &HostSpec)| {
             let host = connect_host(one, storage, node_kind, agent)?;
-            let answer =
-                host.request(HostOrder::Prepare { durable, ports, part: PortPartition::new(index, specs.len() + 1) })?;
+            let answer = host.request(HostOrder::Prepare {
+                durable,
+                ports,
+                part: PortPartition::new(index, specs.len() + 1),
+            })?;
             Ok((host, answer))
         };
         let prepared: Vec<io::Result<_>> = std::thread::scope(|scope| {
@@ -50,7 +56,8 @@ impl Fleet {
             let gone = |_| Err(io::Error::other("a thread panicked"));
             running.into_iter().map(|one| one.join().unwrap_or_else(gone)).collect()
         });
-        let ours = if specs.iter().all(HostSpec::is_local) { None } else { Some(node_kind.program_versions()?) };
+        let ours =
+            if specs.iter().all(HostSpec::is_local) { None } else { Some(node_kind.program_versions()?) };
         let (mut hosts, mut free) = (Vec::new(), Vec::new());
         for (prepared, spec) in prepared.into_iter().zip(specs) {
             let (host, answer) = prepared?;

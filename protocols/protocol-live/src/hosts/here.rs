@@ -11,7 +11,7 @@ use protocol_data_plane::error_messages::last_words;
 use rustix::process::Signal;
 
 use super::talk::said_to_us;
-use super::{HostAnswer, Host, HostOrder, ProgramVersions, clock, network};
+use super::{Host, HostAnswer, HostOrder, ProgramVersions, clock, network};
 use crate::assignment::{Assignment, Start};
 use crate::folder::{DataFolder, is_full};
 use crate::host_probe::{survey_host, usable_cores};
@@ -155,8 +155,10 @@ impl Host for LocalHost {
                 let process = self.processes.all().into_iter().find(|(name, _)| *name == (id.index(), 0));
                 let (_, process) =
                     process.ok_or_else(|| io::Error::other("the host's process has exited"))?;
-                self.with_servers(|all| locked(&self.disks).inject((id, fault), process, all.traceable_folder(id)?))
-                    .map(|()| HostAnswer::Done)
+                self.with_servers(|all| {
+                    locked(&self.disks).inject((id, fault), process, all.traceable_folder(id)?)
+                })
+                .map(|()| HostAnswer::Done)
             }
             (HostOrder::DiskSeen(id), _) => Ok(HostAnswer::Disk(locked(&self.disks).effects(id))),
             (HostOrder::Bypass, _) => self.with_servers(|all| Ok(HostAnswer::Bypass(all.find_bypass()))),

@@ -192,8 +192,10 @@ impl ProgramVersions {
     /// Describes how a remote host's programs differ from this machine's.
     fn describe_difference(&self, ours: &ProgramVersions) -> String {
         match (&self.server, &ours.server) {
-            (Some(theirs), Some(ours)) if theirs != ours => format!("has {theirs}, and this machine {ours}"),
-            _ => "has a different build of this program; copy this one there".into(),
+            (Some(theirs), Some(ours)) if theirs != ours => {
+                format!("has {theirs}, but this machine has {ours}")
+            }
+            _ => "has a different build of this program; copy this build to that host".into(),
         }
     }
 }
@@ -210,7 +212,12 @@ pub(crate) trait Host: Send + Sync {
 
 /// Connects to a host, starting the agent if the host is remote. On-disk logs go to the folder of `storage` on this
 /// machine, and to a new folder on remote hosts.
-fn connect_host(spec: &HostSpec, storage: &StorageSpec, node_kind: &NodeKind, agent: &Agent) -> io::Result<Arc<dyn Host>> {
+fn connect_host(
+    spec: &HostSpec,
+    storage: &StorageSpec,
+    node_kind: &NodeKind,
+    agent: &Agent,
+) -> io::Result<Arc<dyn Host>> {
     if spec.is_local() {
         let folder = DataFolder::create(storage)?;
         return Ok(Arc::new(here::LocalHost::new(node_kind.clone(), Some(folder))?));

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use protocol_core::{HostsMeasured, Span};
 
-use super::{HostAnswer, Host, LinkMeasurement, HostOrder, unexpected_answer};
+use super::{Host, HostAnswer, HostOrder, LinkMeasurement, unexpected_answer};
 
 /// The number of round trips or flushes to time, unless they take longer than [`MAX_TOTAL_TIME`] in total.
 const MAX_ROUNDS: usize = 30;
@@ -128,7 +128,10 @@ mod tests {
 
     #[test]
     fn a_link_has_a_round_trip_and_a_rate() {
-        let address = SocketAddr::from(([127, 0, 0, 1], crate::ports::find_free(1, PortPartition::new(0, 1)).unwrap()[0]));
+        let address = SocketAddr::from((
+            [127, 0, 0, 1],
+            crate::ports::find_free(1, PortPartition::new(0, 1)).unwrap()[0],
+        ));
         echo(address).unwrap();
         let LinkMeasurement { round_trip_ns, bytes_per_s } = probe(address).unwrap();
         // A system call takes longer than 1 µs, and no memory reaches 1 TB/s.

@@ -83,7 +83,9 @@ impl Proxy {
         self.runtime.handle().spawn(async move {
             loop {
                 match listener.accept().await {
-                    Ok((dialler, _)) => drop(tokio::spawn(forward_connection(links.clone(), dialler, forward.clone()))),
+                    Ok((dialler, _)) => {
+                        drop(tokio::spawn(forward_connection(links.clone(), dialler, forward.clone())))
+                    }
                     // The process has temporarily run out of file descriptors.
                     Err(_) => tokio::time::sleep(DIAL_RETRY_DELAY).await,
                 }

@@ -42,8 +42,10 @@ impl DiallerLookup {
             use_all_cores();
             while let Ok(first) = asked.recv() {
                 let all: Vec<Query> = std::iter::once(first).chain(asked.try_iter()).collect();
-                let sockets: BTreeMap<(u16, u16), u64> =
-                    established_connections().into_iter().map(|end| ((end.local, end.remote), end.socket)).collect();
+                let sockets: BTreeMap<(u16, u16), u64> = established_connections()
+                    .into_iter()
+                    .map(|end| ((end.local, end.remote), end.socket))
+                    .collect();
                 let socket_owners = socket_owners(nodes, &processes);
                 for Query { ports, answer } in all {
                     let node = sockets.get(&ports).and_then(|socket| socket_owners.get(socket));
@@ -123,7 +125,8 @@ fn sockets_of(process: u32) -> BTreeSet<u64> {
 /// Returns a process and its descendants. Some servers run below a wrapper script.
 fn with_descendants(process: u32) -> Vec<u32> {
     let children = read_to_string(format!("/proc/{process}/task/{process}/children")).unwrap_or_default();
-    let below = children.split_ascii_whitespace().filter_map(|child| child.parse().ok()).flat_map(with_descendants);
+    let below =
+        children.split_ascii_whitespace().filter_map(|child| child.parse().ok()).flat_map(with_descendants);
     std::iter::once(process).chain(below).collect()
 }
 

@@ -11,7 +11,7 @@ use std::time::Instant;
 
 use rustix::process::Signal;
 
-use super::{POLL_INTERVAL, contains_bytes, tracer_key, is_tracer_running};
+use super::{POLL_INTERVAL, contains_bytes, is_tracer_running, tracer_key};
 use crate::process::Processes;
 use protocol_core::ReplicaId;
 

@@ -4,7 +4,7 @@ use protocol_core::{ReplicaId, Slot};
 
 use crate::authenticator::Digest;
 use crate::batch::Batch;
-use crate::log::{VoteOutcome, Content};
+use crate::log::{Content, VoteOutcome};
 use crate::messages::{Body, Vote, primary_of};
 use crate::records::Record;
 use crate::replica::{Out, PbftReplica};
@@ -60,7 +60,7 @@ impl PbftReplica {
         let digest = batch.digest();
         let is_known = slot.content(&digest).is_some();
         if batch.len() as u64 > SLOTS_PER_BATCH || !(is_known || batch.is_genuine()) {
-            return self.accuse(from, "sent a batch that is not what its digest says", out);
+            return self.accuse(from, "sent a batch that does not match its digest", out);
         }
         if view == current {
             match slot.proposal {
@@ -69,7 +69,11 @@ impl PbftReplica {
                 }
                 // The NEW-VIEW already decided this sequence number, possibly as empty.
                 None if seq <= settled => {
-                    return self.accuse(from, "proposed anew what its NEW-VIEW had settled", out);
+                    return self.accuse(
+                        from,
+                        "proposed a batch for a sequence number that its NEW-VIEW had settled",
+                        out,
+                    );
                 }
                 _ => slot.proposal = Some(digest),
             }

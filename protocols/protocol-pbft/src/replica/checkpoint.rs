@@ -102,7 +102,11 @@ impl PbftReplica {
     /// Handles a CHECKPOINT.
     pub(crate) fn on_checkpoint(&mut self, from: ReplicaId, vote: CheckpointVote, out: &mut Out) {
         if vote.replica != from || !vote.seq.is_multiple_of(self.options.checkpoint_interval) {
-            return self.accuse(from, "sent a CHECKPOINT that is not its own or of no checkpoint", out);
+            return self.accuse(
+                from,
+                "sent a CHECKPOINT for another replica or for an invalid sequence number",
+                out,
+            );
         }
         self.checkpoints.keep(vote);
         self.check_stable(vote.seq, out);
@@ -128,7 +132,7 @@ impl PbftReplica {
             }
             for corrupted in byzantine {
                 self.checkpoints.votes[corrupted.replica.index()].remove(&seq);
-                self.accuse(corrupted.replica, "sent a CHECKPOINT with a false signature", out);
+                self.accuse(corrupted.replica, "sent a CHECKPOINT with an invalid signature", out);
             }
         }
     }

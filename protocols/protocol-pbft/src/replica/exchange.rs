@@ -143,7 +143,7 @@ impl PbftReplica {
                 if self.keys.check_tag(from, body.statement().bytes(), tag) {
                     self.take(from, message.body, out);
                 } else {
-                    self.accuse(from, "sent a message with a false authentication code", out);
+                    self.accuse(from, "sent a message with an invalid authentication code", out);
                 }
             }
             (Authentication::Signature, Proof::Signature(_)) => self.unchecked.push((from, message)),
@@ -179,7 +179,7 @@ impl PbftReplica {
                 if valid {
                     self.take(from, message.body, out);
                 } else {
-                    self.accuse(from, "sent a message with a false signature", out);
+                    self.accuse(from, "sent a message with an invalid signature", out);
                 }
             }
         }

@@ -77,7 +77,11 @@ impl PbftReplica {
             return;
         }
         if change.replica != from || !self.verify_view_change(&change, out) {
-            return self.accuse(from, "sent a VIEW-CHANGE that is false or not its own", out);
+            return self.accuse(
+                from,
+                "sent a VIEW-CHANGE that is invalid or belongs to another replica",
+                out,
+            );
         }
         self.changes[from.index()] = Some(change);
         self.join_view_change(out);

@@ -75,8 +75,9 @@ impl Runtime {
             Ok::<_, std::io::Error>(tokio)
         });
         let tokio = built.map_err(|why| failure(protocol, why))?;
-        let tokio =
-            tokio.map_err(|error| LaunchError::Library(format!("the runtime of a replica: {error}")))?;
+        let tokio = tokio.map_err(|error| {
+            LaunchError::Library(format!("a replica's runtime can't be started: {error}"))
+        })?;
         Ok(Runtime { protocol, tokio, machine, started: now, next_timer: None, has_input: true })
     }
 

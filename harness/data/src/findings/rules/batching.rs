@@ -54,7 +54,7 @@ pub(super) fn too_small(facts: &Facts) -> Option<Finding> {
     }
     let carried = in_a_message.min(limit);
     let reason = format!(
-        "{} lets {limit:.0} {} share a batch while {in_flight:.0} requests are in flight",
+        "{} limits a batch to {limit:.0} {} while {in_flight:.0} requests are in flight",
         tightest.name,
         if limit == 1.0 { "command" } else { "commands" }
     );
@@ -114,7 +114,8 @@ pub(in crate::findings) fn unbatched(facts: &Facts, row: &Row) -> Option<Finding
         return None;
     }
     let reason = format!(
-        "a proposal carries {batch:.1} commands, while {arriving:.0} arrive within {}; responses would take up to that much longer",
+        "a proposal carries {batch:.1} commands, while {arriving:.0} arrive within {}; waiting for them would \
+         delay responses by up to that time",
         format_duration(LINGER_NS)
     );
     Some(
@@ -141,7 +142,7 @@ pub(super) fn linger_too_long(facts: &Facts) -> Option<Finding> {
     let (knob, linger, to) =
         find_unfillable_batch(facts, in_flight, excess).or_else(|| find_long_linger(facts, excess))?;
     let reason = format!(
-        "a response takes {} where the links take {}, and {} makes commands wait for others to share a batch with",
+        "a response takes {} while the links take {}, because {} makes commands wait for a batch to fill",
         format_duration(response),
         facts.response_floor_ns().map_or("no configured delay".into(), format_duration),
         knob.name
@@ -199,8 +200,8 @@ pub(super) fn window_too_small(facts: &Facts) -> Option<Finding> {
     let all = (rate * floor / 1e9).max(WIDE_WINDOW).log2().ceil().exp2();
     let to = if knob.default >= 2.0 * window { knob.default } else { knob.within(all) };
     let reason = format!(
-        "{} of {window:.0} is full: {under_way:.1} proposals are in flight over links that take {}, and responses take \
-         {}",
+        "the window ({} = {window:.0}) is full: {under_way:.1} proposals are in flight over links that take {}, \
+         and responses take {}",
         knob.name,
         format_duration(floor),
         format_duration(response)

@@ -39,7 +39,7 @@ pub(super) fn timeout_too_short(facts: &Facts) -> Option<Finding> {
     }
     let happened = match &facts.not_served {
         Some(_) => "no command was served".to_string(),
-        None if elections == 0 => "there was no leader in the end, in a run without a fault".to_string(),
+        None if elections == 0 => "a run without a fault ended without a leader".to_string(),
         None => format!("{elections} elections in a run without a fault"),
     };
     let late = if entry > round_trip {

@@ -54,7 +54,8 @@ fn find_by_count(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let reason = format!(
-        "a commit takes {count:.0} allocations; its {messages:.1} messages and {} replicas explain {limit:.0} of them",
+        "a commit takes {count:.0} allocations; with {messages:.1} messages and {} replicas, at most {limit:.0} \
+         are expected",
         facts.replicas
     );
     let found = allocation_finding(reason)

@@ -25,8 +25,8 @@ pub(super) fn storm(facts: &Facts) -> Option<Finding> {
     let to_ms = (timing.election_min_ms / RECOMMENDED_PER_TIMEOUT).max(2.0 * round_trip_ms).floor();
     let to_ms = to_ms.min(timing.election_min_ms / 2.0);
     let reason = format!(
-        "{:.0} heartbeats a second are {:.0} % of all messages: {per_election:.0} of them fit into the shortest \
-         election time-out, and {RECOMMENDED_PER_TIMEOUT:.0} are enough",
+        "{:.0} heartbeats per second make up {:.0} % of all messages: {per_election:.0} are sent within the shortest \
+         election time-out, but {RECOMMENDED_PER_TIMEOUT:.0} are enough",
         heartbeats,
         share * 100.0
     );

@@ -25,7 +25,7 @@ fn metric_value(row: &Row, name: &str) -> Option<f64> {
 }
 
 fn facts() -> Facts {
-    Facts { source: "the long life".into(), ..Facts::default() }
+    Facts { source: "the long-life run".into(), ..Facts::default() }
 }
 
 fn long_pause(row: &Row) -> Option<Finding> {

@@ -20,7 +20,7 @@ pub(super) fn amplification(facts: &Facts) -> Option<Finding> {
     if facts.order == Some(Order::Set) {
         return None;
     }
-    let reason = format!("a commit takes {over:.1} times the messages of the protocol's floor");
+    let reason = format!("a commit takes {over:.1} times as many messages as the protocol's floor");
     let found = Finding::new("message-amplification", Resource::Network, Severity::Medium, reason)
         .impact(1.0 - 2.0 / over)
         .confidence(Confidence::Low)

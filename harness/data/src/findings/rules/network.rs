@@ -18,8 +18,8 @@ pub(super) fn leader_bandwidth(facts: &Facts) -> Option<Finding> {
         carried / 1e6,
         carried / limit * 100.0
     );
-    let action = "give the leader's links more bandwidth, or send less over them: smaller payloads, fewer replicas, \
-                  payloads that spread from follower to follower";
+    let action = "give the leader's links more bandwidth, or reduce their traffic: use smaller payloads or fewer replicas, \
+                  or relay payloads from follower to follower";
     Some(
         Finding::new("leader-bandwidth", Resource::Network, Severity::High, reason)
             .impact(carried / limit)
@@ -34,7 +34,7 @@ pub(super) fn delay_bound(facts: &Facts) -> Option<Finding> {
     let share =
         Some(round_trip / response).filter(|&share| share.is_finite() && share > MAX_ROUND_TRIP_SHARE)?;
     let reason = format!(
-        "a round trip of {:.3} ms is {:.0} % of the median response: bound by the network's delay",
+        "a round trip of {:.3} ms is {:.0} % of the median response time, so network delay is the bottleneck",
         round_trip / 1e6,
         share * 100.0
     );

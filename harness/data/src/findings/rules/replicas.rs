@@ -37,8 +37,8 @@ pub(super) fn slow(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let reason = format!(
-        "replica {index} is {} behind, the other followers {}: it is no longer a spare, so after the next \
-         failure every commit waits for it",
+        "replica {index} is {} behind, and the other followers {}: if another replica fails, \
+         every commit will wait for this one",
         format_duration(lag),
         format_duration(usual)
     );

@@ -51,7 +51,7 @@ pub(super) fn far_from_default(facts: &Facts) -> Option<Finding> {
         .filter(|knob| distance(knob) >= UNUSUAL_FACTOR.ln())
         .max_by(|a, b| distance(a).total_cmp(&distance(b)))?;
     let reason = format!(
-        "{} is {}, and the server's default {}: unless you measured that it helps, try the default",
+        "{} is {}, but the server's default is {}: try the default, unless you measured a benefit",
         knob.name, knob.value, knob.default
     );
     let found = Finding::new("far-from-default", Resource::System, Severity::Low, reason)

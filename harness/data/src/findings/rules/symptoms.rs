@@ -39,8 +39,8 @@ pub(super) fn throughput_degradation(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let reason = format!(
-        "the highest throughput is {maximum:.0}/s, but the target holds only up to {optimal:.0}/s: beyond that, \
-         requests queue"
+        "the highest throughput is {maximum:.0}/s, but the latency and success target is met only up to \
+         {optimal:.0}/s: beyond that, requests queue"
     );
     Some(
         Finding::new("throughput-degradation", Resource::System, Severity::Medium, reason)

@@ -39,7 +39,7 @@ pub(super) fn needless_change(facts: &Facts) -> Option<Finding> {
         return None;
     }
     let reason = format!(
-        "{} views ended in a run without a fault, and the p99 response time is {}, as long as the view time-out ({}), \
+        "{} views ended in a run without a fault, and the p99 response time ({}) matches the view time-out ({}), \
          while the replicas were mostly idle",
         conduct.view_changes,
         format_duration(waited),

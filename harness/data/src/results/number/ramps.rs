@@ -8,7 +8,7 @@ use crate::scenario::PhaseKind;
 /// The generator kept up when it sent this share of an interval's load.
 const MIN_SENT_SHARE: f64 = 0.97;
 const RAMP_ENDED: &str = "the ramp ended at this rate";
-const BACKLOG_CUT: &str = "requests of the overload failed, which shortened its backlog";
+const BACKLOG_CUT: &str = "requests failed during the overload, which shortened the backlog";
 const GENERATOR_TOO_SLOW: &str = "the generator could not send faster";
 
 impl Interval {
@@ -63,7 +63,7 @@ impl ScenarioResult {
                 number.into_bound(
                     NumberKind::BelowResolution,
                     first_interval,
-                    "p99 was back in the first interval",
+                    "p99 recovered within the first interval",
                 )
             }
             Some(number) => number,

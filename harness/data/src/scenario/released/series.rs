@@ -11,7 +11,7 @@ pub(crate) fn implied_series_hint(scenario: &Scenario) -> Option<String> {
     let clock = if scenario.measure.is_virtual() { "virtual_" } else { "" };
     let (runs, keys) = match scenario.series()? {
         Series::Disks => {
-            ("lists no faults, so it runs all faults of disks".into(), format!("kind = \"{clock}disks\""))
+            ("lists no faults, so it runs all disk faults".into(), format!("kind = \"{clock}disks\""))
         }
         Series::Members => {
             ("changes members because of its name".into(), format!("kind = \"{clock}members\""))
@@ -25,7 +25,7 @@ pub(crate) fn implied_series_hint(scenario: &Scenario) -> Option<String> {
             format!("kind = \"groups\", groups = {counts:?}"),
         ),
     };
-    Some(format!("{runs}: write `{keys}` in its `measure`, or what you meant instead"))
+    Some(format!("{runs}: write `{keys}` in its `measure`, or the kind that you intended"))
 }
 
 impl Plan {

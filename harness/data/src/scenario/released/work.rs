@@ -95,7 +95,7 @@ pub fn scenario_of(plan: Plan, file: &str) -> Result<Scenario, ScenarioError> {
     let lost = match plan.read_percent {
         Some(_) => "its `read_percent`",
         None if plan.deployment.is_some() => "its `deployment`",
-        None if matches!(plan.work, Work::LongLife(_)) => "its long life",
+        None if matches!(plan.work, Work::LongLife(_)) => "its long-life measurement",
         None if Work::from(&plan.scenario) != plan.work => "its events or sizes",
         None => return Ok(plan.scenario),
     };

@@ -13,7 +13,8 @@ pub(super) enum EventError {
     Refused(#[from] ActionError),
     /// A disk fault affected no flush, so it cannot have caused anything that was observed.
     #[error(
-        "nothing was flushed during the fault, so it had no effect; a setting may make the server flush before it responds"
+        "nothing was flushed during the fault, so the fault had no effect; look for a setting that makes the \
+         server flush before it responds"
     )]
     NoFlushAffected,
     /// Logs that the final check would not see conflict with each other.

@@ -27,9 +27,11 @@ fn infeasibility_reason(tolerance: &Tolerance, event: &Event, so_far: &[&Event])
     let tolerates = tolerance.tolerates(members);
     if event.target == Some(FaultTarget::Minority) && tolerates == 0 {
         return Some(match members == episode.members {
-            true => "it tolerates no fault in this cluster, so its minority has no replica".into(),
+            true => {
+                "it tolerates no fault in this cluster, so the target `minority` selects no replica".into()
+            }
             false => format!(
-                "the {members} members that are left by then tolerate no fault, so their minority has no replica; hit a \
+                "the {members} members left by then tolerate no fault, so `minority` selects no replica; target a \
                  `follower`, or remove fewer members"
             ),
         });
@@ -60,12 +62,12 @@ fn infeasibility_reason(tolerance: &Tolerance, event: &Event, so_far: &[&Event])
             "{hit} of {members} replicas would {what} at once, but the protocol tolerates only {tolerates}"
         )
     } else if hit > running {
-        format!("{hit} replicas would {what} at once, but only {running} members run")
+        format!("{hit} replicas would {what} at once, but only {running} members are running")
     } else if followers >= running {
         format!("{followers} followers would {what} at once, but there are only {}", running - 1)
     } else if tolerance.leaderless && leaders > 1 {
         return Some(format!(
-            "replica 0 always counts as its leader, and would {what} already; hit a `follower`, or change `at_s`"
+            "replica 0 always counts as the leader, and would already {what}; target a `follower`, or change `at_s`"
         ));
     } else {
         return None;

@@ -188,7 +188,7 @@ impl Operator {
     /// Returns the leader, and the running follower that this cycle selects.
     fn roles(&self, timeline: &mut Timeline) -> Result<(ReplicaId, ReplicaId), EventError> {
         let mut roles = None;
-        self.wait(timeline, "no replica led", |timeline, now| {
+        self.wait(timeline, "there was no leader", |timeline, now| {
             let leader =
                 now.leader.filter(|leader| has_live_leader(now) && timeline.members.contains(leader));
             let follows = |&&id: &&ReplicaId| Some(id) != leader && now.replicas[id.index()].live;

@@ -160,7 +160,7 @@ fn spawn_request_reader() -> Receiver<GeneratorRequest> {
                     // `Stop` is forwarded too, because a ramp may be waiting for its next rate.
                     sender.send(request).ok();
                 }
-                Err(error) => eprintln!("a request that can't be parsed: {error}"),
+                Err(error) => eprintln!("can't parse a request: {error}"),
             }
         }
         std::process::exit(0);

@@ -61,7 +61,7 @@ impl Generators {
         let Some(of) = placement.generators else { return Ok(Generators::default()) };
         let Some(invitation) = cluster.invitation() else {
             return Err(RunError::Failed(
-                "several generators: its cluster accepts commands from this process only".into(),
+                "can't use several generators: the cluster accepts commands from this process only".into(),
             ));
         };
         let settings = pair.checked_settings()?;
@@ -227,7 +227,12 @@ impl Generator {
 
     fn receive(&self, patience: Duration) -> io::Result<GeneratorResponse> {
         let line = self.talk.hear(patience)?;
-        let wrong = |_| io::Error::other(format!("{}: another program answers: {line}", self.talk.name()));
+        let wrong = |_| {
+            io::Error::other(format!(
+                "{}: the response is not from a load generator: {line}",
+                self.talk.name()
+            ))
+        };
         serde_json::from_str(&line).map_err(wrong)
     }
 

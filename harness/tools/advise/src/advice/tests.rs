@@ -335,26 +335,26 @@ fn trade_offs_and_driver_settings_are_labelled() {
     let (cpu, p50) = (("cpu_ns_per_commit", 12e3, 9e3), ("response_ns_p50", 20e3, 550e3));
     let told = |one: &Recommendation| measured::describe_trade_off(one).unwrap();
     let linger = verified_recommendation(UNBATCHED, "linger_us", &[cpu, p50]);
-    assert_eq!(told(&linger), "a trade: CPU time -25 %, p50 20.0 µs → 550 µs");
+    assert_eq!(told(&linger), "a trade-off: CPU time -25 %, p50 20.0 µs → 550 µs");
     assert_eq!(
         measured::change_in_words(&linger),
         "set linger_us from 0 to 1000 (a setting of consensus-bench's driver, not of the library)"
     );
     let free = verified_recommendation("heartbeat-storm", "heartbeat_ms", &[cpu]);
-    assert_eq!(told(&free), "CPU time -25 %, and no price was found");
+    assert_eq!(told(&free), "CPU time -25 %, and no drawback was found");
     assert_eq!(measured::change_in_words(&free), "set heartbeat_ms from 0 to 1000");
     assert_eq!(
         told(&verified_recommendation("heartbeat-storm", "a", &[])),
-        "CPU time -25 %; its price was not measured"
+        "CPU time -25 %; drawbacks were not measured"
     );
     assert_eq!(
         told(&verified_recommendation("election-too-twitchy", "a", &[cpu])),
-        "a trade: CPU time -25 %, but a crashed leader is replaced later"
+        "a trade-off: CPU time -25 %, but a crashed leader is replaced later"
     );
 
     let mut again = linger.clone();
     measured::enter_trial(&mut again, Status::Untested, &[], 0);
-    assert_eq!(told(&again), "a trade: responses wait for the linger");
+    assert_eq!(told(&again), "a trade-off: responses wait for the linger");
     let advice = |one: Recommendation| Advice { recommendations: vec![one], ..Advice::default() };
     let mut again = advice(again);
     carry_over(&advice(linger.clone()), &mut again);

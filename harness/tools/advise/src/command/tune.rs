@@ -127,7 +127,7 @@ impl Tune {
         line.finish_and_clear();
         let tuning = tuning?;
         if let Some(error) = unwritten {
-            eprintln!("later tunings can't use these trials: {error}");
+            eprintln!("these trials were not saved for later tunings: {error}");
         }
         self.print_and_save(&tuning)?;
         Ok(EXIT_OK)

@@ -170,7 +170,7 @@ mod tests {
     fn a_verified_setting_has_its_gain_and_its_price() {
         let one = tested_with(linger_blocks(6, 4));
         assert!(is_measured(&one), "{one:?}");
-        assert_eq!(describe_trade_off(&one).unwrap(), "a trade: CPU time -25 %, p50 20.0 µs → 550 µs");
+        assert_eq!(describe_trade_off(&one).unwrap(), "a trade-off: CPU time -25 %, p50 20.0 µs → 550 µs");
         let mut backwards = linger_blocks(6, 0);
         backwards.rounds.iter_mut().for_each(|round| round.reverse());
         assert!(matches!(tested_with(backwards).status, Status::Refuted { .. }));

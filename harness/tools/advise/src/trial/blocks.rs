@@ -57,7 +57,7 @@ impl Blocks {
             let time = if trial.is_virtual() { "virtual time" } else { "real time" };
             match self.rounds.len() - counted.len() {
                 0 => format!("{pairs} pairs of blocks in {time}"),
-                left_out => format!("{pairs} pairs of blocks in {time}, without {left_out} disturbed"),
+                left_out => format!("{pairs} pairs of blocks in {time}, excluding {left_out} disturbed"),
             }
         };
         let effects =
@@ -99,7 +99,7 @@ impl Blocks {
         (changed > base).then(|| {
             let how = self.last_failure[HEAD].as_deref().unwrap_or("no reason given");
             format!(
-                "it does not commit in {changed} of {rounds} rounds, and in {base} without the change: {how}"
+                "it does not commit in {changed} of {rounds} rounds, compared with {base} without the change: {how}"
             )
         })
     }

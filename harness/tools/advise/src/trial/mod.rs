@@ -66,10 +66,10 @@ pub struct Trial {
 #[derive(Debug, Error)]
 pub enum TrialError {
     /// The base settings cannot be launched.
-    #[error("the settings to compare with: {0}")]
+    #[error("the base settings: {0}")]
     Base(LaunchError),
     /// The run with the base settings violated a guarantee.
-    #[error("the settings to compare with: SAFETY VIOLATION: {0}")]
+    #[error("the base settings: SAFETY VIOLATION: {0}")]
     UnsafeBase(String),
     /// No trial of this scenario is possible.
     #[error("{0}")]
@@ -175,7 +175,9 @@ impl Trial {
                 return unsuitable("0 clients send no requests; use at least 1");
             }
             LoadKind::Open { rate_per_s } if !(rate_per_s > 0.0 && rate_per_s.is_finite()) => {
-                return unsuitable(&format!("{rate_per_s} requests/s are not a load; offer more than 0"));
+                return unsuitable(&format!(
+                    "{rate_per_s} requests/s is not a valid rate; offer more than 0"
+                ));
             }
             _ => {}
         }

@@ -82,7 +82,7 @@ fn plan_must_have_one_topology_and_one_size() {
     let error = refused(&["lan", "wan5"], &[5]);
     assert!(error.ends_with("one topology; name one with `--topology`; available: lan, wan5"), "{error}");
     let error = refused(&["wan5"], &[5, 13]);
-    assert!(error.ends_with("one size; name one with `--replicas`; available: 5, 13"), "{error}");
+    assert!(error.ends_with("one cluster size; name one with `--replicas`; available: 5, 13"), "{error}");
     let one = planned(&["wan5"], &[13]);
     assert!(one.check().is_ok());
     assert_eq!((one.place().as_str(), one.replicas()), ("wan5, 13 replicas", 13));
@@ -126,7 +126,7 @@ fn empty_or_invalid_load_is_refused() {
     };
     for rate_per_s in [0.0, -1.0, f64::NAN, f64::INFINITY] {
         let error = refused(LoadKind::Open { rate_per_s });
-        assert!(error.ends_with("requests/s are not a load; offer more than 0"), "{error}");
+        assert!(error.ends_with("requests/s is not a valid rate; offer more than 0"), "{error}");
     }
     assert!(refused(LoadKind::Closed { clients: 0 }).ends_with("0 clients send no requests; use at least 1"));
 }

@@ -47,7 +47,7 @@ pub(super) fn confirm(
     if gain <= 0.0 {
         tuning.stands = Some(match (trial.target, tuning.now_p99_ns) {
             (Some(target), Some(_)) => {
-                format!("none of the best candidates meets {target} either in a side-by-side run")
+                format!("the best candidates also miss {target} in a side-by-side run")
             }
             _ => "none of the best candidates did better than the current settings side by side".into(),
         });
@@ -68,7 +68,9 @@ pub(super) fn confirm(
     let proven = confirmer.finalist(&proposal, &found);
     match &found.verdict {
         Verdict::Better => tuning.best = Some(proven),
-        Verdict::Refused { reason } => tuning.stands = Some(format!("the best settings: {reason}")),
+        Verdict::Refused { reason } => {
+            tuning.stands = Some(format!("the best candidate was rejected: {reason}"))
+        }
         _ if found.disturbed_blocks() > 0 => {
             tuning.stands = Some("too many blocks were disturbed to confirm the search result".into());
         }
@@ -172,7 +174,7 @@ impl Confirmer<'_> {
 fn with_price(basis: &str, found: &SideBySide) -> String {
     let price = Vec::from_iter(found.price().iter().map(Shift::describe));
     match found.verdict == Verdict::Better && !price.is_empty() {
-        true => format!("{basis}; a trade: {}", price.join(", ")),
+        true => format!("{basis}; a trade-off: {}", price.join(", ")),
         false => basis.into(),
     }
 }

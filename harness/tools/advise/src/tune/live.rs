@@ -121,7 +121,7 @@ impl From<RunError> for TuneError {
 impl Display for LiveRun {
     fn fmt(&self, f: &mut Formatter<'_>) -> std::fmt::Result {
         let (tunable, target, place) = (&self.tunable, &self.target, &self.place);
-        writeln!(f, "{}/{}: {tunable} follows {target}; {place}", self.scenario, self.protocol)?;
+        writeln!(f, "{}/{}: {tunable} is adapted to meet {target}; {place}", self.scenario, self.protocol)?;
         writeln!(
             f,
             "  {:>8} {:>12} {:>10} {:>10} {:>12}",
@@ -145,7 +145,7 @@ impl Display for LiveRun {
         let settled = if self.settled { "settled" } else { "did not settle" };
         writeln!(
             f,
-            "{} {settled} (last third of the intervals); {} held in {:.0} % of those",
+            "{} {settled} (last third of the intervals); {} was met in {:.0} % of them",
             self.tunable,
             self.target,
             self.held * 100.0

@@ -184,7 +184,7 @@ pub enum TuneError {
     #[error(transparent)]
     Trial(#[from] TrialError),
     /// The sampler returned an error.
-    #[error("the sampler: {0}")]
+    #[error("the sampler failed: {0}")]
     Sampler(#[from] optimizer::Error),
     /// The cluster does not commit with the current settings, so there is no base to compare with.
     #[error("the current settings do not commit: {0}")]

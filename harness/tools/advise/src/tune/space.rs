@@ -55,7 +55,9 @@ pub enum SpaceError {
         known: String,
     },
     /// The protocol has no tunable without a hidden trade-off.
-    #[error("{protocol} has no tunable without hidden costs; name some with `--tunable`; available: {known}")]
+    #[error(
+        "{protocol} has only tunables with hidden trade-offs; name some with `--tunable`; available: {known}"
+    )]
     Nothing { protocol: String, known: String },
 }
 

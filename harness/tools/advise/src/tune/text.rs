@@ -48,7 +48,7 @@ impl Display for Tuning {
             }
         }
         for what in &self.disturbed {
-            writeln!(f, "  * disturbed {what} (such blocks confirm nothing)")?;
+            writeln!(f, "  * disturbed {what} (these blocks are not counted)")?;
         }
         Ok(())
     }

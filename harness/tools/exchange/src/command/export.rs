@@ -77,7 +77,7 @@ impl Export {
 
     fn write(&self, format: ToolFormat, output: &PathBuf) -> Result<u8, Failure> {
         if output.file_name().is_none() {
-            return Err(Failure::usage(format!("--output {} names no file", output.display())));
+            return Err(Failure::usage(format!("--output {} is not a file name", output.display())));
         }
         let into = is_written_into(output).then_some(output);
         if let (Some(path), ToolFormat::ActionBenchmark) = (into, format) {

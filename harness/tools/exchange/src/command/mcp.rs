@@ -20,7 +20,7 @@ fn find_program() -> Result<PathBuf, Failure> {
         || std::env::split_paths(&path).map(|folder| folder.join(PROGRAM)).find(|file| file.is_file());
     Some(beside).filter(|file| file.is_file()).or_else(on_path).ok_or_else(|| {
         Failure::tool(format!(
-            "`{PROGRAM}` is neither beside this program nor on PATH: `cargo build --release -p {PROGRAM}` makes it"
+            "`{PROGRAM}` is neither beside this program nor on PATH: `cargo build --release -p {PROGRAM}` builds it"
         ))
     })
 }

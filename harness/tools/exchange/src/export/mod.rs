@@ -68,7 +68,7 @@ pub struct Remark {
 #[allow(missing_docs)]
 pub enum ExportError {
     /// None of the numbers can be exported.
-    #[error("nothing of `{name}` can be exported: {reason}")]
+    #[error("no number in `{name}` can be exported: {reason}")]
     Nothing {
         /// The name of the run or baseline.
         name: String,
@@ -84,7 +84,7 @@ pub enum ExportError {
         row: String,
     },
     /// Serializing the numbers as JSON failed.
-    #[error("numbers as JSON: {0}")]
+    #[error("the numbers can't be written as JSON: {0}")]
     Json(#[from] serde_json::Error),
 }
 

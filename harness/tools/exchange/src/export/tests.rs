@@ -169,7 +169,7 @@ fn unsafe_rows_and_non_finite_numbers_are_left_out() {
     }
     recorded.runs[0].results[1].safety.checked = false;
     let error = export(&recorded, ToolFormat::Bencher, Path::new("x")).unwrap_err().to_string();
-    assert_eq!(error, "nothing of `main` can be exported: high_load/raft-rs: it violated safety");
+    assert_eq!(error, "no number in `main` can be exported: high_load/raft-rs: it violated safety");
 }
 
 #[test]

@@ -134,7 +134,7 @@ impl ClockCandidates {
             false => format!("`{}` and `{}`", start.field, end.field),
         };
         Some(format!(
-            "the history: ordering its entries by {named} differs from their order in the file. Rename that field to \
+            "the history: the order of its entries by {named} differs from that in the file. Rename that field to \
              `time` if it is a timestamp, or else remove it"
         ))
     }

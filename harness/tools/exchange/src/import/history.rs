@@ -119,8 +119,8 @@ fn parse_entry(location: Location, form: &Form, values: &mut Values) -> Result<O
         return Ok(None);
     }
     let kind = form.field("type").ok_or(format!("{location} has no `type`"))?;
-    let kind = parse_entry_type(kind)
-        .ok_or(format!("{location}: its `type` is none of invoke, ok, fail and info"))?;
+    let kind =
+        parse_entry_type(kind).ok_or(format!("{location}: its `type` is not invoke, ok, fail or info"))?;
     let value = form.field("value");
     let what = match form.field("f") {
         Some(Form::Text(name)) => name.trim().trim_start_matches(':').to_ascii_lowercase(),
@@ -220,7 +220,7 @@ fn pair_into_operations(entries: &[HistoryEntry], values: &Values) -> Result<Vec
             if let Some((.., before)) = known.filter(|_| !has_answers_only) {
                 let name = describe_process(process, location, values)?;
                 return Err(format!(
-                    "{location}: {name} invokes another operation before that of {before} has completed"
+                    "{location}: {name} invokes another operation before the one in {before} has completed"
                 ));
             }
             let (outcome, ended, ns) = (Outcome::Unknown, None, None);

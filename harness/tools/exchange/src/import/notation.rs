@@ -111,7 +111,7 @@ impl<'a> Entries<'a> {
             '"' => self.parse_string(),
             '[' | '(' => Ok(Form::List(self.parse_list(depth)?)),
             '{' => self.parse_map(depth),
-            ']' | ')' | '}' => Err(format!("`{first}` closes nothing").into()),
+            ']' | ')' | '}' => Err(format!("`{first}` has no opening bracket").into()),
             _ if self.is_json => self.parse_atom(),
             '#' if rest.starts_with("#{") => {
                 self.at += 1;

@@ -40,7 +40,7 @@ pub fn cells(imported: &Imported) -> Vec<Vec<String>> {
         cells.push(match row.with_waiting {
             Some(true) => "due".into(),
             Some(false) => "sent".into(),
-            None => "(not told)".into(),
+            None => "(unknown)".into(),
         });
         cells
     };
@@ -50,7 +50,7 @@ pub fn cells(imported: &Imported) -> Vec<Vec<String>> {
 /// Returns a sentence with the result of the safety check.
 pub fn safety(imported: &Imported) -> String {
     let Some(verdict) = &imported.verdict else {
-        return "safety was not checked: the file has no answers".into();
+        return "safety was not checked: the file does not record responses".into();
     };
     match (&verdict.violations[..], &verdict.undecided[..]) {
         ([], []) => format!(

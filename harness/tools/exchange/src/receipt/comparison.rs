@@ -117,7 +117,7 @@ impl Comparison {
         } else if any(Compared::is_evidence) {
             Finding::Agrees
         } else {
-            Finding::Undecided("there is only the safety check, and no count, ratio or verdict to check")
+            Finding::Undecided("only safety was compared: there is no count, ratio or verdict to check")
         }
     }
 }
@@ -263,7 +263,7 @@ fn compare_values(kind: Kind, name: &str, values: [Value; 2]) -> (Finding, Optio
         }
         (Kind::Time, [Value::Bounded(Bounded(claimed, ..)), Value::Bounded(Bounded(found, ..))]) => {
             if claimed.max(found) > MACHINE_MARGIN * claimed.min(found) {
-                Finding::Undecided("differs by more than machines do")
+                Finding::Undecided("differs by more than a change of machine explains")
             } else {
                 Finding::NotChecked
             }

@@ -113,7 +113,7 @@ fn times_may_differ_and_are_inconclusive_on_their_own() {
     assert_eq!(receipt(10_000.0, 30_000.0, 4.0).compare(&new).finding(), Finding::Agrees);
     assert_eq!(
         finding(&receipt(100.0, 300.0, 4.0), &new, "response_ns_p50", false),
-        Finding::Undecided("differs by more than machines do")
+        Finding::Undecided("differs by more than a change of machine explains")
     );
     assert!(new.compare(&new).unchecked_rows.is_empty());
     new.rows.pop();

@@ -161,8 +161,9 @@ pub(super) fn replay(
             (_, true, false) => match &explained.other_situation {
                 None => say!("{name}: no violations"),
                 Some(difference) => say!(
-                    "{name}: no violations, but the schedule no longer reaches its situation: {difference}.\nIf it still finds its \
-                     bug when you put that back, replace the file's situations with these; otherwise let `explore` find a new one.\n{}",
+                    "{name}: no violations, but the schedule no longer reaches its situation: {difference}.\n\
+                     Reintroduce the bug. If the schedule still finds it, replace the file's situations with those \
+                     below; otherwise let `explore` find a new schedule.\n{}",
                     explained.situation_lines(&case).join("\n")
                 ),
             },

@@ -137,7 +137,7 @@ impl Run<'_> {
                     ),
                 };
                 let what = format!(
-                    "{RECOVERY_TIMEOUT:?} after all faults ended {unanswered} replicas applied {counts:?} commands{}",
+                    "{RECOVERY_TIMEOUT:?} after all faults ended, {unanswered} replicas applied {counts:?} commands{}",
                     if are_members { "" } else { "; not all replicas have rejoined" }
                 );
                 self.watch.add_violation(Promise::Liveness, what);

@@ -70,7 +70,7 @@ pub fn reason_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'s
             return None;
         }
         Work::LongLife(_) => {
-            "a long life with a `network` or a log runs once in real time, which is too noisy; compare it without them"
+            "a long life with a `network` or a log is one real-time run, which is too noisy; compare it without either"
         }
         Work::Events { .. } if work.is_virtual() => return None,
         Work::Events { .. } => {
@@ -87,9 +87,7 @@ pub fn reason_work_is_not_judged(scenario: &Scenario, work: &Work) -> Option<&'s
 pub(super) fn for_row(row: &Row, order: Option<Order>) -> Result<Vec<Question>, &'static str> {
     if row.metric(THROUGH_PIPE).is_some() {
         // Both sides would run the current build of the replica program.
-        return Err(
-            "a replica program is not kept with its results; use `gate --base`, or compare two manifests",
-        );
+        return Err("baselines do not store replica programs; use `gate --base`, or compare two manifests");
     }
     reason_work_is_not_judged(&row.scenario, &row.work).map_or(Ok(()), Err)?;
     Ok(match &row.work {

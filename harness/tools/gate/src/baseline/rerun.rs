@@ -22,7 +22,7 @@ use crate::policy::Policy;
 /// The most cells whose causes are profiled.
 const MAX_PROFILED: usize = 6;
 const UNREPORTED_NOTE: &str =
-    "A program does not report some quantities. If it is of an earlier version, save the baseline again.";
+    "One program does not report some metrics. If it is an older version, save the baseline again.";
 
 /// All matches of a comparison.
 pub(super) struct Rerun<'a> {

@@ -68,7 +68,7 @@ impl CalibrateGate {
         let needed = policy.paired.screen_pairs + policy.paired.confirm_pairs;
         if (self.rounds as usize) < needed {
             return Err(Failure::usage(format!(
-                "{} rounds are fewer than the {needed} of one window: give more with --rounds",
+                "{} rounds are too few, because one window needs {needed}: raise --rounds",
                 self.rounds
             )));
         }
@@ -185,7 +185,7 @@ impl CalibrateGate {
             );
         }
         let program = std::env::current_exe()
-            .map_err(|error| Failure::tool(format!("this program's path: {error}")))?;
+            .map_err(|error| Failure::tool(format!("can't find this program's path: {error}")))?;
         let arm = |name: String, burn| Arm { name, program: program.clone(), burn };
         let base = arm(BASE.into(), 0);
         let commits = calibrate_commits(&base, protocol, CLIENTS, policy.paired.block_ms)?;
@@ -242,7 +242,7 @@ impl CalibrateGate {
 fn read_reusable_noise(path: &Path, here: &str, policy: &PairedPolicy) -> Result<Option<Noise>, NoiseError> {
     let reason = match Noise::read(path, here) {
         Ok(Some(noise)) if !noise.is_of(policy) => {
-            "it was measured with other blocks, pairs or significance".to_string()
+            "it was measured with other settings for blocks, pairs or significance".to_string()
         }
         Ok(known) => return Ok(known),
         Err(NoiseError::OtherMachine { measured_on, .. }) => {
@@ -254,7 +254,7 @@ fn read_reusable_noise(path: &Path, here: &str, policy: &PairedPolicy) -> Result
         },
     };
     eprintln!(
-        "{}: {reason}: it is replaced; `cargo consensus-bench calibrate noise` measures all protocols",
+        "{}: {reason}: the file is replaced; `cargo consensus-bench calibrate noise` measures all protocols",
         path.display()
     );
     Ok(None)

@@ -30,7 +30,8 @@ impl Coverage {
     pub fn run(&self, suite: &Suite) -> Result<u8, Failure> {
         if !named_manifests::all().is_empty() {
             return Err(Failure::usage(
-                "`coverage` needs a Rust adapter; build a manifest's program with the counters of its own compiler, and run `explore --wide`",
+                "`coverage` needs a Rust adapter; build a manifest's program with its compiler's coverage option, \
+                 and run `explore --wide`",
             ));
         }
         let (registration, store) = (suite.get(&self.protocol)?, store());

@@ -110,7 +110,10 @@ impl Acceptances {
         for table in tables.slowdown {
             let (line, one) = (line_of(table.span().start), table.into_inner());
             if spent.iter().any(|earlier| *earlier.get_ref() == one) {
-                accepted.notes.push(format!("{FILE}, line {line}: an earlier change added this slow-down, so it excuses nothing; remove it"));
+                accepted.notes.push(format!(
+                    "{FILE}, line {line}: this slow-down was accepted for an earlier change \
+                    and no longer applies; remove it"
+                ));
                 continue;
             }
             check(line, &one.protocol, &one.reason)?;

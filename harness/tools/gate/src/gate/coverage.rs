@@ -82,7 +82,7 @@ pub(crate) fn measure_coverage(
     let packages = packages_named(&metadata, &names)?;
     let tools = LlvmTools::find(&workspace).ok_or(CoverageError::NoTools)?;
 
-    let built = |package: &str| progress(&format!("building with counters: {package}"));
+    let built = |package: &str| progress(&format!("building with coverage counters: {package}"));
     let program = Instrumented::build(&workspace, &policy.build, &target_dir(store, "coverage"), &built)
         .map_err(|error| if interrupt::requested() { CoverageError::Interrupted } else { error })?;
     let mut schedules = 0;
@@ -108,7 +108,7 @@ pub(crate) fn measure_coverage(
     let path: PathBuf = store.home.join(FOLDER).join("coverage.lcov");
     consensus_bench_data::files::write_atomically(&path, lcov.as_bytes())
         .map_err(|error| CoverageError::Tool(error.to_string()))?;
-    Ok(format!("{report}The count of each line, for editors and `genhtml`: {}", path.display()))
+    Ok(format!("{report}Execution counts per line, for editors and `genhtml`: {}", path.display()))
 }
 
 /// Returns every version of the named crates. Like cargo, it treats `-` and `_` in a name as equal.

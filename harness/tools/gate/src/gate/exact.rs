@@ -206,7 +206,7 @@ fn judge(
         let (_, declared) = judge_values(Tier::Exact, before, reference, Reference::Base, known, policy);
         findings.extend(declared.into_iter().map(|finding| {
             let what = match has_task_changed(before, reference, &finding.row) {
-                true => "its scenario changes, and the committed counts with it",
+                true => "the change edits both the scenario and its committed counts",
                 false => "the committed count changes too",
             };
             let reason = Some(format!("{what}: the reviewer decides"));

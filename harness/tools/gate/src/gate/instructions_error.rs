@@ -22,7 +22,7 @@ pub enum InstructionsError {
     NoValgrind,
     /// The sources are older than the benches.
     #[error(
-        "{}: there is no {MANIFEST}: give sources that have it, or compare with a stored baseline",
+        "{}: there is no {MANIFEST}: use sources that contain this file, or compare with a stored baseline",
         source_folder.display()
     )]
     NoBenches { source_folder: PathBuf },

@@ -237,7 +237,7 @@ pub(super) fn list_protocols(program: &Path, side: &str) -> Result<Vec<(String, 
         .output()
         .map_err(|source| PairError::NotStarted { program: program.into(), source })?;
     if output.status.code().is_none() {
-        let reason = format!("it crashed at its start ({}): build it again", output.status);
+        let reason = format!("it crashed at startup ({}): build it again", output.status);
         return Err(
             PairError::NotStarted { program: program.into(), source: std::io::Error::other(reason) }.into()
         );

@@ -50,7 +50,7 @@ impl Change {
                 let others = Vec::from_iter(all.into_iter().filter(|name| !reached.contains(name)));
                 let listed = |names: &[&str]| if names.is_empty() { "none".into() } else { names.join(", ") };
                 let note = format!(
-                    "protocols that the change reaches: {}; those that it cannot reach, and that get no seeds and no timings: {}",
+                    "protocols that the change reaches: {}; unaffected, so neither explored nor timed: {}",
                     listed(&reached),
                     listed(&others)
                 );

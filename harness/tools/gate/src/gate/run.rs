@@ -206,7 +206,7 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         let plans = counted_plans(policy)?;
         if let Some(Plan { scenario, .. }) = plans.iter().find(|plan| !has_reproducible_counts(&plan.work)) {
             let reason = format!(
-                "[exact]: `{}` runs in real time or with measured costs, so its counts are not reproducible: name it \
+                "[exact]: `{}` runs in real time or with measured costs, so its counts are not reproducible: list it \
                  in [targets]",
                 scenario.name
             );

@@ -77,13 +77,13 @@ impl<'a> Sides<'a> {
         match &left {
             Some(commit) if *commit != tip => {
                 sides.notes.push(format!(
-                    "`{name}` has new commits since this change branched off: compared with {}, where it branched off",
+                    "`{name}` has new commits since this change branched off: compared with the merge base {}",
                     short_hash(commit)
                 ));
             }
             Some(_) => {}
             None => sides.notes.push(format!(
-                "`{name}` has no commit in common with this change here: compared with its latest, which may \
+                "`{name}` has no commit in common with this change in this clone: compared with its tip, which may \
                  contain newer changes (`git fetch --unshallow` fetches the history of a shallow clone)"
             )),
         }
@@ -156,7 +156,7 @@ impl<'a> Sides<'a> {
         let folder = folder.filter(|folder| !folder.as_os_str().is_empty());
         let note = |folder: PathBuf| {
             format!(
-                "before the commands of this report, type `cd {}`",
+                "run `cd {}` before the commands in this report",
                 as_typed(&format!("./{}", folder.display()))
             )
         };
@@ -233,7 +233,7 @@ impl<'a> Sides<'a> {
             trees[0].lend_lock_file(&trees[1])?;
             if !trees[0].has_lock_file_of(&trees[1]) {
                 self.notes.push(
-                    "Cargo.lock differs: a change may come from a dependency and not from this code".into(),
+                    "Cargo.lock differs: a difference in the results may come from a dependency, not from this code".into(),
                 );
             }
             self.trees = Some(trees);
@@ -333,7 +333,7 @@ impl<'a> Sides<'a> {
         let is_new = |head: &&NamedManifest| manifests[0].iter().all(|base| base.name != head.name);
         self.notes.extend(manifests[1].iter().filter(is_new).map(|new| {
             format!(
-                "the base has no {}, so its times are not compared: rename a manifest in a change of its own",
+                "the base has no {}, so its times are not compared: rename manifests in a separate change",
                 new.typed
             )
         }));

@@ -93,7 +93,7 @@ impl<'a> Gate<'a> {
         progress: &(impl Fn(&str) + Sync),
     ) -> Result<TierReport, GateError> {
         if !self.options.policy.runs(tier) {
-            return Ok(not_run(tier, "the policy ignores all of it".into(), false));
+            return Ok(not_run(tier, "the policy ignores this whole tier".into(), false));
         }
         if self.reached.as_ref().is_some_and(Vec::is_empty) && matches!(tier, Tier::Paired | Tier::Targets) {
             return Ok(not_run(tier, UNREACHED_REASON.into(), false));
@@ -210,7 +210,7 @@ fn reason_nothing_judged(tier: Tier) -> &'static str {
         Tier::Paired => {
             "base and head have no benchmark in common that the policy covers; gossip has none with `--network` or `--storage`"
         }
-        Tier::Targets => "nothing that was measured has a target",
+        Tier::Targets => "no measured metric has a target",
     }
 }
 

@@ -107,7 +107,8 @@ fn run_match(
             // Without a counting allocator there is no memory to compare.
             None if quantity.metric == Quantity::SETTLED_HEAP.metric => {}
             None => {
-                played.failure = Some("it commits too slowly for a long life within the time limit".into())
+                played.failure =
+                    Some("it commits too slowly to finish the long life within the time limit".into())
             }
         }
     }

@@ -141,8 +141,8 @@ impl Sides for MatchRunner<'_, '_> {
 
     fn announce(&self, round: interleave::Round) {
         let (stage, before) = match round.stage {
-            Stage::Confirm => ("a closer look", round.index as u64),
-            _ => ("first look", round.number),
+            Stage::Confirm => ("confirming", round.index as u64),
+            _ => ("screening", round.number),
         };
         let name = &self.running[round.comparison].spec.name;
         (self.progress)(&format!("side by side: {name}, {stage}, pair {}", before + 1));
@@ -207,7 +207,7 @@ fn calibrate<'a>(spec: &'a Match, plan: &MatchPlan, progress: &impl Fn(&str)) ->
         MatchLoad::Timed(kind) => kind,
         MatchLoad::Saturated(clients) => LoadKind::Closed { clients },
         MatchLoad::Fixed(load, _) => return RunningMatch::new(spec, load),
-        MatchLoad::Life(_) => unreachable!("lives have no blocks"),
+        MatchLoad::Life(_) => unreachable!("a long life is not measured in blocks"),
     };
     progress(&format!("side by side: {}, measuring the time per commit", spec.name));
     let seconds = plan.block_s(spec);

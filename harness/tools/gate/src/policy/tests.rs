@@ -90,7 +90,7 @@ fn rule_for_an_unknown_metric_is_refused() {
     let error = policy.check_names(path, Tier::Exact, known.iter().copied()).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "policy ci/policy.toml: rule 1: nothing in tier exact is called `mesages*` of */*"
+        "policy ci/policy.toml: rule 1: tier exact has no metric `mesages*` for */*"
     );
     policy.check_names(path, Tier::Paired, known.iter().copied()).unwrap();
 }

@@ -69,7 +69,7 @@ pub(super) fn trials(trials: &[TrialEntry]) -> String {
             trial.scenario.clone(),
             if trial.is_virtual { "virtual" } else { "real" }.into(),
             trial.goal.name().into(),
-            if settings.is_empty() { "as set".into() } else { settings.join(" ") },
+            if settings.is_empty() { "unchanged".into() } else { settings.join(" ") },
             metric(|sample| Some(quantity::count(sample.throughput_per_s))),
             metric(|sample| Some(quantity::in_unit(sample.response_ns_p99, "ns"))),
             metric(|sample| sample.cpu_ns_per_commit.map(|ns| quantity::in_unit(ns, "ns"))),
@@ -101,7 +101,9 @@ pub(super) fn points(history: &History, points: &[Point]) -> String {
         numbers.extend(number);
     }
     let other_work = match tasks.values().any(|of_key| of_key.len() > 1) {
-        true => "\n(2), (3), …: other work under the same name; compare only entries with the same mark",
+        true => {
+            "\n(2), (3), …: different workloads with the same name; compare only entries with the same mark"
+        }
         false => "",
     };
     table.terminal() + &footnotes(points.iter().map(|point| &point.summary), &numbers) + other_work

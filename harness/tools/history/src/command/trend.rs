@@ -158,7 +158,7 @@ fn describe_conditions(history: &History, series: &Series, all: &[Trend]) -> Opt
     } else if !newer.has_lost_its_timeline() {
         let other_work = newer.task().difference(&row.task()).map(|difference| difference.to_string());
         let difference = other_work.or_else(|| same_scenario(&reference.scenario, &series.scenario).err());
-        reported.extend(difference.map(|difference| format!("unlike newer runs: {difference}")));
+        reported.extend(difference.map(|difference| format!("differs from newer runs: {difference}")));
     }
     (!reported.is_empty()).then(|| reported.join(", "))
 }

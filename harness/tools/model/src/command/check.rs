@@ -155,7 +155,7 @@ fn print_stall_outages(survey: &Survey, stalls: &BTreeMap<&str, u64>) {
     let length = quantity::in_unit(longest_flush(survey).as_nanos() as f64, "ns");
     let mut table = Table::new(&["protocol", "outage"]);
     for (name, &outage) in stalls {
-        let outage = if outage == 0 { "no time".into() } else { quantity::in_unit(outage as f64, "ns") };
+        let outage = if outage == 0 { "none".into() } else { quantity::in_unit(outage as f64, "ns") };
         table.add_row([name.to_string(), outage]);
     }
     say!("\nDuring a leader disk stall of {length}, the longest fsync measured here:\n{}", table.terminal());

@@ -79,12 +79,12 @@ impl FromStr for PredictionRequest {
             let (key, value) = part.split_once('=').ok_or_else(|| format!("`{part}` is not KEY=VALUE"))?;
             let number = |least: f64| {
                 let number = value.parse::<f64>().ok().filter(|number| *number >= least && *number <= 1e9);
-                number.ok_or_else(|| format!("`{part}`: a number from {least} to 1e9"))
+                number.ok_or_else(|| format!("`{part}`: expected a number from {least} to 1e9"))
             };
             let whole = || {
                 number(1.0).and_then(|number| match number.fract() == 0.0 {
                     true => Ok(number as usize),
-                    false => Err(format!("`{part}`: a whole number")),
+                    false => Err(format!("`{part}`: expected a whole number")),
                 })
             };
             match key {
@@ -113,7 +113,7 @@ impl FromStr for PredictionRequest {
 
 fn parse_setting(text: &str) -> Result<(String, f64), String> {
     let parsed = text.split_once('=').and_then(|(name, value)| Some((name.to_string(), value.parse().ok()?)));
-    parsed.ok_or_else(|| "not NAME=VALUE with a number as the value".into())
+    parsed.ok_or_else(|| "expected NAME=VALUE with a numeric value".into())
 }
 
 impl ModelCommand {

@@ -220,12 +220,12 @@ impl<'a> Simulator<'a> {
         if !is_as_fitted {
             cpu_ns = Estimate { lower: None, upper: None, ..cpu_ns };
             notes.push(
-                "no interval: costs are fitted to closed loops in memory over perfect links in real time"
+                "no interval: costs were fitted only to real-time, in-memory closed loops on perfect links"
                     .into(),
             );
         }
         if !calibrated.disturbed.is_empty() {
-            notes.push(format!("the costs are doubtful: {}", calibrated.disturbed.join("; ")));
+            notes.push(format!("the costs are unreliable: {}", calibrated.disturbed.join("; ")));
         }
         Ok(CommitCost { cpu_ns: Some(cpu_ns), note: (!notes.is_empty()).then(|| notes.join("; ")) })
     }
@@ -287,7 +287,7 @@ pub fn predict(
     let is_offered = matches!(setting.load, Load::Rate(_)) && !saturated;
     Ok(Prediction {
         setting,
-        by: "the simulator, corrected by what was measured".into(),
+        by: "the simulator, corrected by measurements".into(),
         throughput_per_s: match is_offered {
             true => Estimate { value: simulated.throughput_per_s, lower: None, upper: None },
             false => estimate(Quantity::Throughput, simulated.throughput_per_s),

@@ -38,7 +38,7 @@ fn check_laws(path: &Path, model: Model) -> Result<Model, FileError> {
         let capacity = place.capacity.iter().all(|capacity| capacity.is_valid());
         if !(closed && open && capacity) {
             let reason =
-                format!("{}: a law with impossible weights; fit it again", place.surroundings.name());
+                format!("{}: the model has invalid weights; fit it again", place.surroundings.name());
             return Err(MODEL_DOCUMENT.wrong(path, reason));
         }
     }

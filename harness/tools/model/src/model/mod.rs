@@ -155,7 +155,7 @@ impl Model {
         for run in runs {
             let places = cells::cells(protocol, &run.results);
             if !places.is_empty() {
-                commits.insert(run.manifest.commit.clone().unwrap_or_else(|| "none known".into()));
+                commits.insert(run.manifest.commit.clone().unwrap_or_else(|| "unknown".into()));
             }
             if places.iter().any(|place| place.surroundings.is_of_the_clock()) {
                 timed_machines.insert(run.manifest.machine.fingerprint.clone());
@@ -220,13 +220,14 @@ impl PlaceModel {
         if self.closed.is_none() {
             let command = command("scalability", "clients");
             missing.push(format!(
-                "closed loops: {closed} cells, too few to fit a law; more come from: {command}"
+                "closed loops: {closed} cells, too few to fit a law; measure more with: {command}"
             ));
         }
         if self.open.is_none() {
             let command = command("throughput", "rates_per_s");
-            missing
-                .push(format!("open loops: {open} cells, too few to fit a law; more come from: {command}"));
+            missing.push(format!(
+                "open loops: {open} cells, too few to fit a law; measure more with: {command}"
+            ));
         }
         missing
     }

@@ -153,7 +153,7 @@ fn a_model_reads_back_as_it_was_written() {
     let good = serde_json::to_string(&model).unwrap();
     for (text, expected) in [
         (good.replacen("\"schema_version\":1", "\"schema_version\":9", 1), "written by a later version"),
-        (good.replacen("\"weights\":[", "\"weights\":[-1.0,", 1), "a law with impossible weights"),
+        (good.replacen("\"weights\":[", "\"weights\":[-1.0,", 1), "the model has invalid weights"),
         (good.replacen("\"protocol\"", "\"protocoll\"", 1), "invalid performance model"),
         (good[..good.len() / 2].to_string(), "truncated"),
     ] {

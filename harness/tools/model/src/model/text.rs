@@ -68,7 +68,7 @@ fn format_family<L>(chosen: &Chosen<L>) -> String {
     match rivals.is_empty() {
         true => format!("{} (mean leave-one-out error: {own})", chosen.candidate),
         false => {
-            format!("{} (mean leave-one-out error: {own}), before {}", chosen.candidate, rivals.join(", "))
+            format!("{} (mean leave-one-out error: {own}), ahead of {}", chosen.candidate, rivals.join(", "))
         }
     }
 }
@@ -99,7 +99,7 @@ pub fn predictions(found: &[(String, Prediction)]) -> String {
     let mut lines = vec![table.terminal()];
     for (place, prediction) in found {
         lines.extend(
-            prediction.beyond.iter().map(|beyond| format!("{place}: beyond what was measured: {beyond}")),
+            prediction.beyond.iter().map(|beyond| format!("{place}: outside the measured range: {beyond}")),
         );
         let cost_note = prediction.cost.as_ref().and_then(|cost| cost.note.as_ref());
         lines.extend(cost_note.map(|note| format!("{place}: CPU time of a commit: {note}")));

@@ -43,7 +43,7 @@ pub enum QuorumError {
     #[error("{protocol}: its quorums can't be set; only omnipaxos, abd and dynamo have configurable quorums")]
     Fixed { protocol: String },
     /// No pair of quorums tolerates this many failures.
-    #[error("no quorums of {replicas} replicas tolerate {tolerate} failures; at most {most} is possible")]
+    #[error("no quorums of {replicas} replicas tolerate {tolerate} failures; the maximum is {most}")]
     TooManyFailures {
         replicas: usize,
         tolerate: usize,

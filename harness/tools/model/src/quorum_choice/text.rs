@@ -114,7 +114,7 @@ fn describe_best_choice(ranked: &Ranked) -> Vec<String> {
         Some(usual) if !best.is_default => {
             let change = quantity::change(best.mean_ns / usual.mean_ns - 1.0);
             lines.push(format!(
-                "Against the default ({} and {}): mean {change}; there {}.",
+                "Against the default ({} and {}): mean {change}; with the default, {}.",
                 usual.read,
                 usual.write,
                 survives(usual)

@@ -186,7 +186,7 @@ pub fn validate(
             step(&format!("{name}, virtual: {}", load.name));
             for (quantity, value) in simulated::run(registration, core, load, calibration, blocks)? {
                 if quantity == Quantity::P99 && load.scenario(registration).storage == StorageConfig::Wal {
-                    let reason = "virtual time draws from a few dozen measured flushes, too few for a p99";
+                    let reason = "virtual time samples only a few dozen measured flushes, too few for a p99";
                     validation.not_compared.push((format!("{name}, {}, p99", load.name), reason.into()));
                     continue;
                 }

@@ -53,7 +53,7 @@ fn comparison_row(row: &Comparison) -> Vec<String> {
 fn summary(validation: &Validation) -> Vec<String> {
     let ((met, aimed), (sharp_met, sharp)) = validation.met();
     let mut lines = vec![format!(
-        "{met} of {aimed} aims met; among the {sharp} whose real blocks vary by less than the aim, {sharp_met} met. \
+        "{met} of {aimed} aims met; {sharp_met} of the {sharp} where real time varies by less than the aim. \
          Real: median of {} blocks of {} s.",
         validation.effort.blocks, validation.effort.block_s
     )];

@@ -19,7 +19,7 @@ pub(super) use system::Ticks;
 #[cfg(target_os = "linux")]
 #[expect(
     unsafe_code,
-    reason = "only a signal's handler sees a thread where it is, and signals are the C library's"
+    reason = "sampling a running thread needs a signal handler, which requires calls to libc"
 )]
 mod system {
     use std::ffi::{CStr, c_int, c_void};

@@ -39,7 +39,7 @@ pub(super) fn section(material: &Material, cards: &[Card]) -> Markup {
         @if !unconfirmed.is_empty() {
             details {
                 summary { "Not confirmed by a trial: " (quantity::counted(unconfirmed.len(), "setting")) }
-                p { code { (with_own_command("cargo consensus-bench recommend --verify")) } " measures gain and price." }
+                p { code { (with_own_command("cargo consensus-bench recommend --verify")) } " measures the trade-offs." }
                 ol.advice { @for one in &unconfirmed { (item(one)) } }
             }
         }

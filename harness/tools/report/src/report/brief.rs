@@ -88,7 +88,7 @@ fn scenario_table(rows: &Rows) -> (Vec<String>, Vec<String>, Vec<String>) {
         let mut faults = rows.shown().flat_map(|row| &row.faults);
         if faults.any(|fault| episodes.contains(&fault.fault) && has_uncounted_outage(fault)) {
             parts.push(
-                "At 100 % availability, an outage came after its fault, or was too short to count.".into(),
+                "With 100 % availability, any outage came after its fault or was too short to count.".into(),
             );
         }
     }

@@ -138,7 +138,7 @@ fn warnings(material: &Material, story: &Story) -> Vec<String> {
     let held_back = material.results().filter(|result| result.throttled_share().is_some()).count();
     if held_back > 0 {
         warnings.push(format!(
-            "The CPU quota was used up in {}: response times include the waits, and stalls of the machine.",
+            "The CPU quota was used up in {}: response times include throttling and machine stalls.",
             quantity::counted(held_back, "result")
         ));
     }
@@ -211,7 +211,7 @@ fn cost_card(story: &Story, looks: &Looks) -> Markup {
     }
     html! {
         article.answer {
-            h3 { "What does each cost per commit?" }
+            h3 { "What does a commit cost in each protocol?" }
             @for boards in &story.costs { (cost_table(boards, looks)) }
         }
     }
@@ -307,8 +307,8 @@ pub(super) fn matrix(story: &Story, looks: &Looks) -> Markup {
     }
     html! {
         p.about {
-            "One number for each: [a, b] is its 95 % interval, (a to b) the range of its repetitions, and ≥ or < a \
-             limit of the benchmark. Ranks are among protocols with the same guarantee. "
+            "One number per cell: [a, b] is its 95 % interval, (a to b) the range of its repetitions, and ≥ or < \
+             marks a limit of the benchmark. Ranks are among protocols with the same guarantee. "
             "= no significant difference from the one before or beside it; * was disturbed; † was interrupted; \
              ✗ violated safety, or failed."
         }

@@ -70,7 +70,7 @@ pub(super) fn comparison_section(
         html! {
             @for one in differences { (difference_card(one, embedded)) }
             @if differences.is_empty() {
-                p { "No work was profiled on both sides, so there is no difference to show." }
+                p { "No workload was profiled on both sides, so there is no difference to show." }
             }
             @for (side, material) in sides {
                 @for profile in &material.profiles { (profile_card(profile, side, embedded)) }
@@ -112,7 +112,7 @@ fn difference_card(one: &ProfileDifference, embedded: bool) -> Markup {
                     p.about { "Widths are taken from B. Red frames grew and blue frames shrank." }
                     (sandboxed_frame(&title, svg))
                 }
-                (Ok(_), false) => { (too_large_note(&with_own_command("what `cargo consensus-bench profile diff` draws"))) }
+                (Ok(_), false) => { (too_large_note(&with_own_command("cargo consensus-bench profile diff"))) }
                 (Err(why), _) => { p.warning { "No flame graph of the difference: " (why) } }
             }
         }
@@ -123,7 +123,7 @@ fn difference_card(one: &ProfileDifference, embedded: bool) -> Markup {
 fn change_table(difference: &Difference) -> Table {
     let measured = difference.measured;
     Table::new(&["CPU time", "A", "B", "change, 95 % interval", "verdict"])
-        .with_rows(difference.total.iter().map(|total| row("all of it", total, measured)))
+        .with_rows(difference.total.iter().map(|total| row("total", total, measured)))
         .with_rows(largest_changes(&difference.kinds).map(|change| row(&change.of, change, measured)))
         .with_rows(
             largest_changes(&difference.crates)
@@ -161,5 +161,5 @@ fn sandboxed_frame(title: &str, svg: &str) -> Markup {
 }
 
 fn too_large_note(place: &str) -> Markup {
-    html! { p.muted { "It would make this page too large; it is in " code { (place) } "." } }
+    html! { p.muted { "The flame graph would make this page too large; see " code { (place) } "." } }
 }

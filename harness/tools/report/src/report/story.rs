@@ -355,7 +355,7 @@ pub(super) fn documented_losses(material: &Material, protocol: &str) -> Vec<Stri
 /// Returns the phrase that follows a board's value in a protocol's summary.
 fn short_label(board: &Board) -> String {
     match board.metric.as_str() {
-        "sustainable_per_s" => "held".into(),
+        "sustainable_per_s" => "sustained".into(),
         "throughput_per_s" => "committed under a rising load".into(),
         // The value's unit already shows that these are bytes.
         _ if board.unit == "bytes" => board.label.replace("bytes ", ""),

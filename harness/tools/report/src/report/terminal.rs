@@ -139,7 +139,7 @@ fn family_lines(material: &Material, story: &Story, paint: &Painter) -> Vec<Stri
             proof = proof.or(command);
         }
     }
-    lines.extend(proof.map(|command| format!("  verify a change of code as in: {}", printable(&command))));
+    lines.extend(proof.map(|command| format!("  verify a code change with: {}", printable(&command))));
     lines
 }
 

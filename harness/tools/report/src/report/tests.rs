@@ -171,7 +171,7 @@ fn many_protocols_with_long_runs_still_fit() {
     let page = page(&material);
     assert!(page.len() <= MOST_BYTES, "{}", page.len());
     let place = home.path().join("flamegraph.svg").display().to_string();
-    assert!(page.contains("It would make this page too large") && page.contains(&place));
+    assert!(page.contains("The flame graph would make this page too large") && page.contains(&place));
 }
 
 /// Returns material with as many protocols, scenarios, faults and cluster sizes as a whole `cargo bench` has.

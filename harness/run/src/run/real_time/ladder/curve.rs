@@ -126,7 +126,7 @@ impl Ladder {
         let waited = deciding.map(|rung| rung.median(|probe: &Probe| probe.waited_share)).fold(0.0, f64::max);
         let shared = (waited > max_wait_share).then(|| {
             format!(
-                "near the highest rate, other programs had the cluster's core for {} of the time",
+                "near the highest rate, other programs used the cluster's core for {} of the time",
                 quantity::share(waited)
             )
         });

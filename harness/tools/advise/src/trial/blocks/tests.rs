@@ -49,7 +49,7 @@ fn disturbed_rounds_are_left_out_of_the_effect() {
     let effect = found.effect.unwrap();
     assert_eq!(found.verdict, Verdict::Better);
     assert!((effect.lower - 0.75).abs() < 1e-9 && (effect.upper - 0.75).abs() < 1e-9, "{effect:?}");
-    assert_eq!(effect.basis, "6 pairs of blocks in real time, without 7 disturbed");
+    assert_eq!(effect.basis, "6 pairs of blocks in real time, excluding 7 disturbed");
     assert_eq!(found.disturbed, [("threads waited … %".to_string(), 7)].into());
 }
 
@@ -98,7 +98,7 @@ fn change_that_fails_more_often_is_refused() {
         let last_failure = [None, Some("no leader".into())];
         judge(&Blocks { failed, last_failure, ..linger_blocks(10, 0) }).verdict
     };
-    let reason = "it does not commit in 3 of 10 rounds, and in 1 without the change: no leader".into();
+    let reason = "it does not commit in 3 of 10 rounds, compared with 1 without the change: no leader".into();
     assert_eq!(verdict([1, 3]), Verdict::Refused { reason });
     assert_eq!([verdict([3, 3]), verdict([3, 0])], [Verdict::Better, Verdict::Better]);
 }

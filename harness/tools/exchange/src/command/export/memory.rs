@@ -40,7 +40,7 @@ pub(super) fn parse_renames(given: &[String]) -> Result<BTreeMap<&'static str, S
     for text in given {
         let (name, other) = text.split_once('=').ok_or_else(|| format!("`{text}` is not NAME=OTHER"))?;
         let known = ARGUMENTS.into_iter().find(|known| *known == name.trim());
-        let known = known.ok_or_else(|| format!("`{name}` is none of {}", ARGUMENTS.join(", ")))?;
+        let known = known.ok_or_else(|| format!("`{name}` is not one of {}", ARGUMENTS.join(", ")))?;
         names.insert(known, other.trim().into());
     }
     names.retain(|_, other| !other.is_empty());
@@ -127,7 +127,7 @@ mod tests {
     fn arguments_can_be_renamed_or_omitted() {
         let names = parse_renames(&["value=content".into(), "ttl=".into()]).unwrap();
         assert_eq!((names["value"].as_str(), names.contains_key("ttl"), names.len()), ("content", false, 4));
-        assert!(parse_renames(&["valeu=x".into()]).unwrap_err().contains("is none of action, key"));
+        assert!(parse_renames(&["valeu=x".into()]).unwrap_err().contains("is not one of action, key"));
         assert!(parse_renames(&["value".into()]).is_err());
     }
 }

@@ -137,12 +137,12 @@ fn empty_set_does_not_prevent_checking_other_sets() {
 fn initial_register_value_is_inferred_or_given() {
     let late = "1 :invoke :write 0\n0 :invoke :read nil\n0 :ok :read 0\n0 :invoke :write 5\n0 :ok :write 5\n\
                 0 :invoke :read nil\n0 :ok :read 0\n1 :ok :write 0\n";
-    assert_verdict(late, Safe("safe (linearizable, if at first the register held 0)"));
+    assert_verdict(late, Safe("safe (linearizable, assuming that initially the register held 0)"));
     let with = |initial: &str| Options { initial: Some(initial.into()), ..options() };
     assert_verdict_with(&with("0"), late, Safe("safe (linearizable):"));
     assert_verdict_with(&with("nil"), late, Unsafe("not linearizable"));
     let unknown = "0 :invoke :read [x nil]\n0 :ok :read [x 77]\n0 :invoke :write [x 1]\n0 :ok :write [x 1]\n";
-    assert_verdict(unknown, Safe("if at first register x held 77"));
+    assert_verdict(unknown, Safe("assuming that initially register x held 77"));
     assert_verdict_with(
         &with("0"),
         unknown,
@@ -154,7 +154,7 @@ fn initial_register_value_is_inferred_or_given() {
 #[test]
 fn a_lock_may_be_held_at_first() {
     let entries = "0 :invoke :release nil\n0 :ok :release nil\n1 :invoke :acquire nil\n1 :ok :acquire nil\n";
-    assert_verdict(entries, Safe("safe (linearizable, if at first the lock was held)"));
+    assert_verdict(entries, Safe("safe (linearizable, assuming that initially the lock was held)"));
     assert_verdict(
         &format!("{entries}{entries}{entries}").replacen("0 :", "2 :", 2),
         Safe("the lock was held"),
@@ -190,13 +190,10 @@ fn response_without_a_value_is_nil_or_unchecked() {
         ])
     };
     assert_verdict(&with("", ",\"value\":1"), Safe("safe (linearizable):"));
-    assert_verdict(
-        &with(",\"value\":null", ""),
-        Unchecked("the answer to the read of line 5 has no `value`"),
-    );
+    assert_verdict(&with(",\"value\":null", ""), Unchecked("the read in line 5 returned no `value`"));
     assert_verdict(
         &with(",\"value\":null", ",\"value\":null"),
-        Unsafe("nothing came back, which it held before 1"),
+        Unsafe("the initial value (nothing) reappeared after 1"),
     );
 }
 
@@ -233,7 +230,7 @@ fn a_compare_and_set_may_name_its_values() {
     assert_verdict(&of(",\"value\":{\"old\":1,\"new\":2}"), Safe("to 3 operations"));
     assert_verdict(
         &of(",\"value\":{\"old\":3,\"new\":2}"),
-        Unsafe("no order explains the answer to `cas {old: 3, new: 2}`, invoked in line 3"),
+        Unsafe("no operation order explains the result of `cas {old: 3, new: 2}`, invoked in line 3"),
     );
 }
 
@@ -317,7 +314,7 @@ fn times_may_have_other_usual_names() {
 fn an_unknown_clock_that_contradicts_the_file_leaves_no_verdict() {
     let named = |times, name: &str| history_with_times(times).replace("\"time\"", &format!("\"{name}\""));
     let joined = ["100", "300", "500", "600", "350", "400"];
-    assert_verdict(&named(joined, "wall"), Unchecked("ordering its entries by `wall` differs"));
+    assert_verdict(&named(joined, "wall"), Unchecked("the order of its entries by `wall` differs"));
     let apart = named(joined, "start");
     let apart = apart
         .lines()
@@ -478,7 +475,8 @@ fn transactions_show_lost_updates_and_reads_from_the_future() {
         &snapshots,
         lost,
         Unsafe(
-            "not snapshot isolation, by where the transactions are invoked: line 3 did not see what line 4 appended to b, line 4 did not see",
+            "not snapshot isolation (transactions named by where they start): line 3 did not see what line 4 \
+             appended to b, line 4 did not see",
         ),
     );
     assert_verdict(
@@ -503,7 +501,7 @@ fn unknown_history_formats_are_refused() {
     assert_verdict(&"[".repeat(100_000), Refused("history"));
     assert_verdict(
         &json(&[(0, "asked", "read", "")]),
-        Refused("line 1: its `type` is none of invoke, ok, fail and info"),
+        Refused("line 1: its `type` is not invoke, ok, fail or info"),
     );
     assert_verdict("{\"a\": 1}\n{\"b\": 2}", Refused("not a file that can be imported"));
     assert_verdict(

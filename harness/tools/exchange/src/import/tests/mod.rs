@@ -213,7 +213,8 @@ fn repeated_writes_and_compare_and_sets_are_checked() {
     let imported = edn(&entries);
     let violations = imported.verdict.as_ref().unwrap().violations.join(" ");
     assert!(
-        violations.contains("register x is not linearizable: no order explains the answer to `read 3`"),
+        violations
+            .contains("register x is not linearizable: no operation order explains the result of `read 3`"),
         "{violations}"
     );
     let shown = imported_table(&imported);
@@ -256,7 +257,9 @@ fn a_lock_has_one_holder_at_a_time() {
     for verdict in verdicts(&entries) {
         assert_eq!(
             verdict.violations,
-            ["the lock is not linearizable: no order explains the answer to `acquire`, invoked in line 7"]
+            [
+                "the lock is not linearizable: no operation order explains the result of `acquire`, invoked in line 7"
+            ]
         );
     }
 }
@@ -303,7 +306,7 @@ fn transactions_are_checked_against_the_given_isolation_level() {
     let imported = of(Promise::StrictlySerializable);
     let shown = imported_table(&imported);
     assert!(
-        shown.contains("withheld: not serializable, by where the transactions are invoked: ")
+        shown.contains("withheld: not serializable (transactions named by where they start): ")
             && shown.contains("line 1 did not see what line 2 appended to x")
             && shown.contains("line 2 did not see what line 1 appended to y"),
         "{shown}"
@@ -361,7 +364,9 @@ fn incomplete_histories_are_refused() {
     }
     for error in error(&[(0, "invoke", "read", "nil"), (0, "invoke", "read", "nil")]) {
         assert!(
-            error.contains("line 2: process 0 invokes another operation before that of line 1 has completed"),
+            error.contains(
+                "line 2: process 0 invokes another operation before the one in line 1 has completed"
+            ),
             "{error}"
         );
     }

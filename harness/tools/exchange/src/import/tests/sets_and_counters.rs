@@ -68,7 +68,7 @@ fn a_counter_stays_between_what_is_acknowledged_and_what_is_attempted() {
         let text = with(&format!("0 read {value}"));
         assert_verdict(&text, Unsafe("to the read invoked in line 9, but the additions allow only 4 to 8"));
     }
-    assert_verdict(&with("0 read 5.5"), Unchecked("invoked in line 9 has no whole number"));
+    assert_verdict(&with("0 read 5.5"), Unchecked("invoked in line 9 has no 64-bit integer"));
     let ten = sequence(&["0 add 5", "1 read 10"]);
     assert_verdict(
         &ten,

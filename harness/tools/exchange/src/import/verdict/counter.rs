@@ -46,7 +46,7 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
         Ok(numbers) => numbers.into_iter().partition(|(one, _)| one.action == Action::Add),
         Err(location) => {
             return checker.mark_unchecked(format!(
-                "{name}: the operation invoked in {location} has no whole number of 64 bits"
+                "{name}: the operation invoked in {location} has no 64-bit integer value"
             ));
         }
     };

@@ -245,8 +245,9 @@ impl Checker {
         if !self.assumptions.is_empty() {
             let more = self.assumptions.len().saturating_sub(MAX_LISTED_ASSUMPTIONS);
             self.assumptions.truncate(MAX_LISTED_ASSUMPTIONS);
-            self.assumptions.extend((more > 0).then(|| format!("{more} more what their answers show")));
-            self.verdict.promise += &format!(", if at first {}", self.assumptions.join(", "));
+            self.assumptions
+                .extend((more > 0).then(|| format!("{more} more held the values that were read")));
+            self.verdict.promise += &format!(", assuming that initially {}", self.assumptions.join(", "));
         }
     }
 }

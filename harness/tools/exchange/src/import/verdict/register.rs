@@ -51,7 +51,7 @@ pub(super) fn check_register(checker: &mut Checker, name: &str, operations: &[Op
         accesses.retain(|(operation, _)| is_told(operation));
         if matches!(linearize(accesses).0, SearchOutcome::Linearizable) {
             return checker.mark_unchecked(format!(
-                "{name}: the answer to the read of {location} has no `value`, and is wrong if that means an empty register"
+                "{name}: the read in {location} returned no `value`, which is a violation if it means an empty register"
             ));
         }
     }

@@ -74,8 +74,9 @@ impl<'a, T: Copy> Timeline<'a, T> {
                 let shown = shown.filter(|value| *value != NIL || operation.action == Action::Read);
                 let shown = shown.map(|value| format!(" {}", values.format(value))).unwrap_or_default();
                 let (what, location) = (values.format(operation.what), operation.location);
-                let reason =
-                    format!("no order explains the answer to `{what}{shown}`, invoked in {location}");
+                let reason = format!(
+                    "no operation order explains the result of `{what}{shown}`, invoked in {location}"
+                );
                 SearchOutcome::Violated(Violation {
                     reason,
                     named: vec![location],
@@ -129,7 +130,7 @@ impl Timeline<'_, Access> {
                 let name = |one: u64| values.format(self.value_for_number(&effects, one).unwrap_or(initial));
                 let what = match both {
                     [0, other] | [other, 0] => {
-                        format!("{} came back, which it held before {}", name(0), name(other))
+                        format!("the initial value ({}) reappeared after {}", name(0), name(other))
                     }
                     [one, other] => format!("{} and {} each replaced the other", name(one), name(other)),
                 };

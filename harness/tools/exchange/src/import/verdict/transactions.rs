@@ -47,9 +47,7 @@ pub(super) fn check(checker: &mut Checker, operations: &[Operation], promise: Pr
             let [key, element] = [key, element].map(|one| checker.values.format(ValueId::from_number(one)));
             leave(
                 checker,
-                format!(
-                    "{element} was appended to {key} twice, so that a read does not show which one it saw"
-                ),
+                format!("{element} was appended to {key} twice, so a read does not show which append it saw"),
             );
         }
     }
@@ -153,7 +151,7 @@ fn describe_anomaly(anomaly: &Anomaly, operations: &[Operation], values: &Values
             links => {
                 let links: Vec<String> = links.iter().map(|link| describe_link(link, entry, value)).collect();
                 format!(
-                    "not {}, by where the transactions are invoked: {}",
+                    "not {} (transactions named by where they start): {}",
                     isolation_level_name(*breaks),
                     links.join(", ")
                 )

@@ -137,7 +137,7 @@ fn unused<T>() {}
 
         let lcov = program.lcov(&tools, [root.as_path()].into_iter()).unwrap();
         let report = LineCoverage::from_lcov(&lcov).within(&root).report().unwrap();
-        let expected = "10 of 18 lines were executed (55.6 %), and 3 of 5 functions. These were not:\n\
+        let expected = "10 of 18 lines were executed (55.6 %), and 3 of 5 functions. Functions not executed:\n\
                         a.rs: 10 of 18 lines\n     14  reachable\n     20  unused\n";
         assert_eq!(report, expected);
         let is_counters = |file: fs::DirEntry| file.path().extension() == Some("profraw".as_ref());

@@ -73,7 +73,7 @@ impl CrateCoverage<'_> {
             }
         }
         let percent = 100.0 * executed as f64 / lines as f64;
-        let (called, these) = (functions - missed, if missed > 0 { " These were not:" } else { "" });
+        let (called, these) = (functions - missed, if missed > 0 { " Functions not executed:" } else { "" });
         (lines > 0).then(|| {
             format!(
                 "{executed} of {lines} lines were executed ({percent:.1} %), and {called} of {functions} functions.{these}\n{list}"

@@ -49,7 +49,7 @@ impl Gate<'_> {
     pub(super) fn instructions(&mut self, progress: &impl Fn(&str)) -> Result<TierReport, GateError> {
         let policy = &self.options.policy;
         if countable_protocols(self.suite).is_empty() {
-            let reason = "callgrind counts only this process, and these protocols run in others";
+            let reason = "callgrind counts only this process, and these protocols run in other processes";
             return Ok(tier_not_run(Tier::Instructions, reason.into(), false));
         }
         if !has_valgrind() {
@@ -76,7 +76,7 @@ impl Gate<'_> {
     ) -> Result<TierReport, GateError> {
         let trees = self.sides.check_out()?;
         let (old, reference) = if let Some([base, _]) = &trees {
-            progress("instructions of the base");
+            progress("counting instructions of the base");
             match measure(base, &self.sides.target(BASE)) {
                 Err(error @ InstructionsError::NoBenches { .. }) => {
                     let required = self.options.policy.instructions.required;

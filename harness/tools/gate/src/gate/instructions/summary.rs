@@ -87,7 +87,7 @@ pub(super) fn values(workloads: &str, summaries: &str) -> Result<ExactValues, In
         let Counted { per, operations, allocations, allocated_bytes } = counted;
         let count = instructions.remove(&name).ok_or_else(|| no_summary(&name))?;
         if operations == 0 {
-            return Err(not_understood(&format!("the workload {name}"), "it did nothing".into()));
+            return Err(not_understood(&format!("the workload {name}"), "it performed no operations".into()));
         }
         let counts =
             [("instructions", count), ("allocations", allocations), ("allocated_bytes", allocated_bytes)];
@@ -197,7 +197,7 @@ mod tests {
         let both = format!("{SUMMARIES}{}", extra.lines().next().unwrap());
         assert!(error_of(WORKLOADS, &both).contains("abd is not in the workloads' report"));
         let idle = WORKLOADS.replace("10000", "0");
-        assert!(error_of(&idle, SUMMARIES).contains("the workload record: it did nothing"));
+        assert!(error_of(&idle, SUMMARIES).contains("the workload record: it performed no operations"));
     }
 
     proptest! {

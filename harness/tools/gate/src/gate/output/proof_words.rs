@@ -132,7 +132,7 @@ fn describe_counts(proof: &Proof) -> Option<String> {
     let warning = match fewer.is_empty() {
         true => String::new(),
         false => format!(
-            " Fewer {} may mean that a guarantee was given up: the tests and the random faults looked for that.",
+            " Fewer {} may mean that a guarantee was weakened: the tests and the fault schedules checked for this.",
             fewer.join(" and ")
         ),
     };

@@ -93,7 +93,7 @@ impl<'a> ContestRounds<'a> {
             let mut finding = finding(decided, HEAD);
             if !control.alarms.is_empty() {
                 finding.verdict = FindingVerdict::Inconclusive;
-                finding.reason = Some("the base differs from its own copy".into());
+                finding.reason = Some("two identical copies of the base gave different results".into());
             }
             downgrade_if_noisy(&mut finding, noise, || self.is_beyond_noise(decided));
             finding
@@ -116,7 +116,7 @@ impl<'a> ContestRounds<'a> {
         }
         if self.contest.noise.is_some_and(|noise| !noise.is_of(policy)) {
             notes.push(
-                "this machine's noise was measured with other blocks, pairs or significance, and is not used; \
+                "this machine's noise was measured with other settings for blocks, pairs or significance, and is not used; \
                  `cargo consensus-bench calibrate noise` measures it again"
                     .into(),
             );

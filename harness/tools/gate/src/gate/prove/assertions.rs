@@ -33,9 +33,9 @@ pub(super) fn run(
             .map_err(shorten_build_error)
     };
     let Some(head) = build(HEAD)? else {
-        proof
-            .notes
-            .push(format!("no schedule ran with debug assertions, because `{name}` is in no library crate"));
+        proof.notes.push(format!(
+            "no schedule ran with debug assertions, because `{name}` is not in a library crate"
+        ));
         return Ok(());
     };
     let progress = &|what: &str| progress(&format!("with debug assertions: {what}"));
@@ -60,7 +60,9 @@ pub(super) fn run(
         "{judged} of the schedules also ran with the debug assertions of the adapter and its library"
     ));
     proof.notes.extend(
-        base.violations.iter().map(|known| format!("not counted, because the base has it too: {known}")),
+        base.violations
+            .iter()
+            .map(|known| format!("violation ignored, because the base has it too: {known}")),
     );
     Ok(())
 }

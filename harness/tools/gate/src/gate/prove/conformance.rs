@@ -56,7 +56,8 @@ pub(super) fn find(tree: &Path, touched: &Touched) -> Result<Conformance, ProveE
     let packages = packages_to_test(&metadata, touched);
     if packages.is_empty() {
         let reason = format!(
-            "no package of the workspace depends on `{CONFORMANCE_PACKAGE}`; docs/guides/adapters.md says how to add them"
+            "no package of the workspace depends on `{CONFORMANCE_PACKAGE}`; docs/guides/adapters.md explains how to \
+             add the tests"
         );
         return Err(ProveError::Tests { reason });
     }
@@ -90,7 +91,7 @@ pub(super) fn first_shared_failure(
     progress: impl Fn(&str),
 ) -> Option<FailedTest> {
     head.failed.first()?;
-    progress("the failed tests on the base");
+    progress("running the failed tests on the base");
     let names = Vec::from_iter(head.failed.iter().map(|test| test.name.as_str()));
     cargo_test(&head.packages, &names, tree, target).ok()?.failed.into_iter().next()
 }

@@ -53,7 +53,7 @@ pub enum PatchError {
     InFolder { package: String },
     #[error(
         "`--patch {package}`: cargo would not use version {version} of {}, because this workspace requires {wanted}: \
-         set `version` in its Cargo.toml to one that fits", path.display()
+         set `version` in its Cargo.toml to a matching one", path.display()
     )]
     OtherVersion { package: String, version: String, path: PathBuf, wanted: String },
     #[error("`--patch {package}`: cargo can't resolve compatible versions: {reason}")]

@@ -68,14 +68,14 @@ fn scalability_shows_measured_throughput_under_its_cluster_size() {
 #[test]
 fn constant_load_shows_rate_cpu_use_and_overload() {
     let mut result = sample_row("latency");
-    assert!(!brief_tables([&result]).contains("does not carry"));
+    assert!(!brief_tables([&result]).contains("can't sustain"));
     set_metric(&mut result, "cpu_ns_per_commit", 34_000.0);
     set_metric(&mut result, "throughput_per_s", 1_000.0);
     set_metric(&mut result, "success_ratio", 0.17);
     let shown = brief_tables([&result]);
     let cells = cells_of(&shown, "raft-rs");
     assert!(cells[0].ends_with("/s") && cells[3..] == ["17 %", "3.40 %"], "{shown}");
-    assert!(shown.contains("raft-rs does not carry") && shown.contains("17 % of the requests"), "{shown}");
+    assert!(shown.contains("raft-rs can't sustain") && shown.contains("17 % of the requests"), "{shown}");
 }
 
 #[test]

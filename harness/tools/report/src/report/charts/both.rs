@@ -5,8 +5,8 @@ use consensus_bench_compare::answer::{Curve, CurvePoint};
 use super::chart::{Axis, Card, ChartData, Point, Scale, Series, Style};
 use super::{both_scales, ids};
 
-const ABOUT: &str = "Both programs ran in turn at shares of the baseline's highest rate. Each mark is the median of three short \
-                     blocks, so the curves illustrate the verdicts and decide nothing.";
+const ABOUT: &str = "Both programs ran alternately at fractions of the baseline's highest rate. Each mark is the \
+                     median of three short blocks, so the curves only illustrate the verdicts.";
 
 /// A function that returns a point's value for the base and the head.
 type PairGetter = fn(&CurvePoint) -> Option<(f64, f64)>;

@@ -9,8 +9,9 @@ use super::chart::{Axis, Card, ChartData, Point, Reference, Scale, Series, Style
 use super::{View, both_scales, ids};
 use crate::report::material::{Material, Rows};
 
-const ABOUT: &str = "Each mark is the median of the repeated probes at one rate; right is more, and lower is better. The last \
-                     full mark of a line is its knee: the highest rate at which a young cluster met the target without a growing queue.";
+const ABOUT: &str = "Each mark is the median of the repeated probes at one rate; further right and lower is better. \
+                     The last filled mark of a line is its knee: the highest rate at which a young cluster met the \
+                     target without a growing queue.";
 /// The factor within which rates are merged into one mark.
 const MERGE_FACTOR: f64 = 1.1;
 
@@ -47,7 +48,7 @@ fn views_of(rows: &Rows) -> Vec<View> {
                 let label = format!("target: {target} ms");
                 chart.references.push(Reference { of_x: false, at: target * 1e6, label });
             }
-            "CPU time" => chart.notes.push("At low rates most of it is the waking of threads.".into()),
+            "CPU time" => chart.notes.push("At low rates, most CPU time is spent waking threads.".into()),
             _ => {}
         }
         chart.notes.push(
@@ -83,18 +84,15 @@ fn points(summary: &ThroughputSummary, of: impl Fn(&CurvePoint) -> Option<f64>) 
     let mut points = Vec::new();
     while let Some(rate) = held.last().map(|highest| highest.offered_per_s) {
         let alike = held.split_off(held.partition_point(|point| point.offered_per_s * MERGE_FACTOR < rate));
-        let note = if points.is_empty() { "the knee" } else { "held" }.into();
+        let note = if points.is_empty() { "the knee" } else { "sustained" }.into();
         points.extend(value(&alike).map(|value| Point { note, ..Point::at(rate, value) }));
     }
     points.reverse();
     rates.retain(|point| !holds(point) && point.offered_per_s > knee);
     let clearly_beyond = rates.iter().find(|point| point.offered_per_s > MERGE_FACTOR * knee);
     if let Some(beyond) = clearly_beyond.or(rates.last()) {
-        let note = if beyond.generator_kept_up {
-            "more than it sustains"
-        } else {
-            "more than the generator could send"
-        };
+        let note =
+            if beyond.generator_kept_up { "not sustained" } else { "more than the generator could send" };
         let point =
             |value| Point { hollow: true, note: note.into(), ..Point::at(beyond.offered_per_s, value) };
         points.extend(of(beyond).map(point));

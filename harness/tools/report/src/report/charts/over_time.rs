@@ -11,7 +11,7 @@ use super::{card_from_views, ids, view};
 use crate::report::material::{Material, Rows};
 
 const ABOUT_LOAD: &str = "Each interval of the load, with phases shaded. Where a line departs from the dashed one, the \
-                    system no longer keeps up. A ramp that continues to the breaking point differs between protocols.";
+                    system no longer keeps up. A ramp stops at the breaking point, so it differs between protocols.";
 const ABOUT_RESOURCES: &str =
     "Samples of the whole process, the load generator included, while the load ran.";
 

@@ -59,7 +59,7 @@ fn series(trend: &Trend) -> Series {
             let what = match direction {
                 Direction::Better => "better",
                 Direction::Worse => "worse",
-                Direction::Neither => "another level",
+                Direction::Neither => "changed",
             };
             let by = relative.map(|by| format!(" by {}", quantity::change(by))).unwrap_or_default();
             note += &format!(": {what}{by} {how}");

@@ -79,7 +79,7 @@ impl<'a> BoardBuilder<'a> {
             result.throughput.as_ref().is_some_and(|found| found.knee.broke_at_per_s.is_none())
         };
         if rows.shown().any(open) {
-            board.note = "≥: the load could not be raised until the target was missed.".into();
+            board.note = "≥: the target was still met at the highest load that could be offered.".into();
         }
         Some(board)
     }
@@ -196,7 +196,7 @@ impl<'a> BoardBuilder<'a> {
                 Some((_, group)) => group.rows.push(row),
                 None => {
                     let again = groups.iter().any(|(other, _)| other.promise == result.promise);
-                    let plan = if again { ", with other work" } else { "" };
+                    let plan = if again { ", with a different workload" } else { "" };
                     let title = format!("{}{plan}", guarantee_in_words(&result.promise));
                     groups.push((result, Group { title, verdict: String::new(), rows: vec![row] }));
                 }

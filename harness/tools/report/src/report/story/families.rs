@@ -140,7 +140,11 @@ pub(crate) fn durable_and_long_life_table(families: &[Family]) -> Option<(Table,
             Some(format!("p50 and p99 at {}", format_rate(result)?))
         }),
         describe_column(families, MAIN_COLUMN_COUNT + 3, "ageing:", |_| {
-            Some("the cost of a commit at the end of the long life ÷ that at its start; memory follows the compaction interval".into())
+            Some(
+                "cost per commit at the end of the long life ÷ that at its start; memory depends on the \
+                  compaction interval"
+                    .into(),
+            )
         }),
     ];
     (!columns.is_empty())
@@ -251,7 +255,7 @@ fn describe_sources(families: &[Family]) -> String {
     ];
     let has_mark = families.iter().flat_map(|family| family.numbers.iter().flatten());
     let mark = has_mark.into_iter().any(|(_, result)| !result.disturbed.is_empty());
-    let mark = mark.then(|| "* other work disturbed it, as the report explains".to_string());
+    let mark = mark.then(|| "* disturbed by other work; the report has details".to_string());
     let rated =
         Vec::from_iter(families.iter().filter_map(|family| Some(family.numbers.iter().flatten().next()?.1)));
     Vec::from_iter(parts.into_iter().flatten().chain(read_notes(&rated)).chain(mark)).join("; ")

@@ -95,9 +95,9 @@ fn to_held(
         return Held { target, met: None, evidence: "not measured in this run".into() };
     };
     let why = match judged.met {
-        Kept::Unknown if !judged.result.disturbed.is_empty() => ", but something disturbed it",
+        Kept::Unknown if !judged.result.disturbed.is_empty() => ", but the run was disturbed",
         Kept::Unknown if judged.limit.is_infinite() => {
-            ", which is too short to distinguish a leak from a log before its compaction"
+            ", which is too short to distinguish a leak from an uncompacted log"
         }
         Kept::Unknown => ", and the limit is within its interval",
         Kept::Yes | Kept::No => "",
