@@ -6,7 +6,7 @@ use crate::applied::Application;
 use crate::cluster::ReplicaStatus;
 use crate::replica::{Misbehaviour, ReplicaId};
 
-const KEPT_MISBEHAVIOUR: usize = 64;
+const MAX_MISBEHAVIOUR_REPORTS: usize = 64;
 
 /// The misbehaviour that a replica has reported, and the peers that it considers failed.
 #[derive(Default)]
@@ -17,12 +17,12 @@ pub(crate) struct Accusations {
 
 impl Accusations {
     /// Moves the reports of one round out of the replica's effects.
-    pub(crate) fn take(
+    pub(crate) fn take_reports(
         &mut self,
         misbehaviour: &mut Vec<Misbehaviour>,
         suspicions: &mut Vec<(ReplicaId, bool)>,
     ) {
-        let room = KEPT_MISBEHAVIOUR.saturating_sub(self.misbehaviour.len());
+        let room = MAX_MISBEHAVIOUR_REPORTS.saturating_sub(self.misbehaviour.len());
         self.misbehaviour.extend(misbehaviour.drain(..).take(room));
         for (peer, failed) in suspicions.drain(..) {
             if failed {

@@ -89,7 +89,7 @@ impl PartialEq for Sample {
 impl AppliedLog {
     /// The number of deliveries between stored digests of the chain, which are used to find where two logs diverge.
     pub const CHECKPOINT_EVERY: u64 = 1024;
-    const KEPT_VIOLATIONS: usize = 8;
+    const MAX_VIOLATIONS: usize = 8;
 
     /// Creates an empty log for a protocol with this order.
     pub fn new(order: Order) -> Self {
@@ -104,7 +104,7 @@ impl AppliedLog {
     /// Applies the command that the protocol put into `slot`.
     pub fn apply(&mut self, slot: Slot, command: &Command) -> Applied {
         if self.order == Order::Total {
-            self.chain(slot, command);
+            self.extend_chain(slot, command);
         } else {
             self.digest = self.digest.wrapping_add(command.digest());
         }
@@ -126,7 +126,7 @@ impl AppliedLog {
         Applied::Duplicate
     }
 
-    fn chain(&mut self, slot: Slot, command: &Command) {
+    fn extend_chain(&mut self, slot: Slot, command: &Command) {
         if self.last_slot.is_some_and(|last| slot <= last) {
             self.violate(format!(
                 "slot {} delivered after slot {}",
@@ -135,7 +135,7 @@ impl AppliedLog {
             ));
         }
         self.last_slot = Some(slot);
-        self.digest = chain(self.digest, slot, command.digest());
+        self.digest = next_digest(self.digest, slot, command.digest());
         if (self.delivered + 1).is_multiple_of(Self::CHECKPOINT_EVERY) {
             self.checkpoints.push(self.digest);
         }
@@ -143,7 +143,7 @@ impl AppliedLog {
 
     /// Records a violation. Only the first few are kept.
     pub fn violate(&mut self, what: String) {
-        if self.violations.len() < Self::KEPT_VIOLATIONS {
+        if self.violations.len() < Self::MAX_VIOLATIONS {
             self.violations.push(what);
         }
     }
@@ -164,8 +164,8 @@ impl AppliedLog {
     }
 
     /// Returns the output that a command had when it was applied, or `None` if it is no longer stored.
-    pub(crate) fn output_then(&self, id: CommandId) -> Option<u64> {
-        self.registers.as_ref().map_or(Some(0), |registers| registers.output_then(id))
+    pub(crate) fn recorded_output(&self, id: CommandId) -> Option<u64> {
+        self.registers.as_ref().map_or(Some(0), |registers| registers.recorded_output(id))
     }
 
     /// Returns the slot of the latest delivery.
@@ -213,7 +213,7 @@ impl AppliedLog {
     /// agree, because only their reads are checked.
     pub fn agrees_with(&self, other: &AppliedLog) -> Result<bool, std::ops::Range<u64>> {
         match self.order {
-            Order::Total => self.chains_with(other),
+            Order::Total => self.compare_chains(other),
             // While the sets differ, each replica may still receive the commands that it lacks.
             Order::Set if self.ids != other.ids => Ok(false),
             Order::Set if self.digest == other.digest || self.duplicates + other.duplicates > 0 => Ok(true),
@@ -222,7 +222,7 @@ impl AppliedLog {
         }
     }
 
-    fn chains_with(&self, other: &AppliedLog) -> Result<bool, std::ops::Range<u64>> {
+    fn compare_chains(&self, other: &AppliedLog) -> Result<bool, std::ops::Range<u64>> {
         let parted = self.checkpoints.iter().zip(&other.checkpoints).position(|(a, b)| a != b);
         if let Some(index) = parted {
             let start = index as u64 * Self::CHECKPOINT_EVERY;
@@ -251,26 +251,26 @@ impl AppliedLog {
             list.iter().for_each(|&word| buffer.put_u64_le(word));
         }
         if let Some(registers) = &self.registers {
-            registers.words().into_iter().for_each(|word| buffer.put_u64_le(word));
+            registers.to_words().into_iter().for_each(|word| buffer.put_u64_le(word));
         }
         buffer.into()
     }
 
     /// Decodes the state in a snapshot, which must come from a replica of the same cluster.
-    fn restored(&self, mut bytes: Bytes) -> Result<Self, WireError> {
-        let last_slot = word(&mut bytes)?;
+    fn decode_snapshot(&self, mut bytes: Bytes) -> Result<Self, WireError> {
+        let last_slot = read_u64(&mut bytes)?;
         let [delivered, digest, duplicates, full] = {
-            let mut next = || word(&mut bytes);
+            let mut next = || read_u64(&mut bytes);
             [next()?, next()?, next()?, next()?]
         };
         let mut list = || -> Result<Vec<u64>, WireError> {
-            let length = word(&mut bytes)?;
-            (0..length).map(|_| word(&mut bytes)).collect()
+            let length = read_u64(&mut bytes)?;
+            (0..length).map(|_| read_u64(&mut bytes)).collect()
         };
         let (checkpoints, words) = (list()?, list()?);
         let mut of_registers = Vec::with_capacity(bytes.len() / 8);
         while !bytes.is_empty() {
-            of_registers.push(word(&mut bytes)?);
+            of_registers.push(read_u64(&mut bytes)?);
         }
         Ok(AppliedLog {
             order: self.order,
@@ -281,13 +281,13 @@ impl AppliedLog {
             ids: IdSet::from_parts(full, words),
             duplicates,
             violations: self.violations.clone(),
-            registers: self.registers.as_ref().map(|registers| registers.restored(&of_registers)),
+            registers: self.registers.as_ref().map(|registers| registers.with_words(&of_registers)),
             sample: self.sample,
         })
     }
 }
 
-fn word(snapshot: &mut Bytes) -> Result<u64, WireError> {
+fn read_u64(snapshot: &mut Bytes) -> Result<u64, WireError> {
     snapshot.try_get_u64_le().map_err(|short| WireError::Truncated {
         what: "snapshot of the application",
         need: short.requested,
@@ -297,10 +297,10 @@ fn word(snapshot: &mut Bytes) -> Result<u64, WireError> {
 
 /// Computes the next digest of the chain by multiplying and folding the previous digest, the slot and the command's
 /// digest. The hash is not cryptographic, as it only needs to detect bugs.
-fn chain(digest: u64, slot: Slot, command: u64) -> u64 {
-    const ODD: u64 = 0x9E37_79B9_7F4A_7C15;
-    let mixed = u128::from(digest ^ command).wrapping_mul(u128::from(ODD))
-        ^ u128::from(slot.0.wrapping_add(ODD)).wrapping_mul(u128::from(command | 1));
+fn next_digest(digest: u64, slot: Slot, command: u64) -> u64 {
+    const ODD_MIXER: u64 = 0x9E37_79B9_7F4A_7C15;
+    let mixed = u128::from(digest ^ command).wrapping_mul(u128::from(ODD_MIXER))
+        ^ u128::from(slot.0.wrapping_add(ODD_MIXER)).wrapping_mul(u128::from(command | 1));
     ((mixed >> 64) as u64 ^ mixed as u64).rotate_left(23).wrapping_add(digest)
 }
 
@@ -323,11 +323,11 @@ impl Application {
 
     /// Creates an empty application for a protocol with this order.
     pub fn new(order: Order) -> Self {
-        Self::started(order, Time::default())
+        Self::started_at(order, Time::default())
     }
 
     /// Creates an empty application for a replica that starts at `now`.
-    pub(crate) fn started(order: Order, now: Time) -> Self {
+    pub(crate) fn started_at(order: Order, now: Time) -> Self {
         Application {
             log: Arc::new(Mutex::new(AppliedLog::new(order))),
             standing: Arc::default(),
@@ -345,7 +345,7 @@ impl Application {
     }
 
     /// Returns the time at which the replica started.
-    pub(crate) fn start(&self) -> Time {
+    pub(crate) fn start_time(&self) -> Time {
         self.started
     }
 
@@ -363,23 +363,23 @@ impl Application {
     /// [`restore`](Application::restore).
     pub fn snapshot(&self) -> (Option<Slot>, Bytes) {
         let log = self.log();
-        (log.last_slot(), self.data.attach(log.encode(), self.noted().state_bytes))
+        (log.last_slot(), self.data.attach(log.encode(), self.lock_standing().state_bytes))
     }
 
     /// Replaces the state with a snapshot. Violations that this replica has already recorded are kept.
     pub fn restore(&self, snapshot: Bytes) -> Result<(), WireError> {
         let (applied, state_bytes) = state_data::detach(snapshot.clone())?;
         let mut log = self.log();
-        *log = log.restored(applied)?;
+        *log = log.decode_snapshot(applied)?;
         self.data.keep(snapshot);
-        self.noted().state_bytes = state_bytes;
+        self.lock_standing().state_bytes = state_bytes;
         Ok(())
     }
 
     /// Performs the application's part of a change. Call this before passing the change to the replica.
     pub fn prepare(&self, change: &Change) {
         if let Change::Compact { state_bytes } = *change {
-            self.noted().state_bytes = state_bytes;
+            self.lock_standing().state_bytes = state_bytes;
             // Create the data now rather than when a follower first needs a snapshot.
             self.snapshot();
         }
@@ -388,20 +388,20 @@ impl Application {
     /// Records that the replica has applied these members, from its log or from a snapshot. Joint configurations are
     /// not recorded.
     pub fn note_members(&self, members: Members) {
-        self.noted().members = Some(members);
+        self.lock_standing().members = Some(members);
     }
 
     /// Records that the replica has finished a [`Change::Compact`].
     pub fn note_compaction(&self) {
-        self.noted().compactions += 1;
+        self.lock_standing().compactions += 1;
     }
 
     /// Returns the replica's membership and compaction state.
     pub fn standing(&self) -> Standing {
-        self.noted().clone()
+        self.lock_standing().clone()
     }
 
-    fn noted(&self) -> MutexGuard<'_, Standing> {
+    fn lock_standing(&self) -> MutexGuard<'_, Standing> {
         locked(&self.standing)
     }
 

@@ -27,8 +27,8 @@ pub trait Corruptible: Replica {
 }
 
 /// The number of messages that a Byzantine replica keeps for replaying.
-const REMEMBERED: usize = 64;
-const RELEASE: TimerId = TimerId(u32::MAX);
+const MAX_REPLAY_MESSAGES: usize = 64;
+const RELEASE_TIMER: TimerId = TimerId(u32::MAX);
 /// The slot that a Byzantine replica reports to clients. No run reaches it.
 const WRONG_SLOT: Slot = Slot(u64::MAX);
 
@@ -40,8 +40,8 @@ pub struct Byzantine<R: Corruptible> {
     replicas: usize,
     behaviour: Behaviour,
     slow_by: Duration,
-    late: VecDeque<(Time, ReplicaId, R::Message)>,
-    old: VecDeque<R::Message>,
+    delayed: VecDeque<(Time, ReplicaId, R::Message)>,
+    replay_queue: VecDeque<R::Message>,
 }
 
 impl<R: Corruptible> Byzantine<R> {
@@ -54,26 +54,26 @@ impl<R: Corruptible> Byzantine<R> {
             replicas,
             behaviour: Behaviour::Honest,
             slow_by,
-            late: VecDeque::new(),
-            old: VecDeque::new(),
+            delayed: VecDeque::new(),
+            replay_queue: VecDeque::new(),
         }
     }
 
     /// Alters every message of the wrapped replica. A Byzantine replica does not wait for its disk.
-    fn alter(&mut self, now: Time, effects: &mut Effects<Self>) {
+    fn alter_messages(&mut self, now: Time, effects: &mut Effects<Self>) {
         let held = effects.held.drain(..).map(|(_, to, message)| (to, message));
         let said: Vec<_> = effects.sends.drain(..).chain(held).collect();
         for (to, message) in said {
-            self.say(now, to, message, effects);
+            self.send_altered(now, to, message, effects);
         }
         self.mislead_clients(effects);
     }
 
-    fn say(&mut self, now: Time, to: ReplicaId, message: R::Message, effects: &mut Effects<Self>) {
+    fn send_altered(&mut self, now: Time, to: ReplicaId, message: R::Message, effects: &mut Effects<Self>) {
         match self.behaviour {
             Behaviour::Honest => effects.send(to, message),
             Behaviour::Silent => {}
-            Behaviour::Slow => self.late.push_back((now + self.slow_by, to, message)),
+            Behaviour::Slow => self.delayed.push_back((now + self.slow_by, to, message)),
             Behaviour::Equivocate => {
                 let other = if to.0.is_multiple_of(2) { None } else { self.core.contradict(&message) };
                 effects.send(to, other.unwrap_or(message));
@@ -84,7 +84,7 @@ impl<R: Corruptible> Byzantine<R> {
             Behaviour::LyingViewChange => {
                 effects.send(to, self.core.rewrite_history(&message).unwrap_or(message));
             }
-            Behaviour::Replay => self.say_and_repeat(to, message, effects),
+            Behaviour::Replay => self.send_with_replay(to, message, effects),
             Behaviour::SelectiveSending => {
                 // Send only to the next replicas in the ring. They are fewer than half of the cluster, so no quorum is
                 // reached.
@@ -97,14 +97,14 @@ impl<R: Corruptible> Byzantine<R> {
     }
 
     /// Sends an old message along with each new one, cycling through the old messages from the oldest.
-    fn say_and_repeat(&mut self, to: ReplicaId, message: R::Message, effects: &mut Effects<Self>) {
-        let repeated = self.old.pop_front();
+    fn send_with_replay(&mut self, to: ReplicaId, message: R::Message, effects: &mut Effects<Self>) {
+        let repeated = self.replay_queue.pop_front();
         if let Some(old) = &repeated {
             effects.send(to, old.clone());
         }
-        self.old.extend(repeated);
-        if self.old.len() < REMEMBERED {
-            self.old.push_back(message.clone());
+        self.replay_queue.extend(repeated);
+        if self.replay_queue.len() < MAX_REPLAY_MESSAGES {
+            self.replay_queue.push_back(message.clone());
         }
         effects.send(to, message);
     }
@@ -118,14 +118,14 @@ impl<R: Corruptible> Byzantine<R> {
     }
 
     /// Sends the delayed messages that are due, and sets a timer for the rest.
-    fn release(&mut self, now: Time, effects: &mut Effects<Self>) {
-        while self.late.front().is_some_and(|late| late.0 <= now) {
-            if let Some((_, to, message)) = self.late.pop_front() {
+    fn send_due(&mut self, now: Time, effects: &mut Effects<Self>) {
+        while self.delayed.front().is_some_and(|delayed| delayed.0 <= now) {
+            if let Some((_, to, message)) = self.delayed.pop_front() {
                 effects.send(to, message);
             }
         }
-        if let Some((due, ..)) = self.late.front() {
-            effects.set_timer(RELEASE, Duration::from_nanos(due.0.saturating_sub(now.0)));
+        if let Some((due, ..)) = self.delayed.front() {
+            effects.set_timer(RELEASE_TIMER, Duration::from_nanos(due.0.saturating_sub(now.0)));
         }
     }
 }
@@ -140,7 +140,7 @@ impl<R: Corruptible> Replica for Byzantine<R> {
         match input {
             Input::Corrupt(behaviour) => self.behaviour = behaviour,
             // The flush of this round sends the messages that are due.
-            Input::Timer(RELEASE) => {}
+            Input::Timer(RELEASE_TIMER) => {}
             input => self.core.step(now, input, effects),
         }
     }
@@ -161,10 +161,10 @@ impl<R: Corruptible> Replica for Byzantine<R> {
         self.core.flush(now, effects);
         effects.mute = self.behaviour == Behaviour::Silent;
         if self.behaviour != Behaviour::Honest {
-            self.alter(now, effects);
+            self.alter_messages(now, effects);
         }
-        if !self.late.is_empty() {
-            self.release(now, effects);
+        if !self.delayed.is_empty() {
+            self.send_due(now, effects);
         }
     }
 
@@ -201,9 +201,9 @@ mod tests {
     impl Message for Word {}
 
     /// A replica that broadcasts numbered messages, and delivers a command with each.
-    struct Speaker(u64);
+    struct Broadcaster(u64);
 
-    impl Replica for Speaker {
+    impl Replica for Broadcaster {
         type Message = Word;
         type Record = Word;
 
@@ -216,7 +216,7 @@ mod tests {
         }
     }
 
-    impl Corruptible for Speaker {
+    impl Corruptible for Broadcaster {
         fn contradict(&self, message: &Word) -> Option<Word> {
             Some(Word("other", message.1))
         }
@@ -228,23 +228,23 @@ mod tests {
         }
     }
 
-    const LATE: Duration = Duration::from_nanos(100);
+    const SLOW_BY: Duration = Duration::from_nanos(100);
 
     /// Runs one round of the replica with this input at time `at`, and returns the effects.
-    fn speak(corrupted: &mut Byzantine<Speaker>, at: u64, input: Input<Word>) -> Effects<Speaker> {
-        let mut effects = Effects::<Speaker>::default();
+    fn run_round(corrupted: &mut Byzantine<Broadcaster>, at: u64, input: Input<Word>) -> Effects<Broadcaster> {
+        let mut effects = Effects::<Broadcaster>::default();
         corrupted.step(Time(at), input, &mut effects);
         corrupted.flush(Time(at), &mut effects);
         effects
     }
 
-    fn corrupted(behaviour: Behaviour) -> Byzantine<Speaker> {
-        let mut corrupted = Byzantine::new(Speaker(0), ReplicaId(0), 4, LATE);
-        speak(&mut corrupted, 0, Input::Corrupt(behaviour));
+    fn corrupted(behaviour: Behaviour) -> Byzantine<Broadcaster> {
+        let mut corrupted = Byzantine::new(Broadcaster(0), ReplicaId(0), 4, SLOW_BY);
+        run_round(&mut corrupted, 0, Input::Corrupt(behaviour));
         corrupted
     }
 
-    fn words(effects: &Effects<Speaker>) -> Vec<(u32, &'static str, u64)> {
+    fn words(effects: &Effects<Broadcaster>) -> Vec<(u32, &'static str, u64)> {
         effects.sends.iter().map(|(to, word)| (to.0, word.0, word.1)).collect()
     }
 
@@ -260,7 +260,7 @@ mod tests {
             (Behaviour::LyingViewChange, to_all("history")),
             (Behaviour::SelectiveSending, vec![(1, "true", 1)]),
         ] {
-            let said = speak(&mut corrupted(behaviour), 1, Input::Timer(TimerId(0)));
+            let said = run_round(&mut corrupted(behaviour), 1, Input::Timer(TimerId(0)));
             assert_eq!(words(&said), expected, "{behaviour:?}");
             assert_eq!(said.mute, behaviour == Behaviour::Silent);
             assert_eq!(!said.replies.is_empty(), behaviour == Behaviour::Equivocate);
@@ -270,22 +270,22 @@ mod tests {
     #[test]
     fn slow_replica_eventually_sends_every_message() {
         let mut corrupted = corrupted(Behaviour::Slow);
-        assert!(words(&speak(&mut corrupted, 1, Input::Timer(TimerId(0)))).is_empty());
-        assert!(words(&speak(&mut corrupted, 100, Input::Timer(RELEASE))).is_empty());
-        assert_eq!(words(&speak(&mut corrupted, 101, Input::Timer(RELEASE))).len(), 3);
-        speak(&mut corrupted, 102, Input::Timer(TimerId(0)));
-        let honest = speak(&mut corrupted, 103, Input::Corrupt(Behaviour::Honest));
+        assert!(words(&run_round(&mut corrupted, 1, Input::Timer(TimerId(0)))).is_empty());
+        assert!(words(&run_round(&mut corrupted, 100, Input::Timer(RELEASE_TIMER))).is_empty());
+        assert_eq!(words(&run_round(&mut corrupted, 101, Input::Timer(RELEASE_TIMER))).len(), 3);
+        run_round(&mut corrupted, 102, Input::Timer(TimerId(0)));
+        let honest = run_round(&mut corrupted, 103, Input::Corrupt(Behaviour::Honest));
         assert!(words(&honest).is_empty(), "what was held back stays late");
-        assert_eq!(words(&speak(&mut corrupted, 202, Input::Timer(RELEASE))).len(), 3);
+        assert_eq!(words(&run_round(&mut corrupted, 202, Input::Timer(RELEASE_TIMER))).len(), 3);
     }
 
     #[test]
     fn replay_sends_old_messages_along_with_new_ones() {
         let mut corrupted = corrupted(Behaviour::Replay);
-        let first = speak(&mut corrupted, 1, Input::Timer(TimerId(0)));
-        let second = speak(&mut corrupted, 2, Input::Timer(TimerId(0)));
+        let first = run_round(&mut corrupted, 1, Input::Timer(TimerId(0)));
+        let second = run_round(&mut corrupted, 2, Input::Timer(TimerId(0)));
         let count =
-            |said: &Effects<Speaker>, number| words(said).iter().filter(|word| word.2 == number).count();
+            |said: &Effects<Broadcaster>, number| words(said).iter().filter(|word| word.2 == number).count();
         assert!(count(&first, 1) > 3, "its own first words count as old");
         assert_eq!(count(&second, 2), 3);
         assert_eq!(count(&second, 1), 3);

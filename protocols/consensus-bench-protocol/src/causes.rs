@@ -41,12 +41,12 @@ pub fn ignore_causes() {
 #[inline]
 pub fn caused(what: Caused) {
     if IS_WATCHED.load(Relaxed) {
-        tell(what);
+        notify_watcher(what);
     }
 }
 
 #[cold]
-fn tell(what: Caused) {
+fn notify_watcher(what: Caused) {
     if let Some(watcher) = WATCHER.get() {
         watcher(what);
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::settings::Settings;
-use crate::timing::{Timing, in_ms};
+use crate::timing::{Timing, to_ms};
 
 /// The parts of a cluster's launch configuration that constraints can inspect.
 #[derive(Clone, Copy, Debug)]
@@ -32,7 +32,7 @@ impl Timing {
         says: "heartbeat_ms ≥ 1",
         broken: |Situation { timing, .. }| {
             (timing.heartbeat < Duration::from_millis(1))
-                .then(|| format!("heartbeat_ms = {} has to be at least 1", in_ms(timing.heartbeat)))
+                .then(|| format!("heartbeat_ms = {} has to be at least 1", to_ms(timing.heartbeat)))
         },
     };
     /// Requires the election timeout to exceed the heartbeat interval. Otherwise a live leader is suspected between two
@@ -43,8 +43,8 @@ impl Timing {
             (timing.election_min <= timing.heartbeat).then(|| {
                 format!(
                     "election_min_ms = {} has to be longer than heartbeat_ms = {}",
-                    in_ms(timing.election_min),
-                    in_ms(timing.heartbeat)
+                    to_ms(timing.election_min),
+                    to_ms(timing.heartbeat)
                 )
             })
         },
@@ -56,8 +56,8 @@ impl Timing {
             (timing.election_max <= timing.election_min).then(|| {
                 format!(
                     "election_max_ms = {} has to be longer than election_min_ms = {}",
-                    in_ms(timing.election_max),
-                    in_ms(timing.election_min)
+                    to_ms(timing.election_max),
+                    to_ms(timing.election_min)
                 )
             })
         },

@@ -6,20 +6,20 @@ use crate::replica::{ReplicaId, SyncToken};
 
 /// The messages that a replica holds back until its log is durable. They do not survive a crash.
 #[derive(Debug)]
-pub(crate) struct Held<Message> {
+pub(crate) struct HeldMessages<Message> {
     waiting: VecDeque<(SyncToken, ReplicaId, Message)>,
     /// The lowest token that is not durable yet.
     durable_below: u64,
 }
 
-impl<Message> Default for Held<Message> {
+impl<Message> Default for HeldMessages<Message> {
     /// Token 0 stands for the empty log, and is durable until a sync is requested with it.
     fn default() -> Self {
-        Held { waiting: VecDeque::new(), durable_below: 1 }
+        HeldMessages { waiting: VecDeque::new(), durable_below: 1 }
     }
 }
 
-impl<Message> Held<Message> {
+impl<Message> HeldMessages<Message> {
     /// Adds the messages that a round held back, and notes the sync that the round requested.
     pub(crate) fn extend(
         &mut self,
@@ -34,7 +34,7 @@ impl<Message> Held<Message> {
     }
 
     /// Marks all records up to this token as durable.
-    pub(crate) fn synced(&mut self, token: SyncToken) {
+    pub(crate) fn mark_durable(&mut self, token: SyncToken) {
         self.durable_below = self.durable_below.max(token.0.saturating_add(1));
     }
 
@@ -51,37 +51,37 @@ mod tests {
     use super::*;
 
     /// Holds one message for each token, with the token as its content, and returns the messages that may be sent.
-    fn hold(held: &mut Held<u64>, tokens: &[u64], asked: Option<u64>) -> Vec<u64> {
+    fn hold(held: &mut HeldMessages<u64>, tokens: &[u64], asked: Option<u64>) -> Vec<u64> {
         let messages = tokens.iter().map(|&token| (SyncToken(token), ReplicaId(0), token));
         held.extend(messages, asked.map(SyncToken));
         durable(held)
     }
 
-    fn durable(held: &mut Held<u64>) -> Vec<u64> {
+    fn durable(held: &mut HeldMessages<u64>) -> Vec<u64> {
         std::iter::from_fn(|| held.next_durable()).map(|(_, message)| message).collect()
     }
 
     #[test]
     fn messages_wait_in_order_for_unfinished_syncs_only() {
-        let mut held = Held::default();
+        let mut held = HeldMessages::default();
         assert_eq!(hold(&mut held, &[0], None), [0], "nothing was written yet");
         assert_eq!(hold(&mut held, &[1, 2], Some(2)), []);
-        held.synced(SyncToken(1));
+        held.mark_durable(SyncToken(1));
         assert_eq!(durable(&mut held), [1]);
-        held.synced(SyncToken(2));
+        held.mark_durable(SyncToken(2));
         assert_eq!(durable(&mut held), [2]);
         assert_eq!(hold(&mut held, &[2, 1], None), [2, 1]);
         assert_eq!(hold(&mut held, &[3, 1], Some(3)), [], "order is kept");
-        held.synced(SyncToken(3));
+        held.mark_durable(SyncToken(3));
         assert_eq!(durable(&mut held), [3, 1]);
     }
 
     #[test]
     fn a_token_that_is_used_again_waits_again() {
-        let mut held = Held::default();
+        let mut held = HeldMessages::default();
         for _ in 0..2 {
             assert_eq!(hold(&mut held, &[0], Some(0)), []);
-            held.synced(SyncToken(0));
+            held.mark_durable(SyncToken(0));
             assert_eq!(durable(&mut held), [0]);
         }
     }

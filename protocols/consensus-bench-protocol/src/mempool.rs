@@ -9,9 +9,9 @@ use crate::role::Role;
 use crate::tunable::Tunable;
 
 /// The size limit of a batch. The command that crosses the limit is still included.
-const BATCH_BYTES: usize = 4 << 20;
+const MAX_BATCH_BYTES: usize = 4 << 20;
 
-type Check = dyn Fn(&[u8], &[u8]) -> bool + Send;
+type VerifySeal = dyn Fn(&[u8], &[u8]) -> bool + Send;
 
 /// The pending commands of a replica that uses [`ClientRule::Everyone`](crate::ClientRule::Everyone). The mempool
 /// verifies clients' [seals](crate::Seal), builds and validates batches, delivers each command once, and answers
@@ -21,7 +21,7 @@ pub struct Mempool {
     executed: IdSet,
     places: Places,
     seal_bytes: usize,
-    holds: Box<Check>,
+    holds: Box<VerifySeal>,
 }
 
 impl Mempool {
@@ -44,7 +44,7 @@ impl Mempool {
             let id = command.id();
             if let Some(slot) = self.places.of(id) {
                 effects.reply(id, slot, 0);
-            } else if !self.executed.contains(id) && self.is_sealed(&command) {
+            } else if !self.executed.contains(id) && self.has_valid_seal(&command) {
                 self.waiting.insert(id, command);
             }
         }
@@ -57,7 +57,7 @@ impl Mempool {
         let fits = |command: &&Command| {
             let before = bytes;
             bytes += command.encoded().len();
-            before < BATCH_BYTES
+            before < MAX_BATCH_BYTES
         };
         let fresh = self.waiting.iter().filter(|&(id, _)| !under_way(id)).map(|(_, command)| command);
         Batch(fresh.take(most).take_while(fits).cloned().collect())
@@ -66,7 +66,7 @@ impl Mempool {
     /// Returns whether every command of a batch has a valid seal. Commands that are already pending are not verified
     /// again.
     pub fn accepts(&self, batch: &Batch) -> bool {
-        batch.0.iter().all(|command| self.is_sealed(command))
+        batch.0.iter().all(|command| self.has_valid_seal(command))
     }
 
     /// Delivers the next committed batch. Seals are removed, and commands that were in an earlier batch are skipped.
@@ -86,7 +86,7 @@ impl Mempool {
         self.waiting.is_empty()
     }
 
-    fn is_sealed(&self, command: &Command) -> bool {
+    fn has_valid_seal(&self, command: &Command) -> bool {
         self.waiting.get(command.id()) == Some(command)
             || command.unsealed(self.seal_bytes).is_ok_and(|(bare, seal)| (self.holds)(bare.encoded(), &seal))
     }

@@ -128,10 +128,10 @@ impl Mix {
 
     /// Returns the operation of a command.
     pub fn operation(&self, id: CommandId) -> Operation {
-        let hash = mixed(id.0);
+        let hash = splitmix64(id.0);
         let key = match self.skew > 0.0 {
-            true => skewed(mixed(hash), self.keys, self.skew),
-            false => mixed(hash) % self.keys,
+            true => zipf_key(splitmix64(hash), self.keys, self.skew),
+            false => splitmix64(hash) % self.keys,
         };
         let percent = (hash % 10_000) as f64 / 100.0;
         if percent < self.read_percent { Operation::Read { key } } else { Operation::Write { key } }
@@ -145,7 +145,7 @@ impl Mix {
 
 /// Chooses one of `keys` keys, favouring the first ones. It uses the continuous form of Zipf's law, which needs no
 /// table.
-fn skewed(hash: u64, keys: u64, skew: f64) -> u64 {
+fn zipf_key(hash: u64, keys: u64, skew: f64) -> u64 {
     let share = (hash >> 11) as f64 / (1_u64 << 53) as f64;
     let (first, last, power) = (0.5_f64, keys as f64 + 0.5, 1.0 - skew);
     let place = if power.abs() < 1e-9 {
@@ -159,7 +159,7 @@ fn skewed(hash: u64, keys: u64, skew: f64) -> u64 {
 
 /// Hashes an id with the output function of SplitMix64 (Steele et al., 2014), so that consecutive ids give unrelated
 /// values.
-fn mixed(id: u64) -> u64 {
+fn splitmix64(id: u64) -> u64 {
     let mut z = id.wrapping_add(0x9E37_79B9_7F4A_7C15);
     z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);

@@ -6,7 +6,7 @@ use std::sync::Once;
 
 thread_local! {
     /// The first and the latest panic since they were last taken.
-    static NOTED: Cell<Option<[String; 2]>> = const { Cell::new(None) };
+    static RECORDED_PANICS: Cell<Option<[String; 2]>> = const { Cell::new(None) };
     static IS_QUIET: Cell<bool> = const { Cell::new(false) };
 }
 
@@ -27,25 +27,25 @@ pub fn watch() {
 
 /// Records a panic. A hook that is installed later and does not always call its predecessor must call this function.
 pub fn note(panic: &PanicHookInfo<'_>) {
-    let latest = without_registry(&panic.to_string().replace('\n', " "));
+    let latest = strip_registry_path(&panic.to_string().replace('\n', " "));
     let keep = |noted: &Cell<Option<[String; 2]>>| {
         let first = noted.take().map_or_else(|| latest.clone(), |[first, _]| first);
         noted.set(Some([first, latest]));
     };
-    NOTED.try_with(keep).ok();
+    RECORDED_PANICS.try_with(keep).ok();
 }
 
 /// Returns the location and message of this thread's latest panic, and clears all of its recorded panics.
 #[inline]
 pub fn take_latest() -> Option<String> {
-    NOTED.take().map(|[_, latest]| latest)
+    RECORDED_PANICS.take().map(|[_, latest]| latest)
 }
 
 /// Returns the first panic instead of [the latest](take_latest). When a task panics, the tasks that depend on it often
 /// panic too.
 #[inline]
 pub fn take_first() -> Option<String> {
-    NOTED.take().map(|[first, _]| first)
+    RECORDED_PANICS.take().map(|[first, _]| first)
 }
 
 /// Sets whether this thread's panics are hidden from standard error, and returns the previous setting.
@@ -54,7 +54,7 @@ pub fn set_quiet(is_quiet: bool) -> bool {
 }
 
 /// Removes the registry directory from the path in a panic message, so that the message is the same on every machine.
-fn without_registry(message: &str) -> String {
+fn strip_registry_path(message: &str) -> String {
     let in_package =
         |(_, in_registry): (&str, &str)| Some(format!("panicked at {}", in_registry.split_once('/')?.1));
     let parts = message.split_once("/registry/src/").filter(|(before, _)| !before.contains(": "));

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Wake, Waker};
 /// A minimal executor that runs an asynchronous library until it needs more input, typically in
 /// [`Replica::flush`](crate::Replica::flush).
 #[derive(Default)]
-pub struct Poller(Arc<Woken>);
+pub struct Poller(Arc<WakeFlag>);
 
 impl Poller {
     /// Calls `poll` once, and repeats as long as the waker was woken in the meantime.
@@ -29,9 +29,9 @@ impl Poller {
 }
 
 #[derive(Default)]
-struct Woken(AtomicBool);
+struct WakeFlag(AtomicBool);
 
-impl Wake for Woken {
+impl Wake for WakeFlag {
     fn wake(self: Arc<Self>) {
         self.0.store(true, SeqCst);
     }

@@ -9,7 +9,7 @@ use crate::operation::{Mix, Operation};
 
 /// The maximum number of stored read outputs. A client whose request arrives after the output was evicted gets its
 /// answer from other replicas.
-const REMEMBERED: usize = 65_536;
+const MAX_STORED_OUTPUTS: usize = 65_536;
 
 /// The values of all registers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,7 +42,7 @@ impl Registers {
         let held = self.held.get(&key).copied().unwrap_or_default();
         if let Some(outputs) = &mut self.outputs {
             outputs.insert(id.0, held);
-            if outputs.len() > REMEMBERED {
+            if outputs.len() > MAX_STORED_OUTPUTS {
                 outputs.pop_first();
             }
         }
@@ -61,7 +61,7 @@ impl Registers {
     }
 
     /// Returns the output that a command had when it was applied, or `None` if it is no longer stored.
-    pub(crate) fn output_then(&self, id: CommandId) -> Option<u64> {
+    pub(crate) fn recorded_output(&self, id: CommandId) -> Option<u64> {
         match &self.outputs {
             Some(outputs) if self.is_read(id) => outputs.get(&id.0).copied(),
             _ => Some(0),
@@ -69,12 +69,12 @@ impl Registers {
     }
 
     /// Returns alternating keys and values, for a snapshot.
-    pub(crate) fn words(&self) -> Vec<u64> {
+    pub(crate) fn to_words(&self) -> Vec<u64> {
         self.held.iter().flat_map(|(&key, &value)| [key, value]).collect()
     }
 
     /// Returns registers with the same configuration and the values from a snapshot.
-    pub(crate) fn restored(&self, words: &[u64]) -> Self {
+    pub(crate) fn with_words(&self, words: &[u64]) -> Self {
         let held = words.chunks_exact(2).map(|pair| (pair[0], pair[1])).collect();
         Registers { mix: self.mix, held, outputs: self.outputs.as_ref().map(|_| BTreeMap::new()) }
     }

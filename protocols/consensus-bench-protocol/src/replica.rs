@@ -460,7 +460,7 @@ impl<Message: Clone, Record> EffectQueues<Message, Record> {
 
     /// Updates the proposal counts after a step that passed this many commands. `proposals_before` is the number of
     /// proposals before that step.
-    pub(crate) fn end_requests(&mut self, commands: usize, proposals_before: u64) {
+    pub(crate) fn count_request_proposals(&mut self, commands: usize, proposals_before: u64) {
         let accepted = commands.saturating_sub(self.rejections.len()) as u64;
         match std::mem::replace(&mut self.proposals, proposals_before) - proposals_before {
             0 => self.unproposed += accepted,

@@ -51,7 +51,7 @@ impl From<&SimulationSpec> for ClusterSpec {
 type Factory<R> = dyn Fn(Boot<<R as Replica>::Record>) -> Result<R, LaunchError> + Send + Sync;
 
 /// A factory for the replicas of a cluster, with the options for their driver.
-pub struct Replicas(Box<dyn Start>);
+pub struct Replicas(Box<dyn ErasedFactory>);
 
 impl Replicas {
     /// Creates the factory. `make` is called to create a replica at its first start and again after each crash.
@@ -59,7 +59,7 @@ impl Replicas {
         options: DriverOptions,
         make: impl Fn(Boot<R::Record>) -> Result<R, LaunchError> + Send + Sync + 'static,
     ) -> Self {
-        Replicas(Box::new(Made::<R> {
+        Replicas(Box::new(TypedFactory::<R> {
             options,
             make: Box::new(make),
             is_fifo: R::FIFO,
@@ -91,7 +91,7 @@ impl Replicas {
     /// Makes clients send an invalid seal with each command for which `forged` returns `true`, to test whether replicas
     /// verify seals. Returns `None` if clients do not seal commands.
     pub fn with_forged_commands(mut self, forged: fn(CommandId) -> bool) -> Option<Self> {
-        self.0.forge(forged).then_some(self)
+        self.0.forge_seals(forged).then_some(self)
     }
 
     /// Starts the replicas as a [`ReplicaCluster`].
@@ -107,17 +107,17 @@ impl Replicas {
 
 /// Hides the type of the replicas, so that [`Protocol`](crate::Protocol) stays object safe.
 #[async_trait]
-trait Start: Send {
+trait ErasedFactory: Send {
     fn set_fifo(&mut self, is_fifo: bool);
     fn leave_logs_unchecked(&mut self);
     fn keep_logs_in(&mut self, store: Arc<dyn Store>);
     /// Makes the seals of the chosen commands invalid, and returns whether clients use a seal.
-    fn forge(&mut self, forged: fn(CommandId) -> bool) -> bool;
+    fn forge_seals(&mut self, forged: fn(CommandId) -> bool) -> bool;
     async fn launch(self: Box<Self>, spec: &LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError>;
     fn simulate(self: Box<Self>, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError>;
 }
 
-struct Made<R: Replica> {
+struct TypedFactory<R: Replica> {
     options: DriverOptions,
     make: Box<Factory<R>>,
     is_fifo: bool,
@@ -126,7 +126,7 @@ struct Made<R: Replica> {
 }
 
 #[async_trait]
-impl<R: Replica> Start for Made<R> {
+impl<R: Replica> ErasedFactory for TypedFactory<R> {
     fn set_fifo(&mut self, is_fifo: bool) {
         self.is_fifo = is_fifo;
     }
@@ -139,7 +139,7 @@ impl<R: Replica> Start for Made<R> {
         self.store = Some(store);
     }
 
-    fn forge(&mut self, forged: fn(CommandId) -> bool) -> bool {
+    fn forge_seals(&mut self, forged: fn(CommandId) -> bool) -> bool {
         self.options.seal = self.options.seal.take().map(|seal| seal.with_forgeries(forged));
         self.options.seal.is_some()
     }

@@ -33,9 +33,9 @@ impl Settings {
 
 /// The tunables that were changed since the launch. They are passed to a replica again after a restart.
 #[derive(Default)]
-pub(crate) struct Tuned(Vec<(&'static str, f64)>);
+pub(crate) struct LiveSettings(Vec<(&'static str, f64)>);
 
-impl Tuned {
+impl LiveSettings {
     pub(crate) fn insert(&mut self, name: &'static str, value: f64) {
         match self.0.binary_search_by_key(&name, |&(name, _)| name) {
             Ok(at) => self.0[at].1 = value,
@@ -55,7 +55,7 @@ mod tests {
 
     #[test]
     fn the_latest_value_of_each_tunable_is_kept() {
-        let mut tuned = Tuned::default();
+        let mut tuned = LiveSettings::default();
         for (name, value) in [("window", 1.0), ("batch", 2.0), ("window", 3.0)] {
             tuned.insert(name, value);
         }

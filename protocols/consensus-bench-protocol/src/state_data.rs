@@ -14,14 +14,14 @@ use crate::wire::WireError;
 /// bits.
 pub const MOST_STATE_BYTES: u64 = 2_000_000_000;
 /// The prefix of a snapshot with data. A snapshot without data begins with a slot or with `u64::MAX`.
-const MARK: [u8; 8] = (u64::MAX - 1).to_le_bytes();
+const MAGIC: [u8; 8] = (u64::MAX - 1).to_le_bytes();
 /// The size of the mark and of the data's length.
 const HEADER_BYTES: usize = 16;
 /// The spare capacity after the data, so that a snapshot can grow without a reallocation.
-const ROOM_BYTES: usize = 1 << 20;
+const SPARE_BYTES: usize = 1 << 20;
 
 /// The block that the data repeats. It is random, and longer than the units that file systems compress.
-static BLOCK: LazyLock<Vec<u8>> = LazyLock::new(|| {
+static FILLER_BLOCK: LazyLock<Vec<u8>> = LazyLock::new(|| {
     let mut block = vec![0; 1 << 20];
     ChaCha8Rng::seed_from_u64(0).fill_bytes(&mut block);
     block
@@ -41,12 +41,12 @@ impl StateData {
             return snapshot;
         }
         let end = HEADER_BYTES + data_bytes as usize;
-        let has_data = last.get(MARK.len()..HEADER_BYTES) == Some(&data_bytes.to_le_bytes());
+        let has_data = last.get(MAGIC.len()..HEADER_BYTES) == Some(&data_bytes.to_le_bytes());
         *kept = if has_data && last[end..] == snapshot {
             last
         } else {
             let free = last.try_into_mut().ok().filter(|_| has_data);
-            let mut whole = free.unwrap_or_else(|| data(data_bytes as usize));
+            let mut whole = free.unwrap_or_else(|| new_data_buffer(data_bytes as usize));
             whole.truncate(end);
             whole.put_slice(&snapshot);
             whole.freeze()
@@ -56,7 +56,7 @@ impl StateData {
 
     /// Keeps the data of a snapshot that [`detach`] has verified, for reuse.
     pub(crate) fn keep(&self, whole: Bytes) {
-        *locked(&self.0) = if whole.starts_with(&MARK) { whole } else { Bytes::new() };
+        *locked(&self.0) = if whole.starts_with(&MAGIC) { whole } else { Bytes::new() };
     }
 }
 
@@ -66,24 +66,24 @@ impl std::fmt::Debug for StateData {
     }
 }
 
-fn data(length: usize) -> BytesMut {
-    let mut whole = BytesMut::with_capacity(HEADER_BYTES + length + ROOM_BYTES);
-    whole.put_slice(&MARK);
+fn new_data_buffer(length: usize) -> BytesMut {
+    let mut whole = BytesMut::with_capacity(HEADER_BYTES + length + SPARE_BYTES);
+    whole.put_slice(&MAGIC);
     whole.put_u64_le(length as u64);
-    for start in (0..length).step_by(BLOCK.len()) {
-        whole.put_slice(&BLOCK[..BLOCK.len().min(length - start)]);
+    for start in (0..length).step_by(FILLER_BLOCK.len()) {
+        whole.put_slice(&FILLER_BLOCK[..FILLER_BLOCK.len().min(length - start)]);
     }
     whole
 }
 
 /// Verifies and removes a snapshot's data, and returns the rest of the snapshot and the size of the data.
 pub(crate) fn detach(mut whole: Bytes) -> Result<(Bytes, u64), WireError> {
-    if !whole.starts_with(&MARK) {
+    if !whole.starts_with(&MAGIC) {
         return Ok((whole, 0));
     }
-    whole.advance(MARK.len());
+    whole.advance(MAGIC.len());
     let data = whole.try_get_u64_le().ok().and_then(|length| whole.get(..length as usize));
-    match data.filter(|data| data.chunks(BLOCK.len()).all(|chunk| BLOCK.starts_with(chunk))) {
+    match data.filter(|data| data.chunks(FILLER_BLOCK.len()).all(|chunk| FILLER_BLOCK.starts_with(chunk))) {
         Some(data) => Ok((whole.slice(data.len()..), data.len() as u64)),
         None => Err(WireError::Malformed {
             what: "snapshot of the application",

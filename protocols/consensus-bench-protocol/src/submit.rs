@@ -13,9 +13,9 @@ use crate::lock::locked;
 /// The timeout of [`submit_and_wait`].
 pub const SUBMIT_DEADLINE: Duration = Duration::from_secs(10);
 
-struct Once(Mutex<Option<oneshot::Sender<Result<Committed, SubmitError>>>>);
+struct OneshotAnswer(Mutex<Option<oneshot::Sender<Result<Committed, SubmitError>>>>);
 
-impl Answers for Once {
+impl Answers for OneshotAnswer {
     fn answer(&self, _: CommandId, outcome: Result<Committed, SubmitError>) {
         if let Some(waiter) = locked(&self.0).take() {
             waiter.send(outcome).ok();
@@ -27,7 +27,7 @@ impl Answers for Once {
 pub async fn submit_and_wait(cluster: &dyn Cluster, command: Command) -> Result<Committed, SubmitError> {
     let (sender, outcome) = oneshot::channel();
     let sent = Instant::now();
-    let reply = Reply::new(command.id(), Arc::new(Once(Mutex::new(Some(sender)))));
+    let reply = Reply::new(command.id(), Arc::new(OneshotAnswer(Mutex::new(Some(sender)))));
     cluster.submit(Request::new(command, sent, sent + SUBMIT_DEADLINE, reply));
     match tokio::time::timeout(SUBMIT_DEADLINE, outcome).await {
         Ok(Ok(outcome)) => outcome,

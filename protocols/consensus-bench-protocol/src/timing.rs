@@ -86,10 +86,10 @@ impl Timing {
             (Timing::ELECTION_MIN, self.election_min),
             (Timing::ELECTION_MAX, self.election_max),
         ];
-        times.into_iter().find(|(one, _)| one.name == tunable.name).map(|(_, time)| in_ms(time))
+        times.into_iter().find(|(one, _)| one.name == tunable.name).map(|(_, time)| to_ms(time))
     }
 }
 
-pub(crate) fn in_ms(time: Duration) -> f64 {
+pub(crate) fn to_ms(time: Duration) -> f64 {
     time.as_secs_f64() * 1e3
 }

@@ -25,7 +25,7 @@ impl Scale {
 }
 
 /// The units whose values must be whole numbers.
-const COUNTED: [&str; 16] = [
+const WHOLE_NUMBER_UNITS: [&str; 16] = [
     "batches",
     "bytes",
     "commands",
@@ -130,7 +130,7 @@ impl Tunable {
         if !(low..=high).contains(&value) {
             return Err(LaunchError::SettingOutOfRange { name: self.name.into(), value, low, high });
         }
-        if value.fract() != 0.0 && COUNTED.contains(&self.unit()) {
+        if value.fract() != 0.0 && WHOLE_NUMBER_UNITS.contains(&self.unit()) {
             return Err(LaunchError::Settings(not_whole(self.name, value)));
         }
         Ok(())

@@ -37,7 +37,7 @@ where
         let why = "replicas on the tokio host can't be Byzantine: remove `particulars.behaviours`";
         return Err(LaunchError::Library(format!("{}: {why}", protocol.name)));
     }
-    let cluster = Cluster {
+    let cluster = SharedCluster {
         protocol: protocol.name,
         spec: spec.clone(),
         next_call: Arc::new(AtomicU64::new(Seat::first_number())),
@@ -52,7 +52,7 @@ where
 }
 
 /// The parts that all replicas of a cluster share.
-struct Cluster {
+struct SharedCluster {
     protocol: &'static str,
     spec: ClusterSpec,
     next_call: Arc<AtomicU64>,
@@ -97,7 +97,7 @@ enum Call<L: Library> {
 }
 
 impl<L: Library> Call<L> {
-    fn make(self, library: &mut L) {
+    fn invoke(self, library: &mut L) {
         match self {
             Call::Propose(commands) => library.propose(commands),
             Call::Receive(from, message) => library.receive(from, message),
@@ -111,7 +111,7 @@ impl<L: Library> Call<L> {
 
 impl<L: Library, const HAS_CALLS: bool> Host<L, HAS_CALLS> {
     fn start<F>(
-        cluster: &Cluster,
+        cluster: &SharedCluster,
         boot: Boot<L::Record>,
         start: &impl Fn(Port<L>, Boot<L::Record>) -> F,
     ) -> Result<Self, LaunchError>
@@ -138,7 +138,7 @@ impl<L: Library, const HAS_CALLS: bool> Host<L, HAS_CALLS> {
             has_crashes: cluster.has_crashes.clone(),
         };
         let port = host.port.clone();
-        within(&mut host.runtime, now, || {
+        in_runtime(&mut host.runtime, now, || {
             let library = start(port.clone(), boot);
             tokio::spawn(async move {
                 // The sender is dropped before the driver is woken, even if the library panics.
@@ -153,7 +153,7 @@ impl<L: Library, const HAS_CALLS: bool> Host<L, HAS_CALLS> {
 
     fn call(&mut self, now: Time, call: Call<L>) {
         match &mut self.library {
-            Some(library) => or_fail(within(&mut self.runtime, now, || call.make(library))),
+            Some(library) => unwrap_or_unwind(in_runtime(&mut self.runtime, now, || call.invoke(library))),
             None => self.early.push(call),
         }
     }
@@ -181,7 +181,7 @@ impl<L: Library, const HAS_CALLS: bool> Host<L, HAS_CALLS> {
     }
 
     /// Turns outputs into effects, up to the first request for a snapshot.
-    fn carry_out(&mut self, effects: &mut Effects<Self>) {
+    fn apply_outputs(&mut self, effects: &mut Effects<Self>) {
         self.port.take_outputs(&mut self.outputs);
         while let Some(output) = self.outputs.pop_front() {
             match output {
@@ -211,7 +211,7 @@ impl<L: Library, const HAS_CALLS: bool> Host<L, HAS_CALLS> {
         self.records.drain(..).for_each(|record| effects.persist(record));
     }
 
-    fn ask_for_next_round(&mut self, now: Time, effects: &mut Effects<Self>) {
+    fn request_next_round(&mut self, now: Time, effects: &mut Effects<Self>) {
         let at_once = self.snapshot.is_some();
         let Some(runtime) = &self.runtime else {
             if at_once {
@@ -243,14 +243,14 @@ impl<L: Library, const HAS_CALLS: bool> Replica for Host<L, HAS_CALLS> {
                 Header::OneWay => Call::Receive(from, message),
                 Header::Call(number) => Call::Serve(message, Reply { port: port.clone(), to: from, number }),
                 Header::Answer(number) => {
-                    return or_fail(within(&mut self.runtime, now, || port.end_call(number, message)));
+                    return unwrap_or_unwind(in_runtime(&mut self.runtime, now, || port.complete_call(number, message)));
                 }
             },
             Input::Requests(commands) => Call::Propose(commands),
             Input::Link { peer, up } => Call::Link(peer, up),
             Input::Tune { name, value } => Call::Tune(name, value),
             Input::Synced(token) if port.is_durable() => {
-                return or_fail(within(&mut self.runtime, now, || port.end_syncs(token)));
+                return unwrap_or_unwind(in_runtime(&mut self.runtime, now, || port.complete_syncs(token)));
             }
             Input::Timer(_) => {
                 self.timer = None;
@@ -263,7 +263,7 @@ impl<L: Library, const HAS_CALLS: bool> Replica for Host<L, HAS_CALLS> {
 
     fn read(&mut self, now: Time, reads: Vec<Command>, _: &mut Effects<Self>) -> Vec<Command> {
         match &mut self.library {
-            Some(library) => or_fail(within(&mut self.runtime, now, || library.read(reads))),
+            Some(library) => unwrap_or_unwind(in_runtime(&mut self.runtime, now, || library.read(reads))),
             None => reads,
         }
     }
@@ -279,20 +279,20 @@ impl<L: Library, const HAS_CALLS: bool> Replica for Host<L, HAS_CALLS> {
     fn flush(&mut self, now: Time, effects: &mut Effects<Self>) {
         if let Some(sender) = self.snapshot.take() {
             let snapshot = self.application.snapshot();
-            or_fail(within(&mut self.runtime, now, || drop(sender.send(snapshot))));
+            unwrap_or_unwind(in_runtime(&mut self.runtime, now, || drop(sender.send(snapshot))));
         }
         match self.run_tasks(now) {
             // Unwinding alone would print nothing.
             Err(error) if self.runtime.is_none() => panic!("{error}"),
-            ran => or_fail(ran),
+            ran => unwrap_or_unwind(ran),
         }
-        self.carry_out(effects);
-        self.ask_for_next_round(now, effects);
+        self.apply_outputs(effects);
+        self.request_next_round(now, effects);
     }
 
     fn flush_failed(&mut self, now: Time) -> AfterFailedFlush {
         let Some(library) = &mut self.library else { return AfterFailedFlush::Stop };
-        or_fail(within(&mut self.runtime, now, || library.flush_failed()))
+        unwrap_or_unwind(in_runtime(&mut self.runtime, now, || library.flush_failed()))
     }
 
     fn show_state(&self, state: &mut InnerState) {
@@ -312,7 +312,7 @@ impl<L: Library, const HAS_CALLS: bool> Drop for Host<L, HAS_CALLS> {
 }
 
 /// Runs `work` inside the replica's runtime, which in real time is the current runtime.
-fn within<T>(runtime: &mut Option<Runtime>, now: Time, work: impl FnOnce() -> T) -> Result<T, LaunchError> {
+fn in_runtime<T>(runtime: &mut Option<Runtime>, now: Time, work: impl FnOnce() -> T) -> Result<T, LaunchError> {
     match runtime {
         Some(runtime) => runtime.enter(now, work),
         None => Ok(work()),
@@ -320,6 +320,6 @@ fn within<T>(runtime: &mut Option<Runtime>, now: Time, work: impl FnOnce() -> T)
 }
 
 /// Returns the value, or unwinds with the error, which the contract defines as the failure of a replica.
-fn or_fail<T>(result: Result<T, LaunchError>) -> T {
+fn unwrap_or_unwind<T>(result: Result<T, LaunchError>) -> T {
     result.unwrap_or_else(|error| resume_unwind(Box::new(error)))
 }

@@ -77,7 +77,7 @@ pub trait Library: Sized + Send + 'static {
 ///
 /// After the replica has crashed, the methods have no effect, and a task that awaits one of their futures ends by
 /// unwinding.
-pub struct Port<L: Library>(Arc<Shared<L>>);
+pub struct Port<L: Library>(Arc<SharedPort<L>>);
 
 /// A handle for answering one [call](Port::call). If it is dropped, the call times out.
 pub struct Reply<L: Library> {
@@ -103,15 +103,15 @@ pub(crate) enum Output<L: Library> {
     Suspect(ReplicaId, bool),
 }
 
-struct Shared<L: Library> {
+struct SharedPort<L: Library> {
     is_durable: bool,
     /// The next call number. The whole cluster shares it, so that an answer to a crashed replica never matches a later
     /// call.
     next_call: Arc<AtomicU64>,
-    state: Mutex<State<L>>,
+    state: Mutex<PortState<L>>,
 }
 
-struct State<L: Library> {
+struct PortState<L: Library> {
     outputs: VecDeque<Output<L>>,
     calls: BTreeMap<u64, oneshot::Sender<L::Message>>,
     syncs: VecDeque<(SyncToken, Box<dyn FnOnce() + Send>)>,
@@ -141,13 +141,13 @@ impl<L: Library> Port<L> {
         const { assert!(L::MAKES_CALLS, "`Port::call` needs `Library::MAKES_CALLS`") };
         let (number, (sender, answer)) = (self.0.next_call.fetch_add(1, Relaxed), oneshot::channel());
         let _pending = PendingCall { port: self, number };
-        if let Some(mut state) = self.unless_closed() {
+        if let Some(mut state) = self.state_if_open() {
             state.calls.insert(number, sender);
             state.push(Output::Send(to, Header::Call(number), request));
         } else {
             drop(sender);
         }
-        tokio::time::timeout(timeout, or_end_task(answer)).await
+        tokio::time::timeout(timeout, recv_or_unwind(answer)).await
     }
 
     /// Appends a record to the log. It is durable after the next [`sync`](Port::sync). If logs are in memory, `record` is
@@ -172,13 +172,13 @@ impl<L: Library> Port<L> {
         self.on_sync(move || {
             sender.send(()).ok();
         });
-        or_end_task(synced)
+        recv_or_unwind(synced)
     }
 
     /// Starts a flush as [`sync`](Port::sync) does, and calls `done` when it completes. If logs are in memory, `done`
     /// is called before this method returns.
     pub fn on_sync(&self, done: impl FnOnce() + Send + 'static) {
-        let Some(mut state) = self.unless_closed() else { return };
+        let Some(mut state) = self.state_if_open() else { return };
         state.last_sync += 1;
         let token = SyncToken(state.last_sync);
         state.push(Output::Sync(token));
@@ -199,7 +199,7 @@ impl<L: Library> Port<L> {
     pub fn snapshot(&self) -> impl Future<Output = (Option<Slot>, Bytes)> + Send + use<L> {
         let (sender, snapshot) = oneshot::channel();
         self.push(Output::Snapshot(sender));
-        or_end_task(snapshot)
+        recv_or_unwind(snapshot)
     }
 
     /// Replaces the application's state by a [snapshot](Port::snapshot).
@@ -239,16 +239,16 @@ impl<L: Library> Port<L> {
     }
 
     fn push(&self, output: Output<L>) {
-        if let Some(mut state) = self.unless_closed() {
+        if let Some(mut state) = self.state_if_open() {
             state.push(output);
         }
     }
 
-    fn unless_closed(&self) -> Option<MutexGuard<'_, State<L>>> {
+    fn state_if_open(&self) -> Option<MutexGuard<'_, PortState<L>>> {
         Some(self.state()).filter(|state| !state.is_closed)
     }
 
-    fn state(&self) -> MutexGuard<'_, State<L>> {
+    fn state(&self) -> MutexGuard<'_, PortState<L>> {
         locked(&self.0.state)
     }
 }
@@ -256,7 +256,7 @@ impl<L: Library> Port<L> {
 /// The methods that the host calls.
 impl<L: Library> Port<L> {
     pub(crate) fn new(is_durable: bool, next_call: Arc<AtomicU64>) -> Self {
-        let state = State {
+        let state = PortState {
             outputs: VecDeque::new(),
             calls: BTreeMap::new(),
             syncs: VecDeque::new(),
@@ -265,7 +265,7 @@ impl<L: Library> Port<L> {
             is_driver_awake: true,
             is_closed: false,
         };
-        Port(Arc::new(Shared { is_durable, next_call, state: Mutex::new(state) }))
+        Port(Arc::new(SharedPort { is_durable, next_call, state: Mutex::new(state) }))
     }
 
     pub(crate) fn wake_with(&self, waker: Waker) {
@@ -287,7 +287,7 @@ impl<L: Library> Port<L> {
         }
     }
 
-    pub(crate) fn end_call(&self, number: u64, answer: L::Message) {
+    pub(crate) fn complete_call(&self, number: u64, answer: L::Message) {
         let caller = self.state().calls.remove(&number);
         if let Some(caller) = caller {
             caller.send(answer).ok();
@@ -299,7 +299,7 @@ impl<L: Library> Port<L> {
     }
 
     /// Ends the syncs up to this token. Their callbacks may use the port, so they run without its lock.
-    pub(crate) fn end_syncs(&self, durable: SyncToken) {
+    pub(crate) fn complete_syncs(&self, durable: SyncToken) {
         let next = || {
             let syncs = &mut self.state().syncs;
             (syncs.front()?.0 <= durable).then(|| syncs.pop_front())?
@@ -310,7 +310,7 @@ impl<L: Library> Port<L> {
     pub(crate) fn close(&self) {
         let mut state = self.state();
         (state.is_closed, state.waker) = (true, None);
-        let State { outputs, calls, syncs, .. } = &mut *state;
+        let PortState { outputs, calls, syncs, .. } = &mut *state;
         let _dropped_without_lock = (std::mem::take(outputs), std::mem::take(calls), std::mem::take(syncs));
         drop(state);
     }
@@ -328,7 +328,7 @@ impl<L: Library> std::fmt::Debug for Port<L> {
     }
 }
 
-impl<L: Library> State<L> {
+impl<L: Library> PortState<L> {
     fn push(&mut self, output: Output<L>) {
         self.outputs.push_back(output);
         self.wake_driver();
@@ -362,6 +362,6 @@ impl<L: Library> Drop for PendingCall<'_, L> {
 
 /// Waits for a value from the host, and ends the task if the replica has crashed. In real time, tasks outlive the crash
 /// of their replica.
-async fn or_end_task<T>(receiver: oneshot::Receiver<T>) -> T {
+async fn recv_or_unwind<T>(receiver: oneshot::Receiver<T>) -> T {
     receiver.await.unwrap_or_else(|_| std::panic::resume_unwind(Box::new("the replica has crashed")))
 }

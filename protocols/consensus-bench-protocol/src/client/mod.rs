@@ -121,7 +121,7 @@ impl SharedClient {
     }
 
     /// Returns whether replicas take turns, each ordering the commands that it receives.
-    pub(crate) fn asks_by_turns(&self) -> bool {
+    pub(crate) fn rotates_replicas(&self) -> bool {
         matches!(self.rule, ClientRule::Coordinator | ClientRule::Broadcast)
     }
 
@@ -136,7 +136,7 @@ impl SharedClient {
         if !request.reply.is_wanted() {
             return;
         }
-        if expired(&request) || request.watches || self.only.is_some() {
+        if is_expired(&request) || request.watches || self.only.is_some() {
             request.reply.answer(Err(SubmitError::Redirected { leader: hint }));
             return;
         }
@@ -166,7 +166,7 @@ impl SharedClient {
 
     fn offer_to(&self, to: ReplicaId, request: Request) {
         if let Err(request) = (self.offer)(to, request) {
-            if expired(&request) || request.watches || self.only.is_some() || !request.reply.is_wanted() {
+            if is_expired(&request) || request.watches || self.only.is_some() || !request.reply.is_wanted() {
                 request.reply.answer(Err(SubmitError::Unavailable));
             } else {
                 self.resubmissions.fetch_add(1, Relaxed);
@@ -177,7 +177,7 @@ impl SharedClient {
 
     fn retry_after(&self, failed: ReplicaId, request: Request) {
         let next = match self.rule {
-            ClientRule::Leader => self.doubt(failed),
+            ClientRule::Leader => self.advance_leader(failed),
             ClientRule::Everyone { .. } => failed.0,
             ClientRule::Coordinator | ClientRule::Broadcast => (failed.0 + 1) % self.replicas,
         };
@@ -186,7 +186,7 @@ impl SharedClient {
     }
 
     /// Moves the assumed leader to the next replica if it was `failed`, and returns the assumed leader.
-    fn doubt(&self, failed: ReplicaId) -> u32 {
+    fn advance_leader(&self, failed: ReplicaId) -> u32 {
         let believed = self.leader.load(Relaxed);
         let next = if believed == failed.0 { (failed.0 + 1) % self.replicas } else { believed };
         self.leader.compare_exchange(failed.0, next, Relaxed, Relaxed).ok();
@@ -194,7 +194,7 @@ impl SharedClient {
     }
 }
 
-fn expired(request: &Request) -> bool {
+fn is_expired(request: &Request) -> bool {
     now() >= request.deadline
 }
 

@@ -67,7 +67,7 @@ impl Votes {
     }
 
     /// Returns the number of answers so far, equal or not.
-    pub(crate) fn given(&self) -> usize {
+    pub(crate) fn answer_count(&self) -> usize {
         self.answers.iter().map(|answer| answer.2).sum()
     }
 
@@ -105,7 +105,7 @@ mod tests {
         assert_eq!(votes.accept(B, 0), Verdict::Open);
         assert_eq!(votes.accept(A, 1), Verdict::Open);
         assert_eq!(votes.accept(A, 0), Verdict::Settled);
-        assert_eq!(votes.given(), 4);
+        assert_eq!(votes.answer_count(), 4);
         assert_eq!(votes.lose(), Verdict::Open, "settled once");
     }
 

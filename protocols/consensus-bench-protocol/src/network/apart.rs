@@ -8,31 +8,31 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 
 use super::codec::{Inboxes, Outbox};
-use super::frames::{connect, greeted, read_frames, write};
+use super::frames::{connect, read_peer_id, read_frames, write_frames};
 use crate::lock::locked;
 use crate::replica::ReplicaId;
 
 /// The interval between attempts to connect to a peer that is not listening.
-const AGAIN_AFTER: Duration = Duration::from_millis(10);
+const RETRY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The number of times that a starting replica checks for its peers before it continues without the missing ones.
-const GATHER_LOOKS: u32 = 50;
+const MAX_PEER_POLLS: u32 = 50;
 
 /// A callback for whenever the link to a peer comes up or breaks.
-pub(super) type OnLink = Box<dyn Fn(ReplicaId, bool) + Send + Sync>;
+pub(super) type LinkCallback = Box<dyn Fn(ReplicaId, bool) + Send + Sync>;
 
 /// The connection state of all peers. A link is up while both of its directions are connected.
 #[derive(Default)]
 pub(super) struct Peers {
     /// The numbers of incoming and outgoing connections, indexed by peer.
     up: Mutex<Vec<[u32; 2]>>,
-    pub(super) on_link: OnceLock<OnLink>,
+    pub(super) on_link: OnceLock<LinkCallback>,
 }
 
 #[derive(Clone, Copy)]
 enum Direction {
-    From,
-    To,
+    Incoming,
+    Outgoing,
 }
 
 impl Peers {
@@ -41,23 +41,23 @@ impl Peers {
     }
 
     /// Waits until all peers of a replica are connected. The wait is short, because some peers may be down.
-    pub(super) async fn gather(&self, own: ReplicaId) {
+    pub(super) async fn wait_until_connected(&self, own: ReplicaId) {
         let all_are_up = || {
             let up = locked(&self.up);
             up.iter().enumerate().all(|(peer, counts)| {
                 peer == own.index() || counts.iter().all(|&connections| connections > 0)
             })
         };
-        for _ in 0..GATHER_LOOKS {
+        for _ in 0..MAX_PEER_POLLS {
             if all_are_up() {
                 return;
             }
-            tokio::time::sleep(AGAIN_AFTER).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
     /// Counts the opening or closing of a connection. A new connection may open before the old one has closed.
-    fn count(&self, peer: ReplicaId, direction: Direction, begins: bool) {
+    fn count_connection(&self, peer: ReplicaId, direction: Direction, begins: bool) {
         let changed = {
             let mut up = locked(&self.up);
             let peer = &mut up[peer.index()];
@@ -86,18 +86,18 @@ pub(super) async fn accept(
     while let Ok((mut stream, _)) = listener.accept().await {
         let (inboxes, peers) = (inboxes.clone(), peers.clone());
         readers.spawn(async move {
-            let from = match greeted(&mut stream, inboxes.replicas()).await {
+            let from = match read_peer_id(&mut stream, inboxes.replicas()).await {
                 Ok(from) => from,
                 Err(error) => return eprintln!("replica {to}: {error}"),
             };
-            peers.count(from, Direction::From, true);
+            peers.count_connection(from, Direction::Incoming, true);
             // A peer whose process exits may reset its connections.
             if let Err(error) = read_frames(stream, from, to, &*inboxes).await
                 && error.kind() == std::io::ErrorKind::Other
             {
                 eprintln!("replica {to}: connection from replica {from} lost: {error}");
             }
-            peers.count(from, Direction::From, false);
+            peers.count_connection(from, Direction::Incoming, false);
         });
     }
 }
@@ -112,17 +112,17 @@ pub(super) async fn send(
 ) {
     while !outbox.is_closed() {
         let Ok(stream) = connect(from, address).await else {
-            tokio::time::sleep(AGAIN_AFTER).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
             outbox.clear();
             continue;
         };
         let (mut answers, stream) = stream.into_split();
-        peers.count(to, Direction::To, true);
+        peers.count_connection(to, Direction::Outgoing, true);
         tokio::select! {
-            () = write(stream, &mut *outbox) => {}
+            () = write_frames(stream, &mut *outbox) => {}
             // The peer never writes to this connection, so the read completes only when it closes.
             _ = answers.read_u8() => {}
         }
-        peers.count(to, Direction::To, false);
+        peers.count_connection(to, Direction::Outgoing, false);
     }
 }

@@ -12,7 +12,7 @@ use crate::replica::ReplicaId;
 use crate::wire::{Message, WireError};
 
 /// The maximum number of messages encoded into one write.
-const WRITE_BATCH: usize = 256;
+const MAX_MESSAGES_PER_WRITE: usize = 256;
 
 /// The inboxes of all replicas.
 pub(super) trait Inboxes: Send + Sync {
@@ -45,7 +45,7 @@ struct Queue<M> {
 
 impl<M: Message> Outbox for Queue<M> {
     fn poll_frames(&mut self, context: &mut Context<'_>, buffer: &mut Vec<u8>) -> Poll<bool> {
-        let count = ready!(self.messages.poll_recv_many(context, &mut self.batch, WRITE_BATCH));
+        let count = ready!(self.messages.poll_recv_many(context, &mut self.batch, MAX_MESSAGES_PER_WRITE));
         for message in self.batch.drain(..) {
             let start = buffer.len();
             buffer.extend_from_slice(&[0; FRAME_HEADER_BYTES]);
@@ -66,7 +66,7 @@ impl<M: Message> Outbox for Queue<M> {
 }
 
 /// The inboxes and outboxes that the sockets must connect.
-pub(super) struct Ends {
+pub(super) struct Endpoints {
     pub(super) inboxes: Arc<dyn Inboxes>,
     /// The outboxes, each with its sender and its receiver.
     pub(super) outboxes: Vec<(ReplicaId, ReplicaId, Box<dyn Outbox>)>,
@@ -81,15 +81,15 @@ pub(super) struct Senders<M> {
 
 impl<M: Message> Senders<M> {
     /// Creates an outbox for every ordered pair of replicas, or just for the pairs whose sender is `only`.
-    pub(super) fn new(inboxes: Vec<Inbox<M>>, only: Option<ReplicaId>) -> (Self, Ends) {
+    pub(super) fn new(inboxes: Vec<Inbox<M>>, only: Option<ReplicaId>) -> (Self, Endpoints) {
         let replicas = inboxes.len();
-        let mut ends = Ends { inboxes: Arc::new(inboxes), outboxes: Vec::new() };
+        let mut ends = Endpoints { inboxes: Arc::new(inboxes), outboxes: Vec::new() };
         let mut senders = Vec::new();
         for from in ReplicaId::all(replicas) {
             for to in ReplicaId::all(replicas) {
                 senders.push((from != to && only.is_none_or(|only| only == from)).then(|| {
                     let (sender, messages) = unbounded_channel();
-                    let queue = Queue { messages, batch: Vec::with_capacity(WRITE_BATCH) };
+                    let queue = Queue { messages, batch: Vec::with_capacity(MAX_MESSAGES_PER_WRITE) };
                     ends.outboxes.push((from, to, Box::new(queue)));
                     sender
                 }));

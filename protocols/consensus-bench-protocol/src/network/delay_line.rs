@@ -49,7 +49,7 @@ impl Drop for DelayLine {
 }
 
 fn run(epoch: Instant, incoming: &Receiver<(u64, usize)>, release: &dyn Fn(usize)) {
-    fine_timers();
+    minimize_timer_slack();
     // The items are ordered by due time, and then by arrival.
     let mut held: BinaryHeap<Reverse<(u64, u64, usize)>> = BinaryHeap::new();
     let mut sequence = 0;
@@ -81,7 +81,7 @@ fn run(epoch: Instant, incoming: &Receiver<(u64, usize)>, release: &dyn Fn(usize
 }
 
 /// Asks the kernel not to round this thread's sleeps up by its default 50 µs.
-fn fine_timers() {
+fn minimize_timer_slack() {
     #[cfg(target_os = "linux")]
     rustix::thread::set_current_timer_slack(std::num::NonZeroU64::new(1)).ok();
 }

@@ -13,7 +13,7 @@ use super::codec::{Inboxes, Outbox};
 use crate::replica::ReplicaId;
 
 /// The maximum frame size, which fits the largest snapshot.
-const LARGEST_FRAME: usize = i32::MAX as usize;
+const MAX_FRAME_BYTES: usize = i32::MAX as usize;
 
 /// Connects to a peer, and sends the id of the connecting replica.
 pub(super) async fn connect(from: ReplicaId, to: SocketAddr) -> io::Result<TcpStream> {
@@ -24,7 +24,7 @@ pub(super) async fn connect(from: ReplicaId, to: SocketAddr) -> io::Result<TcpSt
 }
 
 /// Reads the id of the replica that has connected.
-pub(super) async fn greeted(stream: &mut TcpStream, replicas: usize) -> io::Result<ReplicaId> {
+pub(super) async fn read_peer_id(stream: &mut TcpStream, replicas: usize) -> io::Result<ReplicaId> {
     stream.set_nodelay(true)?;
     let from = ReplicaId(stream.read_u32().await?);
     if from.index() >= replicas {
@@ -39,7 +39,7 @@ pub(super) async fn read_frames(
     to: ReplicaId,
     inboxes: &dyn Inboxes,
 ) -> io::Result<()> {
-    let codec = LengthDelimitedCodec::builder().max_frame_length(LARGEST_FRAME).new_codec();
+    let codec = LengthDelimitedCodec::builder().max_frame_length(MAX_FRAME_BYTES).new_codec();
     let mut frames = FramedRead::new(stream, codec);
     while let Some(frame) = frames.next().await {
         inboxes.deliver(from, to, frame?.freeze()).map_err(io::Error::other)?;
@@ -48,7 +48,7 @@ pub(super) async fn read_frames(
 }
 
 /// Writes messages until the connection breaks or the outbox is closed.
-pub(super) async fn write(mut stream: impl AsyncWrite + Unpin, outbox: &mut dyn Outbox) {
+pub(super) async fn write_frames(mut stream: impl AsyncWrite + Unpin, outbox: &mut dyn Outbox) {
     let mut buffer = Vec::new();
     while poll_fn(|context| outbox.poll_frames(context, &mut buffer)).await {
         // The peer is gone. It catches up on the missed messages when it returns.

@@ -29,10 +29,10 @@ pub struct LinkSpec {
 
 /// Linux's minimum allowance for a late acknowledgement before it retransmits (`TCP_RTO_MIN`). It allows more if round
 /// trips vary.
-const LATE: Duration = Duration::from_millis(200);
+const MIN_ACK_ALLOWANCE: Duration = Duration::from_millis(200);
 /// The maximum number of retransmissions on a reliable link. There is no backoff and the last one always arrives, so
 /// that the effects of a bad link end soon after it is healed.
-const RETRANSMISSIONS: u32 = 10;
+const MAX_RETRANSMISSIONS: u32 = 10;
 
 impl LinkSpec {
     /// Returns the conditions of a TCP connection over this link: messages stay in order, none arrives twice, and a
@@ -52,8 +52,8 @@ impl LinkSpec {
     }
 
     /// Returns the round trip plus an allowance for its variation (RFC 6298, section 2.3), with Linux's minimum.
-    fn retransmission_time_out(&self) -> Duration {
-        self.delay.saturating_add(self.jitter).saturating_mul(2).saturating_add(LATE)
+    fn retransmission_timeout(&self) -> Duration {
+        self.delay.saturating_add(self.jitter).saturating_mul(2).saturating_add(MIN_ACK_ALLOWANCE)
     }
 
     /// Returns the conditions of this link with a degradation applied.
@@ -112,17 +112,17 @@ impl LinkState {
             }
             None => now,
         };
-        let Some(losses) = losses(spec, random) else {
+        let Some(losses) = draw_losses(spec, random) else {
             return Fate { arrival: None, again: None };
         };
-        let waited = spec.retransmission_time_out().saturating_mul(losses).as_nanos();
+        let waited = spec.retransmission_timeout().saturating_mul(losses).as_nanos();
         let sent = sent.saturating_add(u64::try_from(waited).unwrap_or(u64::MAX));
-        let arrival = Some(self.arrival(spec, sent, random));
-        let again = chance(spec.duplication, random).then(|| self.arrival(spec, sent, random));
+        let arrival = Some(self.draw_arrival(spec, sent, random));
+        let again = draw_bool(spec.duplication, random).then(|| self.draw_arrival(spec, sent, random));
         Fate { arrival, again }
     }
 
-    fn arrival(&mut self, spec: &LinkSpec, sent: u64, random: &mut impl Rng) -> u64 {
+    fn draw_arrival(&mut self, spec: &LinkSpec, sent: u64, random: &mut impl Rng) -> u64 {
         let jitter = match spec.jitter.as_nanos() as u64 {
             0 => 0,
             most => random.random_range(0..=most),
@@ -137,18 +137,18 @@ impl LinkState {
 }
 
 /// Returns how many times a message is lost before it arrives, or `None` if it never arrives.
-fn losses(spec: &LinkSpec, random: &mut impl Rng) -> Option<u32> {
-    if !chance(spec.loss, random) {
+fn draw_losses(spec: &LinkSpec, random: &mut impl Rng) -> Option<u32> {
+    if !draw_bool(spec.loss, random) {
         return Some(0);
     }
     if !spec.reliable || spec.is_dead() {
         return None;
     }
-    let again = (1..RETRANSMISSIONS).take_while(|_| chance(spec.loss, random)).count();
+    let again = (1..MAX_RETRANSMISSIONS).take_while(|_| draw_bool(spec.loss, random)).count();
     Some(1 + again as u32)
 }
 
-fn chance(share: f64, random: &mut impl Rng) -> bool {
+fn draw_bool(share: f64, random: &mut impl Rng) -> bool {
     share > 0.0 && random.random_bool(share.min(1.0))
 }
 
@@ -257,10 +257,10 @@ mod tests {
         // A lost message delays the messages behind it.
         let waits = (0..).zip(&times).map(|(at, &time)| time - at * 1000);
         let longest = waits.max().unwrap();
-        let time_out = spec.retransmission_time_out().as_nanos() as u64;
+        let time_out = spec.retransmission_timeout().as_nanos() as u64;
         assert!((time_out..=11 * time_out).contains(&longest), "{longest} ns");
         let far = LinkSpec { delay: Duration::from_millis(100), ..LinkSpec::default() };
-        assert_eq!(far.retransmission_time_out(), Duration::from_millis(400));
+        assert_eq!(far.retransmission_timeout(), Duration::from_millis(400));
     }
 
     #[test]

@@ -36,7 +36,7 @@ impl Link {
     }
 
     /// Returns the arrival times of a message of this size, in nanoseconds on the network's clock. Each arrival must
-    /// later be [released](Links::released).
+    /// later be [released](NetworkLinks::note_released).
     pub(super) fn pass(&mut self, now: u64, bytes: usize) -> Fate {
         let fate = self.state.pass(&self.spec, now, bytes, &mut self.random);
         self.held += usize::from(fate.arrival.is_some()) + usize::from(fate.again.is_some());
@@ -45,7 +45,7 @@ impl Link {
 }
 
 /// All links of a network.
-pub(crate) struct Links {
+pub(crate) struct NetworkLinks {
     replicas: usize,
     /// The conditions of every link without faults. `perfect` caches whether they are perfect.
     base: LinkSpec,
@@ -53,12 +53,12 @@ pub(crate) struct Links {
     /// The links, indexed by `from * replicas + to`, like `cuts`.
     links: Vec<Mutex<Link>>,
     cuts: Vec<AtomicBool>,
-    troubled: AtomicBool,
+    is_impaired: AtomicBool,
     /// Whether any fault is active. The lock is held while a fault begins or ends.
     faults: Mutex<bool>,
 }
 
-impl Links {
+impl NetworkLinks {
     /// Creates the links between this many replicas. `seed` determines jitter, losses and duplicates.
     pub(super) fn new(replicas: usize, base: LinkSpec, seed: u64) -> Self {
         let links = replicas * replicas;
@@ -67,13 +67,13 @@ impl Links {
             random.set_stream(index);
             Mutex::new(Link { spec: base, state: LinkState::default(), random, held: 0, connection: 0 })
         };
-        Links {
+        NetworkLinks {
             replicas,
             base,
             perfect: base.is_perfect(),
             links: (0..links as u64).map(link).collect(),
             cuts: (0..links).map(|_| AtomicBool::new(false)).collect(),
-            troubled: AtomicBool::new(false),
+            is_impaired: AtomicBool::new(false),
             faults: Mutex::new(false),
         }
     }
@@ -81,7 +81,7 @@ impl Links {
     /// Returns whether every link of the network delivers messages immediately.
     pub(super) fn all_perfect(&self) -> bool {
         // Acquire orders new messages after those that the delay line has already released.
-        self.perfect && !self.troubled.load(Acquire)
+        self.perfect && !self.is_impaired.load(Acquire)
     }
 
     /// Locks one link. Messages that are passed to the delay line under this guard stay in order.
@@ -90,14 +90,14 @@ impl Links {
     }
 
     /// Records that a message of this link has left the delay line and has been forwarded.
-    pub(super) fn released(&self, from: ReplicaId, to: ReplicaId) {
+    pub(super) fn note_released(&self, from: ReplicaId, to: ReplicaId) {
         let drained = {
             let mut link = self.link(from, to);
             link.held -= 1;
             link.held == 0
         };
         if drained && self.perfect {
-            self.settle();
+            self.restore_fast_path();
         }
     }
 
@@ -105,7 +105,7 @@ impl Links {
         let mut faults = locked(&self.faults);
         *faults = true;
         self.cuts[self.index(from, to)].store(true, Relaxed);
-        self.troubled.store(true, Release);
+        self.is_impaired.store(true, Release);
     }
 
     pub(crate) fn is_cut(&self, from: ReplicaId, to: ReplicaId) -> bool {
@@ -127,7 +127,7 @@ impl Links {
         let mut faults = locked(&self.faults);
         *faults = true;
         self.link(from, to).spec = self.base.degraded(by);
-        self.troubled.store(true, Release);
+        self.is_impaired.store(true, Release);
     }
 
     /// Ends all cuts and degradations, and returns the links that were down.
@@ -148,16 +148,16 @@ impl Links {
             };
             pairs.filter(down).collect()
         };
-        self.settle();
+        self.restore_fast_path();
         cut
     }
 
-    /// Clears the `troubled` flag if no fault is active and no message is delayed.
-    fn settle(&self) {
+    /// Clears the `is_impaired` flag if no fault is active and no message is delayed.
+    fn restore_fast_path(&self) {
         let faults = locked(&self.faults);
         // Without a fault, an empty link stays empty, so the links can be checked one at a time.
         if !*faults && self.links.iter().all(|link| locked(link).held == 0) {
-            self.troubled.store(false, Release);
+            self.is_impaired.store(false, Release);
         }
     }
 
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn flag_stays_set_until_a_fifo_link_drains() {
-        let links = Links::new(2, LinkSpec { fifo: true, ..LinkSpec::default() }, 1);
+        let links = NetworkLinks::new(2, LinkSpec { fifo: true, ..LinkSpec::default() }, 1);
         assert!(links.all_perfect());
         links.degrade(A, B, SLOW);
         assert!(!links.all_perfect() && links.link(B, A).passes_at_once());
@@ -185,15 +185,15 @@ mod tests {
         assert!(links.heal().is_empty(), "a degraded link was not cut");
         assert!(!links.all_perfect() && !links.link(A, B).passes_at_once());
         assert_eq!(links.link(A, B).pass(10, 10).arrival, Some(1000), "it waits behind the first");
-        links.released(A, B);
+        links.note_released(A, B);
         assert!(!links.all_perfect() && !links.link(A, B).passes_at_once());
-        links.released(A, B);
+        links.note_released(A, B);
         assert!(links.all_perfect() && links.link(A, B).passes_at_once());
     }
 
     #[test]
     fn new_connection_does_not_wait_for_old_messages() {
-        let links = Links::new(2, LinkSpec { fifo: true, ..LinkSpec::default() }, 1);
+        let links = NetworkLinks::new(2, LinkSpec { fifo: true, ..LinkSpec::default() }, 1);
         links.degrade(A, B, SLOW);
         assert_eq!(links.link(A, B).pass(0, 10).arrival, Some(1000));
         links.heal();
@@ -204,13 +204,13 @@ mod tests {
 
     #[test]
     fn later_degradation_replaces_an_earlier_one() {
-        let links = Links::new(2, LinkSpec::default(), 1);
+        let links = NetworkLinks::new(2, LinkSpec::default(), 1);
         links.degrade(A, B, SLOW);
         links.degrade(A, B, Degradation { extra_delay: 3 * SLOW.extra_delay, loss: 0.0 });
         assert_eq!(links.link(A, B).pass(0, 10).arrival, Some(3000));
         links.degrade(A, B, Degradation { extra_delay: Duration::ZERO, loss: 1.0 });
         assert_eq!(links.link(A, B).pass(0, 10).arrival, None);
-        links.released(A, B);
+        links.note_released(A, B);
         assert!(!links.all_perfect(), "the fault lasts, whatever is held");
         links.cut(B, A);
         assert_eq!(links.heal(), [(B, A)]);
@@ -219,10 +219,10 @@ mod tests {
 
     #[test]
     fn imperfect_links_never_take_the_fast_path() {
-        let links = Links::new(2, LinkSpec { delay: SLOW.extra_delay, ..LinkSpec::default() }, 1);
+        let links = NetworkLinks::new(2, LinkSpec { delay: SLOW.extra_delay, ..LinkSpec::default() }, 1);
         assert!(!links.all_perfect());
         assert_eq!(links.link(A, B).pass(0, 10).arrival, Some(1000));
-        links.released(A, B);
+        links.note_released(A, B);
         links.heal();
         assert!(!links.all_perfect());
     }

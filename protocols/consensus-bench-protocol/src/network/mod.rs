@@ -19,7 +19,7 @@ use std::time::Instant;
 
 pub(crate) use delay_line::DelayLine;
 pub use link::{Degradation, Fate, LinkSpec, LinkState};
-pub(crate) use links::Links;
+pub(crate) use links::NetworkLinks;
 
 use serde::{Deserialize, Serialize};
 use slab::Slab;
@@ -87,21 +87,21 @@ impl NetworkSpec {
 /// block.
 pub type Inbox<M> = Box<dyn Fn(ReplicaId, M) + Send + Sync>;
 
-enum Carrier<M> {
+enum Transport<M> {
     Channel(Vec<Inbox<M>>),
     Tcp(Senders<M>, TcpLinks),
 }
 
-impl<M: Message> Carrier<M> {
-    fn carry(&self, from: ReplicaId, to: ReplicaId, message: M) {
+impl<M: Message> Transport<M> {
+    fn deliver(&self, from: ReplicaId, to: ReplicaId, message: M) {
         match self {
-            Carrier::Channel(inboxes) => inboxes[to.index()](from, message),
-            Carrier::Tcp(senders, _) => senders.send(from, to, message),
+            Transport::Channel(inboxes) => inboxes[to.index()](from, message),
+            Transport::Tcp(senders, _) => senders.send(from, to, message),
         }
     }
 }
 
-struct Hop<M> {
+struct DelayedMessage<M> {
     from: ReplicaId,
     to: ReplicaId,
     message: M,
@@ -110,7 +110,7 @@ struct Hop<M> {
 
 /// An open network. Clones share it; it closes when the last one is dropped.
 pub struct Network<M> {
-    shared: Arc<Shared<M>>,
+    shared: Arc<NetworkState<M>>,
 }
 
 impl<M> Clone for Network<M> {
@@ -119,17 +119,17 @@ impl<M> Clone for Network<M> {
     }
 }
 
-struct Shared<M> {
+struct NetworkState<M> {
     epoch: Instant,
-    links: Arc<Links>,
+    links: Arc<NetworkLinks>,
     counters: Vec<Arc<CounterCell>>,
-    carrier: Arc<Carrier<M>>,
+    transport: Arc<Transport<M>>,
     /// Connections to replicas in other processes.
     peers: Arc<Peers>,
     /// The delay line, which is started when a link first needs it.
     line: OnceLock<DelayLine>,
     /// The delayed messages. The delay line holds their keys.
-    delayed: Arc<Mutex<Slab<Hop<M>>>>,
+    delayed: Arc<Mutex<Slab<DelayedMessage<M>>>>,
     /// A lock that is held while the delay line is being started.
     starting: Mutex<()>,
 }
@@ -147,23 +147,23 @@ impl<M: Message> Network<M> {
         let replicas = inboxes.len();
         assert_eq!(replicas, counters.len(), "each inbox needs one counter cell");
         let peers = Arc::new(Peers::new(replicas));
-        let carrier = match (Seat::current(), spec.kind) {
+        let transport = match (Seat::current(), spec.kind) {
             (Some(seat), _) => {
                 let (senders, ends) = Senders::new(inboxes, Some(seat.replica()));
-                Carrier::Tcp(senders, TcpLinks::of_seat(&seat, ends, peers.clone())?)
+                Transport::Tcp(senders, TcpLinks::for_seat(&seat, ends, peers.clone())?)
             }
-            (None, NetworkKind::Channel) => Carrier::Channel(inboxes),
+            (None, NetworkKind::Channel) => Transport::Channel(inboxes),
             (None, NetworkKind::Tcp { address, base_port }) => {
                 let (senders, ends) = Senders::new(inboxes, None);
-                Carrier::Tcp(senders, TcpLinks::open(address, base_port, ends).await?)
+                Transport::Tcp(senders, TcpLinks::open(address, base_port, ends).await?)
             }
         };
         let network = Network {
-            shared: Arc::new(Shared {
+            shared: Arc::new(NetworkState {
                 epoch: Instant::now(),
-                links: Arc::new(Links::new(replicas, spec.link, seed)),
+                links: Arc::new(NetworkLinks::new(replicas, spec.link, seed)),
                 counters,
-                carrier: Arc::new(carrier),
+                transport: Arc::new(transport),
                 peers,
                 line: OnceLock::new(),
                 delayed: Arc::default(),
@@ -172,24 +172,24 @@ impl<M: Message> Network<M> {
         };
         if !spec.link.is_perfect() {
             network
-                .start_line()
+                .start_delay_line()
                 .map_err(|source| LaunchError::Network { address: "delay line".into(), source })?;
         }
         Ok(network)
     }
 
-    fn start_line(&self) -> io::Result<()> {
+    fn start_delay_line(&self) -> io::Result<()> {
         let shared = &*self.shared;
         let _starting = locked(&shared.starting);
         if shared.line.get().is_none() {
-            let (carrier, links) = (shared.carrier.clone(), shared.links.clone());
+            let (transport, links) = (shared.transport.clone(), shared.links.clone());
             let delayed = shared.delayed.clone();
             let release = move |number| {
                 let hop = locked(&delayed).remove(number);
                 if links.link(hop.from, hop.to).connection == hop.connection {
-                    carrier.carry(hop.from, hop.to, hop.message);
+                    transport.deliver(hop.from, hop.to, hop.message);
                 }
-                links.released(hop.from, hop.to);
+                links.note_released(hop.from, hop.to);
             };
             shared.line.set(DelayLine::start(shared.epoch, Box::new(release))?).ok();
         }
@@ -202,7 +202,7 @@ impl<M: Message> Network<M> {
         let bytes = FRAME_HEADER_BYTES + message.encoded_len();
         shared.counters[from.index()].sent(message.kind(), bytes);
         if shared.links.all_perfect() {
-            return shared.carrier.carry(from, to, message);
+            return shared.transport.deliver(from, to, message);
         }
         if shared.links.is_cut(from, to) {
             return;
@@ -212,13 +212,13 @@ impl<M: Message> Network<M> {
             Some(line) if !link.passes_at_once() => line,
             _ => {
                 drop(link);
-                return shared.carrier.carry(from, to, message);
+                return shared.transport.deliver(from, to, message);
             }
         };
         let fate = link.pass(shared.epoch.elapsed().as_nanos() as u64, bytes);
         let connection = link.connection;
         let hold = |due, message| {
-            let number = locked(&shared.delayed).insert(Hop { from, to, message, connection });
+            let number = locked(&shared.delayed).insert(DelayedMessage { from, to, message, connection });
             line.hold(due, number);
         };
         if let Some(due) = fate.again {
@@ -243,7 +243,7 @@ impl<M: Message> Network<M> {
     /// Adds delay and loss to the link from one replica to another until [`heal`](Network::heal) is called, replacing
     /// an earlier degradation. Fails if the thread that holds delayed messages cannot be started.
     pub fn degrade(&self, from: ReplicaId, to: ReplicaId, by: Degradation) -> io::Result<()> {
-        self.start_line()?;
+        self.start_delay_line()?;
         self.shared.links.degrade(from, to, by);
         Ok(())
     }
@@ -260,7 +260,7 @@ impl<M: Message> Network<M> {
         self.shared.links.is_cut(from, to)
     }
 
-    pub(crate) fn links(&self) -> &Links {
+    pub(crate) fn links(&self) -> &NetworkLinks {
         &self.shared.links
     }
 
@@ -273,13 +273,13 @@ impl<M: Message> Network<M> {
     /// Waits for at most half a second until the replicas in other processes are connected.
     pub async fn gather(&self) {
         if let Some(seat) = Seat::current() {
-            self.shared.peers.gather(seat.replica()).await;
+            self.shared.peers.wait_until_connected(seat.replica()).await;
         }
     }
 
     /// Ends the network's tasks and frees its ports.
     pub fn close(&self) {
-        if let Carrier::Tcp(_, links) = &*self.shared.carrier {
+        if let Transport::Tcp(_, links) = &*self.shared.transport {
             links.close();
         }
     }

@@ -9,8 +9,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinHandle};
 
 use super::apart::{self, Peers};
-use super::codec::{Ends, Inboxes};
-use super::frames::{connect, greeted, read_frames, write};
+use super::codec::{Endpoints, Inboxes};
+use super::frames::{connect, read_peer_id, read_frames, write_frames};
 use crate::launch_error::LaunchError;
 use crate::replica::ReplicaId;
 use crate::seat::Seat;
@@ -27,19 +27,19 @@ impl TcpLinks {
     pub(super) fn open(
         address: IpAddr,
         base_port: Option<u16>,
-        ends: Ends,
+        ends: Endpoints,
     ) -> BoxFuture<'static, Result<Self, LaunchError>> {
         Box::pin(TcpLinks::connect_all(address, base_port, ends))
     }
 
-    async fn connect_all(address: IpAddr, base_port: Option<u16>, ends: Ends) -> Result<Self, LaunchError> {
-        let Ends { inboxes, outboxes } = ends;
+    async fn connect_all(address: IpAddr, base_port: Option<u16>, ends: Endpoints) -> Result<Self, LaunchError> {
+        let Endpoints { inboxes, outboxes } = ends;
         let mut links = TcpLinks::default();
         let mut addresses = Vec::new();
         for to in ReplicaId::all(inboxes.replicas()) {
             let port = match base_port {
                 Some(base) => base.checked_add(to.0 as u16).ok_or_else(|| {
-                    refused(
+                    network_error(
                         SocketAddr::new(address, base),
                         io::Error::other("the port numbers would exceed 65535"),
                     )
@@ -47,20 +47,20 @@ impl TcpLinks {
                 None => 0,
             };
             let wanted = SocketAddr::new(address, port);
-            let listener = TcpListener::bind(wanted).await.map_err(|source| refused(wanted, source))?;
-            addresses.push(listener.local_addr().map_err(|source| refused(wanted, source))?);
-            links.keep(tokio::spawn(accept(listener, to, inboxes.clone())));
+            let listener = TcpListener::bind(wanted).await.map_err(|source| network_error(wanted, source))?;
+            addresses.push(listener.local_addr().map_err(|source| network_error(wanted, source))?);
+            links.track_task(tokio::spawn(accept(listener, to, inboxes.clone())));
         }
         for (from, to, mut outbox) in outboxes {
             let to = addresses[to.index()];
-            let stream = connect(from, to).await.map_err(|source| refused(to, source))?;
-            links.keep(tokio::spawn(async move { write(stream, &mut *outbox).await }));
+            let stream = connect(from, to).await.map_err(|source| network_error(to, source))?;
+            links.track_task(tokio::spawn(async move { write_frames(stream, &mut *outbox).await }));
         }
         Ok(links)
     }
 
     /// Listens for the replica of this process, and keeps it connected to its peers as they stop and restart.
-    pub(super) fn of_seat(seat: &Seat, ends: Ends, peers: Arc<Peers>) -> Result<Self, LaunchError> {
+    pub(super) fn for_seat(seat: &Seat, ends: Endpoints, peers: Arc<Peers>) -> Result<Self, LaunchError> {
         let own = seat.replica();
         let address = seat.addresses()[own.index()];
         let listener =
@@ -69,12 +69,12 @@ impl TcpLinks {
             listener.set_nonblocking(true)?;
             TcpListener::from_std(listener)
         });
-        let listener = listener.map_err(|source| refused(address, source))?;
+        let listener = listener.map_err(|source| network_error(address, source))?;
         let mut links = TcpLinks::default();
-        links.keep(tokio::spawn(apart::accept(listener, own, ends.inboxes, peers.clone())));
+        links.track_task(tokio::spawn(apart::accept(listener, own, ends.inboxes, peers.clone())));
         for (from, to, outbox) in ends.outboxes {
             let address = seat.addresses()[to.index()];
-            links.keep(tokio::spawn(apart::send(from, to, address, outbox, peers.clone())));
+            links.track_task(tokio::spawn(apart::send(from, to, address, outbox, peers.clone())));
         }
         Ok(links)
     }
@@ -84,7 +84,7 @@ impl TcpLinks {
         self.tasks.iter().for_each(AbortHandle::abort);
     }
 
-    fn keep(&mut self, task: JoinHandle<()>) {
+    fn track_task(&mut self, task: JoinHandle<()>) {
         self.tasks.push(task.abort_handle());
     }
 }
@@ -95,7 +95,7 @@ impl Drop for TcpLinks {
     }
 }
 
-fn refused(address: SocketAddr, source: io::Error) -> LaunchError {
+fn network_error(address: SocketAddr, source: io::Error) -> LaunchError {
     LaunchError::Network { address: address.to_string(), source }
 }
 
@@ -105,14 +105,14 @@ async fn accept(listener: TcpListener, to: ReplicaId, inboxes: Arc<dyn Inboxes>)
     while let Ok((stream, _)) = listener.accept().await {
         let inboxes = inboxes.clone();
         readers.spawn(async move {
-            if let Err(error) = read(stream, to, &*inboxes).await {
+            if let Err(error) = read_connection(stream, to, &*inboxes).await {
                 eprintln!("replica {to}: connection lost: {error}");
             }
         });
     }
 }
 
-async fn read(mut stream: TcpStream, to: ReplicaId, inboxes: &dyn Inboxes) -> io::Result<()> {
-    let from = greeted(&mut stream, inboxes.replicas()).await?;
+async fn read_connection(mut stream: TcpStream, to: ReplicaId, inboxes: &dyn Inboxes) -> io::Result<()> {
+    let from = read_peer_id(&mut stream, inboxes.replicas()).await?;
     read_frames(stream, from, to, inboxes).await
 }

@@ -6,13 +6,13 @@ use std::time::{Duration, Instant};
 use super::DriverOptions;
 use super::linger::Linger;
 use super::node::{Event, Node};
-use super::task::Rounds;
-use super::waiting::Waiting;
+use super::task::ErasedDriver;
+use super::waiting::WaitingRequests;
 use crate::applied::Application;
 use crate::client::SharedClient;
 use crate::cluster::{Committed, Request};
 use crate::command::{Command, CommandId};
-use crate::held::Held;
+use crate::held::HeldMessages;
 use crate::lock::locked;
 use crate::network::Network;
 use crate::operation::Mix;
@@ -37,13 +37,13 @@ pub(super) struct Driver<R: Replica> {
     /// The mix of reads and writes, if there is one.
     pub(super) mix: Option<Mix>,
     /// The number of the replica's current incarnation, which increases with each start.
-    pub(super) life: u64,
+    pub(super) incarnation: u64,
     pub(super) timers: Vec<(Time, TimerId)>,
-    pub(super) waiting: Waiting,
+    pub(super) waiting: WaitingRequests,
     /// The commands applied in this round that a client may be waiting for. It is a field so that its allocation is
     /// reused.
     pub(super) delivered: Vec<(Slot, CommandId, u64)>,
-    pub(super) held: Held<R::Message>,
+    pub(super) held: HeldMessages<R::Message>,
     pub(super) led_by_another: bool,
     /// The client requests that have not been passed to the replica yet.
     pub(super) requests: Vec<Request>,
@@ -53,7 +53,7 @@ pub(super) struct Driver<R: Replica> {
     pub(super) largest_proposal: usize,
 }
 
-impl<R: Replica> Rounds for Driver<R> {
+impl<R: Replica> ErasedDriver for Driver<R> {
     fn start(&mut self) -> Result<(), String> {
         self.replica.step(self.now(), Input::Start, &mut self.effects);
         self.finish_round()
@@ -63,7 +63,7 @@ impl<R: Replica> Rounds for Driver<R> {
         self.timers.iter().map(|&(due, _)| due).min()
     }
 
-    fn waiting(&mut self) -> &mut Waiting {
+    fn waiting(&mut self) -> &mut WaitingRequests {
         &mut self.waiting
     }
 
@@ -82,14 +82,14 @@ impl<R: Replica> Rounds for Driver<R> {
                 Event::Request(request) if request.watches => self.watch(request),
                 Event::Request(request) => self.requests.push(request),
                 // Ignore late results from the log of an earlier incarnation.
-                Event::Synced(life, ..) if life != self.life => {}
+                Event::Synced(incarnation, ..) if incarnation != self.incarnation => {}
                 Event::Synced(_, token, Ok(at)) => {
-                    self.waiting.batches.flushed(token, at);
-                    self.synced(now, token);
+                    self.waiting.batches.mark_flushed(token, at);
+                    self.on_synced(now, token);
                 }
                 Event::Synced(_, token, Err(error)) => match self.replica.flush_failed(now) {
                     AfterFailedFlush::Stop => return Err(error),
-                    AfterFailedFlush::GoOn => self.synced(now, token),
+                    AfterFailedFlush::GoOn => self.on_synced(now, token),
                 },
                 Event::Link(peer, up) => {
                     self.replica.step(now, Input::Link { peer, up }, &mut self.effects);
@@ -112,7 +112,7 @@ impl<R: Replica> Rounds for Driver<R> {
         }
         self.node.counters.woke(messages);
         self.fire_timers(now);
-        if !self.lingers(now) {
+        if !self.should_linger(now) {
             self.propose(now);
         }
         self.finish_round()
@@ -123,9 +123,9 @@ impl<R: Replica> Driver<R> {
     fn finish_round(&mut self) -> Result<(), String> {
         loop {
             self.replica.flush(self.now(), &mut self.effects);
-            match self.carry_out()? {
+            match self.apply_effects()? {
                 // With memory storage a sync completes at once, so the replica continues in the same round.
-                Some(token) => self.synced(self.now(), token),
+                Some(token) => self.on_synced(self.now(), token),
                 None => return Ok(()),
             }
         }
@@ -133,12 +133,12 @@ impl<R: Replica> Driver<R> {
 
     /// Returns whether requests should keep waiting for the batch to fill. They wait only at the replica that orders
     /// them, until the linger time is over or the batch is full.
-    fn lingers(&mut self, now: Time) -> bool {
-        let linger = self.linger.time();
+    fn should_linger(&mut self, now: Time) -> bool {
+        let linger = self.linger.duration();
         if linger.is_zero() || self.requests.is_empty() {
             return false;
         }
-        let orders = !self.led_by_another || self.client.asks_by_turns();
+        let orders = !self.led_by_another || self.client.rotates_replicas();
         let full = self.requests.len() >= self.largest_proposal;
         let waited = self.lingers_until.is_some_and(|until| until <= now);
         if full || waited || !orders {
@@ -147,13 +147,13 @@ impl<R: Replica> Driver<R> {
         }
         if self.lingers_until.is_none() {
             self.lingers_until = Some(now + linger);
-            self.linger.wake(self.id, now + linger);
+            self.linger.wake_at(self.id, now + linger);
         }
         true
     }
 
     /// Offers the reads to the replica. Those that it returns stay with the other requests.
-    fn read(&mut self, now: Time, mix: Mix) {
+    fn offer_reads(&mut self, now: Time, mix: Mix) {
         let is_read = |request: &mut Request| mix.is_read(request.command.id());
         let reads: Vec<Request> = self.requests.extract_if(.., is_read).collect();
         if reads.is_empty() {
@@ -161,17 +161,17 @@ impl<R: Replica> Driver<R> {
         }
         self.waiting.batches.begin(self.now());
         let commands = reads.iter().map(|read| read.command.clone()).collect();
-        reads.into_iter().for_each(|read| self.waiting.take_up(read));
+        reads.into_iter().for_each(|read| self.waiting.accept(read));
         for command in self.replica.read(now, commands, &mut self.effects) {
             self.requests.extend(self.waiting.take(command.id()).map(|(request, _)| request));
         }
-        self.pass_on_rejections();
+        self.forward_rejections();
     }
 
     /// Passes the pending client commands to the replica as one batch, or as several if there are too many.
     fn propose(&mut self, now: Time) {
         if let Some(mix) = self.mix {
-            self.read(now, mix);
+            self.offer_reads(now, mix);
         }
         while !self.requests.is_empty() {
             self.waiting.batches.begin(self.now());
@@ -179,12 +179,12 @@ impl<R: Replica> Driver<R> {
             let mut commands: Vec<Command> = Vec::with_capacity(batch);
             for request in self.requests.drain(..batch) {
                 commands.push(request.command.clone());
-                self.waiting.take_up(request);
+                self.waiting.accept(request);
             }
             let before = self.effects.proposals;
             self.replica.step(now, Input::Requests(commands), &mut self.effects);
-            self.effects.end_requests(batch, before);
-            self.pass_on_rejections();
+            self.effects.count_request_proposals(batch, before);
+            self.forward_rejections();
         }
     }
 
@@ -192,7 +192,7 @@ impl<R: Replica> Driver<R> {
     fn watch(&mut self, request: Request) {
         self.waiting.batches.begin(self.now());
         let id = request.command.id();
-        self.waiting.take_up(request);
+        self.waiting.accept(request);
         // If the command comes from another process, it may have arrived before the client's request.
         let is_here = self.application.log().ids().contains(id);
         if is_here {
@@ -201,15 +201,15 @@ impl<R: Replica> Driver<R> {
         }
     }
 
-    fn carry_out(&mut self) -> Result<Option<SyncToken>, String> {
-        let has_proposed = !R::PROPOSES_LATER || self.passes_commands_on();
+    fn apply_effects(&mut self) -> Result<Option<SyncToken>, String> {
+        let has_proposed = !R::PROPOSES_LATER || self.forwards_commands();
         for (to, message) in self.effects.sends.drain(..) {
             self.network.send(self.id, to, message);
         }
         self.write_records();
-        if has_proposed && self.waiting.batches.any_unsent() {
+        if has_proposed && self.waiting.batches.has_unsent() {
             let flushing = self.effects.sync.filter(|_| self.wal.is_some());
-            self.waiting.batches.sent(self.now(), flushing);
+            self.waiting.batches.mark_sent(self.now(), flushing);
         }
         self.held.extend(self.effects.held.drain(..), self.effects.sync);
         self.send_durable();
@@ -217,7 +217,7 @@ impl<R: Replica> Driver<R> {
         if let Some((view, leader)) = self.effects.view.take() {
             self.enter_view(view.0, leader);
         }
-        self.pass_on_rejections();
+        self.forward_rejections();
         let [proposals, commands] = self.effects.take_proposals();
         if proposals > 0 {
             self.node.counters.proposed(proposals, commands);
@@ -226,25 +226,25 @@ impl<R: Replica> Driver<R> {
             self.node.counters.computed(std::mem::take(&mut self.effects.cryptography));
         }
         if !self.effects.misbehaviour.is_empty() || !self.effects.suspicions.is_empty() {
-            locked(&self.node.accusations).take(&mut self.effects.misbehaviour, &mut self.effects.suspicions);
+            locked(&self.node.accusations).take_reports(&mut self.effects.misbehaviour, &mut self.effects.suspicions);
         }
-        self.reply();
+        self.send_replies();
         self.deliver()?;
         self.answer_reads();
         let Some(token) = self.effects.sync.take() else { return Ok(None) };
         self.node.counters.synced();
         let Some(wal) = &self.wal else { return Ok(Some(token)) };
-        let (inbox, life, epoch) = (self.node.inbox.clone(), self.life, self.epoch);
+        let (inbox, incarnation, epoch) = (self.node.inbox.clone(), self.incarnation, self.epoch);
         wal.sync(move |result| {
             let at = Time(nanos(epoch.elapsed()));
             let result = result.map(|()| at).map_err(|error| error.to_string());
-            inbox.send(Event::Synced(life, token, result)).ok();
+            inbox.send(Event::Synced(incarnation, token, result)).ok();
         });
         Ok(None)
     }
 
     /// Returns whether the effects of this round pass commands to the log, to peers or to the application.
-    fn passes_commands_on(&self) -> bool {
+    fn forwards_commands(&self) -> bool {
         let has_sent = self.wal.is_none() && !self.effects.sends.is_empty();
         has_sent || self.effects.sync.is_some() || !self.effects.deliveries.is_empty()
     }
@@ -264,8 +264,8 @@ impl<R: Replica> Driver<R> {
     }
 
     /// Sends the messages that were waiting for the sync, and notifies the replica.
-    fn synced(&mut self, now: Time, token: SyncToken) {
-        self.held.synced(token);
+    fn on_synced(&mut self, now: Time, token: SyncToken) {
+        self.held.mark_durable(token);
         self.send_durable();
         self.replica.step(now, Input::Synced(token), &mut self.effects);
     }
@@ -309,7 +309,7 @@ impl<R: Replica> Driver<R> {
     }
 
     /// Sends the explicit replies, which need no delivery.
-    fn reply(&mut self) {
+    fn send_replies(&mut self) {
         if self.effects.replies.is_empty() {
             return;
         }
@@ -317,7 +317,7 @@ impl<R: Replica> Driver<R> {
         let mut replies = std::mem::take(&mut self.effects.replies);
         for (id, slot, output) in replies.drain(..) {
             let output =
-                if self.mix.is_some() { self.application.log().output_then(id) } else { Some(output) };
+                if self.mix.is_some() { self.application.log().recorded_output(id) } else { Some(output) };
             if let Some(output) = output {
                 self.answer(id, slot, output, now, now);
             }
@@ -360,7 +360,7 @@ impl<R: Replica> Driver<R> {
         self.led_by_another = led_by_another;
     }
 
-    fn pass_on_rejections(&mut self) {
+    fn forward_rejections(&mut self) {
         for rejection in self.effects.rejections.drain(..) {
             if let Some((request, _)) = self.waiting.take(rejection.command) {
                 self.client.refused(self.id, request, rejection.leader);
@@ -405,7 +405,7 @@ impl<R: Replica> Drop for Driver<R> {
         for request in self.requests.drain(..) {
             self.client.refused(self.id, request, None);
         }
-        self.node.pace.end();
+        self.node.pause_control.mark_stopped();
     }
 }
 

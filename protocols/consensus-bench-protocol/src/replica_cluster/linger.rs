@@ -42,12 +42,12 @@ impl Linger {
     }
 
     /// Returns the linger time.
-    pub(super) fn time(&self) -> Duration {
+    pub(super) fn duration(&self) -> Duration {
         Duration::from_nanos(self.ns.load(Relaxed))
     }
 
     /// Wakes a replica at time `at`.
-    pub(super) fn wake(&self, id: ReplicaId, at: Time) {
+    pub(super) fn wake_at(&self, id: ReplicaId, at: Time) {
         if let Some(line) = self.line.get() {
             line.hold(at.0, id.index());
         }

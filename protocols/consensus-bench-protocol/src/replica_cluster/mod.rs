@@ -28,16 +28,16 @@ use crate::cluster::Cluster;
 use crate::descriptor::{Descriptor, Particulars};
 use crate::launch_error::LaunchError;
 use crate::launch_spec::LaunchSpec;
-use crate::network::{Degradation, Inbox, Links, Network, NetworkSpec};
+use crate::network::{Degradation, Inbox, NetworkLinks, Network, NetworkSpec};
 use crate::replica::{Replica, ReplicaId, Time};
 use crate::role::Role;
 use crate::storage::{Store, Wal};
 use crate::tunable::Tunable;
 use driver::Driver;
 use node::{Event, Node};
-use running::{RunningCluster, Typed};
-use task::Rounds;
-use waiting::Waiting;
+use running::{RunningCluster, TypedParts};
+use task::ErasedDriver;
+use waiting::WaitingRequests;
 
 /// The arguments from which a replica is created.
 #[derive(Debug)]
@@ -56,7 +56,7 @@ impl<Record> Boot<Record> {
     /// Returns the start time on the clock that is passed to [`Replica::step`], for libraries that need the time when
     /// they are created. After a crash it is not zero. It is zero if no driver created this value.
     pub fn now(&self) -> Time {
-        self.application.start()
+        self.application.start_time()
     }
 }
 
@@ -143,7 +143,7 @@ impl<R: Replica> ReplicaCluster<R> {
         store: Option<Arc<dyn Store>>,
     ) -> Result<Arc<dyn Cluster>, LaunchError> {
         let nodes = Node::all(spec.replicas);
-        let inboxes = nodes.iter().map(|node| inbox_of(node.clone())).collect();
+        let inboxes = nodes.iter().map(|node| inbox_for(node.clone())).collect();
         let counters = nodes.iter().map(|node| node.counters.clone()).collect();
         let link = if is_fifo { spec.network.link.connection() } else { spec.network.link };
         let network = NetworkSpec { link, ..spec.network };
@@ -161,7 +161,7 @@ impl<R: Replica> ReplicaCluster<R> {
         cluster: &RunningCluster,
         id: ReplicaId,
     ) -> Result<(Option<Wal>, Vec<R::Record>), LaunchError> {
-        let Some((disk, path)) = cluster.log_of(id) else { return Ok((None, Vec::new())) };
+        let Some((disk, path)) = cluster.disk_and_log_path(id) else { return Ok((None, Vec::new())) };
         let opened = match &cluster.store {
             Some(store) => Wal::open_in(&**store, disk, &path),
             None => Wal::open_on(disk, &path),
@@ -172,12 +172,12 @@ impl<R: Replica> ReplicaCluster<R> {
     }
 }
 
-impl<R: Replica> Typed for ReplicaCluster<R> {
+impl<R: Replica> TypedParts for ReplicaCluster<R> {
     fn boot(
         &self,
         cluster: &RunningCluster,
         id: ReplicaId,
-    ) -> Result<(Box<dyn Rounds>, Application), LaunchError> {
+    ) -> Result<(Box<dyn ErasedDriver>, Application), LaunchError> {
         let node = cluster.nodes[id.index()].clone();
         let (wal, records) = Self::open_log(cluster, id)?;
         let application = cluster.new_application();
@@ -191,13 +191,13 @@ impl<R: Replica> Typed for ReplicaCluster<R> {
             epoch: cluster.epoch,
             application: application.clone(),
             network: self.network.clone(),
-            life: node.lives.load(Relaxed),
+            incarnation: node.incarnations.load(Relaxed),
             node,
             client: cluster.client.clone(),
             wal,
             mix: cluster.mix,
             timers: Vec::new(),
-            waiting: Waiting::default(),
+            waiting: WaitingRequests::default(),
             delivered: Vec::new(),
             held: Default::default(),
             led_by_another: true,
@@ -209,7 +209,7 @@ impl<R: Replica> Typed for ReplicaCluster<R> {
         Ok((Box::new(driver), application))
     }
 
-    fn links(&self) -> &Links {
+    fn links(&self) -> &NetworkLinks {
         self.network.links()
     }
 
@@ -222,7 +222,7 @@ impl<R: Replica> Typed for ReplicaCluster<R> {
     }
 }
 
-fn inbox_of<M: Send + 'static>(node: Arc<Node>) -> Inbox<M> {
+fn inbox_for<M: Send + 'static>(node: Arc<Node>) -> Inbox<M> {
     // A message to a replica that is down is lost, as it would be on a real network.
     Box::new(move |from, message| drop(node.post(Event::Message(from, Box::new(message)))))
 }

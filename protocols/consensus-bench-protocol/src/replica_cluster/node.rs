@@ -7,7 +7,7 @@ use std::task::Wake;
 
 use tokio::sync::mpsc;
 
-use super::pace::Pace;
+use super::pace::PauseControl;
 use crate::accusations::Accusations;
 use crate::applied::Application;
 use crate::behaviour::Behaviour;
@@ -39,7 +39,7 @@ pub(super) struct Node {
     pub(super) inbox: mpsc::UnboundedSender<Event>,
     /// The receiving end of the inbox, which the task of the current incarnation keeps locked.
     pub(super) events: Arc<tokio::sync::Mutex<mpsc::UnboundedReceiver<Event>>>,
-    pub(super) lives: AtomicU64,
+    pub(super) incarnations: AtomicU64,
     pub(super) application: Mutex<Application>,
     pub(super) counters: Arc<CounterCell>,
     pub(super) view: AtomicU64,
@@ -47,7 +47,7 @@ pub(super) struct Node {
     pub(super) live: AtomicBool,
     /// Whether the replica is Byzantine. If so, the commands that it has applied are ignored.
     pub(super) corrupted: AtomicBool,
-    pub(super) pace: Pace,
+    pub(super) pause_control: PauseControl,
     pub(super) accusations: Mutex<Accusations>,
     pub(super) failure: Mutex<Option<String>>,
 }
@@ -64,14 +64,14 @@ impl Node {
         Node {
             inbox,
             events: Arc::new(tokio::sync::Mutex::new(events)),
-            lives: AtomicU64::new(0),
+            incarnations: AtomicU64::new(0),
             application: Mutex::default(),
             counters: Arc::default(),
             view: AtomicU64::new(0),
             leader: AtomicU64::new(NO_LEADER),
             live: AtomicBool::new(false),
             corrupted: AtomicBool::new(false),
-            pace: Pace::default(),
+            pause_control: PauseControl::default(),
             accusations: Mutex::default(),
             failure: Mutex::default(),
         }
@@ -101,7 +101,7 @@ impl Node {
             live: self.live.load(Relaxed),
             corrupted: self.corrupted.load(Relaxed),
             counters: self.counters.read(),
-            restarts: self.lives.load(Relaxed).saturating_sub(1),
+            restarts: self.incarnations.load(Relaxed).saturating_sub(1),
             failure: locked(&self.failure).clone(),
             ..status
         }
@@ -115,7 +115,7 @@ impl Wake for Node {
 }
 
 /// Returns to the client all requests in an inbox that no task is reading.
-pub(super) fn refuse_all(by: ReplicaId, inbox: &mut mpsc::UnboundedReceiver<Event>, client: &SharedClient) {
+pub(super) fn return_requests(by: ReplicaId, inbox: &mut mpsc::UnboundedReceiver<Event>, client: &SharedClient) {
     while let Ok(event) = inbox.try_recv() {
         if let Event::Request(request) = event {
             client.refused(by, request, None);

@@ -12,8 +12,8 @@ use tokio::task::JoinHandle;
 
 use super::DriverOptions;
 use super::linger::Linger;
-use super::node::{Event, NO_LEADER, Node, refuse_all};
-use super::task::{Rounds, Task};
+use super::node::{Event, NO_LEADER, Node, return_requests};
+use super::task::{ErasedDriver, Task};
 use crate::applied::{Application, AppliedLog, Order};
 use crate::behaviour::Behaviour;
 use crate::change::{ChangeError, Standing};
@@ -24,29 +24,29 @@ use crate::disk_fault::{DiskFault, DiskFaultError, DiskSeen};
 use crate::launch_error::LaunchError;
 use crate::launch_spec::LaunchSpec;
 use crate::lock::locked;
-use crate::network::{Degradation, Links};
+use crate::network::{Degradation, NetworkLinks};
 use crate::operation::Mix;
 use crate::replica::{Change, ReplicaId, Time, View};
 use crate::seat::Seat;
-use crate::settings::Tuned;
+use crate::settings::LiveSettings;
 use crate::storage::{FaultyDisk, StorageSpec, Store};
 use crate::tunable::LiveError;
 
 /// The parts of a cluster that depend on the type of its replicas.
-pub(super) trait Typed: Send + Sync {
+pub(super) trait TypedParts: Send + Sync {
     /// Creates a replica from its log, and returns the driver and the application of the new incarnation.
     fn boot(
         &self,
         cluster: &RunningCluster,
         id: ReplicaId,
-    ) -> Result<(Box<dyn Rounds>, Application), LaunchError>;
-    fn links(&self) -> &Links;
+    ) -> Result<(Box<dyn ErasedDriver>, Application), LaunchError>;
+    fn links(&self) -> &NetworkLinks;
     fn degrade(&self, from: ReplicaId, to: ReplicaId, by: Degradation) -> io::Result<()>;
     fn close(&self);
 }
 
 pub(super) struct RunningCluster {
-    typed: Box<dyn Typed>,
+    typed: Box<dyn TypedParts>,
     pub(super) options: DriverOptions,
     /// Whether links are connections, which keep the order of messages.
     is_fifo: bool,
@@ -64,9 +64,9 @@ pub(super) struct RunningCluster {
     /// The mix of reads and writes, if there is one.
     pub(super) mix: Option<Mix>,
     /// Whether the other replicas run in other processes. Only the coordinator then knows which of them are running.
-    is_apart: bool,
+    is_multi_process: bool,
     /// Tunables that were changed since the launch.
-    live: Mutex<Tuned>,
+    live: Mutex<LiveSettings>,
     tasks: tokio::sync::Mutex<Vec<Option<JoinHandle<()>>>>,
 }
 
@@ -78,7 +78,7 @@ impl RunningCluster {
         is_fifo: bool,
         store: Option<Arc<dyn Store>>,
         nodes: Vec<Arc<Node>>,
-        typed: Box<dyn Typed>,
+        typed: Box<dyn TypedParts>,
     ) -> Result<Arc<dyn Cluster>, LaunchError> {
         let offer = offer_to(nodes.clone());
         let (client, client_task) =
@@ -104,7 +104,7 @@ impl RunningCluster {
             linger: Arc::new(linger),
             group_commit: spec.settings.get(&StorageSpec::GROUP_COMMIT) != 0.0,
             mix: Mix::of_log(&spec.settings).filter(|_| order == Order::Total),
-            is_apart: Seat::current().is_some(),
+            is_multi_process: Seat::current().is_some(),
             live: Mutex::default(),
             tasks: tokio::sync::Mutex::default(),
         };
@@ -116,14 +116,14 @@ impl RunningCluster {
     }
 
     /// Returns the disk and the path of a replica's log, or `None` if logs are in memory.
-    pub(super) fn log_of(&self, id: ReplicaId) -> Option<(&FaultyDisk, PathBuf)> {
+    pub(super) fn disk_and_log_path(&self, id: ReplicaId) -> Option<(&FaultyDisk, PathBuf)> {
         Some((&self.disks[id.index()], self.storage.log_of(id)?))
     }
 
     /// Returns the empty application of a replica that starts now.
     pub(super) fn new_application(&self) -> Application {
         let now = Time(self.epoch.elapsed().as_nanos() as u64);
-        Application::started(self.options.order, now).with_registers(self.mix, self.options.clients)
+        Application::started_at(self.options.order, now).with_registers(self.mix, self.options.clients)
     }
 
     /// Starts one replica from its log.
@@ -137,8 +137,8 @@ impl RunningCluster {
         *locked(&node.failure) = None;
         locked(&node.accusations).forget_suspects();
         // Events that arrived while the replica was down are lost, except for requests, which go back to the client.
-        refuse_all(id, &mut inbox, &self.client);
-        node.lives.fetch_add(1, Relaxed);
+        return_requests(id, &mut inbox, &self.client);
+        node.incarnations.fetch_add(1, Relaxed);
         node.live.store(true, Relaxed);
         for &(name, value) in locked(&self.live).all() {
             node.post(Event::Tune(name, value)).ok();
@@ -147,21 +147,21 @@ impl RunningCluster {
         Ok(tokio::spawn(Task { id, driver, inbox, node, client, epoch }.run()))
     }
 
-    fn tell_links(&self, from: ReplicaId, to: ReplicaId, up: bool) {
+    fn notify_link(&self, from: ReplicaId, to: ReplicaId, up: bool) {
         self.nodes[to.index()].post(Event::Link(from, up)).ok();
     }
 
     /// Notifies a replica's peers that their links to it went down or came up.
-    fn tell_peers(&self, id: ReplicaId, up: bool) {
+    fn notify_peers(&self, id: ReplicaId, up: bool) {
         for peer in ReplicaId::all(self.nodes.len()).filter(|&peer| peer != id) {
             if !self.typed.links().is_cut(id, peer) {
-                self.tell_links(id, peer, up);
+                self.notify_link(id, peer, up);
             }
             // Both ends of a new connection are notified.
             let connected =
                 self.nodes[peer.index()].live.load(Relaxed) && !self.typed.links().is_cut(peer, id);
             if self.is_fifo && up && connected {
-                self.tell_links(peer, id, true);
+                self.notify_link(peer, id, true);
             }
         }
     }
@@ -177,9 +177,9 @@ impl RunningCluster {
         task.abort();
         // Wait until the task has ended and its log is closed. The error only reports the abort.
         task.await.ok();
-        node.pace.resume();
-        refuse_all(id, &mut *node.events.lock().await, &self.client);
-        self.tell_peers(id, false);
+        node.pause_control.resume();
+        return_requests(id, &mut *node.events.lock().await, &self.client);
+        self.notify_peers(id, false);
         Ok(())
     }
 
@@ -203,7 +203,7 @@ impl RunningCluster {
         let task =
             self.boot(id).map_err(|error| FaultError::NotApplicable { fault, why: error.to_string() })?;
         tasks[id.index()] = Some(task);
-        self.tell_peers(id, true);
+        self.notify_peers(id, true);
         Ok(())
     }
 
@@ -214,14 +214,14 @@ impl RunningCluster {
         if tasks[id.index()].is_none() || !node.live.load(Relaxed) {
             return Err(FaultError::is_down(fault, id));
         }
-        if !node.pace.pause() {
+        if !node.pause_control.pause() {
             return Err(FaultError::is_paused(fault, id));
         }
         if node.post(Event::Wake).is_err() {
-            node.pace.resume();
+            node.pause_control.resume();
             return Err(FaultError::is_down(fault, id));
         }
-        node.pace.stands().await;
+        node.pause_control.wait_until_paused().await;
         Ok(())
     }
 
@@ -230,7 +230,7 @@ impl RunningCluster {
         if tasks[id.index()].is_none() {
             return Err(FaultError::is_down(fault, id));
         }
-        if !self.nodes[id.index()].pace.resume() {
+        if !self.nodes[id.index()].pause_control.resume() {
             return Err(FaultError::is_running(fault, id));
         }
         Ok(())
@@ -258,7 +258,7 @@ impl Cluster for RunningCluster {
             Fault::Restart(id) => self.restart(fault, id).await,
             Fault::Cut { from, to } => {
                 self.typed.links().cut(from, to);
-                self.tell_links(from, to, false);
+                self.notify_link(from, to, false);
                 Ok(())
             }
             Fault::Degrade { from, to, extra_delay, loss } => self
@@ -270,9 +270,9 @@ impl Cluster for RunningCluster {
                     // A connection carries both directions, so both ends of a new one are notified.
                     if self.is_fifo {
                         self.typed.links().reconnect(from, to);
-                        self.tell_links(to, from, true);
+                        self.notify_link(to, from, true);
                     }
-                    self.tell_links(from, to, true);
+                    self.notify_link(from, to, true);
                 }
                 Ok(())
             }
@@ -306,7 +306,7 @@ impl Cluster for RunningCluster {
     fn change(&self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
         change.check(
             at,
-            &Vec::from_iter(self.nodes.iter().map(|node| node.live.load(Relaxed) || self.is_apart)),
+            &Vec::from_iter(self.nodes.iter().map(|node| node.live.load(Relaxed) || self.is_multi_process)),
         )?;
         self.nodes[at.index()].post(Event::Change(change)).map_err(|_| ChangeError::Down(at))
     }
@@ -371,7 +371,7 @@ impl Cluster for RunningCluster {
                 task.await.ok();
             }
             // If the replica was paused, requests may have been waiting here for a long time.
-            refuse_all(id, &mut *node.events.lock().await, &self.client);
+            return_requests(id, &mut *node.events.lock().await, &self.client);
         }
         self.typed.close();
     }

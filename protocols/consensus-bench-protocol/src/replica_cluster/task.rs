@@ -5,33 +5,33 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::{OwnedMutexGuard, mpsc};
 
-use super::node::{Event, Node, refuse_all};
-use super::waiting::Waiting;
+use super::node::{Event, Node, return_requests};
+use super::waiting::WaitingRequests;
 use crate::client::SharedClient;
 use crate::cluster::SubmitError;
 use crate::replica::{ReplicaId, Time};
 
 /// The maximum number of events handled per wake-up.
-const WAKE_UP_EVENTS: usize = 1024;
+const MAX_EVENTS_PER_WAKE_UP: usize = 1024;
 /// The interval at which waiting requests are checked for expired deadlines.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The sleep time of a replica without timers.
-const IDLE: Duration = Duration::from_secs(3600);
+const IDLE_SLEEP: Duration = Duration::from_secs(3600);
 
 /// A replica with its driver. An error stops the replica, and contains the reason.
-pub(super) trait Rounds: Send {
+pub(super) trait ErasedDriver: Send {
     /// Runs the first round.
     fn start(&mut self) -> Result<(), String>;
     /// Passes these events and the expired timers to the replica, and carries out its effects.
     fn round(&mut self, events: &mut Vec<Event>) -> Result<(), String>;
     fn next_timer(&self) -> Option<Time>;
-    fn waiting(&mut self) -> &mut Waiting;
+    fn waiting(&mut self) -> &mut WaitingRequests;
 }
 
 /// The task of one incarnation of a replica.
 pub(super) struct Task {
     pub(super) id: ReplicaId,
-    pub(super) driver: Box<dyn Rounds>,
+    pub(super) driver: Box<dyn ErasedDriver>,
     pub(super) inbox: OwnedMutexGuard<mpsc::UnboundedReceiver<Event>>,
     pub(super) node: Arc<Node>,
     pub(super) client: Arc<SharedClient>,
@@ -47,18 +47,18 @@ impl Task {
         let mut sleep = Box::pin(tokio::time::sleep(Duration::ZERO));
         let mut expire_at = self.epoch.elapsed() + EXPIRY_INTERVAL;
         while failure.is_none() {
-            let next = self.epoch + self.driver.next_timer().map_or(IDLE, |due| Duration::from_nanos(due.0));
+            let next = self.epoch + self.driver.next_timer().map_or(IDLE_SLEEP, |due| Duration::from_nanos(due.0));
             // Avoid needless resets, which update tokio's timer wheel.
             if sleep.deadline() != next.into() {
                 sleep.as_mut().reset(next.into());
             }
             tokio::select! {
                 biased;
-                _ = self.inbox.recv_many(&mut events, WAKE_UP_EVENTS) => {}
+                _ = self.inbox.recv_many(&mut events, MAX_EVENTS_PER_WAKE_UP) => {}
                 () = &mut sleep => {}
             }
-            if self.node.pace.is_paused() {
-                self.node.pace.stand().await;
+            if self.node.pause_control.is_pause_requested() {
+                self.node.pause_control.wait_until_resumed().await;
             }
             failure = self.driver.round(&mut events).err();
             if self.epoch.elapsed() > expire_at {
@@ -70,7 +70,7 @@ impl Task {
         }
         if let Some(failure) = failure {
             self.node.fail(failure);
-            refuse_all(self.id, &mut self.inbox, &self.client);
+            return_requests(self.id, &mut self.inbox, &self.client);
         }
     }
 }

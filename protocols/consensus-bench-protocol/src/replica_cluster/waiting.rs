@@ -2,14 +2,14 @@
 
 use std::collections::VecDeque;
 
-use super::batches::{Batches, Stamps};
+use super::batches::{Batches, BatchTimes};
 use crate::cluster::{Request, SubmitError};
 use crate::command::CommandId;
 
 /// A map from command ids to requests. Ids are dense and are mostly removed in order, so the map is an array with an
 /// offset rather than a hash table.
 #[derive(Debug, Default)]
-pub(super) struct Waiting {
+pub(super) struct WaitingRequests {
     first: u64,
     slots: VecDeque<Option<Waiter>>,
     count: usize,
@@ -24,7 +24,7 @@ struct Waiter {
     batch: u64,
 }
 
-impl Waiting {
+impl WaitingRequests {
     /// Adds a request to the latest batch, and returns any earlier request with the same id.
     fn insert(&mut self, request: Request) -> Option<Request> {
         let id = request.command.id().0;
@@ -39,24 +39,24 @@ impl Waiting {
         if index >= self.slots.len() {
             self.slots.resize_with(index + 1, || None);
         }
-        let waiter = Waiter { request, batch: self.batches.enter() };
+        let waiter = Waiter { request, batch: self.batches.add_request() };
         let before = self.slots[index].replace(waiter);
         self.count += usize::from(before.is_none());
         before.map(|waiter| {
-            self.batches.leave(waiter.batch);
+            self.batches.remove_request(waiter.batch);
             waiter.request
         })
     }
 
     /// Adds a request to the latest batch. An earlier request with the same id is answered as unavailable.
-    pub(super) fn take_up(&mut self, request: Request) {
+    pub(super) fn accept(&mut self, request: Request) {
         if let Some(twice) = self.insert(request) {
             twice.reply.answer(Err(SubmitError::Unavailable));
         }
     }
 
     /// Removes and returns the request for a command with its batch's timestamps, if it is waiting here.
-    pub(super) fn take(&mut self, id: CommandId) -> Option<(Request, Stamps)> {
+    pub(super) fn take(&mut self, id: CommandId) -> Option<(Request, BatchTimes)> {
         let index = id.0.checked_sub(self.first)?;
         let waiter = self.slots.get_mut(usize::try_from(index).ok()?)?.take()?;
         self.count -= 1;
@@ -64,7 +64,7 @@ impl Waiting {
             self.slots.pop_front();
             self.first += 1;
         }
-        Some((waiter.request, self.batches.leave(waiter.batch)))
+        Some((waiter.request, self.batches.remove_request(waiter.batch)))
     }
 
     /// Removes and returns every request, oldest id first.
@@ -73,7 +73,7 @@ impl Waiting {
         let waiters = std::mem::take(&mut self.slots).into_iter().flatten();
         waiters
             .map(|waiter| {
-                self.batches.leave(waiter.batch);
+                self.batches.remove_request(waiter.batch);
                 waiter.request
             })
             .collect()
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn takes_by_id_in_any_order_and_expires_by_deadline() {
-        let (mut waiting, now) = (Waiting::default(), Instant::now());
+        let (mut waiting, now) = (WaitingRequests::default(), Instant::now());
         waiting.batches.begin(Time(0));
         for id in [10, 14, 12, 9] {
             let late = now + Duration::from_secs(u64::from(id != 12));

@@ -1,8 +1,8 @@
 //! The routing of simulated clients' commands, and their retries after rejections.
 
 use super::client::Pending;
-use super::cluster::{Event, SimulatedCluster};
-use super::node::Item;
+use super::cluster::{SimEvent, SimulatedCluster};
+use super::node::InboxItem;
 use super::{Answered, Cards, Clients, Events, Packet};
 use crate::client_rule::ClientRule;
 use crate::cluster::SubmitError;
@@ -11,24 +11,24 @@ use crate::replica::{Replica, ReplicaId, Time};
 
 impl<R: Replica> SimulatedCluster<R> {
     /// Sends a command to the replicas that the client rule selects.
-    pub(super) fn ask(&mut self, pending: Pending) {
+    pub(super) fn route_command(&mut self, pending: Pending) {
         let id = pending.command.id();
         match self.clients.rule {
-            ClientRule::Leader | ClientRule::Coordinator => self.send(self.clients.believed(id), pending),
+            ClientRule::Leader | ClientRule::Coordinator => self.send_request(self.clients.believed(id), pending),
             ClientRule::Everyone { .. } => {
-                self.clients.gather(id, pending.submitted);
-                ReplicaId::all(self.nodes.len()).for_each(|to| self.send(to, pending.clone()));
+                self.clients.start_tally(id, pending.submitted);
+                ReplicaId::all(self.nodes.len()).for_each(|to| self.send_request(to, pending.clone()));
             }
             ClientRule::Broadcast => {
-                self.clients.gather(id, pending.submitted);
+                self.clients.start_tally(id, pending.submitted);
                 if pending.deadline != u64::MAX {
-                    self.events.push(pending.deadline.max(self.now), Event::GivenUp(id));
+                    self.events.push(pending.deadline.max(self.now), SimEvent::GivenUp(id));
                 }
                 let home = self.clients.believed(id);
                 ReplicaId::all(self.nodes.len())
                     .filter(|&to| to != home)
                     .for_each(|to| self.watch(to, &pending));
-                self.send(home, pending);
+                self.send_request(home, pending);
             }
         }
     }
@@ -48,65 +48,65 @@ impl<R: Replica> SimulatedCluster<R> {
         if node.replica.is_some() {
             node.waiting.insert(watch);
         } else {
-            self.answers.extend(self.clients.heard(watch.lost(self.now)));
+            self.answers.extend(self.clients.record_answer(watch.unavailable_at(self.now)));
         }
     }
 
-    pub(super) fn send(&mut self, to: ReplicaId, pending: Pending) {
+    pub(super) fn send_request(&mut self, to: ReplicaId, pending: Pending) {
         match self.clients.delay_to(to) {
-            0 if self.cards.is_none() => self.arrive(to, Item::Request(pending)),
-            _ => self.send_at(self.now, to, pending),
+            0 if self.cards.is_none() => self.post(to, InboxItem::Request(pending)),
+            _ => self.send_request_at(self.now, to, pending),
         }
     }
 
     /// Schedules a command to leave its client at `at`.
-    pub(super) fn send_at(&mut self, at: u64, to: ReplicaId, pending: Pending) {
+    pub(super) fn send_request_at(&mut self, at: u64, to: ReplicaId, pending: Pending) {
         match &self.cards {
             Some(cards) => cards.send(at, Packet::Request(to, pending), &mut self.events),
             None => {
-                self.events.push(at.saturating_add(self.clients.delay_to(to)), Event::Request(to, pending))
+                self.events.push(at.saturating_add(self.clients.delay_to(to)), SimEvent::Request(to, pending))
             }
         }
     }
 
-    pub(super) fn send_back(&mut self, by: ReplicaId, at: u64, pending: Pending, hint: Option<ReplicaId>) {
+    pub(super) fn return_to_client(&mut self, by: ReplicaId, at: u64, pending: Pending, hint: Option<ReplicaId>) {
         match &self.cards {
             Some(cards) => cards.send(at, Packet::Refused(by, pending, hint), &mut self.events),
             None => self
                 .events
-                .push(at.saturating_add(self.clients.delay_to(by)), Event::Refused(by, pending, hint)),
+                .push(at.saturating_add(self.clients.delay_to(by)), SimEvent::Refused(by, pending, hint)),
         }
     }
 
-    pub(super) fn refused(&mut self, by: ReplicaId, mut pending: Pending, hint: Option<ReplicaId>) {
-        if !self.clients.awaits(pending.command.id()) {
+    pub(super) fn on_refused(&mut self, by: ReplicaId, mut pending: Pending, hint: Option<ReplicaId>) {
+        if !self.clients.needs_answers(pending.command.id()) {
             return;
         }
         if self.now >= pending.deadline || pending.watches {
             let outcome = Err(SubmitError::Redirected { leader: hint });
             let answered = pending.answer(self.now, self.now, outcome);
-            return self.answers.extend(self.clients.heard(answered));
+            return self.answers.extend(self.clients.record_answer(answered));
         }
         let (to, pause) = self.clients.refused(by, &mut pending, hint);
-        self.send_at(self.now.saturating_add(pause), to, pending);
+        self.send_request_at(self.now.saturating_add(pause), to, pending);
     }
 }
 
 impl Clients {
     /// Sends a replica's answer to its client, starting at the time of the decision. The client of a broadcast observes
     /// replicas directly, without the network.
-    pub(super) fn tell<M: Clone>(
+    pub(super) fn send_answer<M: Clone>(
         &self,
         by: ReplicaId,
         answer: Answered,
         cards: Option<&Cards<M>>,
-        events: &mut Events<Event<M>>,
+        events: &mut Events<SimEvent<M>>,
     ) {
         match cards.filter(|_| self.rule != ClientRule::Broadcast) {
             Some(cards) => cards.send(answer.decided.0, Packet::Answered(by, answer), events),
             None => {
-                let answered = Time(self.hears(by, answer.decided.0));
-                events.push(answered.0, Event::Answered(Answered { answered, ..answer }));
+                let answered = Time(self.answer_arrival_time(by, answer.decided.0));
+                events.push(answered.0, SimEvent::Answered(Answered { answered, ..answer }));
             }
         }
     }

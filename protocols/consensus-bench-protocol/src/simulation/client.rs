@@ -53,14 +53,14 @@ impl Pending {
     }
 
     /// Returns the command's outcome at a replica that will never answer.
-    pub(super) fn lost(&self, at: u64) -> Answered {
+    pub(super) fn unavailable_at(&self, at: u64) -> Answered {
         self.answer(at, at, Err(SubmitError::Unavailable))
     }
 }
 
 /// The answers of several replicas to one command.
 #[derive(Debug)]
-struct Gather {
+struct Tally {
     votes: Votes,
     submitted: Time,
     taken_up: Time,
@@ -77,7 +77,7 @@ pub struct Clients {
     leader: ReplicaId,
     /// The number of times that a command was redirected or retried.
     pub resubmissions: u64,
-    gathers: BTreeMap<CommandId, Gather>,
+    tallies: BTreeMap<CommandId, Tally>,
 }
 
 impl Clients {
@@ -89,7 +89,7 @@ impl Clients {
             delays: delays.iter().map(nanos).collect(),
             leader: ReplicaId(0),
             resubmissions: 0,
-            gathers: BTreeMap::new(),
+            tallies: BTreeMap::new(),
         }
     }
 
@@ -100,7 +100,7 @@ impl Clients {
 
     /// Returns the time at which a client learns of a replica's decision. The client of a broadcast observes all
     /// replicas without delay.
-    pub(super) fn hears(&self, of: ReplicaId, decided: u64) -> u64 {
+    pub(super) fn answer_arrival_time(&self, of: ReplicaId, decided: u64) -> u64 {
         if self.rule == ClientRule::Broadcast { decided } else { decided.saturating_add(self.delay_to(of)) }
     }
 
@@ -145,15 +145,15 @@ impl Clients {
     }
 
     /// Starts collecting the answers of all replicas to a command.
-    pub(super) fn gather(&mut self, id: CommandId, submitted: u64) {
+    pub(super) fn start_tally(&mut self, id: CommandId, submitted: u64) {
         let votes = Votes::new(self.rule, self.delays.len());
         let (submitted, taken_up, spread) = (Time(submitted), Time(u64::MAX), Spread::default());
-        self.gathers.insert(id, Gather { votes, submitted, taken_up, spread, committed: None });
+        self.tallies.insert(id, Tally { votes, submitted, taken_up, spread, committed: None });
     }
 
     /// Stops collecting answers to a command, and returns a timeout unless the command was already answered.
     pub(super) fn give_up(&mut self, id: CommandId, now: Time) -> Option<Answered> {
-        let Gather { submitted, taken_up, spread, .. } = self.gathers.remove(&id)?;
+        let Tally { submitted, taken_up, spread, .. } = self.tallies.remove(&id)?;
         Some(Answered {
             id,
             submitted,
@@ -167,8 +167,8 @@ impl Clients {
     }
 
     /// Returns whether a command needs more answers.
-    pub(super) fn awaits(&self, id: CommandId) -> bool {
-        self.gathers.contains_key(&id) || !self.gathers_answers()
+    pub(super) fn needs_answers(&self, id: CommandId) -> bool {
+        self.tallies.contains_key(&id) || !self.gathers_answers()
     }
 
     fn gathers_answers(&self) -> bool {
@@ -176,12 +176,12 @@ impl Clients {
     }
 
     /// Records a replica's answer, and returns the combined answer if this one decides the outcome.
-    pub(super) fn heard(&mut self, answered: Answered) -> Option<Answered> {
+    pub(super) fn record_answer(&mut self, answered: Answered) -> Option<Answered> {
         if !self.gathers_answers() {
             return Some(answered);
         }
         let replicas = self.delays.len();
-        let gather = self.gathers.get_mut(&answered.id)?;
+        let gather = self.tallies.get_mut(&answered.id)?;
         gather.taken_up = gather.taken_up.min(answered.taken_up);
         let verdict = match answered.outcome {
             Ok(slot) => {
@@ -190,11 +190,11 @@ impl Clients {
             }
             Err(_) => gather.votes.lose(),
         };
-        gather.spread.reached(gather.votes.given(), replicas, answered.decided);
+        gather.spread.record_progress(gather.votes.answer_count(), replicas, answered.decided);
         if verdict == Verdict::Open {
             return None;
         }
-        let gather = self.gathers.remove(&answered.id)?;
+        let gather = self.tallies.remove(&answered.id)?;
         let spread = (self.rule == ClientRule::Broadcast).then_some(gather.spread);
         let (outcome, output) = match (verdict, gather.committed) {
             (Verdict::Settled, Some((slot, output))) => (Ok(slot), output),
@@ -206,7 +206,7 @@ impl Clients {
 
 impl Spread {
     /// Records that `given` of the `replicas` had delivered the command at time `at`.
-    fn reached(&mut self, given: usize, replicas: usize, at: Time) {
+    fn record_progress(&mut self, given: usize, replicas: usize, at: Time) {
         for (percent, reached) in [(50, &mut self.half), (90, &mut self.most), (99, &mut self.nearly_all)] {
             if given == (replicas * percent).div_ceil(100) {
                 *reached = at;

@@ -12,7 +12,7 @@ use super::client::{Clients, Pending};
 use super::disk::{Disk, Flushes};
 use super::events::Events;
 use super::links::Links;
-use super::node::{Item, Node};
+use super::node::{InboxItem, SimNode};
 use super::{
     Answered, CardBytes, CardEvent, Cards, Costs, Machines, Packet, Sent, Simulation, SimulationSpec, Step,
     Witness,
@@ -30,11 +30,11 @@ use crate::network::{Degradation, LinkSpec};
 use crate::operation::Mix;
 use crate::replica::{Change, Input, Replica, ReplicaId, Time, TimerId, View};
 use crate::replica_cluster::{Boot, DriverOptions};
-use crate::settings::Tuned;
+use crate::settings::LiveSettings;
 use crate::storage::StorageSpec;
 use crate::tunable::{LiveError, Tunable};
 
-pub(super) enum Event<M> {
+pub(super) enum SimEvent<M> {
     /// A client sends a command for the first time.
     Submit(Pending),
     /// A client's command reaches a replica.
@@ -62,21 +62,21 @@ pub(super) enum Event<M> {
     GivenUp(CommandId),
 }
 
-impl<M> From<CardEvent<M>> for Event<M> {
+impl<M> From<CardEvent<M>> for SimEvent<M> {
     fn from(event: CardEvent<M>) -> Self {
-        Event::Card(event)
+        SimEvent::Card(event)
     }
 }
 
-impl<M> From<Packet<M>> for Event<M> {
+impl<M> From<Packet<M>> for SimEvent<M> {
     fn from(packet: Packet<M>) -> Self {
         match packet {
             Packet::Message { from, to, message, bytes, connection } => {
-                Event::Message { from, to, message, bytes, connection }
+                SimEvent::Message { from, to, message, bytes, connection }
             }
-            Packet::Request(to, pending) => Event::Request(to, pending),
-            Packet::Refused(by, pending, hint) => Event::Refused(by, pending, hint),
-            Packet::Answered(_, answered) => Event::Answered(answered),
+            Packet::Request(to, pending) => SimEvent::Request(to, pending),
+            Packet::Refused(by, pending, hint) => SimEvent::Refused(by, pending, hint),
+            Packet::Answered(_, answered) => SimEvent::Answered(answered),
         }
     }
 }
@@ -95,7 +95,7 @@ pub struct SimulatedCluster<R: Replica> {
     pub(super) order: Order,
     tunables: &'static [Tunable],
     /// The replicas' own tunables that were changed since the launch.
-    live: Tuned,
+    live: LiveSettings,
     pub(super) behaviours: &'static [Behaviour],
     pub(super) forgets_safely: bool,
     pub(super) costs: Costs,
@@ -108,9 +108,9 @@ pub struct SimulatedCluster<R: Replica> {
     pub(super) now: u64,
     pub(super) handled: u64,
     /// The number of events after which the simulation stops.
-    pub(super) most_events: u64,
-    pub(super) events: Events<Event<R::Message>>,
-    pub(super) nodes: Vec<Node<R>>,
+    pub(super) max_events: u64,
+    pub(super) events: Events<SimEvent<R::Message>>,
+    pub(super) nodes: Vec<SimNode<R>>,
     pub(super) links: Links,
     /// The network cards, or `None` unless the cluster is deployed.
     pub(super) cards: Option<Box<Cards<R::Message>>>,
@@ -162,7 +162,7 @@ impl<R: Replica> SimulatedCluster<R> {
             seal,
             order,
             tunables,
-            live: Tuned::default(),
+            live: LiveSettings::default(),
             behaviours,
             forgets_safely,
             costs: spec.costs,
@@ -172,10 +172,10 @@ impl<R: Replica> SimulatedCluster<R> {
             mix: Mix::of_log(&spec.settings).filter(|_| order == Order::Total),
             now: 0,
             handled: 0,
-            most_events: u64::MAX,
+            max_events: u64::MAX,
             events: Events::default(),
-            nodes: (0..spec.replicas).map(|index| Node::new(disk(), spec.skew_ppm(index))).collect(),
-            links: links_of(spec, is_fifo),
+            nodes: (0..spec.replicas).map(|index| SimNode::new(disk(), spec.skew_ppm(index))).collect(),
+            links: build_links(spec, is_fifo),
             cards: None,
             sent: Sent::default(),
             clients: Clients::new(&spec.client_delays, clients),
@@ -204,11 +204,11 @@ impl<R: Replica> SimulatedCluster<R> {
             Some(disk) => disk.recover().map_err(|error| LaunchError::Library(error.to_string()))?,
             None => Vec::new(),
         };
-        let now = Time(self.nodes[id.index()].clock(self.now));
-        let application = Application::started(self.order, now).with_registers(self.mix, self.clients.rule);
+        let now = Time(self.nodes[id.index()].local_time(self.now));
+        let application = Application::started_at(self.order, now).with_registers(self.mix, self.clients.rule);
         let replica = (self.factory)(Boot { id, replicas, application: application.clone(), records })?;
         let node = &mut self.nodes[id.index()];
-        node.begin(replica, application);
+        node.begin_incarnation(replica, application);
         node.busy_until = self.now;
         if let Some(trace) = &self.trace {
             trace.given(Time(self.now), id, "its start".into());
@@ -225,7 +225,7 @@ impl<R: Replica> SimulatedCluster<R> {
 
     /// Handles the next event. Returns `false` if there is none by `until`, or the limit on events is reached.
     pub(super) fn handle_next(&mut self, until: Time) -> bool {
-        if self.handled >= self.most_events {
+        if self.handled >= self.max_events {
             return false;
         }
         if self.events.next_at().is_none_or(|at| at > until.0) {
@@ -240,78 +240,78 @@ impl<R: Replica> SimulatedCluster<R> {
         true
     }
 
-    pub(super) fn handle(&mut self, event: Event<R::Message>) {
+    pub(super) fn handle(&mut self, event: SimEvent<R::Message>) {
         match event {
-            Event::Submit(pending) => self.ask(pending),
-            Event::Request(to, pending) => self.arrive(to, Item::Request(pending)),
-            Event::Refused(by, pending, hint) => self.refused(by, pending, hint),
-            Event::Message { from, to, message, bytes, connection } => {
+            SimEvent::Submit(pending) => self.route_command(pending),
+            SimEvent::Request(to, pending) => self.post(to, InboxItem::Request(pending)),
+            SimEvent::Refused(by, pending, hint) => self.on_refused(by, pending, hint),
+            SimEvent::Message { from, to, message, bytes, connection } => {
                 if connection == self.links.connection(from, to) {
-                    self.arrive(to, Item::Message(from, message, bytes));
+                    self.post(to, InboxItem::Message(from, message, bytes));
                 }
             }
-            Event::Card(event) => {
+            SimEvent::Card(event) => {
                 if let Some(cards) = &mut self.cards {
                     cards.handle(self.now, event, &mut self.links, &mut self.events);
                 }
             }
-            Event::Wake(id, life) if self.nodes[id.index()].life == life => {
-                let ran = self.wake(id);
+            SimEvent::Wake(id, incarnation) if self.nodes[id.index()].incarnation == incarnation => {
+                let ran = self.run_round(id);
                 if self.cores.is_some() {
                     self.keep_core(id, ran);
                 }
             }
-            Event::Timer(id, life, timer, setting) => {
+            SimEvent::Timer(id, incarnation, timer, setting) => {
                 let node = &mut self.nodes[id.index()];
                 let latest = node.timers.iter().position(|set| set.setting == setting && set.due == self.now);
-                if let (Some(index), true) = (latest, node.life == life) {
+                if let (Some(index), true) = (latest, node.incarnation == incarnation) {
                     node.timers.swap_remove(index);
-                    self.arrive(id, Item::Timer(timer));
+                    self.post(id, InboxItem::Timer(timer));
                 }
             }
-            Event::Flushed(id, life) if self.nodes[id.index()].life == life => self.flushed(id),
-            Event::Answered(answered) => self.answers.extend(self.clients.heard(answered)),
-            Event::GivenUp(id) => self.give_up(id),
-            Event::LingerOver(id, wait) => {
+            SimEvent::Flushed(id, incarnation) if self.nodes[id.index()].incarnation == incarnation => self.on_flushed(id),
+            SimEvent::Answered(answered) => self.answers.extend(self.clients.record_answer(answered)),
+            SimEvent::GivenUp(id) => self.give_up(id),
+            SimEvent::LingerOver(id, wait) => {
                 if self.nodes[id.index()].lingers.is_some_and(|(_, latest)| latest == wait) {
-                    self.arrive(id, Item::LingerOver);
+                    self.post(id, InboxItem::LingerOver);
                 }
             }
-            Event::RoundOver(id, life, yielded) => self.round_over(id, life, yielded),
+            SimEvent::RoundOver(id, incarnation, yielded) => self.on_round_over(id, incarnation, yielded),
             // The core was reserved for an incarnation that has crashed.
-            Event::Wake(..) => self.pass_core_on(),
-            Event::Flushed(..) => {}
+            SimEvent::Wake(..) => self.release_core(),
+            SimEvent::Flushed(..) => {}
         }
     }
 
     /// Puts an item into a replica's inbox. If the replica is down, the item is lost, but a request goes back to its
     /// client.
-    pub(super) fn arrive(&mut self, id: ReplicaId, item: Item<R::Message>) {
+    pub(super) fn post(&mut self, id: ReplicaId, item: InboxItem<R::Message>) {
         let node = &mut self.nodes[id.index()];
         if node.replica.is_none() {
-            if let Item::Request(pending) = item {
-                self.send_back(id, self.now, pending, None);
+            if let InboxItem::Request(pending) = item {
+                self.return_to_client(id, self.now, pending, None);
             }
             return;
         }
         node.inbox.push_back(item);
-        self.wake_up(id);
+        self.schedule_wake_up(id);
     }
 
-    pub(super) fn wake_up(&mut self, id: ReplicaId) {
+    pub(super) fn schedule_wake_up(&mut self, id: ReplicaId) {
         let node = &mut self.nodes[id.index()];
         if !node.woken && !node.paused && !node.inbox.is_empty() {
             node.woken = true;
             let ready = node.busy_until.max(self.now);
             match self.cores {
-                None => self.events.push(ready, Event::Wake(id, node.life)),
-                Some(_) => self.ask_for_core(id, ready),
+                None => self.events.push(ready, SimEvent::Wake(id, node.incarnation)),
+                Some(_) => self.request_core(id, ready),
             }
         }
     }
 }
 
-fn links_of(spec: &SimulationSpec, is_fifo: bool) -> Links {
+fn build_links(spec: &SimulationSpec, is_fifo: bool) -> Links {
     let link = |spec: &LinkSpec| if is_fifo { spec.connection() } else { *spec };
     let links: Vec<Vec<LinkSpec>> = spec.links.iter().map(|row| row.iter().map(link).collect()).collect();
     Links::new(&links, spec.seed)
@@ -329,14 +329,14 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
             None => command,
         };
         let pending = Pending::new(command, at, deadline.0);
-        self.events.push(at, Event::Submit(pending));
+        self.events.push(at, SimEvent::Submit(pending));
     }
 
     fn submit_to(&mut self, to: ReplicaId, at: Time, command: Command, deadline: Time) -> bool {
         let asks_one = self.clients.rule == ClientRule::Leader && to.index() < self.nodes.len();
         if asks_one {
             let at = at.0.max(self.now);
-            self.send_at(at, to, Pending::new(command, at, deadline.0));
+            self.send_request_at(at, to, Pending::new(command, at, deadline.0));
         }
         asks_one
     }
@@ -363,15 +363,15 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
             }
             Fault::Cut { from, to } => {
                 self.links.cut(from, to);
-                self.arrive(to, Item::Link(from, false));
+                self.post(to, InboxItem::Link(from, false));
             }
             Fault::Heal => {
                 for (from, to) in self.links.heal() {
-                    self.arrive(to, Item::Link(from, true));
+                    self.post(to, InboxItem::Link(from, true));
                     // A connection carries both directions, so both ends of a new one are notified.
                     if self.is_fifo {
                         self.links.reconnect(from, to);
-                        self.arrive(from, Item::Link(to, true));
+                        self.post(from, InboxItem::Link(to, true));
                     }
                 }
             }
@@ -389,7 +389,7 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
                 let node = self.nodes.get_mut(id.index()).ok_or(ActionError::Unsupported)?;
                 node.jump_clock(self.now, u64::try_from(by.as_nanos()).unwrap_or(u64::MAX));
                 for set in &node.timers {
-                    self.events.push(set.due, Event::Timer(id, node.life, set.timer, set.setting));
+                    self.events.push(set.due, SimEvent::Timer(id, node.incarnation, set.timer, set.setting));
                 }
             }
             Action::LoseMessages(id) if id.index() < self.nodes.len() => self.links.reconnect_all(id),
@@ -413,7 +413,7 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
 
     fn change(&mut self, at: ReplicaId, change: Change) -> Result<(), ChangeError> {
         change.check(at, &Vec::from_iter(self.nodes.iter().map(|node| node.replica.is_some())))?;
-        self.arrive(at, Item::Change(change));
+        self.post(at, InboxItem::Change(change));
         Ok(())
     }
 
@@ -432,7 +432,7 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
             let live: Vec<ReplicaId> = ReplicaId::all(self.nodes.len())
                 .filter(|id| self.nodes[id.index()].replica.is_some())
                 .collect();
-            live.into_iter().for_each(|id| self.arrive(id, Item::Tune(tunable.name, value)));
+            live.into_iter().for_each(|id| self.post(id, InboxItem::Tune(tunable.name, value)));
         }
         Ok(())
     }
@@ -451,7 +451,7 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
     }
 
     fn limit_events(&mut self, most: u64) {
-        self.most_events = most;
+        self.max_events = most;
     }
 
     fn take_answers(&mut self) -> Vec<Answered> {
@@ -468,7 +468,7 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
         Observation {
             leader: newest.and_then(|node| node.leader),
             view: newest.map(|node| View(node.view)),
-            replicas: self.nodes.iter().map(Node::status).collect(),
+            replicas: self.nodes.iter().map(SimNode::status).collect(),
             resubmissions: self.clients.resubmissions,
         }
     }

@@ -10,10 +10,10 @@ use crate::replica::SyncToken;
 use crate::wire::{Wire, WireError};
 
 /// The random stream for flush times. Each link has its own stream, with a lower number.
-const STREAM: u64 = u64::MAX;
+const FLUSH_RANDOM_STREAM: u64 = u64::MAX;
 
 /// The number of records that are searched for a command that was just acknowledged.
-const LATEST_RECORDS: usize = 256;
+const MAX_SEARCHED_RECORDS: usize = 256;
 
 fn contains(record: &[u8], bytes: &[u8]) -> bool {
     bytes.is_empty() || record.windows(bytes.len()).any(|part| part[0] == bytes[0] && part == bytes)
@@ -31,7 +31,7 @@ impl Flushes {
     /// Creates the source for a spec, which gives either a constant duration or samples to draw from.
     pub fn new(spec: &SimulationSpec) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(spec.seed);
-        random.set_stream(STREAM);
+        random.set_stream(FLUSH_RANDOM_STREAM);
         Flushes { always: spec.costs.fsync_ns as u64, times: spec.flushes_ns.clone(), random }
     }
 
@@ -45,7 +45,7 @@ impl Flushes {
 }
 
 #[derive(Debug)]
-enum Write<Record> {
+enum PendingWrite<Record> {
     Append(Record),
     Replace(Vec<Record>),
 }
@@ -73,13 +73,13 @@ pub enum Flushed {
 #[derive(Debug)]
 pub struct Disk<Record> {
     durable: Vec<Record>,
-    written: Vec<Write<Record>>,
+    written: Vec<PendingWrite<Record>>,
     /// The syncs that are waiting for a flush, each with the number of writes before it.
     waiting: Vec<(SyncToken, usize)>,
     /// The last token and the number of writes of the running flush.
     flushing: Option<(SyncToken, usize)>,
     /// Whether every sync has its own flush.
-    apart: bool,
+    flushes_each_sync: bool,
     fault: Option<DiskFault>,
     seen: DiskSeen,
     /// Whether the fault has already delayed the running flush.
@@ -99,7 +99,7 @@ impl<Record> Default for Disk<Record> {
             written: Vec::new(),
             waiting: Vec::new(),
             flushing: None,
-            apart: false,
+            flushes_each_sync: false,
             fault: None,
             seen: DiskSeen::default(),
             was_held: false,
@@ -118,20 +118,20 @@ impl<Record: Wire> Disk<Record> {
 
     /// Creates an empty log. If `group` is set, waiting syncs share the next flush.
     pub fn grouped(group: bool) -> Self {
-        Disk { apart: !group, ..Disk::default() }
+        Disk { flushes_each_sync: !group, ..Disk::default() }
     }
 
     /// Appends a record, and returns its size.
     pub fn append(&mut self, record: Record) -> usize {
         let bytes = record.encoded_len();
-        self.written.push(Write::Append(record));
+        self.written.push(PendingWrite::Append(record));
         bytes
     }
 
     /// Replaces the whole log, and returns its new size.
     pub fn replace(&mut self, records: Vec<Record>) -> usize {
         let bytes = records.iter().map(Wire::encoded_len).sum();
-        self.written.push(Write::Replace(records));
+        self.written.push(PendingWrite::Replace(records));
         bytes
     }
 
@@ -139,7 +139,7 @@ impl<Record: Wire> Disk<Record> {
     /// one is already running.
     pub fn sync(&mut self, token: SyncToken) -> bool {
         self.waiting.push((token, self.written.len()));
-        self.begin()
+        self.begin_flush()
     }
 
     /// Disables checksums, so that a record torn by a power failure is recovered as if it were whole.
@@ -150,22 +150,22 @@ impl<Record: Wire> Disk<Record> {
     /// Completes the running flush, and returns its last token and whether another flush begins. Use
     /// [`end_flush`](Disk::end_flush) instead if the disk can have faults.
     pub fn flushed(&mut self) -> Option<(SyncToken, bool)> {
-        self.take_flush(false)
+        self.complete_flush(false)
     }
 
-    fn take_flush(&mut self, failed: bool) -> Option<(SyncToken, bool)> {
+    fn complete_flush(&mut self, failed: bool) -> Option<(SyncToken, bool)> {
         let (token, writes) = self.flushing.take()?;
         self.has_gap |= failed;
         for write in self.written.drain(..writes) {
             match write {
                 _ if failed => {}
-                Write::Append(_) if self.has_gap => {}
-                Write::Append(record) => self.durable.push(record),
-                Write::Replace(records) => (self.durable, self.has_gap) = (records, false),
+                PendingWrite::Append(_) if self.has_gap => {}
+                PendingWrite::Append(record) => self.durable.push(record),
+                PendingWrite::Replace(records) => (self.durable, self.has_gap) = (records, false),
             }
         }
         self.waiting.iter_mut().for_each(|(_, before)| *before -= writes);
-        Some((token, self.begin()))
+        Some((token, self.begin_flush()))
     }
 
     /// Handles the end of the running flush's duration, taking the disk's fault into account.
@@ -193,7 +193,7 @@ impl<Record: Wire> Disk<Record> {
             _ => {}
         }
         self.was_held = false;
-        match self.take_flush(failed) {
+        match self.complete_flush(failed) {
             Some((token, another)) => Flushed::Ended { token, failed, another },
             None => Flushed::Nothing,
         }
@@ -215,7 +215,7 @@ impl<Record: Wire> Disk<Record> {
     /// Returns whether the encoding of one of the latest durable records contains these bytes.
     pub fn has_flushed(&self, bytes: &[u8]) -> bool {
         let mut encoded = Vec::new();
-        self.durable.iter().rev().take(LATEST_RECORDS).any(|record| {
+        self.durable.iter().rev().take(MAX_SEARCHED_RECORDS).any(|record| {
             encoded.clear();
             record.encode(&mut encoded);
             contains(&encoded, bytes)
@@ -227,11 +227,11 @@ impl<Record: Wire> Disk<Record> {
         self.seen
     }
 
-    fn begin(&mut self) -> bool {
+    fn begin_flush(&mut self) -> bool {
         if self.flushing.is_some() {
             return false;
         }
-        if self.apart && !self.waiting.is_empty() {
+        if self.flushes_each_sync && !self.waiting.is_empty() {
             self.flushing = Some(self.waiting.remove(0));
         } else {
             self.flushing = self.waiting.pop();
@@ -243,7 +243,7 @@ impl<Record: Wire> Disk<Record> {
     /// Simulates a power failure, which loses all unflushed writes.
     pub fn crash(&mut self) {
         if self.unchecked {
-            self.tear();
+            self.tear_record();
         }
         self.written.clear();
         self.waiting.clear();
@@ -252,8 +252,8 @@ impl<Record: Wire> Disk<Record> {
     }
 
     /// Tears the record that was being written: its first half is saved, and the rest is zeros.
-    fn tear(&mut self) {
-        let Some(Write::Append(record)) = self.written.first() else { return };
+    fn tear_record(&mut self) {
+        let Some(PendingWrite::Append(record)) = self.written.first() else { return };
         let mut bytes = Vec::with_capacity(record.encoded_len());
         record.encode(&mut bytes);
         let half = bytes.len() / 2;

@@ -7,20 +7,20 @@ use std::collections::BinaryHeap;
 /// heap would cost more than the lookup.
 #[derive(Debug)]
 pub struct Events<E> {
-    order: Order,
+    order: EventOrder,
     places: Vec<Option<E>>,
 }
 
 /// The times and indices of the events. It has no type parameter, so it is compiled once rather than with every
 /// adapter.
 #[derive(Debug, Default)]
-struct Order {
+struct EventOrder {
     heap: BinaryHeap<Reverse<(u64, u64, u32)>>,
     vacant: Vec<u32>,
     sequence: u64,
 }
 
-impl Order {
+impl EventOrder {
     /// Returns the index for a new event: a vacant index if there is one, or else the next unused index.
     fn push(&mut self, at: u64) -> usize {
         let place = self.vacant.pop().unwrap_or(self.heap.len() as u32);
@@ -38,7 +38,7 @@ impl Order {
 
 impl<E> Default for Events<E> {
     fn default() -> Self {
-        Events { order: Order::default(), places: Vec::new() }
+        Events { order: EventOrder::default(), places: Vec::new() }
     }
 }
 

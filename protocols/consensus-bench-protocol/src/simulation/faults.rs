@@ -1,7 +1,7 @@
 //! Faults of replicas: crashes and restarts, pauses, and Byzantine behaviours.
 
-use super::cluster::{Event, SimulatedCluster};
-use super::node::Item;
+use super::cluster::{SimEvent, SimulatedCluster};
+use super::node::InboxItem;
 use crate::behaviour::Behaviour;
 use crate::client_rule::ClientRule;
 use crate::cluster::{Fault, FaultError, SubmitError};
@@ -13,24 +13,24 @@ impl<R: Replica> SimulatedCluster<R> {
         if self.nodes[id.index()].replica.is_none() {
             return Err(FaultError::is_down(fault, id));
         }
-        self.go_down(id);
+        self.stop_replica(id);
         Ok(())
     }
 
     /// Stops a replica, and notifies its clients and peers.
     #[cold]
-    pub(super) fn go_down(&mut self, id: ReplicaId) {
-        let (queued, taken_up) = self.nodes[id.index()].end();
-        queued.into_iter().for_each(|pending| self.send_back(id, self.now, pending, None));
+    pub(super) fn stop_replica(&mut self, id: ReplicaId) {
+        let (queued, taken_up) = self.nodes[id.index()].end_incarnation();
+        queued.into_iter().for_each(|pending| self.return_to_client(id, self.now, pending, None));
         for pending in taken_up {
             if self.clients.rule == ClientRule::Coordinator {
                 let answer = pending.answer(self.now, self.now, Err(SubmitError::Lost));
-                self.clients.tell(id, answer, self.cards.as_deref(), &mut self.events);
+                self.clients.send_answer(id, answer, self.cards.as_deref(), &mut self.events);
             } else {
-                self.send_back(id, self.now, pending, None);
+                self.return_to_client(id, self.now, pending, None);
             }
         }
-        self.tell_peers(id, false);
+        self.notify_peers(id, false);
     }
 
     #[cold]
@@ -43,7 +43,7 @@ impl<R: Replica> SimulatedCluster<R> {
             return self.crash(Fault::Crash(id), id).map_err(|error| refused(error.to_string()));
         }
         if disk.give(fault) {
-            self.events.push(self.now + self.flushes.next_ns(), Event::Flushed(id, node.life));
+            self.events.push(self.now + self.flushes.next_ns(), SimEvent::Flushed(id, node.incarnation));
         }
         Ok(())
     }
@@ -62,7 +62,7 @@ impl<R: Replica> SimulatedCluster<R> {
             self.links.reconnect_all(id);
         }
         self.boot(id).map_err(|error| FaultError::NotApplicable { fault, why: error.to_string() })?;
-        self.tell_peers(id, true);
+        self.notify_peers(id, true);
         Ok(())
     }
 
@@ -77,7 +77,7 @@ impl<R: Replica> SimulatedCluster<R> {
             _ => node.paused = paused,
         }
         // A replica that is paused after its wake-up was scheduled ignores that wake-up, so there is nothing to cancel.
-        self.wake_up(id);
+        self.schedule_wake_up(id);
         Ok(())
     }
 
@@ -93,21 +93,21 @@ impl<R: Replica> SimulatedCluster<R> {
             return Err(FaultError::is_down(fault, id));
         }
         node.corrupted = behaviour != Behaviour::Honest;
-        self.arrive(id, Item::Corrupt(behaviour));
+        self.post(id, InboxItem::Corrupt(behaviour));
         Ok(())
     }
 
     /// Notifies a replica's peers that their links to it went down or came up.
     #[cold]
-    fn tell_peers(&mut self, id: ReplicaId, up: bool) {
+    fn notify_peers(&mut self, id: ReplicaId, up: bool) {
         for peer in ReplicaId::all(self.nodes.len()).filter(|&peer| peer != id) {
             if !self.links.is_cut(id, peer) {
-                self.arrive(peer, Item::Link(id, up));
+                self.post(peer, InboxItem::Link(id, up));
             }
             // Both ends of a new connection are notified.
             let connected = self.nodes[peer.index()].replica.is_some() && !self.links.is_cut(peer, id);
             if self.is_fifo && up && connected {
-                self.arrive(id, Item::Link(peer, true));
+                self.post(id, InboxItem::Link(peer, true));
             }
         }
     }

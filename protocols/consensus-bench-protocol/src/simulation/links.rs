@@ -7,7 +7,7 @@ use crate::network::{Degradation, Fate, LinkSpec, LinkState};
 use crate::replica::ReplicaId;
 
 #[derive(Debug)]
-struct Link {
+struct SimLink {
     base: LinkSpec,
     now: LinkSpec,
     cut: bool,
@@ -20,7 +20,7 @@ struct Link {
 #[derive(Debug)]
 pub struct Links {
     replicas: usize,
-    links: Vec<Link>,
+    links: Vec<SimLink>,
 }
 
 impl Links {
@@ -29,7 +29,7 @@ impl Links {
         let links = specs.iter().flatten().zip(0..).map(|(&spec, stream)| {
             let mut random = ChaCha8Rng::seed_from_u64(seed);
             random.set_stream(stream);
-            Link { base: spec, now: spec, cut: false, state: LinkState::default(), random, connection: 0 }
+            SimLink { base: spec, now: spec, cut: false, state: LinkState::default(), random, connection: 0 }
         });
         Links { replicas: specs.len(), links: links.collect() }
     }
@@ -93,7 +93,7 @@ impl Links {
         healed
     }
 
-    fn link(&mut self, from: ReplicaId, to: ReplicaId) -> &mut Link {
+    fn link(&mut self, from: ReplicaId, to: ReplicaId) -> &mut SimLink {
         &mut self.links[from.index() * self.replicas + to.index()]
     }
 }

@@ -10,11 +10,11 @@ use crate::behaviour::Behaviour;
 use crate::cluster::ReplicaStatus;
 use crate::command::CommandId;
 use crate::counters::Counters;
-use crate::held::Held;
+use crate::held::HeldMessages;
 use crate::replica::{Change, Effects, Replica, ReplicaId, SyncToken, TimerId};
 
 /// An item in a replica's inbox.
-pub(super) enum Item<M> {
+pub(super) enum InboxItem<M> {
     /// A message, with its sender and its size on the wire.
     Message(ReplicaId, M, u32),
     Timer(TimerId),
@@ -33,9 +33,9 @@ pub(super) enum Item<M> {
 /// The client commands that a replica has accepted. It is a separate type so that the tree's code is not compiled again
 /// with every adapter.
 #[derive(Default)]
-pub(super) struct Waiting(BTreeMap<CommandId, Pending>);
+pub(super) struct PendingCommands(BTreeMap<CommandId, Pending>);
 
-impl Waiting {
+impl PendingCommands {
     /// Adds a command, and returns any earlier one with the same id.
     pub(super) fn insert(&mut self, pending: Pending) -> Option<Pending> {
         self.0.insert(pending.command.id(), pending)
@@ -44,10 +44,10 @@ impl Waiting {
     #[inline]
     pub(super) fn remove(&mut self, id: &CommandId) -> Option<Pending> {
         // Followers call this for every delivery, and their map is empty.
-        if self.0.is_empty() { None } else { self.search(id) }
+        if self.0.is_empty() { None } else { self.remove_from_tree(id) }
     }
 
-    fn search(&mut self, id: &CommandId) -> Option<Pending> {
+    fn remove_from_tree(&mut self, id: &CommandId) -> Option<Pending> {
         self.0.remove(id)
     }
 
@@ -58,7 +58,7 @@ impl Waiting {
 }
 
 /// A timer that is set.
-pub(super) struct SetTimer {
+pub(super) struct ActiveTimer {
     pub(super) timer: TimerId,
     /// The number of the timer's latest setting. Events of earlier settings are ignored.
     pub(super) setting: u64,
@@ -67,13 +67,13 @@ pub(super) struct SetTimer {
 }
 
 /// One replica.
-pub(super) struct Node<R: Replica> {
+pub(super) struct SimNode<R: Replica> {
     /// The state machine, or `None` while the replica is down.
     pub(super) replica: Option<R>,
     /// The number of the replica's current incarnation. Events of earlier incarnations are ignored.
-    pub(super) life: u32,
+    pub(super) incarnation: u32,
     pub(super) effects: Effects<R>,
-    pub(super) inbox: VecDeque<Item<R::Message>>,
+    pub(super) inbox: VecDeque<InboxItem<R::Message>>,
     /// The client commands that are waiting for their batch to fill.
     pub(super) lingering: Vec<Pending>,
     /// The end of that wait, and the wait's sequence number.
@@ -89,12 +89,12 @@ pub(super) struct Node<R: Replica> {
     pub(super) paused: bool,
     /// Whether the replica is Byzantine. If so, the commands that it has applied are ignored.
     pub(super) corrupted: bool,
-    pub(super) timers: Vec<SetTimer>,
+    pub(super) timers: Vec<ActiveTimer>,
     /// The number of times that a timer was set.
     settings: u64,
-    pub(super) waiting: Waiting,
+    pub(super) waiting: PendingCommands,
     /// Messages that wait for a flush.
-    pub(super) held: Held<R::Message>,
+    pub(super) held: HeldMessages<R::Message>,
     /// The disk, or `None` if replicas keep no logs.
     pub(super) disk: Option<Disk<R::Record>>,
     pub(super) application: Application,
@@ -109,11 +109,11 @@ pub(super) struct Node<R: Replica> {
     jumped_ns: u64,
 }
 
-impl<R: Replica> Node<R> {
+impl<R: Replica> SimNode<R> {
     pub(super) fn new(disk: Option<Disk<R::Record>>, skew_ppm: i64) -> Self {
-        Node {
+        SimNode {
             replica: None,
-            life: 0,
+            incarnation: 0,
             effects: Default::default(),
             inbox: VecDeque::new(),
             lingering: Vec::new(),
@@ -127,8 +127,8 @@ impl<R: Replica> Node<R> {
             corrupted: false,
             timers: Vec::new(),
             settings: 0,
-            waiting: Waiting::default(),
-            held: Held::default(),
+            waiting: PendingCommands::default(),
+            held: HeldMessages::default(),
             disk,
             application: Application::default(),
             counters: Counters::default(),
@@ -143,7 +143,7 @@ impl<R: Replica> Node<R> {
     }
 
     /// Starts a new incarnation with an empty application.
-    pub(super) fn begin(&mut self, replica: R, application: Application) {
+    pub(super) fn begin_incarnation(&mut self, replica: R, application: Application) {
         self.replica = Some(replica);
         self.application = application;
         self.failure = None;
@@ -152,12 +152,12 @@ impl<R: Replica> Node<R> {
 
     /// Ends the current incarnation, and discards its in-memory state. Returns the client commands that were still
     /// queued, and those that the replica had accepted.
-    pub(super) fn end(&mut self) -> (Vec<Pending>, Vec<Pending>) {
+    pub(super) fn end_incarnation(&mut self) -> (Vec<Pending>, Vec<Pending>) {
         self.replica = None;
-        self.life += 1;
+        self.incarnation += 1;
         self.effects = Default::default();
         self.timers.clear();
-        self.held = Held::default();
+        self.held = HeldMessages::default();
         self.accusations.forget_suspects();
         (self.woken, self.paused, self.leads, self.leader) = (false, false, false, None);
         self.corrupted = false;
@@ -168,7 +168,7 @@ impl<R: Replica> Node<R> {
         }
         self.lingers = None;
         let queued = self.inbox.drain(..).filter_map(|item| match item {
-            Item::Request(pending) => Some(pending),
+            InboxItem::Request(pending) => Some(pending),
             _ => None,
         });
         (self.lingering.drain(..).chain(queued).collect(), self.waiting.take_all())
@@ -177,19 +177,19 @@ impl<R: Replica> Node<R> {
     /// Sets a timer that is not set, and returns the number of this setting.
     pub(super) fn set_timer(&mut self, timer: TimerId, due: u64) -> u64 {
         self.settings += 1;
-        self.timers.push(SetTimer { timer, setting: self.settings, due });
+        self.timers.push(ActiveTimer { timer, setting: self.settings, due });
         self.settings
     }
 
     /// Converts a simulation time to the replica's own clock.
-    pub(super) fn clock(&self, true_ns: u64) -> u64 {
+    pub(super) fn local_time(&self, true_ns: u64) -> u64 {
         skewed(true_ns, self.skew_ppm).saturating_add(self.jumped_ns)
     }
 
     /// Moves the replica's clock ahead at simulation time `now`, and reschedules all of its timers accordingly.
     pub(super) fn jump_clock(&mut self, now: u64, by_ns: u64) {
         self.jumped_ns = self.jumped_ns.saturating_add(by_ns);
-        for SetTimer { timer, due, .. } in std::mem::take(&mut self.timers) {
+        for ActiveTimer { timer, due, .. } in std::mem::take(&mut self.timers) {
             self.set_timer(timer, due.saturating_sub(self.true_duration(by_ns)).max(now));
         }
     }
@@ -199,10 +199,10 @@ impl<R: Replica> Node<R> {
         skewed(local_ns, -self.skew_ppm)
     }
 
-    pub(super) fn accuse(&mut self) {
-        let Node { effects, accusations, .. } = self;
+    pub(super) fn collect_accusations(&mut self) {
+        let SimNode { effects, accusations, .. } = self;
         if !effects.misbehaviour.is_empty() || !effects.suspicions.is_empty() {
-            accusations.take(&mut effects.misbehaviour, &mut effects.suspicions);
+            accusations.take_reports(&mut effects.misbehaviour, &mut effects.suspicions);
         }
     }
 
@@ -212,7 +212,7 @@ impl<R: Replica> Node<R> {
             corrupted: self.corrupted,
             counters: self.counters,
             // Every crash is followed by a restart, except the last one if the replica is still down.
-            restarts: u64::from(self.life) - u64::from(self.life > 0 && self.replica.is_none()),
+            restarts: u64::from(self.incarnation) - u64::from(self.incarnation > 0 && self.replica.is_none()),
             failure: self.failure.clone(),
             ..self.accusations.status(&self.application)
         }

@@ -2,12 +2,12 @@
 
 use super::client::Pending;
 use super::cluster::trace::trace_item;
-use super::cluster::{Event, SimulatedCluster};
+use super::cluster::{SimEvent, SimulatedCluster};
 use super::disk::Flushed;
-use super::node::{Item, Node};
+use super::node::{InboxItem, SimNode};
 use super::{Answered, Costs, Packet, Passed, Step, Witness};
 use crate::client_rule::ClientRule;
-use crate::held::Held;
+use crate::held::HeldMessages;
 use crate::network::FRAME_HEADER_BYTES;
 use crate::operation::Mix;
 use crate::replica::{
@@ -17,24 +17,24 @@ use crate::replica::{
 use crate::wire::{Message, Wire};
 
 /// The maximum number of items handled per wake-up.
-const WAKE_UP_ITEMS: usize = 1024;
+const MAX_ITEMS_PER_WAKE_UP: usize = 1024;
 
 impl<R: Replica> SimulatedCluster<R> {
     /// Runs one round: the inbox, then the client commands, then the effects. Returns `false` if the replica is paused
     /// or down.
-    pub(super) fn wake(&mut self, id: ReplicaId) -> bool {
+    pub(super) fn run_round(&mut self, id: ReplicaId) -> bool {
         let node = &mut self.nodes[id.index()];
         node.woken = false;
-        let now = Time(node.clock(self.now));
+        let now = Time(node.local_time(self.now));
         if node.replica.is_none() || node.paused {
             return false;
         }
         if std::mem::take(&mut node.has_failed_flushes) && !self.survives_failed_flushes(id) {
-            self.go_down(id);
+            self.stop_replica(id);
             self.nodes[id.index()].failure = Some("a flush of its log failed".into());
             return false;
         }
-        let Node { replica: Some(replica), inbox, effects, held, counters, application, .. } =
+        let SimNode { replica: Some(replica), inbox, effects, held, counters, application, .. } =
             &mut self.nodes[id.index()]
         else {
             return false;
@@ -44,7 +44,7 @@ impl<R: Replica> SimulatedCluster<R> {
         if let Some(witness) = &self.witness {
             witness.begin_round(Time(self.now), id);
         }
-        for item in inbox.drain(..inbox.len().min(WAKE_UP_ITEMS)) {
+        for item in inbox.drain(..inbox.len().min(MAX_ITEMS_PER_WAKE_UP)) {
             if let Some(trace) = &self.trace {
                 trace_item(trace, self.now, id, &item);
             }
@@ -52,28 +52,28 @@ impl<R: Replica> SimulatedCluster<R> {
                 witness_item(witness, &item);
             }
             let input = match item {
-                Item::Request(pending) => {
+                InboxItem::Request(pending) => {
                     self.requests.push(pending);
                     continue;
                 }
-                Item::Message(from, message, bytes) => {
+                InboxItem::Message(from, message, bytes) => {
                     counters.drained_messages += 1;
                     work += self.costs.message_ns + self.costs.byte_ns * f64::from(bytes);
                     Input::Message { from, message }
                 }
-                Item::Change(change) => {
+                InboxItem::Change(change) => {
                     application.prepare(&change);
                     replica.change(now, change, effects);
                     continue;
                 }
-                Item::Timer(timer) => Input::Timer(timer),
-                Item::Link(peer, up) => Input::Link { peer, up },
-                Item::Corrupt(behaviour) => Input::Corrupt(behaviour),
-                Item::Tune(name, value) => Input::Tune { name, value },
-                Item::LingerOver | Item::FlushFailed(_) => continue,
-                Item::Synced(token) => {
-                    held.synced(token);
-                    release(held, effects);
+                InboxItem::Timer(timer) => Input::Timer(timer),
+                InboxItem::Link(peer, up) => Input::Link { peer, up },
+                InboxItem::Corrupt(behaviour) => Input::Corrupt(behaviour),
+                InboxItem::Tune(name, value) => Input::Tune { name, value },
+                InboxItem::LingerOver | InboxItem::FlushFailed(_) => continue,
+                InboxItem::Synced(token) => {
+                    held.mark_durable(token);
+                    send_durable(held, effects);
                     Input::Synced(token)
                 }
             };
@@ -107,12 +107,12 @@ impl<R: Replica> SimulatedCluster<R> {
             node.waits = node.waits.wrapping_add(1);
             let until = self.now.saturating_add(self.linger_ns);
             node.lingers = Some((until, node.waits));
-            self.events.push(until, Event::LingerOver(id, node.waits));
+            self.events.push(until, SimEvent::LingerOver(id, node.waits));
         }
     }
 
     /// Offers the reads to the replica. Those that it returns stay with the other requests.
-    fn read(&mut self, id: ReplicaId, at: u64, mix: Mix) {
+    fn offer_reads(&mut self, id: ReplicaId, at: u64, mix: Mix) {
         let is_read = |pending: &mut Pending| mix.is_read(pending.command.id());
         let reads: Vec<Pending> = self.requests.extract_if(.., is_read).collect();
         if reads.is_empty() {
@@ -124,19 +124,19 @@ impl<R: Replica> SimulatedCluster<R> {
             read.taken_up = self.now;
             node.waiting.insert(read);
         }
-        let now = Time(node.clock(self.now));
+        let now = Time(node.local_time(self.now));
         if let Some(replica) = &mut node.replica {
             for command in replica.read(now, commands, &mut node.effects) {
                 self.requests.extend(node.waiting.remove(&command.id()));
             }
         }
-        self.pass_on_rejections(id, at);
+        self.forward_rejections(id, at);
     }
 
     /// Passes the pending client commands to the replica as one batch, or as several if there are too many.
     pub(super) fn propose(&mut self, id: ReplicaId, at: u64) {
         if let Some(mix) = self.mix {
-            self.read(id, at, mix);
+            self.offer_reads(id, at, mix);
         }
         while !self.requests.is_empty() {
             let node = &mut self.nodes[id.index()];
@@ -148,7 +148,7 @@ impl<R: Replica> SimulatedCluster<R> {
                 (pending.taken_up, pending.watches) = (self.now, false);
                 let before = node.waiting.insert(pending);
                 if let Some(watch) = before.filter(|before| before.watches) {
-                    self.answers.extend(self.clients.heard(watch.lost(self.now)));
+                    self.answers.extend(self.clients.record_answer(watch.unavailable_at(self.now)));
                 }
             }
             if self.trace.is_some() {
@@ -156,12 +156,12 @@ impl<R: Replica> SimulatedCluster<R> {
             }
             let node = &mut self.nodes[id.index()];
             let before = node.effects.proposals;
-            let now = Time(node.clock(self.now));
+            let now = Time(node.local_time(self.now));
             if let Some(replica) = &mut node.replica {
                 replica.step(now, Input::Requests(commands), &mut node.effects);
             }
-            node.effects.end_requests(batch, before);
-            self.pass_on_rejections(id, at);
+            node.effects.count_request_proposals(batch, before);
+            self.forward_rejections(id, at);
         }
     }
 
@@ -169,30 +169,30 @@ impl<R: Replica> SimulatedCluster<R> {
     pub(super) fn finish_round(&mut self, id: ReplicaId, mut at: u64) {
         loop {
             let node = &mut self.nodes[id.index()];
-            let now = Time(node.clock(self.now));
+            let now = Time(node.local_time(self.now));
             let Some(replica) = &mut node.replica else { return };
             replica.flush(now, &mut node.effects);
             let synced;
-            (at, synced) = self.carry_out(id, at);
+            (at, synced) = self.apply_effects(id, at);
             // With memory storage a sync completes at once, so the replica continues in the same round.
             let Some(token) = synced else { break };
-            let Node { replica: Some(replica), effects, held, .. } = &mut self.nodes[id.index()] else {
+            let SimNode { replica: Some(replica), effects, held, .. } = &mut self.nodes[id.index()] else {
                 return;
             };
-            held.synced(token);
-            release(held, effects);
+            held.mark_durable(token);
+            send_durable(held, effects);
             replica.step(now, Input::Synced(token), effects);
         }
         if let Some(witness) = &self.witness {
             witness_state(witness, &self.nodes[id.index()]);
         }
         self.nodes[id.index()].busy_until = at;
-        self.wake_up(id);
+        self.schedule_wake_up(id);
     }
 
     /// Carries out the effects, starting at `at`. Returns the time at which they are done, and the token of any sync
     /// that completed at once.
-    pub(super) fn carry_out(&mut self, id: ReplicaId, at: u64) -> (u64, Option<SyncToken>) {
+    pub(super) fn apply_effects(&mut self, id: ReplicaId, at: u64) -> (u64, Option<SyncToken>) {
         if self.trace.is_some() {
             self.trace_effects(id);
         }
@@ -201,9 +201,9 @@ impl<R: Replica> SimulatedCluster<R> {
             witness_decisions(witness, *view, deliveries, *sync);
         }
         let at = at + self.charge_cryptography(id);
-        let Node { held, effects, .. } = &mut self.nodes[id.index()];
+        let SimNode { held, effects, .. } = &mut self.nodes[id.index()];
         held.extend(effects.held.drain(..), effects.sync);
-        release(held, effects);
+        send_durable(held, effects);
         let at = self.send_messages(id, at);
         let node = &mut self.nodes[id.index()];
         let (checkpoint, records) = (node.effects.checkpoint.take(), node.effects.records.drain(..));
@@ -217,13 +217,13 @@ impl<R: Replica> SimulatedCluster<R> {
         let [proposals, commands] = node.effects.take_proposals();
         node.counters.proposals += proposals;
         node.counters.proposed_commands += commands;
-        node.accuse();
+        node.collect_accusations();
         self.change_timers(id, at);
         if let Some((view, leader)) = self.nodes[id.index()].effects.view.take() {
             self.enter_view(id, at, view.0, leader);
         }
-        self.pass_on_rejections(id, at);
-        self.reply(id, at);
+        self.forward_rejections(id, at);
+        self.send_replies(id, at);
         let at = self.deliver(id, at);
         self.answer_reads(id, at);
         let node = &mut self.nodes[id.index()];
@@ -231,13 +231,13 @@ impl<R: Replica> SimulatedCluster<R> {
         node.counters.syncs += 1;
         let Some(disk) = &mut node.disk else { return (at, Some(token)) };
         if disk.sync(token) {
-            self.events.push(at + self.flushes.next_ns(), Event::Flushed(id, node.life));
+            self.events.push(at + self.flushes.next_ns(), SimEvent::Flushed(id, node.incarnation));
         }
         (at, None)
     }
 
     pub(super) fn charge_cryptography(&mut self, id: ReplicaId) -> u64 {
-        let Node { effects, counters, .. } = &mut self.nodes[id.index()];
+        let SimNode { effects, counters, .. } = &mut self.nodes[id.index()];
         let [signed, verified, maced] = std::mem::take(&mut effects.cryptography);
         counters.signatures += signed;
         counters.verifications += verified;
@@ -279,10 +279,10 @@ impl<R: Replica> SimulatedCluster<R> {
             let bytes = bytes as u32;
             if let Some(due) = fate.again {
                 let message = message.clone();
-                self.events.push(due, Event::Message { from, to, message, bytes, connection });
+                self.events.push(due, SimEvent::Message { from, to, message, bytes, connection });
             }
             if let Some(due) = fate.arrival {
-                self.events.push(due, Event::Message { from, to, message, bytes, connection });
+                self.events.push(due, SimEvent::Message { from, to, message, bytes, connection });
             }
         }
         self.nodes[from.index()].effects.sends = sends;
@@ -298,7 +298,7 @@ impl<R: Replica> SimulatedCluster<R> {
             if let TimerChange::Set(timer, after) = change {
                 let after = node.true_duration(u64::try_from(after.as_nanos()).unwrap_or(u64::MAX));
                 let due = at.saturating_add(after);
-                self.events.push(due, Event::Timer(id, node.life, timer, node.set_timer(timer, due)));
+                self.events.push(due, SimEvent::Timer(id, node.incarnation, timer, node.set_timer(timer, due)));
             }
         }
         node.effects.timers.clear();
@@ -313,22 +313,22 @@ impl<R: Replica> SimulatedCluster<R> {
         } else if led && self.clients.rule == ClientRule::Leader {
             // This replica may never learn the outcome of its proposals, which the next leader decides.
             for pending in node.waiting.take_all() {
-                self.send_back(id, at, pending, leader);
+                self.return_to_client(id, at, pending, leader);
             }
         }
     }
 
-    pub(super) fn pass_on_rejections(&mut self, id: ReplicaId, at: u64) {
+    pub(super) fn forward_rejections(&mut self, id: ReplicaId, at: u64) {
         for Rejection { command, leader } in std::mem::take(&mut self.nodes[id.index()].effects.rejections) {
             if let Some(pending) = self.nodes[id.index()].waiting.remove(&command) {
-                self.send_back(id, at, pending, leader);
+                self.return_to_client(id, at, pending, leader);
             }
         }
     }
 
     /// Applies the deliveries, and answers the clients that are waiting for them at this replica.
     pub(super) fn deliver(&mut self, id: ReplicaId, start: u64) -> u64 {
-        let Node { effects, application, waiting, failure, .. } = &mut self.nodes[id.index()];
+        let SimNode { effects, application, waiting, failure, .. } = &mut self.nodes[id.index()];
         let mute = effects.mute;
         let (mut work, mut at) = (0.0, start);
         for delivery in effects.deliveries.drain(..) {
@@ -343,7 +343,7 @@ impl<R: Replica> SimulatedCluster<R> {
                     };
                     if let Some(pending) = waiting.remove(&command.id()).filter(|_| !mute) {
                         let answer = Answered { output, ..pending.answer(at, at, Ok(slot)) };
-                        self.clients.tell(id, answer, self.cards.as_deref(), &mut self.events);
+                        self.clients.send_answer(id, answer, self.cards.as_deref(), &mut self.events);
                     }
                 }
                 Delivery::Snapshot(bytes) => {
@@ -357,45 +357,45 @@ impl<R: Replica> SimulatedCluster<R> {
     }
 
     /// Sends the explicit replies, which need no delivery.
-    pub(super) fn reply(&mut self, id: ReplicaId, at: u64) {
-        let Node { effects, waiting, application, .. } = &mut self.nodes[id.index()];
+    pub(super) fn send_replies(&mut self, id: ReplicaId, at: u64) {
+        let SimNode { effects, waiting, application, .. } = &mut self.nodes[id.index()];
         let mute = effects.mute;
         for (command, slot, output) in effects.replies.drain(..) {
             let output =
-                if self.mix.is_some() { application.log().output_then(command) } else { Some(output) };
+                if self.mix.is_some() { application.log().recorded_output(command) } else { Some(output) };
             let Some(output) = output else { continue };
             if let Some(pending) = waiting.remove(&command).filter(|_| !mute) {
                 let answer = Answered { output, ..pending.answer(at, at, Ok(slot)) };
-                self.clients.tell(id, answer, self.cards.as_deref(), &mut self.events);
+                self.clients.send_answer(id, answer, self.cards.as_deref(), &mut self.events);
             }
         }
     }
 
     /// Answers reads from the current state of the application.
     fn answer_reads(&mut self, id: ReplicaId, at: u64) {
-        let Node { effects, waiting, application, .. } = &mut self.nodes[id.index()];
+        let SimNode { effects, waiting, application, .. } = &mut self.nodes[id.index()];
         for read in effects.reads.drain(..) {
             if let Some(pending) = waiting.remove(&read).filter(|_| !effects.mute) {
                 let (slot, output) = application.log().read_now(read);
                 let answer = Answered { output, ..pending.answer(at, at, Ok(slot)) };
-                self.clients.tell(id, answer, self.cards.as_deref(), &mut self.events);
+                self.clients.send_answer(id, answer, self.cards.as_deref(), &mut self.events);
             }
         }
     }
 
-    pub(super) fn flushed(&mut self, id: ReplicaId) {
+    pub(super) fn on_flushed(&mut self, id: ReplicaId) {
         let node = &mut self.nodes[id.index()];
         let Some(disk) = &mut node.disk else { return };
         match disk.end_flush() {
             Flushed::Ended { token, failed, another } => {
                 if another {
-                    self.events.push(self.now + self.flushes.next_ns(), Event::Flushed(id, node.life));
+                    self.events.push(self.now + self.flushes.next_ns(), SimEvent::Flushed(id, node.incarnation));
                 }
                 node.has_failed_flushes |= failed;
-                self.arrive(id, if failed { Item::FlushFailed(token) } else { Item::Synced(token) });
+                self.post(id, if failed { InboxItem::FlushFailed(token) } else { InboxItem::Synced(token) });
             }
             Flushed::Later(ns) => {
-                self.events.push(self.now.saturating_add(ns), Event::Flushed(id, node.life))
+                self.events.push(self.now.saturating_add(ns), SimEvent::Flushed(id, node.incarnation))
             }
             Flushed::Nothing => {}
         }
@@ -404,14 +404,14 @@ impl<R: Replica> SimulatedCluster<R> {
     /// Reports the failed flushes in the inbox to the replica. Returns `false` if the replica stops.
     fn survives_failed_flushes(&mut self, id: ReplicaId) -> bool {
         let node = &mut self.nodes[id.index()];
-        let now = Time(node.clock(self.now));
-        let Node { replica: Some(replica), inbox, .. } = node else { return false };
+        let now = Time(node.local_time(self.now));
+        let SimNode { replica: Some(replica), inbox, .. } = node else { return false };
         for item in inbox {
-            if let Item::FlushFailed(token) = *item {
+            if let InboxItem::FlushFailed(token) = *item {
                 if replica.flush_failed(now) == AfterFailedFlush::Stop {
                     return false;
                 }
-                *item = Item::Synced(token);
+                *item = InboxItem::Synced(token);
             }
         }
         true
@@ -419,7 +419,7 @@ impl<R: Replica> SimulatedCluster<R> {
 }
 
 /// Queues the held messages whose flush has completed for sending.
-fn release<M: Clone, Record>(held: &mut Held<M>, effects: &mut EffectQueues<M, Record>) {
+fn send_durable<M: Clone, Record>(held: &mut HeldMessages<M>, effects: &mut EffectQueues<M, Record>) {
     while let Some((to, message)) = held.next_durable() {
         effects.send(to, message);
     }
@@ -427,23 +427,23 @@ fn release<M: Clone, Record>(held: &mut Held<M>, effects: &mut EffectQueues<M, R
 
 #[cold]
 #[inline(never)]
-fn witness_state<R: Replica>(witness: &Witness, node: &Node<R>) {
+fn witness_state<R: Replica>(witness: &Witness, node: &SimNode<R>) {
     witness.see_state(&|state| node.replica.iter().for_each(|replica| replica.show_state(state)));
 }
 
 #[cold]
 #[inline(never)]
-fn witness_item<M: Message>(witness: &Witness, item: &Item<M>) {
+fn witness_item<M: Message>(witness: &Witness, item: &InboxItem<M>) {
     let given = |words: &dyn Fn() -> String| witness.see_detail(&|| Step::Given(words()));
     match item {
-        Item::Synced(token) => witness.see_detail(&|| Step::Flushed(*token)),
-        Item::Message(from, message, _) => witness.see_detail(&|| Step::Received(Passed::of(*from, message))),
-        Item::Request(pending) => witness.see_detail(&|| Step::Requested(pending.command.id())),
-        Item::Timer(_) => witness.see_detail(&|| Step::Timer),
-        Item::Link(peer, true) => given(&|| format!("hears that its link to {peer} is up")),
-        Item::Link(peer, false) => given(&|| format!("hears that its link to {peer} is down")),
-        Item::Change(change) => given(&|| format!("is asked for {change}")),
-        Item::FlushFailed(_) | Item::Corrupt(_) | Item::Tune(..) | Item::LingerOver => {}
+        InboxItem::Synced(token) => witness.see_detail(&|| Step::Flushed(*token)),
+        InboxItem::Message(from, message, _) => witness.see_detail(&|| Step::Received(Passed::of(*from, message))),
+        InboxItem::Request(pending) => witness.see_detail(&|| Step::Requested(pending.command.id())),
+        InboxItem::Timer(_) => witness.see_detail(&|| Step::Timer),
+        InboxItem::Link(peer, true) => given(&|| format!("hears that its link to {peer} is up")),
+        InboxItem::Link(peer, false) => given(&|| format!("hears that its link to {peer} is down")),
+        InboxItem::Change(change) => given(&|| format!("is asked for {change}")),
+        InboxItem::FlushFailed(_) | InboxItem::Corrupt(_) | InboxItem::Tune(..) | InboxItem::LingerOver => {}
     }
 }
 

@@ -4,7 +4,7 @@ use crate::counters::Traffic;
 use crate::wire::{Message, MessageKind};
 
 /// The number of variants for which space is preallocated. A later allocation would show in the heap counts.
-const USUAL_VARIANTS: usize = 32;
+const PREALLOCATED_VARIANTS: usize = 32;
 
 /// The counts of protocol messages, by [variant](Message::variant).
 #[derive(Clone, Debug)]
@@ -15,7 +15,7 @@ pub struct Sent {
 
 impl Default for Sent {
     fn default() -> Self {
-        Sent { variants: Vec::with_capacity(USUAL_VARIANTS), to_down: Traffic::default() }
+        Sent { variants: Vec::with_capacity(PREALLOCATED_VARIANTS), to_down: Traffic::default() }
     }
 }
 

@@ -18,10 +18,10 @@ use crate::replica::{ReplicaId, Slot, SyncToken, Time, View};
 use crate::wire::{Message, MessageKind};
 
 /// The maximum number of characters kept of a message's description or of a log line.
-const LONGEST_TEXT: usize = 600;
+const MAX_TEXT_CHARS: usize = 600;
 
 thread_local! {
-    static OF_THIS_THREAD: RefCell<Option<Witness>> = const { RefCell::new(None) };
+    static CURRENT_WITNESS: RefCell<Option<Witness>> = const { RefCell::new(None) };
 }
 
 /// A recorder for the steps of the simulations that are launched [while it is installed](Witness::during). Clones share
@@ -29,11 +29,11 @@ thread_local! {
 #[derive(Clone, Debug)]
 pub struct Witness {
     sees_all: bool,
-    record: Arc<Mutex<Record>>,
+    record: Arc<Mutex<WitnessLog>>,
 }
 
 #[derive(Debug)]
-struct Record {
+struct WitnessLog {
     steps: Vec<Seen>,
     /// The start time and the replica of the latest round.
     round: (Time, ReplicaId),
@@ -100,7 +100,7 @@ pub struct Passed {
 impl Witness {
     /// Creates a cheap witness that records only starts, views, deliveries and inner states.
     pub fn of_decisions() -> Witness {
-        let record = Record { steps: Vec::new(), round: (Time(0), ReplicaId(0)), states: BTreeMap::new() };
+        let record = WitnessLog { steps: Vec::new(), round: (Time(0), ReplicaId(0)), states: BTreeMap::new() };
         Witness { sees_all: false, record: Arc::new(Mutex::new(record)) }
     }
 
@@ -111,18 +111,18 @@ impl Witness {
 
     /// Returns this thread's witness, if any. A simulation calls this at its launch.
     pub fn present() -> Option<Witness> {
-        OF_THIS_THREAD.with_borrow(Clone::clone)
+        CURRENT_WITNESS.with_borrow(Clone::clone)
     }
 
     /// Runs `work` with this witness installed as the thread's witness.
     pub fn during<T>(&self, work: impl FnOnce() -> T) -> T {
-        struct Leaves(Option<Witness>);
-        impl Drop for Leaves {
+        struct RestoreOnDrop(Option<Witness>);
+        impl Drop for RestoreOnDrop {
             fn drop(&mut self) {
-                OF_THIS_THREAD.set(self.0.take());
+                CURRENT_WITNESS.set(self.0.take());
             }
         }
-        let _leaves = Leaves(OF_THIS_THREAD.replace(Some(self.clone())));
+        let _restore = RestoreOnDrop(CURRENT_WITNESS.replace(Some(self.clone())));
         work()
     }
 
@@ -135,7 +135,7 @@ impl Witness {
     /// step.
     pub fn log(line: &dyn Display) {
         if let Some(witness) = Witness::present().filter(|witness| witness.sees_all) {
-            witness.see(Step::Logged(shortened(line.to_string())));
+            witness.see(Step::Logged(truncate_text(line.to_string())));
         }
     }
 
@@ -178,7 +178,7 @@ impl Witness {
         };
         state.matched.clear();
         update(&mut state);
-        let Record { steps, states, .. } = &mut *locked(&self.record);
+        let WitnessLog { steps, states, .. } = &mut *locked(&self.record);
         let (shown, copy) = states.entry(replica).or_default();
         if **shown != state {
             *shown = Arc::new(state.clone());
@@ -209,17 +209,17 @@ impl Passed {
     pub fn of(peer: ReplicaId, message: &impl Message) -> Passed {
         let mut bytes = Vec::new();
         message.encode(&mut bytes);
-        let words = words_of(message.describe(), message.variant(), bytes.len());
+        let words = describe_message(message.describe(), message.variant(), bytes.len());
         Passed { peer, kind: message.kind(), digest: xxh3_64(&bytes), words }
     }
 }
 
-fn words_of(description: Option<String>, variant: Option<&str>, bytes: usize) -> String {
-    description.map_or_else(|| format!("{} of {bytes} bytes", variant.unwrap_or("a message")), shortened)
+fn describe_message(description: Option<String>, variant: Option<&str>, bytes: usize) -> String {
+    description.map_or_else(|| format!("{} of {bytes} bytes", variant.unwrap_or("a message")), truncate_text)
 }
 
-fn shortened(mut text: String) -> String {
-    if let Some((end, _)) = text.char_indices().nth(LONGEST_TEXT) {
+fn truncate_text(mut text: String) -> String {
+    if let Some((end, _)) = text.char_indices().nth(MAX_TEXT_CHARS) {
         text.replace_range(end.., "…");
     }
     text

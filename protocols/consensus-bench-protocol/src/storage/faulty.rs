@@ -12,16 +12,16 @@ use crate::lock::locked;
 
 /// The fault state of one replica's disk, which persists across restarts. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub struct FaultyDisk(Arc<Shared>);
+pub struct FaultyDisk(Arc<SharedDisk>);
 
 #[derive(Debug, Default)]
-struct Shared {
-    state: Mutex<State>,
+struct SharedDisk {
+    state: Mutex<FaultState>,
     changed: Condvar,
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct FaultState {
     fault: Option<DiskFault>,
     seen: DiskSeen,
     /// The number of bytes of the log that survive a power failure, if the log supports simulating one.
@@ -87,12 +87,12 @@ impl FaultyDisk {
     }
 
     /// Records how many bytes of the log would survive a power failure.
-    pub(super) fn saved(&self, bytes: Option<u64>) {
+    pub(super) fn set_saved_bytes(&self, bytes: Option<u64>) {
         self.state().saved_bytes = bytes;
     }
 
     /// Returns an error if the disk is full.
-    pub(super) fn room(&self) -> Result<(), WriteError> {
+    pub(super) fn check_space(&self) -> Result<(), WriteError> {
         let mut state = self.state();
         if state.fault != Some(DiskFault::Full) {
             return Ok(());
@@ -136,7 +136,7 @@ impl FaultyDisk {
     #[allow(clippy::disallowed_methods, reason = "disks take real time")]
     fn wait(
         &self,
-        mut state: MutexGuard<'_, State>,
+        mut state: MutexGuard<'_, FaultState>,
         given: Option<DiskFault>,
         closing: &AtomicBool,
         longest: Option<Duration>,
@@ -161,7 +161,7 @@ impl FaultyDisk {
         self.0.changed.notify_all();
     }
 
-    fn state(&self) -> MutexGuard<'_, State> {
+    fn state(&self) -> MutexGuard<'_, FaultState> {
         locked(&self.0.state)
     }
 }

@@ -25,7 +25,7 @@ impl FileLog {
         let mut content = Vec::new();
         file.read_to_end(&mut content)?;
         let total = content.len() as u64;
-        let (records, intact) = parse(Bytes::from(content));
+        let (records, intact) = parse_records(Bytes::from(content));
         if intact < total {
             file.set_len(intact)?;
             file.sync_data()?;
@@ -53,7 +53,7 @@ impl OpenLog for FileLog {
             File::open(folder)?.sync_all()?;
         }
         self.bytes = records.0.len() as u64;
-        close_aside(std::mem::replace(&mut self.file, file));
+        close_in_background(std::mem::replace(&mut self.file, file));
         Ok(())
     }
 
@@ -69,13 +69,13 @@ impl OpenLog for FileLog {
 /// Closes a file on another thread. Closing an unlinked file frees its pages and blocks, which takes about a
 /// millisecond per MiB and must not delay a flush.
 #[allow(clippy::disallowed_methods, reason = "a thread of the real-time driver, not a replica")]
-fn close_aside(file: File) {
+fn close_in_background(file: File) {
     // If no thread can be started, the file is closed here.
     drop(std::thread::Builder::new().name("wal-close".into()).spawn(move || drop(file)));
 }
 
 /// Returns the intact records and their total size.
-fn parse(mut bytes: Bytes) -> (Vec<Bytes>, u64) {
+fn parse_records(mut bytes: Bytes) -> (Vec<Bytes>, u64) {
     let total = bytes.len();
     let mut records = Vec::new();
     while bytes.len() >= HEADER_BYTES {

@@ -24,13 +24,13 @@ pub struct Recovered<R> {
     pub dropped_bytes: u64,
 }
 
-type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
+type SyncCallback = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 enum Job {
     Append(Vec<u8>),
     /// Replaces the log with the frames that the closure returns.
     Replace(Box<dyn FnOnce() -> Vec<u8> + Send>),
-    Sync(Done),
+    Sync(SyncCallback),
     /// Sets whether queued syncs share a flush.
     Group(bool),
 }
@@ -74,10 +74,10 @@ impl Wal {
         disk: &FaultyDisk,
         path: &Path,
     ) -> io::Result<(Wal, Recovered<R>)> {
-        let mut records = decoded(found.records)?;
+        let mut records = decode_records(found.records)?;
         if let Some(surviving) = disk.take_surviving_records().filter(|&count| count < records.len()) {
             records.truncate(surviving);
-            log.replace(Records(&frames(&records)))?;
+            log.replace(Records(&encode_frames(&records)))?;
         }
         let wal = Wal::start(log, records.len(), disk, path)?;
         Ok((wal, Recovered { records, dropped_bytes: found.dropped_bytes }))
@@ -87,7 +87,7 @@ impl Wal {
     fn start(log: Box<dyn OpenLog>, records: usize, disk: &FaultyDisk, path: &Path) -> io::Result<Wal> {
         let (jobs, queue) = channel();
         let closing = Arc::new(AtomicBool::new(false));
-        disk.saved(log.file_bytes());
+        disk.set_saved_bytes(log.file_bytes());
         let writer = Writer {
             log: Some(log),
             written_records: records,
@@ -104,7 +104,7 @@ impl Wal {
 
     /// Appends records, and returns their size in the log.
     pub fn append<R: Wire>(&self, records: &[R]) -> usize {
-        let frames = frames(records);
+        let frames = encode_frames(records);
         let bytes = frames.len();
         self.send(Job::Append(frames));
         bytes
@@ -113,7 +113,7 @@ impl Wal {
     /// Replaces the whole log with these records, and returns their size in the log. They are written to a temporary
     /// file that is synced and renamed, so a crash leaves either the old log or the new one.
     pub fn replace<R: Wire>(&self, records: &[R]) -> usize {
-        let frames = frames(records);
+        let frames = encode_frames(records);
         let bytes = frames.len();
         self.send(Job::Replace(Box::new(move || frames)));
         bytes
@@ -123,7 +123,7 @@ impl Wal {
     /// does not have to copy a large snapshot.
     pub fn replace_owned<R: Wire>(&self, records: Vec<R>) -> usize {
         let bytes = framed_len(&records);
-        self.send(Job::Replace(Box::new(move || frames(&records))));
+        self.send(Job::Replace(Box::new(move || encode_frames(&records))));
         bytes
     }
 
@@ -191,22 +191,22 @@ impl Writer {
                         Ok(())
                     }
                 };
-                self.note(written);
+                self.close_on_error(written);
             }
             self.flush(&mut waiting);
         }
     }
 
     /// Performs one flush for all waiting syncs.
-    fn flush(&mut self, waiting: &mut Vec<Done>) {
+    fn flush(&mut self, waiting: &mut Vec<SyncCallback>) {
         if waiting.is_empty() {
             return;
         }
         let synced = self.disk.flush(&self.closing, || self.log.as_mut().map_or(Ok(()), |log| log.flush()));
         if synced.is_ok() {
-            self.saved();
+            self.mark_durable();
         }
-        self.note(synced);
+        self.close_on_error(synced);
         for done in waiting.drain(..) {
             done(match &self.failed {
                 None => Ok(()),
@@ -216,14 +216,14 @@ impl Writer {
     }
 
     /// Marks all written records as durable.
-    fn saved(&mut self) {
+    fn mark_durable(&mut self) {
         if let Some(log) = &self.log {
-            self.disk.saved(log.file_bytes());
+            self.disk.set_saved_bytes(log.file_bytes());
             self.flushed_records = self.written_records;
         }
     }
 
-    fn note(&mut self, result: Result<(), WriteError>) {
+    fn close_on_error(&mut self, result: Result<(), WriteError>) {
         let (None, Err(failure)) = (&self.failed, result) else { return };
         // Close the log first, because a store may write its buffered data when it closes.
         self.log = None;
@@ -235,18 +235,18 @@ impl Writer {
     }
 
     fn append(&mut self, frames: &[u8]) -> Result<(), WriteError> {
-        self.disk.room()?;
+        self.disk.check_space()?;
         let Some(log) = &mut self.log else { return Ok(()) };
         self.written_records += Records(frames).iter().count();
         log.append(Records(frames)).map_err(WriteError::Other)
     }
 
     fn replace(&mut self, frames: &[u8]) -> Result<(), WriteError> {
-        self.disk.room()?;
+        self.disk.check_space()?;
         self.disk
             .flush(&self.closing, || self.log.as_mut().map_or(Ok(()), |log| log.replace(Records(frames))))?;
         self.written_records = Records(frames).iter().count();
-        self.saved();
+        self.mark_durable();
         Ok(())
     }
 }
@@ -255,7 +255,7 @@ fn framed_len<R: Wire>(records: &[R]) -> usize {
     records.iter().map(Wire::encoded_len).sum::<usize>() + HEADER_BYTES * records.len()
 }
 
-fn frames<R: Wire>(records: &[R]) -> Vec<u8> {
+fn encode_frames<R: Wire>(records: &[R]) -> Vec<u8> {
     let mut buffer = Vec::with_capacity(framed_len(records));
     for record in records {
         let start = buffer.len();
@@ -271,7 +271,7 @@ fn frames<R: Wire>(records: &[R]) -> Vec<u8> {
 
 /// Decodes the records. An intact record that fails to decode is an error, because it was written that way rather than
 /// torn.
-fn decoded<R: Wire>(records: Vec<Bytes>) -> io::Result<Vec<R>> {
+fn decode_records<R: Wire>(records: Vec<Bytes>) -> io::Result<Vec<R>> {
     let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
     records.into_iter().map(|record| R::decode(record).map_err(invalid)).collect()
 }
@@ -342,7 +342,7 @@ mod tests {
         fn torn_tail_loses_only_incomplete_records(cut in 0usize..1_000, garbage in proptest::collection::vec(0x80u8.., 0..20)) {
             let folder = tempfile::tempdir().unwrap();
             let path = folder.path().join("replica-0.wal");
-            let whole = frames(&commands(0..10));
+            let whole = encode_frames(&commands(0..10));
             let each = whole.len() / 10;
             let cut = cut.min(whole.len());
             let mut torn = whole[..cut].to_vec();
@@ -370,7 +370,7 @@ mod tests {
             let job = |job| jobs.send(job).unwrap();
             job(Job::Group(group));
             for id in 0..3 {
-                job(Job::Append(frames(&commands(id..id + 1))));
+                job(Job::Append(encode_frames(&commands(id..id + 1))));
                 let (sender, path) = (sender.clone(), path.clone());
                 job(Job::Sync(Box::new(move |_| sender.send(path.metadata().unwrap().len()).unwrap())));
             }
@@ -381,7 +381,7 @@ mod tests {
             writer(file, &path).run(&queue);
             seen.iter().collect::<Vec<u64>>()
         };
-        let one = frames(&commands(0..1)).len() as u64;
+        let one = encode_frames(&commands(0..1)).len() as u64;
         assert_eq!(lengths(true), [3 * one; 3]);
         assert_eq!(lengths(false), [one, 2 * one, 3 * one]);
     }

@@ -32,7 +32,7 @@ impl Message for Update {}
 
 /// The way in which a toy replica handles a command.
 #[derive(Clone, Copy)]
-enum Manner {
+enum Handling {
     /// Delivers the command. The first `byzantine` replicas reply with a wrong slot instead.
     Answer { byzantine: u32 },
     /// Delivers the command, and broadcasts it for the other replicas to deliver.
@@ -44,7 +44,7 @@ enum Manner {
 struct Toy {
     me: ReplicaId,
     replicas: usize,
-    manner: Manner,
+    handling: Handling,
 }
 
 impl Replica for Toy {
@@ -66,17 +66,17 @@ impl Toy {
             return effects.reject(Rejection { command: command.id(), leader: None });
         };
         assert_eq!(seal, SEAL);
-        match self.manner {
-            Manner::Answer { byzantine } if self.me.0 < byzantine => {
+        match self.handling {
+            Handling::Answer { byzantine } if self.me.0 < byzantine => {
                 effects.reply(command.id(), Slot(1_000 + u64::from(self.me.0)), 0);
             }
-            Manner::Answer { .. } => {
+            Handling::Answer { .. } => {
                 let output = command.payload().get_u8().into();
                 effects.reply(command.id(), Slot(command.id().0), output);
                 effects.deliver(Slot(0), command);
             }
-            Manner::Keep => effects.proposed(),
-            Manner::Spread => {
+            Handling::Keep => effects.proposed(),
+            Handling::Spread => {
                 effects.broadcast(self.me, self.replicas, &Update(command.clone()));
                 effects.deliver(Slot(0), command);
             }
@@ -89,8 +89,8 @@ fn options(clients: ClientRule) -> DriverOptions {
     DriverOptions { clients, seal, order: Order::Set, ..DriverOptions::default() }
 }
 
-fn toys(manner: Manner) -> impl Fn(Boot<Command>) -> Result<Toy, LaunchError> + Send + Sync {
-    move |boot| Ok(Toy { me: boot.id, replicas: boot.replicas, manner })
+fn toys(handling: Handling) -> impl Fn(Boot<Command>) -> Result<Toy, LaunchError> + Send + Sync {
+    move |boot| Ok(Toy { me: boot.id, replicas: boot.replicas, handling })
 }
 
 fn command(id: u64) -> Command {
@@ -99,10 +99,10 @@ fn command(id: u64) -> Command {
 
 /// Submits one command to four simulated replicas, after crashing those in `down`. The replicas are 1 ms apart, and the
 /// client is i + 1 ms away from replica i.
-fn simulated(rule: ClientRule, manner: Manner, down: &[u32]) -> Option<Answered> {
+fn simulated(rule: ClientRule, handling: Handling, down: &[u32]) -> Option<Answered> {
     let client_delays = (1..=4).map(|number| MILLISECOND * number).collect();
     let spec = SimulationSpec { client_delays, ..SimulationSpec::uniform(4, MILLISECOND, 1) };
-    let mut simulation = SimulatedCluster::launch(&spec, options(rule), toys(manner)).unwrap();
+    let mut simulation = SimulatedCluster::launch(&spec, options(rule), toys(handling)).unwrap();
     for &id in down {
         simulation.inject(Fault::Crash(ReplicaId(id))).unwrap();
     }
@@ -113,9 +113,9 @@ fn simulated(rule: ClientRule, manner: Manner, down: &[u32]) -> Option<Answered>
     answers.pop()
 }
 
-async fn real(rule: ClientRule, manner: Manner, down: &[u32]) -> Result<(Slot, u64), SubmitError> {
+async fn real(rule: ClientRule, handling: Handling, down: &[u32]) -> Result<(Slot, u64), SubmitError> {
     let cluster: Arc<dyn Cluster> =
-        ReplicaCluster::launch(&LaunchSpec::in_memory(4), options(rule), toys(manner)).await.unwrap();
+        ReplicaCluster::launch(&LaunchSpec::in_memory(4), options(rule), toys(handling)).await.unwrap();
     for &id in down {
         cluster.inject(Fault::Crash(ReplicaId(id))).await.unwrap();
     }
@@ -126,36 +126,36 @@ async fn real(rule: ClientRule, manner: Manner, down: &[u32]) -> Result<(Slot, u
 
 #[tokio::test]
 async fn enough_matching_answers_complete_the_request() {
-    let (rule, manner) = (ClientRule::Everyone { matching: 2 }, Manner::Answer { byzantine: 1 });
-    let answered = simulated(rule, manner, &[]).unwrap();
+    let (rule, handling) = (ClientRule::Everyone { matching: 2 }, Handling::Answer { byzantine: 1 });
+    let answered = simulated(rule, handling, &[]).unwrap();
     assert_eq!((answered.outcome, answered.output), (Ok(Slot(2)), 42));
     // The Byzantine replica answers first, and then the second and third replicas agree.
     assert_eq!(answered.answered, Time(6_000_000));
-    assert_eq!(real(rule, manner, &[]).await, Ok((Slot(2), 42)));
+    assert_eq!(real(rule, handling, &[]).await, Ok((Slot(2), 42)));
 }
 
 #[tokio::test]
 async fn answers_that_can_never_agree_are_a_failure() {
-    let (rule, manner) = (ClientRule::Everyone { matching: 2 }, Manner::Answer { byzantine: 3 });
-    assert_eq!(simulated(rule, manner, &[]).unwrap().outcome, Err(SubmitError::Unavailable));
-    assert_eq!(real(rule, manner, &[]).await, Err(SubmitError::Unavailable));
+    let (rule, handling) = (ClientRule::Everyone { matching: 2 }, Handling::Answer { byzantine: 3 });
+    assert_eq!(simulated(rule, handling, &[]).unwrap().outcome, Err(SubmitError::Unavailable));
+    assert_eq!(real(rule, handling, &[]).await, Err(SubmitError::Unavailable));
 }
 
 #[tokio::test]
 async fn crashed_coordinator_is_skipped() {
-    let (rule, manner) = (ClientRule::Coordinator, Manner::Answer { byzantine: 0 });
-    let answered = simulated(rule, manner, &[2]).unwrap();
+    let (rule, handling) = (ClientRule::Coordinator, Handling::Answer { byzantine: 0 });
+    let answered = simulated(rule, handling, &[2]).unwrap();
     // The time is a round trip to replica 2, the retry delay, and a round trip to replica 3.
     assert_eq!((answered.outcome, answered.answered), (Ok(Slot(2)), Time((3 + 3 + 5 + 4 + 4) * 1_000_000)));
-    assert_eq!(real(rule, manner, &[2]).await, Ok((Slot(2), 42)));
+    assert_eq!(real(rule, handling, &[2]).await, Ok((Slot(2), 42)));
 }
 
 /// The command is not retried, because it might then take effect twice.
 #[tokio::test]
 async fn accepted_command_is_lost_when_its_coordinator_crashes() {
-    let (rule, manner) = (ClientRule::Coordinator, Manner::Keep);
+    let (rule, handling) = (ClientRule::Coordinator, Handling::Keep);
     let spec = SimulationSpec::uniform(4, MILLISECOND, 1);
-    let mut simulation = SimulatedCluster::launch(&spec, options(rule), toys(manner)).unwrap();
+    let mut simulation = SimulatedCluster::launch(&spec, options(rule), toys(handling)).unwrap();
     simulation.submit(Time(0), command(2), Time(1_000_000_000));
     simulation.run_until(Time(500));
     simulation.inject(Fault::Crash(ReplicaId(2))).unwrap();
@@ -164,7 +164,7 @@ async fn accepted_command_is_lost_when_its_coordinator_crashes() {
     assert_eq!(outcomes, [Err(SubmitError::Lost)]);
 
     let cluster: Arc<dyn Cluster> =
-        ReplicaCluster::launch(&LaunchSpec::in_memory(4), options(rule), toys(manner)).await.unwrap();
+        ReplicaCluster::launch(&LaunchSpec::in_memory(4), options(rule), toys(handling)).await.unwrap();
     let submitted = {
         let cluster = cluster.clone();
         tokio::spawn(async move { submit_and_wait(&*cluster, command(2)).await })
@@ -179,17 +179,17 @@ async fn accepted_command_is_lost_when_its_coordinator_crashes() {
 
 #[tokio::test]
 async fn a_broadcast_is_over_once_every_live_replica_has_it() {
-    let answered = simulated(ClientRule::Broadcast, Manner::Spread, &[0]).unwrap();
+    let answered = simulated(ClientRule::Broadcast, Handling::Spread, &[0]).unwrap();
     assert_eq!(answered.outcome, Ok(Slot(0)));
     assert_eq!((answered.taken_up, answered.answered), (Time(3_000_000), Time(4_000_000)));
     let spread = answered.spread.unwrap();
     assert_eq!((spread.half, spread.most), (Time(4_000_000), Time(0)), "one of four is down");
-    assert_eq!(real(ClientRule::Broadcast, Manner::Spread, &[0]).await, Ok((Slot(0), 0)));
+    assert_eq!(real(ClientRule::Broadcast, Handling::Spread, &[0]).await, Ok((Slot(0), 0)));
 }
 
 #[tokio::test]
 async fn broadcast_starts_at_the_next_replica_if_its_origin_is_down() {
-    let answered = simulated(ClientRule::Broadcast, Manner::Spread, &[2]).unwrap();
+    let answered = simulated(ClientRule::Broadcast, Handling::Spread, &[2]).unwrap();
     assert_eq!(answered.outcome, Ok(Slot(0)));
-    assert_eq!(real(ClientRule::Broadcast, Manner::Spread, &[2]).await, Ok((Slot(0), 0)));
+    assert_eq!(real(ClientRule::Broadcast, Handling::Spread, &[2]).await, Ok((Slot(0), 0)));
 }

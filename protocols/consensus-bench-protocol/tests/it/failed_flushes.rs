@@ -14,15 +14,15 @@ const FAULTS: [DiskFault; 3] = [DiskFault::FailOnce, DiskFault::Fail, DiskFault:
 
 /// A store that is not a single file, and that persists every record without waiting for a flush.
 #[derive(Clone, Default)]
-struct Eager(Arc<Mutex<Vec<Bytes>>>);
+struct EagerStore(Arc<Mutex<Vec<Bytes>>>);
 
-impl Store for Eager {
+impl Store for EagerStore {
     fn open(&self, _: &Path) -> io::Result<(Box<dyn OpenLog>, Vec<Bytes>)> {
         Ok((Box::new(self.clone()), self.0.lock().unwrap().clone()))
     }
 }
 
-impl OpenLog for Eager {
+impl OpenLog for EagerStore {
     fn append(&mut self, records: Records<'_>) -> io::Result<()> {
         self.0.lock().unwrap().extend(records.iter().map(Bytes::copy_from_slice));
         Ok(())
@@ -64,7 +64,7 @@ fn in_virtual_time(fault: DiskFault) -> Vec<Command> {
     disk.recover().unwrap()
 }
 
-fn loses_what_virtual_time_loses(fault: DiskFault, open: impl Fn(&FaultyDisk) -> (Wal, Vec<Command>)) {
+fn assert_same_records_survive(fault: DiskFault, open: impl Fn(&FaultyDisk) -> (Wal, Vec<Command>)) {
     let disk = FaultyDisk::default();
     let (wal, _) = open(&disk);
     wal.append(&commands(20..25));
@@ -91,7 +91,7 @@ fn loses_what_virtual_time_loses(fault: DiskFault, open: impl Fn(&FaultyDisk) ->
 fn failed_flush_loses_unflushed_records_in_a_file() {
     for fault in FAULTS {
         let folder = tempfile::tempdir().unwrap();
-        loses_what_virtual_time_loses(fault, |disk| {
+        assert_same_records_survive(fault, |disk| {
             let (wal, found) = Wal::open_on(disk, &folder.path().join("replica-0.wal")).unwrap();
             (wal, found.records)
         });
@@ -101,8 +101,8 @@ fn failed_flush_loses_unflushed_records_in_a_file() {
 #[test]
 fn failed_flush_loses_unflushed_records_in_a_store() {
     for fault in FAULTS {
-        let store = Eager::default();
-        loses_what_virtual_time_loses(fault, |disk| {
+        let store = EagerStore::default();
+        assert_same_records_survive(fault, |disk| {
             let (wal, found) = Wal::open_in(&store, disk, Path::new("unused")).unwrap();
             (wal, found.records)
         });

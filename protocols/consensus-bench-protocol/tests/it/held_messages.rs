@@ -32,11 +32,11 @@ impl Message for Word {}
 
 /// A toy replica whose leader delivers the commands that the follower echoes. The follower persists only the first
 /// command, and every echo waits for that one sync.
-struct Witness {
+struct EchoReplica {
     has_written: bool,
 }
 
-impl Replica for Witness {
+impl Replica for EchoReplica {
     type Message = Word;
     type Record = Command;
 
@@ -58,8 +58,8 @@ impl Replica for Witness {
     }
 }
 
-fn make(_: Boot<Command>) -> Result<Witness, LaunchError> {
-    Ok(Witness { has_written: false })
+fn make(_: Boot<Command>) -> Result<EchoReplica, LaunchError> {
+    Ok(EchoReplica { has_written: false })
 }
 
 fn command(id: u64) -> Command {

@@ -9,23 +9,23 @@ use protocol_core::{
     ReplicaId, SimulatedCluster, SimulationSpec, Time,
 };
 
-use crate::Silence;
+use crate::NoMessage;
 
 /// The notifications, as pairs of the notified replica and the peer.
-type Told = Arc<Mutex<BTreeSet<(u32, u32)>>>;
+type Notifications = Arc<Mutex<BTreeSet<(u32, u32)>>>;
 
 /// A replica that records its link notifications.
 struct Listener<const FIFO: bool> {
     me: ReplicaId,
-    reported: Told,
+    reported: Notifications,
 }
 
 impl<const FIFO: bool> Replica for Listener<FIFO> {
-    type Message = Silence;
+    type Message = NoMessage;
     type Record = Command;
     const FIFO: bool = FIFO;
 
-    fn step(&mut self, _: Time, input: Input<Silence>, _: &mut Effects<Self>) {
+    fn step(&mut self, _: Time, input: Input<NoMessage>, _: &mut Effects<Self>) {
         if let Input::Link { peer, up: true } = input {
             self.reported.lock().unwrap().insert((self.me.0, peer.0));
         }
@@ -55,18 +55,18 @@ fn options() -> DriverOptions {
 }
 
 fn factory<const FIFO: bool>(
-    reported: &Told,
+    reported: &Notifications,
 ) -> impl Fn(Boot<Command>) -> Result<Listener<FIFO>, LaunchError> + Send + Sync + 'static {
     let reported = reported.clone();
     move |boot| Ok(Listener { me: boot.id, reported: reported.clone() })
 }
 
-fn take(reported: &Told) -> Vec<(u32, u32)> {
+fn take(reported: &Notifications) -> Vec<(u32, u32)> {
     std::mem::take(&mut *reported.lock().unwrap()).into_iter().collect()
 }
 
 fn in_virtual_time<const FIFO: bool>() {
-    let reported = Told::default();
+    let reported = Notifications::default();
     let spec = SimulationSpec::uniform(4, Duration::from_millis(1), 1);
     let mut simulation = SimulatedCluster::launch(&spec, options(), factory::<FIFO>(&reported)).unwrap();
     let after: Vec<_> = FAULTS
@@ -83,7 +83,7 @@ fn in_virtual_time<const FIFO: bool>() {
 }
 
 async fn in_real_time<const FIFO: bool>() {
-    let reported = Told::default();
+    let reported = Notifications::default();
     let spec = LaunchSpec::in_memory(4);
     let cluster = ReplicaCluster::launch(&spec, options(), factory::<FIFO>(&reported)).await.unwrap();
     let mut after = Vec::new();

@@ -12,16 +12,16 @@ use protocol_core::{Message, Wire, WireError};
 
 /// The message type of replicas that send no messages.
 #[derive(Clone, Debug)]
-struct Silence;
+struct NoMessage;
 
-impl Wire for Silence {
+impl Wire for NoMessage {
     fn encode(&self, _: &mut Vec<u8>) {}
     fn decode(_: Bytes) -> Result<Self, WireError> {
-        Ok(Silence)
+        Ok(NoMessage)
     }
     fn encoded_len(&self) -> usize {
         0
     }
 }
 
-impl Message for Silence {}
+impl Message for NoMessage {}

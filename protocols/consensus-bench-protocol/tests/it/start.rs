@@ -8,7 +8,7 @@ use protocol_core::{
     ReplicaId, SimulatedCluster, SimulationSpec, StorageSpec, Time,
 };
 
-use crate::Silence;
+use crate::NoMessage;
 
 /// The creation time and the start time of each incarnation.
 type Times = Arc<Mutex<Vec<(Time, Time)>>>;
@@ -16,17 +16,17 @@ type Times = Arc<Mutex<Vec<(Time, Time)>>>;
 struct Clock(Time, Times);
 
 impl Replica for Clock {
-    type Message = Silence;
+    type Message = NoMessage;
     type Record = Command;
 
-    fn step(&mut self, now: Time, input: Input<Silence>, _: &mut Effects<Self>) {
+    fn step(&mut self, now: Time, input: Input<NoMessage>, _: &mut Effects<Self>) {
         if matches!(input, Input::Start) {
             self.1.lock().unwrap().push((self.0, now));
         }
     }
 }
 
-fn maker(times: &Times) -> impl Fn(Boot<Command>) -> Result<Clock, LaunchError> + Send + Sync + 'static {
+fn factory(times: &Times) -> impl Fn(Boot<Command>) -> Result<Clock, LaunchError> + Send + Sync + 'static {
     let times = times.clone();
     move |boot| Ok(Clock(boot.now(), times.clone()))
 }
@@ -35,7 +35,7 @@ fn maker(times: &Times) -> impl Fn(Boot<Command>) -> Result<Clock, LaunchError> 
 fn virtual_boot_time_equals_the_time_of_the_first_step() {
     let (times, mut spec) = (Times::default(), SimulationSpec::uniform(1, Duration::ZERO, 1));
     (spec.durable, spec.clock_skew_ppm) = (true, vec![1_000]);
-    let mut simulation = SimulatedCluster::launch(&spec, DriverOptions::default(), maker(&times)).unwrap();
+    let mut simulation = SimulatedCluster::launch(&spec, DriverOptions::default(), factory(&times)).unwrap();
     simulation.run_until(Time(1_000_000));
     simulation.inject(Fault::Crash(ReplicaId(0))).unwrap();
     simulation.inject(Fault::Restart(ReplicaId(0))).unwrap();
@@ -48,7 +48,7 @@ async fn real_boot_time_keeps_advancing_after_a_crash() {
     let (times, folder) = (Times::default(), tempfile::tempdir().unwrap());
     let storage = StorageSpec::Wal { folder: folder.path().into() };
     let spec = LaunchSpec { storage, ..LaunchSpec::in_memory(1) };
-    let cluster = ReplicaCluster::launch(&spec, DriverOptions::default(), maker(&times)).await.unwrap();
+    let cluster = ReplicaCluster::launch(&spec, DriverOptions::default(), factory(&times)).await.unwrap();
     while times.lock().unwrap().is_empty() {
         tokio::task::yield_now().await;
     }

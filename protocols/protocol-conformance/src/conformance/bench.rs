@@ -14,17 +14,17 @@ use tempfile::TempDir;
 use super::deduplicates;
 use super::failure::brief;
 
-/// The interval at which the cluster is polled. A check gives up after `LOOKS` polls without any delivery, or after
-/// `MOST_LOOKS` polls if replicas keep delivering but the condition never holds.
-const LOOK_INTERVAL: Duration = Duration::from_millis(5);
-const LOOKS: usize = 6_000;
-const MOST_LOOKS: usize = 20 * LOOKS;
+/// The interval at which the cluster is polled. A check gives up after `MAX_IDLE_POLLS` polls without any delivery, or after
+/// `MAX_POLLS` polls if replicas keep delivering but the condition never holds.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const MAX_IDLE_POLLS: usize = 6_000;
+const MAX_POLLS: usize = 20 * MAX_IDLE_POLLS;
 
 /// The size of each command's payload.
 pub const PAYLOAD_BYTES: u64 = 128;
 
 /// The timeout of a request, which is longer than any fault in these checks.
-const PATIENCE: Duration = Duration::from_secs(60);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 type Outcome = Result<Committed, SubmitError>;
 
@@ -88,7 +88,7 @@ impl Bench {
 
     /// Submits this many commands at once, without waiting, and returns their ids.
     pub fn submit(&self, count: u64) -> std::ops::Range<u64> {
-        self.submit_for(count, PATIENCE)
+        self.submit_for(count, REQUEST_TIMEOUT)
     }
 
     /// Submits this many commands with the timeout `patience`, and returns their ids.
@@ -153,18 +153,18 @@ impl Bench {
 
     pub async fn until(&self, what: &str, holds: impl Fn(&Observation) -> bool) {
         let (mut idle, mut delivered) = (0, 0);
-        for _ in 0..MOST_LOOKS {
+        for _ in 0..MAX_POLLS {
             let seen = self.cluster.observe();
             if holds(&seen) {
                 return;
             }
             let now = seen.replicas.iter().map(|replica| replica.delivered).sum();
             idle = if now == delivered { idle + 1 } else { 0 };
-            if idle > LOOKS {
+            if idle > MAX_IDLE_POLLS {
                 break;
             }
             delivered = now;
-            tokio::time::sleep(LOOK_INTERVAL).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
         panic!("expected {what}, but that did not happen: {}", brief(&self.cluster.observe()));
     }

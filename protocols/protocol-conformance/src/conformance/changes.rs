@@ -9,12 +9,12 @@ use protocol_core::{Change, Members, Protocol, ReplicaId, Simulation, Simulation
 use super::virtual_time::{crash, leader, one_by_one, restart, run_for};
 use super::{agree, not_tried, size};
 
-/// The interval at which a change is requested again. `ASKED` is the maximum number of requests.
-const ASK_AGAIN: Duration = Duration::from_millis(100);
-const ASKED: usize = 600;
+/// The interval at which a change is requested again. `MAX_ATTEMPTS` is the maximum number of requests.
+const RETRY_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_ATTEMPTS: usize = 600;
 
 /// Returns a cluster that has committed ten commands, or `None` if the protocol does not support this change.
-fn cluster(protocol: &dyn Protocol, replicas: usize, change: &Change) -> Option<Box<dyn Simulation>> {
+fn launch_if_supported(protocol: &dyn Protocol, replicas: usize, change: &Change) -> Option<Box<dyn Simulation>> {
     if !protocol.supports(change) {
         not_tried(protocol, &format!("{change:?}"), "its adapter does not support it");
         return None;
@@ -26,7 +26,7 @@ fn cluster(protocol: &dyn Protocol, replicas: usize, change: &Change) -> Option<
 }
 
 fn set_members(simulation: &mut dyn Simulation, wanted: &Members) {
-    for _ in 0..ASKED {
+    for _ in 0..MAX_ATTEMPTS {
         let now = simulation.observe();
         if let Some(leader) = now.leader {
             if wanted.contains(&leader) && simulation.standing(leader).members.as_ref() == Some(wanted) {
@@ -34,7 +34,7 @@ fn set_members(simulation: &mut dyn Simulation, wanted: &Members) {
             }
             simulation.change(leader, Change::Members(wanted.clone())).ok();
         }
-        run_for(simulation, ASK_AGAIN);
+        run_for(simulation, RETRY_INTERVAL);
     }
     panic!("no leader in {wanted:?} reported that set as the membership");
 }
@@ -44,7 +44,7 @@ fn set_members(simulation: &mut dyn Simulation, wanted: &Members) {
 pub fn a_removed_member_is_not_needed_and_can_be_added_again(protocol: &dyn Protocol) {
     let replicas = protocol.descriptor().size_for(size(protocol) + 1);
     let all: Members = ReplicaId::all(replicas).collect();
-    let Some(mut simulation) = cluster(protocol, replicas, &Change::Members(all.clone())) else { return };
+    let Some(mut simulation) = launch_if_supported(protocol, replicas, &Change::Members(all.clone())) else { return };
     let simulation = &mut *simulation;
     let removed = leader(simulation);
     let others = &all - &Members::from([removed]);
@@ -61,11 +61,11 @@ pub fn a_removed_member_is_not_needed_and_can_be_added_again(protocol: &dyn Prot
 /// Checks that the leadership can be transferred to each replica.
 pub fn the_leader_moves(protocol: &dyn Protocol) {
     let replicas = size(protocol);
-    let Some(mut simulation) = cluster(protocol, replicas, &Change::Leader(ReplicaId(0))) else { return };
+    let Some(mut simulation) = launch_if_supported(protocol, replicas, &Change::Leader(ReplicaId(0))) else { return };
     for (next, command) in ReplicaId::all(replicas).zip(10..) {
         simulation.change(leader(&*simulation), Change::Leader(next)).unwrap();
-        run_for(&mut *simulation, ASK_AGAIN);
-        assert_eq!(leader(&*simulation), next, "the leader, {ASK_AGAIN:?} after a hand-over");
+        run_for(&mut *simulation, RETRY_INTERVAL);
+        assert_eq!(leader(&*simulation), next, "the leader, {RETRY_INTERVAL:?} after a hand-over");
         one_by_one(&mut *simulation, command..command + 1);
     }
     agree(protocol, &mut *simulation, replicas, 10 + replicas as u64);
@@ -75,14 +75,14 @@ pub fn the_leader_moves(protocol: &dyn Protocol) {
 pub fn a_replica_behind_a_compaction_gets_the_whole_state(protocol: &dyn Protocol) {
     let (replicas, state_bytes) = (size(protocol), 100_000);
     let compact = Change::Compact { state_bytes };
-    let Some(mut simulation) = cluster(protocol, replicas, &compact) else { return };
+    let Some(mut simulation) = launch_if_supported(protocol, replicas, &compact) else { return };
     let simulation = &mut *simulation;
     let behind = ReplicaId::all(replicas).find(|&id| id != leader(simulation)).unwrap();
     crash(simulation, [behind]);
     one_by_one(simulation, 10..20);
     for id in ReplicaId::all(replicas).filter(|&id| id != behind) {
         simulation.change(id, compact.clone()).unwrap();
-        run_for(simulation, 10 * ASK_AGAIN);
+        run_for(simulation, 10 * RETRY_INTERVAL);
         assert_eq!(simulation.standing(id).compactions, 1, "compactions that replica {id} reported");
     }
     restart(simulation, [behind]);

@@ -15,7 +15,7 @@ use super::virtual_time::{command, one_by_one, settle};
 use super::{bears_faults, deduplicates, size, spec};
 
 /// Timeouts so long that there is no election after the first, even on a busy machine.
-const PATIENT: Timing = Timing {
+const LONG_TIMEOUTS: Timing = Timing {
     heartbeat: Duration::from_millis(50),
     election_min: Duration::from_secs(10),
     election_max: Duration::from_secs(20),
@@ -23,7 +23,7 @@ const PATIENT: Timing = Timing {
 
 pub async fn commands_commit_once_on_every_network_and_storage(protocol: &dyn Protocol) {
     for network in [NetworkSpec::channel(), NetworkSpec::tcp()] {
-        let spec = LaunchSpec { network, timing: PATIENT, ..spec(protocol) };
+        let spec = LaunchSpec { network, timing: LONG_TIMEOUTS, ..spec(protocol) };
         commit_once(protocol, Bench::launch(protocol, spec.clone()).await, false).await;
         commit_once(protocol, Bench::launch_on_disk(protocol, spec).await, true).await;
     }
@@ -84,9 +84,9 @@ async fn commit_once(protocol: &dyn Protocol, bench: Bench, on_disk: bool) {
 pub async fn a_closed_loop_takes_the_delays_of_the_floor(protocol: &dyn Protocol) {
     let floor = (protocol.descriptor().floors)(size(protocol)).delays;
     let one_way = [20, 60].map(Duration::from_millis);
-    let benches = [slow_links(protocol, one_way[0]).await, slow_links(protocol, one_way[1]).await];
+    let benches = [launch_with_delay(protocol, one_way[0]).await, launch_with_delay(protocol, one_way[1]).await];
     let (mut fastest, mut delays) = ([u64::MAX; 2], 0.0);
-    for _ in 0..ROUNDS_OF_DELAYS {
+    for _ in 0..MAX_MEASUREMENT_ROUNDS {
         for ((bench, one_way), fastest) in benches.iter().zip(one_way).zip(&mut fastest) {
             // If leaders take turns, the latency depends on when in a turn a command arrives.
             for halves in 0..8 {
@@ -111,9 +111,9 @@ pub async fn a_closed_loop_takes_the_delays_of_the_floor(protocol: &dyn Protocol
 
 /// The maximum number of rounds in which the fastest commits are measured before they are compared with the floor. A
 /// busy machine slows some commits down.
-const ROUNDS_OF_DELAYS: usize = 15;
+const MAX_MEASUREMENT_ROUNDS: usize = 15;
 
-async fn slow_links(protocol: &dyn Protocol, one_way: Duration) -> Bench {
+async fn launch_with_delay(protocol: &dyn Protocol, one_way: Duration) -> Bench {
     let mut spec = spec(protocol);
     (spec.network.link.delay, spec.timing) = (one_way, Timing::for_delay(one_way));
     let bench = Bench::launch(protocol, spec).await;

@@ -8,11 +8,11 @@ use super::virtual_time::{PAYLOAD_BYTES, closed_loop, quiet, run_for, submit};
 use super::{bears_faults, size};
 
 const COMMANDS: u64 = 50;
-const SETTLED: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 /// The time within which a new cluster answers, unless it waits for an election timeout.
-const STARTED: Duration = Duration::from_secs(10);
+const START_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time to wait for the first leader, as a multiple of the maximum election timeout.
-const ELECTIONS: u32 = 3;
+const MAX_ELECTION_TIMEOUTS: u32 = 3;
 
 /// Commits one command at a time, with no other traffic. Every sent message must arrive, every replica must log the
 /// commands that it applies, and no count may be below the descriptor's floors.
@@ -23,10 +23,10 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
         (spec.durable, spec.costs.fsync_ns) = (true, 1.0);
         let mut simulation = launch(protocol, &spec);
         closed_loop(&mut *simulation, 0..10);
-        run_for(&mut *simulation, SETTLED);
+        run_for(&mut *simulation, SETTLE_TIME);
         let before = simulation.observe();
         let latencies = closed_loop(&mut *simulation, 10..10 + COMMANDS);
-        run_for(&mut *simulation, SETTLED);
+        run_for(&mut *simulation, SETTLE_TIME);
         let after = simulation.observe();
 
         let spent = after.total() - before.total();
@@ -85,7 +85,7 @@ pub fn what_replicas_count_adds_up(protocol: &dyn Protocol) {
 fn launch(protocol: &dyn Protocol, spec: &SimulationSpec) -> Box<dyn Simulation> {
     let waits = !answers_from_the_start(protocol, spec);
     let mut simulation = protocol.simulate(spec).unwrap();
-    let until = simulation.now() + spec.timing.election_max * ELECTIONS;
+    let until = simulation.now() + spec.timing.election_max * MAX_ELECTION_TIMEOUTS;
     while waits && simulation.observe().leader.is_none() && simulation.now() < until {
         // Short steps ensure that the measurement ends long before the new leader's next heartbeat.
         run_for(&mut *simulation, spec.timing.heartbeat / 10);
@@ -98,6 +98,6 @@ fn launch(protocol: &dyn Protocol, spec: &SimulationSpec) -> Box<dyn Simulation>
 fn answers_from_the_start(protocol: &dyn Protocol, spec: &SimulationSpec) -> bool {
     let mut simulation = protocol.simulate(spec).unwrap();
     submit(&mut *simulation, 0..1);
-    let until = simulation.now() + STARTED;
+    let until = simulation.now() + START_TIMEOUT;
     simulation.run_until_answer(until)
 }

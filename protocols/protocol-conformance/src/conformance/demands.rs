@@ -4,7 +4,7 @@
 const PAGE: &str = include_str!("checks.md");
 
 /// Returns a check's requirement, or `None` if the check is in no suite, such as an adapter's own check.
-pub(super) fn of(check: &str) -> Option<&'static str> {
+pub(super) fn requirement(check: &str) -> Option<&'static str> {
     rows().find(|&(name, _)| name == check).map(|(_, demand)| demand)
 }
 
@@ -24,7 +24,7 @@ mod tests {
     use super::*;
 
     /// Identifiers in the macros that have three or more words but are not checks.
-    const NO_CHECKS: [&str; 6] = [
+    const NON_CHECK_NAMES: [&str; 6] = [
         "busy_leader_gives_way",
         "crash_tolerant_log",
         "cut_off_leader",
@@ -35,17 +35,17 @@ mod tests {
 
     /// Returns the names of the checks in the macros' source text, because a program cannot list the generated tests. A
     /// check's name has three or more words.
-    fn checks_of_the_macros() -> BTreeSet<&'static str> {
+    fn check_names_in_macros() -> BTreeSet<&'static str> {
         let (_, macros) = include_str!("mod.rs").split_once("macro_rules!").unwrap();
         let code = macros.lines().filter(|line| !line.trim_start().starts_with("//"));
         code.flat_map(|line| line.split(|letter: char| !letter.is_alphanumeric() && letter != '_'))
-            .filter(|name| name.split('_').count() >= 3 && !NO_CHECKS.contains(name))
+            .filter(|name| name.split('_').count() >= 3 && !NON_CHECK_NAMES.contains(name))
             .collect()
     }
 
     #[test]
     fn every_check_has_one_row_and_every_row_a_check() {
-        let checks = checks_of_the_macros();
+        let checks = check_names_in_macros();
         for &check in &checks {
             let found = rows().filter(|&(name, _)| name == check).count();
             assert_eq!(found, 1, "rows of `{check}` in checks.md");

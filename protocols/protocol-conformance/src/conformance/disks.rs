@@ -7,14 +7,14 @@ use protocol_core::{
 };
 
 use super::bench::Bench;
-use super::power::separate;
+use super::power::cut_between;
 use super::virtual_time::{all_answered, closed_loop, crash, restart, run_for, submit};
 use super::{agree, not_tried, size, spec};
 
 /// A time that is long enough to elect another leader, if that is possible.
-const A_WHILE: Duration = Duration::from_secs(3);
+const ELECTION_WAIT: Duration = Duration::from_secs(3);
 
-fn tolerated(protocol: &dyn Protocol) -> usize {
+fn tolerated_faults(protocol: &dyn Protocol) -> usize {
     (protocol.descriptor().tolerates)(size(protocol), &Settings::default())
 }
 
@@ -38,12 +38,12 @@ pub fn nothing_is_acknowledged_while_too_many_disks_stall(protocol: &dyn Protoco
     let check = "nothing_is_acknowledged_while_too_many_disks_stall";
     for seed in 0..size(protocol) as u64 {
         let Some((mut simulation, all)) = launch(protocol, seed, check) else { return };
-        let hit = &all[..=tolerated(protocol)];
+        let hit = &all[..=tolerated_faults(protocol)];
         closed_loop(&mut *simulation, 0..3);
-        run_for(&mut *simulation, A_WHILE);
+        run_for(&mut *simulation, ELECTION_WAIT);
         hit.iter().for_each(|&id| simulation.break_disk(id, DiskFault::Stall).unwrap());
         submit(&mut *simulation, 3..6);
-        run_for(&mut *simulation, A_WHILE);
+        run_for(&mut *simulation, ELECTION_WAIT);
         let answers = simulation.take_answers();
         assert!(
             answers.iter().all(|answer| answer.outcome.is_err()),
@@ -65,22 +65,22 @@ pub fn what_was_acknowledged_outlasts_a_failed_flush(protocol: &dyn Protocol) {
     for seed in 0..size(protocol) as u64 {
         let check = "what_was_acknowledged_outlasts_a_failed_flush";
         let Some((mut simulation, all)) = launch(protocol, seed, check) else { return };
-        let (away, others) = all.split_at(tolerated(protocol));
-        let (failing, good) = others.split_at(tolerated(protocol));
+        let (away, others) = all.split_at(tolerated_faults(protocol));
+        let (failing, good) = others.split_at(tolerated_faults(protocol));
         closed_loop(&mut *simulation, 0..3);
-        run_for(&mut *simulation, A_WHILE);
-        separate(&mut *simulation, away, others);
+        run_for(&mut *simulation, ELECTION_WAIT);
+        cut_between(&mut *simulation, away, others);
         failing.iter().for_each(|&id| simulation.break_disk(id, DiskFault::FailOnce).unwrap());
         submit(&mut *simulation, 3..6);
-        run_for(&mut *simulation, A_WHILE);
+        run_for(&mut *simulation, ELECTION_WAIT);
         let live = |id: &ReplicaId| simulation.observe().replicas[id.index()].live;
         let live: Vec<ReplicaId> = all.iter().copied().filter(live).collect();
         crash(&mut *simulation, live);
         simulation.inject(Fault::Heal).unwrap();
-        separate(&mut *simulation, good, &[away, failing].concat());
+        cut_between(&mut *simulation, good, &[away, failing].concat());
         restart(&mut *simulation, all.iter().copied());
         submit(&mut *simulation, 6..8);
-        run_for(&mut *simulation, A_WHILE);
+        run_for(&mut *simulation, ELECTION_WAIT);
         simulation.inject(Fault::Heal).unwrap();
         all_answered(&mut *simulation, 3..8);
         agree(protocol, &mut *simulation, size(protocol), 8);

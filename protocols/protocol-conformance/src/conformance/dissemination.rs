@@ -10,16 +10,16 @@ use protocol_core::{
 };
 
 use crate::conformance::bench::Bench;
-use crate::conformance::failure::afresh;
+use crate::conformance::failure::on_check_thread;
 use crate::conformance::has_virtual_time;
 
 pub const MILLISECOND: u64 = 1_000_000;
 pub const SECOND: u64 = 1_000 * MILLISECOND;
 
 /// The time within which an update reaches all replicas, if it ever does.
-const PATIENCE: u64 = 5 * SECOND;
+const UPDATE_TIMEOUT_NS: u64 = 5 * SECOND;
 /// The time within which an overlay must recover from a fault.
-const MENDED_AFTER: u64 = 60 * SECOND;
+const RECOVERY_TIMEOUT_NS: u64 = 60 * SECOND;
 
 /// Returns a spec with a delay of 10 ± 2 ms between any two replicas.
 pub fn spec(replicas: usize, seed: u64) -> SimulationSpec {
@@ -42,8 +42,8 @@ pub fn updates(
 ) -> Vec<Answered> {
     let one = |id: u64| {
         let now = simulation.now();
-        simulation.submit(now, Command::new(CommandId(id), &[7; 128]), Time(now.0 + PATIENCE));
-        assert!(simulation.run_until_answer(Time(now.0 + 2 * PATIENCE)), "update {id} never completed");
+        simulation.submit(now, Command::new(CommandId(id), &[7; 128]), Time(now.0 + UPDATE_TIMEOUT_NS));
+        assert!(simulation.run_until_answer(Time(now.0 + 2 * UPDATE_TIMEOUT_NS)), "update {id} never completed");
         let answers = simulation.take_answers();
         simulation.run_until(Time(now.0 + apart_ms * MILLISECOND).max(simulation.now()));
         answers
@@ -60,8 +60,8 @@ pub fn times(answers: &[Answered]) -> Vec<u64> {
 }
 
 /// Sends updates until five in a row have reached all replicas, and returns the first unused id.
-fn until_fixed(simulation: &mut dyn Simulation, mut id: u64) -> u64 {
-    let (end, mut in_a_row) = (simulation.now().0 + MENDED_AFTER, 0);
+fn run_until_recovered(simulation: &mut dyn Simulation, mut id: u64) -> u64 {
+    let (end, mut in_a_row) = (simulation.now().0 + RECOVERY_TIMEOUT_NS, 0);
     while in_a_row < 5 {
         assert!(
             simulation.now().0 < end,
@@ -74,7 +74,7 @@ fn until_fixed(simulation: &mut dyn Simulation, mut id: u64) -> u64 {
     id
 }
 
-fn assert_sound(simulation: &dyn Simulation) {
+fn assert_valid_deliveries(simulation: &dyn Simulation) {
     for (id, log) in simulation.audit() {
         assert_eq!(log.violations(), [] as [String; 0], "rules violated by the deliveries of replica {id}");
         assert_eq!(log.duplicates(), 0, "updates that replica {id} delivered twice");
@@ -137,7 +137,7 @@ pub async fn updates_reach_all_again_after_faults(protocol: &dyn Protocol) {
         for &fault in &faults {
             bench.inject(fault).await;
         }
-        let mut tries = 0..MENDED_AFTER / SECOND;
+        let mut tries = 0..RECOVERY_TIMEOUT_NS / SECOND;
         // Each replica originates one update.
         while bench
             .outcomes(bench.submit_for(5, Duration::from_secs(1)))
@@ -172,7 +172,7 @@ pub fn the_same_seed_gives_the_same_run(protocol: &dyn Protocol) {
         return;
     }
     let traces = [Trace::default(), Trace::default()];
-    let [first, again] = [0, 1].map(|index| afresh(|| eventful(protocol, 7, &traces[index])));
+    let [first, again] = [0, 1].map(|index| on_check_thread(|| run_with_faults(protocol, 7, &traces[index])));
     if let Some(difference) = traces[0].difference(&traces[1]) {
         panic!("{difference}");
     }
@@ -180,10 +180,10 @@ pub fn the_same_seed_gives_the_same_run(protocol: &dyn Protocol) {
         first == again,
         "two runs of one seed differ in their answers or counts, although their traces are equal"
     );
-    assert!(first.0 != eventful(protocol, 8, &Trace::default()).0, "seeds 7 and 8 give the same answers");
+    assert!(first.0 != run_with_faults(protocol, 8, &Trace::default()).0, "seeds 7 and 8 give the same answers");
 }
 
-fn eventful(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> (Vec<Answered>, Observation, u64) {
+fn run_with_faults(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> (Vec<Answered>, Observation, u64) {
     let mut spec = spec(9, seed);
     for link in spec.links.iter_mut().flatten() {
         link.loss = 0.01;
@@ -212,9 +212,9 @@ pub fn a_replica_that_came_back_gets_what_is_new(protocol: &dyn Protocol) {
     );
     let victim = ReplicaId(4);
     simulation.inject(Fault::Crash(victim)).unwrap();
-    until_fixed(&mut *simulation, 1_000);
+    run_until_recovered(&mut *simulation, 1_000);
     simulation.inject(Fault::Restart(victim)).unwrap();
-    let end = until_fixed(&mut *simulation, 2_000);
+    let end = run_until_recovered(&mut *simulation, 2_000);
     let (_, log) = &simulation.audit()[victim.index()];
     assert!(
         (end - 5..end).all(|id| log.ids().contains(CommandId(id))),
@@ -222,7 +222,7 @@ pub fn a_replica_that_came_back_gets_what_is_new(protocol: &dyn Protocol) {
     );
     assert!(!log.ids().contains(CommandId(0)), "old updates must not be retained");
     assert_eq!(simulation.observe().replicas[victim.index()].restarts, 1, "restarts of replica {victim}");
-    assert_sound(&*simulation);
+    assert_valid_deliveries(&*simulation);
 }
 
 /// Checks that an update times out, rather than succeeds, while a live replica cannot receive it.
@@ -246,12 +246,12 @@ pub fn a_replica_cut_off_is_waited_for_in_vain(protocol: &dyn Protocol) {
         "not all updates timed out: {late:?}"
     );
     assert!(
-        late.iter().all(|answered| answered.answered.0 - answered.submitted.0 == PATIENCE),
+        late.iter().all(|answered| answered.answered.0 - answered.submitted.0 == UPDATE_TIMEOUT_NS),
         "not all updates ended at their deadline: {late:?}"
     );
     simulation.inject(Fault::Heal).unwrap();
-    until_fixed(&mut *simulation, 200);
-    assert_sound(&*simulation);
+    run_until_recovered(&mut *simulation, 200);
+    assert_valid_deliveries(&*simulation);
 }
 
 /// Checks that replicas which found and lost each other over very lossy links form one cluster again once the links are
@@ -269,8 +269,8 @@ pub fn bad_links_leave_no_split(protocol: &dyn Protocol) {
         }
         simulation.run_until(Time(30 * SECOND));
         simulation.inject(Fault::Heal).unwrap();
-        until_fixed(&mut *simulation, 0);
-        assert_sound(&*simulation);
+        run_until_recovered(&mut *simulation, 0);
+        assert_valid_deliveries(&*simulation);
     }
 }
 
@@ -287,10 +287,10 @@ pub fn an_origin_that_dies_leaves_one_update_or_none(protocol: &dyn Protocol) {
     );
     // Replica 2 (22 mod 5) accepts the update, and has sent it by the time it crashes.
     let now = simulation.now().0;
-    simulation.submit(Time(now), Command::new(CommandId(22), &[7; 128]), Time(now + PATIENCE));
+    simulation.submit(Time(now), Command::new(CommandId(22), &[7; 128]), Time(now + UPDATE_TIMEOUT_NS));
     simulation.run_until(Time(now + 5 * MILLISECOND));
     simulation.inject(Fault::Crash(ReplicaId(2))).unwrap();
-    assert!(simulation.run_until_answer(Time(now + 2 * PATIENCE)), "the update got no answer");
+    assert!(simulation.run_until_answer(Time(now + 2 * UPDATE_TIMEOUT_NS)), "the update got no answer");
     let answered = simulation.take_answers()[0];
     for (id, log) in simulation.audit() {
         assert_eq!(

@@ -19,15 +19,15 @@ use protocol_core::{
 use super::demands;
 
 /// The maximum number of characters shown of a failure's cause.
-const LONGEST_CAUSE: usize = 1_000;
+const MAX_CAUSE_CHARS: usize = 1_000;
 
 thread_local! {
     /// The check that this thread runs, and the cluster that it launched last.
-    static RUNNING: RefCell<Option<Running>> = const { RefCell::new(None) };
+    static RUNNING: RefCell<Option<RunningCheck>> = const { RefCell::new(None) };
 }
 
 #[derive(Default)]
-struct Running {
+struct RunningCheck {
     protocol: &'static str,
     check: String,
     cluster: String,
@@ -39,9 +39,9 @@ struct Running {
 
 /// Runs a check, which receives the protocol and fails by panicking.
 pub fn run(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)) {
-    let _over = begin(protocol, check);
+    let _guard = begin_check(protocol, check);
     // A replica that fails with an error unwinds without a message.
-    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run(&Noted(protocol)))) {
+    if let Err(panic) = catch_unwind(AssertUnwindSafe(|| run(&LaunchRecorder(protocol)))) {
         match panic.downcast::<LaunchError>() {
             Ok(error) => panic!("{error}"),
             Err(panic) => std::panic::resume_unwind(panic),
@@ -50,7 +50,7 @@ pub fn run(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)
 }
 
 /// Runs a part of this thread's check on a fresh thread, which is needed to compare two simulations.
-pub(crate) fn afresh<T: Send>(part: impl FnOnce() -> T + Send) -> T {
+pub(crate) fn on_check_thread<T: Send>(part: impl FnOnce() -> T + Send) -> T {
     let running = RUNNING.take();
     let (ended, running) = on_fresh_thread(|| {
         RUNNING.set(running);
@@ -72,23 +72,23 @@ pub enum Verdict {
 }
 
 /// Runs a check, and returns its outcome instead of printing it.
-pub(super) fn caught(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)) -> Verdict {
-    let _over = begin(protocol, check);
+pub(super) fn run_for_verdict(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)) -> Verdict {
+    let _guard = begin_check(protocol, check);
     RUNNING.with_borrow_mut(|running| running.iter_mut().for_each(|one| one.caught = Some(String::new())));
-    let ended = catch_unwind(AssertUnwindSafe(|| run(&Noted(protocol))));
-    let Running { caught, cluster, not_tried, .. } = RUNNING.take().unwrap_or_default();
+    let ended = catch_unwind(AssertUnwindSafe(|| run(&LaunchRecorder(protocol))));
+    let RunningCheck { caught, cluster, not_tried, .. } = RUNNING.take().unwrap_or_default();
     match ended {
         Ok(()) => not_tried.filter(|_| cluster.is_empty()).map_or(Verdict::Passed, Verdict::Skipped),
         Err(panic) => {
             let cause =
                 panic.downcast_ref::<LaunchError>().map(ToString::to_string).or(caught).unwrap_or_default();
-            Verdict::Failed(format!("{} ({})", after_demand(check, &cause), cluster.trim_start_matches(", ")))
+            Verdict::Failed(format!("{} ({})", with_requirement(check, &cause), cluster.trim_start_matches(", ")))
         }
     }
 }
 
-/// Stores the reason for a skip for the caller of [`caught`]. Returns `false` if there is no such caller.
-pub(super) fn note_not_tried(why: &str) -> bool {
+/// Stores the reason for a skip for the caller of [`run_for_verdict`]. Returns `false` if there is no such caller.
+pub(super) fn record_skip(why: &str) -> bool {
     RUNNING.with_borrow_mut(|running| {
         running
             .as_mut()
@@ -98,26 +98,26 @@ pub(super) fn note_not_tried(why: &str) -> bool {
     })
 }
 
-fn begin(protocol: &dyn Protocol, check: &str) -> Over {
+fn begin_check(protocol: &dyn Protocol, check: &str) -> ClearOnDrop {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let usual = take_hook();
         set_hook(Box::new(move |panic| {
             protocol_core::panics::note(panic);
-            let keep = |running: &mut Option<Running>| {
-                running.as_mut()?.caught.as_mut().map(|caught| *caught = cause_of(panic))
+            let keep = |running: &mut Option<RunningCheck>| {
+                running.as_mut()?.caught.as_mut().map(|caught| *caught = describe_panic(panic))
             };
             if RUNNING.with_borrow_mut(keep).is_some() {
                 return;
             }
-            let told = RUNNING.with_borrow(|running| running.as_ref().map(|running| tell(running, panic)));
+            let told = RUNNING.with_borrow(|running| running.as_ref().map(|running| format_report(running, panic)));
             if told.is_none() || std::env::var("RUST_BACKTRACE").is_ok_and(|wanted| wanted == "full") {
                 usual(panic);
             }
             told.iter().for_each(|told| eprintln!("{told}"));
         }));
     });
-    let running = Running {
+    let running = RunningCheck {
         protocol: protocol.descriptor().name,
         check: check.into(),
         cluster: String::new(),
@@ -125,32 +125,32 @@ fn begin(protocol: &dyn Protocol, check: &str) -> Over {
         not_tried: None,
     };
     RUNNING.set(Some(running));
-    Over
+    ClearOnDrop
 }
 
 /// A guard that clears the running check on drop, because the next test may use the same thread.
-struct Over;
+struct ClearOnDrop;
 
-impl Drop for Over {
+impl Drop for ClearOnDrop {
     fn drop(&mut self) {
         RUNNING.set(None);
     }
 }
 
-fn cause_of(panic: &PanicHookInfo) -> String {
+fn describe_panic(panic: &PanicHookInfo) -> String {
     let cause = panic.payload_as_str().unwrap_or("a panic without a message");
     // Only the checks' own assertions are known to have the expected value on the right.
     let is_own =
         panic.location().is_some_and(|place| Path::new(place.file()).parent() == Path::new(file!()).parent());
-    let reworded = comparison_in_words(cause).filter(|_| is_own);
+    let reworded = reword_assert_eq(cause).filter(|_| is_own);
     let cause = reworded.as_deref().unwrap_or(cause);
-    let shown = cause.char_indices().nth(LONGEST_CAUSE).map_or(cause, |(end, _)| &cause[..end]);
+    let shown = cause.char_indices().nth(MAX_CAUSE_CHARS).map_or(cause, |(end, _)| &cause[..end]);
     let cut = if shown.len() < cause.len() { " …" } else { "" };
     format!("{shown}{cut}")
 }
 
 /// Rewords the message of a failed `assert_eq!` without "left" and "right". Returns `None` for any other panic.
-fn comparison_in_words(cause: &str) -> Option<String> {
+fn reword_assert_eq(cause: &str) -> Option<String> {
     let (what, values) =
         cause.strip_prefix("assertion `left == right` failed: ")?.split_once("\n  left: ")?;
     let (found, expected) = values.split_once("\n right: ")?;
@@ -159,23 +159,23 @@ fn comparison_in_words(cause: &str) -> Option<String> {
 
 /// Prefixes the cause with the check's requirement. Both go on one line, because the gate shows only the first line of
 /// a failed test.
-fn after_demand(check: &str, cause: &str) -> String {
-    demands::of(check).map_or_else(|| cause.to_string(), |demand| format!("{demand} Seen: {cause}"))
+fn with_requirement(check: &str, cause: &str) -> String {
+    demands::requirement(check).map_or_else(|| cause.to_string(), |demand| format!("{demand} Seen: {cause}"))
 }
 
-fn tell(running: &Running, panic: &PanicHookInfo) -> String {
-    let cause = after_demand(&running.check, &cause_of(panic));
+fn format_report(running: &RunningCheck, panic: &PanicHookInfo) -> String {
+    let cause = with_requirement(&running.check, &describe_panic(panic));
     let place =
         panic.location().map(|place| format!(", {}:{}", place.file(), place.line())).unwrap_or_default();
-    let Running { protocol, check, cluster, .. } = running;
+    let RunningCheck { protocol, check, cluster, .. } = running;
     let flag = if cfg!(debug_assertions) { "" } else { "--release " };
     format!("\n{protocol}: {cause}\n({check}{cluster}{place})\nTo repeat it: cargo test {flag}{check}\n")
 }
 
 /// A wrapper that records each launch of a protocol. It forwards every method of [`Protocol`] that callers use.
-struct Noted<'a>(&'a dyn Protocol);
+struct LaunchRecorder<'a>(&'a dyn Protocol);
 
-fn note(replicas: usize, place: &str, seed: u64, settings: &Settings) {
+fn record_launch(replicas: usize, place: &str, seed: u64, settings: &Settings) {
     let mut cluster = format!(", {replicas} replicas {place}, seed {seed}");
     for (name, value) in settings.values() {
         write!(cluster, ", {name} = {value}").ok();
@@ -184,7 +184,7 @@ fn note(replicas: usize, place: &str, seed: u64, settings: &Settings) {
 }
 
 #[async_trait]
-impl Protocol for Noted<'_> {
+impl Protocol for LaunchRecorder<'_> {
     fn descriptor(&self) -> Descriptor {
         self.0.descriptor()
     }
@@ -210,7 +210,7 @@ impl Protocol for Noted<'_> {
     }
 
     fn replicas(&self, spec: ClusterSpec) -> Result<Replicas, LaunchError> {
-        note(spec.replicas, "in virtual time", spec.seed, &spec.settings);
+        record_launch(spec.replicas, "in virtual time", spec.seed, &spec.settings);
         self.0.replicas(spec)
     }
 
@@ -220,7 +220,7 @@ impl Protocol for Noted<'_> {
 
     async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
         let place = format!("on {} and {}", spec.network.kind.name(), spec.storage.name());
-        note(spec.replicas, &place, spec.seed, &spec.settings);
+        record_launch(spec.replicas, &place, spec.seed, &spec.settings);
         self.0.launch(spec).await
     }
 
@@ -233,7 +233,7 @@ impl Protocol for Noted<'_> {
     }
 
     fn simulate(&self, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
-        note(spec.replicas, "in virtual time", spec.seed, &spec.settings);
+        record_launch(spec.replicas, "in virtual time", spec.seed, &spec.settings);
         self.0.simulate(spec)
     }
 }
@@ -272,7 +272,7 @@ mod tests {
         let compare = |answers: u64| assert_eq!(answers, 90, "answers");
         let panic = catch_unwind(|| compare(30)).unwrap_err();
         let cause = panic.downcast_ref::<String>().unwrap();
-        assert_eq!(comparison_in_words(cause).as_deref(), Some("answers: found 30, expected 90"));
-        assert_eq!(comparison_in_words("command 0 got no answer"), None);
+        assert_eq!(reword_assert_eq(cause).as_deref(), Some("answers: found 30, expected 90"));
+        assert_eq!(reword_assert_eq("command 0 got no answer"), None);
     }
 }

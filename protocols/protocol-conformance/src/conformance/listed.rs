@@ -5,14 +5,14 @@ use protocol_core::Protocol;
 pub use super::failure::Verdict;
 use super::{blocking, checks, failure, is_tried, tunables};
 
-type Run<'a> = dyn Fn(&dyn Protocol) + Sync + 'a;
+type CheckFn<'a> = dyn Fn(&dyn Protocol) + Sync + 'a;
 
 /// One check.
 pub struct Check<'a> {
     /// The name of the check's test.
     pub name: &'static str,
     file: &'static str,
-    run: Box<Run<'a>>,
+    run: Box<CheckFn<'a>>,
 }
 
 impl<'a> Check<'a> {
@@ -22,7 +22,7 @@ impl<'a> Check<'a> {
 
     /// Runs the check, if it applies to the protocol.
     pub fn run(&self, protocol: &dyn Protocol) -> Verdict {
-        failure::caught(protocol, self.name, |protocol| {
+        failure::run_for_verdict(protocol, self.name, |protocol| {
             if is_tried(protocol, self.file, self.name) {
                 (self.run)(protocol);
             }

@@ -58,7 +58,7 @@ use std::time::Duration;
 use protocol_core::{FaultModel, LaunchError, LaunchSpec, Protocol, Settings, Simulation, SimulationSpec};
 
 /// The largest cluster size that is considered when searching for one that tolerates faults.
-const LARGEST: usize = 1_000;
+const MAX_CLUSTER_SIZE: usize = 1_000;
 
 /// Returns the cluster size for most checks: the smallest size of at least three that tolerates a fault, or the
 /// smallest valid size of at least three if none does.
@@ -89,7 +89,7 @@ pub fn deduplicates(protocol: &dyn Protocol) -> bool {
 pub fn size_that_bears_more(protocol: &dyn Protocol, least: usize, borne: usize) -> Option<usize> {
     let descriptor = protocol.descriptor();
     let bears = |&size: &usize| (descriptor.tolerates)(size, &Settings::default()) > borne;
-    (least..=descriptor.cluster_sizes.1.min(LARGEST)).filter(|&size| descriptor.fits(size)).find(bears)
+    (least..=descriptor.cluster_sizes.1.min(MAX_CLUSTER_SIZE)).filter(|&size| descriptor.fits(size)).find(bears)
 }
 
 /// Returns whether some cluster size tolerates a fault. Otherwise the protocol guarantees nothing about crashes and
@@ -98,8 +98,8 @@ pub fn bears_faults(protocol: &dyn Protocol) -> bool {
     size_that_bears_more(protocol, protocol.descriptor().cluster_sizes.0, 0).is_some()
 }
 
-/// The modules in which every check injects faults. `MORE_WITH_FAULTS` lists further such checks.
-const WITH_FAULTS: [&str; 10] = [
+/// The modules in which every check injects faults. `OTHER_CHECKS_WITH_FAULTS` lists further such checks.
+const MODULES_WITH_FAULTS: [&str; 10] = [
     "disks",
     "exactly_once",
     "faults",
@@ -111,7 +111,7 @@ const WITH_FAULTS: [&str; 10] = [
     "soak",
     "tolerance",
 ];
-const MORE_WITH_FAULTS: [&str; 3] = [
+const OTHER_CHECKS_WITH_FAULTS: [&str; 3] = [
     "a_log_on_disk_is_waited_for",
     "a_leader_that_was_replaced_answers_no_read",
     "replicas_agree_after_a_crash_a_pause_and_a_cut",
@@ -119,7 +119,7 @@ const MORE_WITH_FAULTS: [&str; 3] = [
 
 /// Returns whether a check applies to this protocol, and reports it as skipped if not.
 pub fn is_tried(protocol: &dyn Protocol, file: &str, check: &str) -> bool {
-    let injects_faults = WITH_FAULTS.contains(&file) || MORE_WITH_FAULTS.contains(&check);
+    let injects_faults = MODULES_WITH_FAULTS.contains(&file) || OTHER_CHECKS_WITH_FAULTS.contains(&check);
     let tried = !injects_faults || bears_faults(protocol);
     if !tried {
         not_tried(protocol, check, "it tolerates no fault in a cluster of any size");
@@ -148,7 +148,7 @@ pub fn has_virtual_time(protocol: &dyn Protocol, check: &str) -> bool {
 
 /// Reports a skipped check with the reason. It avoids `eprintln!`, whose output is hidden for a passing test.
 pub fn not_tried(protocol: &dyn Protocol, what: &str, why: &str) {
-    if failure::note_not_tried(why) {
+    if failure::record_skip(why) {
         return;
     }
     let line = format!("{}: not tried: {what}: {why}\n", protocol.descriptor().name);

@@ -54,7 +54,7 @@ pub async fn an_idle_leader_that_hears_no_one_gives_way(protocol: &dyn Protocol)
     let bench = Bench::launch(protocol, spec(protocol)).await;
     bench.commit(100).await;
     bench.agree(size(protocol)).await;
-    let leader = deafen_the_leader(&bench, size(protocol)).await;
+    let leader = cut_links_to_leader(&bench, size(protocol)).await;
     bench.another_leader(leader).await;
     bench.progress("commits without the old leader", 200).await;
     heal_and_agree(bench, size(protocol)).await;
@@ -65,7 +65,7 @@ pub async fn an_idle_leader_that_hears_no_one_gives_way(protocol: &dyn Protocol)
 pub async fn a_busy_leader_that_hears_no_one(protocol: &dyn Protocol, gives_way: bool) {
     let bench = Bench::launch(protocol, spec(protocol)).await;
     bench.commit(100).await;
-    let leader = deafen_the_leader(&bench, size(protocol)).await;
+    let leader = cut_links_to_leader(&bench, size(protocol)).await;
     if gives_way {
         bench.progress("commits without the old leader", 200).await;
         assert!(
@@ -89,14 +89,14 @@ pub async fn a_busy_leader_that_hears_no_one(protocol: &dyn Protocol, gives_way:
 pub async fn a_leader_that_hears_no_one_loses_nothing(protocol: &dyn Protocol) {
     let bench = Bench::launch(protocol, spec(protocol)).await;
     bench.commit(100).await;
-    deafen_the_leader(&bench, size(protocol)).await;
+    cut_links_to_leader(&bench, size(protocol)).await;
     bench.submit(50);
     bench.outlast_elections().await;
     heal_and_agree(bench, size(protocol)).await;
 }
 
 /// Cuts the leader's incoming links.
-async fn deafen_the_leader(bench: &Bench, replicas: usize) -> ReplicaId {
+async fn cut_links_to_leader(bench: &Bench, replicas: usize) -> ReplicaId {
     let leader = bench.leader().await;
     for peer in ReplicaId::all(replicas).filter(|&peer| peer != leader) {
         bench.inject(Fault::Cut { from: peer, to: leader }).await;

@@ -9,14 +9,14 @@ use super::{agree, size};
 
 const SEEDS: u64 = 12;
 /// The number of times that the replicas between the two groups lose power.
-const FAILURES: u64 = 16;
+const POWER_FAILURES: u64 = 16;
 /// The duration of a flush. It exceeds the link delay, so a message that did not wait for its flush arrives before its
 /// state is durable.
-const FLUSH: Duration = Duration::from_millis(6);
-/// The polling interval. `LOOKS` is the number of polls after which the check stops waiting for a group to make
+const FLUSH_TIME: Duration = Duration::from_millis(6);
+/// The polling interval. `MAX_POLLS` is the number of polls after which the check stops waiting for a group to make
 /// progress.
-const LOOK_INTERVAL: Duration = Duration::from_millis(1);
-const LOOKS: u64 = 300;
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+const MAX_POLLS: u64 = 300;
 
 /// Checks that votes, entries and promises are on disk before they are sent.
 ///
@@ -28,7 +28,7 @@ pub fn promises_outlast_power_failures(protocol: &dyn Protocol) {
     let tolerated = (protocol.descriptor().tolerates)(replicas, &Default::default());
     for seed in 0..SEEDS {
         let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(2), seed);
-        (spec.durable, spec.costs.fsync_ns) = (true, FLUSH.as_nanos() as f64);
+        (spec.durable, spec.costs.fsync_ns) = (true, FLUSH_TIME.as_nanos() as f64);
         let mut simulation = protocol.simulate(&spec).unwrap();
         closed_loop(&mut *simulation, 0..3);
         let mut all: Vec<ReplicaId> = ReplicaId::all(replicas).collect();
@@ -36,14 +36,14 @@ pub fn promises_outlast_power_failures(protocol: &dyn Protocol) {
         let (parts, between) = all.split_at(2 * tolerated);
         let (one, other) = parts.split_at(tolerated);
         let mut sent = 3;
-        for failure in 0..FAILURES {
+        for failure in 0..POWER_FAILURES {
             let away = if failure % 2 == 0 { other } else { one };
             simulation.inject(Fault::Heal).unwrap();
-            separate(&mut *simulation, one, other);
-            separate(&mut *simulation, between, away);
+            cut_between(&mut *simulation, one, other);
+            cut_between(&mut *simulation, between, away);
             submit(&mut *simulation, sent..sent + 2);
             sent += 2;
-            until_it_gets_anywhere(&mut *simulation);
+            run_until_progress(&mut *simulation);
             run_for(&mut *simulation, Duration::from_nanos((seed + failure) % 5 * MILLISECOND));
             crash(&mut *simulation, between.iter().copied());
             restart(&mut *simulation, between.iter().copied());
@@ -60,7 +60,7 @@ pub fn promises_outlast_power_failures(protocol: &dyn Protocol) {
     }
 }
 
-pub(super) fn separate(simulation: &mut dyn Simulation, some: &[ReplicaId], others: &[ReplicaId]) {
+pub(super) fn cut_between(simulation: &mut dyn Simulation, some: &[ReplicaId], others: &[ReplicaId]) {
     for (&from, &to) in some.iter().flat_map(|one| others.iter().map(move |other| (one, other))) {
         simulation.inject(Fault::Cut { from, to }).unwrap();
         simulation.inject(Fault::Cut { from: to, to: from }).unwrap();
@@ -68,13 +68,13 @@ pub(super) fn separate(simulation: &mut dyn Simulation, some: &[ReplicaId], othe
 }
 
 /// Runs until the leader or the view changes, or another command is delivered.
-fn until_it_gets_anywhere(simulation: &mut dyn Simulation) {
+fn run_until_progress(simulation: &mut dyn Simulation) {
     let state = |seen: Observation| -> (Option<ReplicaId>, Option<View>, u64) {
         (seen.leader, seen.view, seen.replicas.iter().map(|replica| replica.delivered).sum())
     };
     let before = state(simulation.observe());
-    for _ in 0..LOOKS {
-        run_for(simulation, LOOK_INTERVAL);
+    for _ in 0..MAX_POLLS {
+        run_for(simulation, POLL_INTERVAL);
         if state(simulation.observe()) != before {
             return;
         }

@@ -8,7 +8,7 @@ use super::virtual_time::{closed_loop, command, crash, leader, run_for, submit};
 use super::{agree, not_tried, size};
 
 /// A time that is long enough for many views.
-const VIEWS: Duration = Duration::from_secs(3);
+const MANY_VIEWS_WAIT: Duration = Duration::from_secs(3);
 
 fn spec(protocol: &dyn Protocol) -> SimulationSpec {
     SimulationSpec::uniform(size(protocol), Duration::from_millis(2), 1)
@@ -32,7 +32,7 @@ pub fn votes_without_valid_proofs_do_not_count(protocol: &dyn Protocol) {
     let forger = behind(tolerated + 1);
     simulation.inject(Fault::Corrupt(forger, Behaviour::CorruptSignatures)).unwrap();
     submit(&mut *simulation, 10..20);
-    run_for(&mut *simulation, VIEWS);
+    run_for(&mut *simulation, MANY_VIEWS_WAIT);
     let answers = simulation.take_answers().len();
     assert_eq!(
         answers, 0,
@@ -57,9 +57,9 @@ pub fn forged_commands_are_never_applied(protocol: &dyn Protocol) {
     let mut simulation = replicas.simulate(&spec).unwrap();
     for id in 0..COMMANDS {
         let now = simulation.now();
-        simulation.submit(now, command(id), now + VIEWS);
+        simulation.submit(now, command(id), now + MANY_VIEWS_WAIT);
     }
-    run_for(&mut *simulation, 2 * VIEWS);
+    run_for(&mut *simulation, 2 * MANY_VIEWS_WAIT);
     for (id, log) in simulation.audit() {
         let forged = (0..COMMANDS).map(CommandId).find(|&id| is_forged(id) && log.ids().contains(id));
         assert_eq!(forged, None, "replica {id} applied a command with an invalid signature or MAC");

@@ -13,25 +13,25 @@ use super::virtual_time::{NEVER, command, one_by_one, run_for, submit};
 use super::{not_tried, size};
 
 /// The time within which an isolated leader learns that it no longer leads.
-const SUCCEEDED: Duration = Duration::from_secs(10);
+const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time within which another replica must become the leader.
-const REPLACED: Duration = Duration::from_secs(300);
-/// The time within which a read is answered if it waits for no write. `READ_AFTER_WRITE` applies if it does.
-const READ_ALONE: Duration = Duration::from_secs(10);
-const READ_AFTER_WRITE: Duration = Duration::from_secs(300);
+const FAILOVER_TIMEOUT: Duration = Duration::from_secs(300);
+/// The time within which a read is answered if it waits for no write. `READ_AFTER_WRITE_TIMEOUT` applies if it does.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+const READ_AFTER_WRITE_TIMEOUT: Duration = Duration::from_secs(300);
 /// The interval at which the leader is polled.
-const LOOK_INTERVAL: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A cluster with one register, and the ids of its reads and writes.
-struct Readable {
+struct RegisterCluster {
     simulation: Box<dyn Simulation>,
     mix: Mix,
     next_id: u64,
 }
 
-impl Readable {
+impl RegisterCluster {
     /// Launches the cluster, or returns `None` if the protocol does not support reads or this `flag`.
-    fn of(protocol: &dyn Protocol, flag: Option<&Tunable>) -> Option<Readable> {
+    fn launch(protocol: &dyn Protocol, flag: Option<&Tunable>) -> Option<RegisterCluster> {
         let descriptor = protocol.descriptor();
         let lists = |tunable: &Tunable| descriptor.tunables.iter().any(|listed| listed.name == tunable.name);
         if !lists(&Operation::READ_PERCENT_OF_LOG) || !flag.is_none_or(lists) {
@@ -44,11 +44,11 @@ impl Readable {
         let mix = Mix::of_log(&settings)?;
         let mut spec = SimulationSpec::uniform(size(protocol), Duration::from_millis(1), 1);
         (spec.settings, spec.durable) = (settings, true);
-        Some(Readable { simulation: protocol.simulate(&spec).unwrap(), mix, next_id: 0 })
+        Some(RegisterCluster { simulation: protocol.simulate(&spec).unwrap(), mix, next_id: 0 })
     }
 
     /// Returns the id of the next read, or of the next write if `reads` is false.
-    fn next(&mut self, reads: bool) -> u64 {
+    fn take_id(&mut self, reads: bool) -> u64 {
         let ids = (self.next_id..).map(protocol_core::CommandId);
         let id = ids.into_iter().find(|id| self.mix.is_read(*id) == reads).unwrap().0;
         self.next_id = id + 1;
@@ -56,29 +56,29 @@ impl Readable {
     }
 
     fn write(&mut self) -> u64 {
-        let id = self.next(false);
+        let id = self.take_id(false);
         one_by_one(&mut *self.simulation, id..id + 1);
         id
     }
 
     fn read(&mut self) -> u64 {
-        let id = self.next(true);
+        let id = self.take_id(true);
         one_by_one(&mut *self.simulation, id..id + 1)[0].output
     }
 
     /// Reads before anything is written. A leader may delay reads until it has committed an entry in its term, so a
     /// write follows if the read waits. The read may then see that write.
     fn read_first(&mut self) {
-        let read = self.next(true);
+        let read = self.take_id(true);
         submit(&mut *self.simulation, read..read + 1);
-        let until = self.simulation.now() + READ_ALONE;
+        let until = self.simulation.now() + READ_TIMEOUT;
         let mut sent = vec![read];
         if !self.simulation.run_until_answer(until) {
-            let write = self.next(false);
+            let write = self.take_id(false);
             submit(&mut *self.simulation, write..write + 1);
             sent.push(write);
         }
-        let until = self.simulation.now() + READ_AFTER_WRITE;
+        let until = self.simulation.now() + READ_AFTER_WRITE_TIMEOUT;
         let mut answers = self.simulation.take_answers();
         while answers.len() < sent.len() {
             let answered = self.simulation.run_until_answer(until);
@@ -95,15 +95,15 @@ impl Readable {
 
     /// Sends reads to a former leader until it must have noticed its replacement, and returns the answers.
     fn read_from(&mut self, replica: ReplicaId) -> Vec<Answered> {
-        let until = self.simulation.now() + SUCCEEDED;
+        let until = self.simulation.now() + STEP_DOWN_TIMEOUT;
         while self.simulation.now() < until {
-            let id = self.next(true);
+            let id = self.take_id(true);
             let now = self.simulation.now();
             assert!(
                 self.simulation.submit_to(replica, now, command(id), NEVER),
                 "no read can be sent to replica {replica}"
             );
-            run_for(&mut *self.simulation, LOOK_INTERVAL);
+            run_for(&mut *self.simulation, POLL_INTERVAL);
         }
         self.simulation.take_answers()
     }
@@ -112,7 +112,7 @@ impl Readable {
 /// Checks that a read sees the last write, in each of the protocol's read modes.
 pub fn a_read_sees_the_last_write(protocol: &dyn Protocol) {
     for flag in [None, Some(Operation::LOG_READS), Some(Operation::LEASE_READS)] {
-        let Some(mut cluster) = Readable::of(protocol, flag.as_ref()) else {
+        let Some(mut cluster) = RegisterCluster::launch(protocol, flag.as_ref()) else {
             not_tried(protocol, "a_read_sees_the_last_write", "its tunables do not offer this read mode");
             continue;
         };
@@ -143,11 +143,11 @@ pub fn a_leader_that_was_replaced_answers_no_read(protocol: &dyn Protocol) {
 /// Isolates the leader, commits a write at the next leader, and returns the number of stale reads that the old leader
 /// answers. Returns `None` if the read mode is unsupported, or clients do not follow a leader.
 pub fn stale_reads(protocol: &dyn Protocol, flag: Option<&Tunable>) -> Option<usize> {
-    let mut cluster = Readable::of(protocol, flag)?;
+    let mut cluster = RegisterCluster::launch(protocol, flag)?;
     cluster.write();
     let old = cluster.simulation.observe().leader?;
     let now = cluster.simulation.now();
-    let id = cluster.next(true);
+    let id = cluster.take_id(true);
     if !cluster.simulation.submit_to(old, now, command(id), NEVER) {
         return None;
     }
@@ -157,13 +157,13 @@ pub fn stale_reads(protocol: &dyn Protocol, flag: Option<&Tunable>) -> Option<us
         cluster.simulation.inject(Fault::Cut { from: old, to: peer }).unwrap();
         cluster.simulation.inject(Fault::Cut { from: peer, to: old }).unwrap();
     }
-    let until = cluster.simulation.now() + REPLACED;
+    let until = cluster.simulation.now() + FAILOVER_TIMEOUT;
     while cluster.simulation.observe().leader == Some(old) {
         assert!(
             cluster.simulation.now() < until,
-            "a leader that was cut off is not replaced within {REPLACED:?}"
+            "a leader that was cut off is not replaced within {FAILOVER_TIMEOUT:?}"
         );
-        run_for(&mut *cluster.simulation, LOOK_INTERVAL);
+        run_for(&mut *cluster.simulation, POLL_INTERVAL);
     }
     let written = cluster.write();
     let answers = cluster.read_from(old);

@@ -6,12 +6,12 @@ use super::bench::Bench;
 use super::{size, spec};
 
 pub async fn what_can_not_be_done_is_said(protocol: &dyn Protocol) {
-    faults(protocol).await;
-    restarts_of_what_runs(protocol).await;
-    settings(protocol);
+    check_invalid_faults(protocol).await;
+    check_restart_while_running(protocol).await;
+    check_invalid_settings(protocol);
 }
 
-async fn faults(protocol: &dyn Protocol) {
+async fn check_invalid_faults(protocol: &dyn Protocol) {
     let bench = Bench::launch(protocol, spec(protocol)).await;
     bench.commit(1).await;
     bench.inject(Fault::Crash(ReplicaId(1))).await;
@@ -42,7 +42,7 @@ async fn faults(protocol: &dyn Protocol) {
     bench.stop().await;
 }
 
-async fn restarts_of_what_runs(protocol: &dyn Protocol) {
+async fn check_restart_while_running(protocol: &dyn Protocol) {
     let bench = Bench::launch_on_disk(protocol, spec(protocol)).await;
     let running = bench.cluster.inject(Fault::Restart(ReplicaId(0))).await;
     assert!(
@@ -53,7 +53,7 @@ async fn restarts_of_what_runs(protocol: &dyn Protocol) {
 }
 
 /// Checks that the error for an unknown setting lists all names, and that invalid values are reported as out of range.
-fn settings(protocol: &dyn Protocol) {
+fn check_invalid_settings(protocol: &dyn Protocol) {
     let descriptor = protocol.descriptor();
     let set = |name: &str, value| Settings::checked([(name.to_string(), value)].into(), &descriptor);
     let unknown = set("no_such_setting", 1.0).unwrap_err().to_string();

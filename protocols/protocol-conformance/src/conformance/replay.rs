@@ -6,15 +6,15 @@ use std::time::Duration;
 use protocol_core::simulation::Trace;
 use protocol_core::{AppliedLog, Fault, Observation, Protocol, ReplicaId, Simulation, SimulationSpec};
 
-use super::failure::afresh;
+use super::failure::on_check_thread;
 use super::virtual_time::{all_answered, closed_loop, crash, leader, lossy, restart, run_for, submit};
 use super::{agree, bears_faults, keeps_its_leader, size};
 
-type Run = (Vec<u64>, Observation, u64, Vec<(ReplicaId, AppliedLog)>);
+type RunResult = (Vec<u64>, Observation, u64, Vec<(ReplicaId, AppliedLog)>);
 
 /// Runs a simulation with every source of randomness, and with a crash if the protocol tolerates one. Returns
 /// everything that can be observed.
-fn run(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> Run {
+fn run(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> RunResult {
     let replicas = protocol.descriptor().size_for(5);
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(10), seed);
     lossy(&mut spec, Duration::from_millis(3), 0.01);
@@ -44,7 +44,7 @@ pub fn the_same_seed_gives_the_same_run_and_another_seed_another(protocol: &dyn 
     let traces = [Trace::default(), Trace::default()];
     // Catch panics, so that a failure caused by non-determinism is reported as non-determinism.
     let runs =
-        [0, 1].map(|index| catch_unwind(AssertUnwindSafe(|| afresh(|| run(protocol, 7, &traces[index])))));
+        [0, 1].map(|index| catch_unwind(AssertUnwindSafe(|| on_check_thread(|| run(protocol, 7, &traces[index])))));
     if let Some(difference) = traces[0].difference(&traces[1]) {
         panic!("{difference}");
     }

@@ -7,13 +7,13 @@ use protocol_core::{LaunchError, Protocol, SimulationSpec};
 use super::agree;
 use super::virtual_time::closed_loop;
 
-const LARGEST: usize = 8;
+const MAX_CLUSTER_SIZE: usize = 8;
 
 /// Checks that small clusters commit, whether or not they tolerate a fault. Sizes that the descriptor rules out must be
 /// refused with its rule.
 pub fn clusters_of_every_size_commit_or_are_refused(protocol: &dyn Protocol) {
     let descriptor = protocol.descriptor();
-    for replicas in (0..=LARGEST).chain([descriptor.cluster_sizes.1 + 1]) {
+    for replicas in (0..=MAX_CLUSTER_SIZE).chain([descriptor.cluster_sizes.1 + 1]) {
         let simulated = protocol.simulate(&SimulationSpec::uniform(replicas, Duration::from_millis(2), 1));
         match simulated {
             Ok(mut simulation) => {

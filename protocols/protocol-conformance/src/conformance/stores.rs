@@ -9,10 +9,10 @@ use std::sync::mpsc::channel;
 
 use protocol_core::{Command, CommandId, FaultyDisk, Recovered, Store, Wal};
 
-use page_cache::Files;
+use page_cache::FolderSnapshot;
 
 /// The size of a random record, which is large compared with a store's own metadata.
-const NOISE_BYTES: usize = 256 * 1024;
+const RANDOM_RECORD_BYTES: usize = 256 * 1024;
 
 /// Returns records of all the sizes that replicas write.
 fn records(ids: std::ops::Range<u64>) -> Vec<Command> {
@@ -27,10 +27,10 @@ fn flush(log: &Wal) {
 }
 
 /// Returns the ids that a log would recover if its process were killed now, by copying its folder while it is open.
-fn after_a_crash(store: &dyn Store, folder: &Path) -> Vec<u64> {
+fn ids_after_crash(store: &dyn Store, folder: &Path) -> Vec<u64> {
     let copy = tempfile::tempdir().unwrap();
     copy_all(folder, copy.path());
-    held(store, copy.path())
+    stored_ids(store, copy.path())
 }
 
 fn copy_all(from: &Path, to: &Path) {
@@ -54,7 +54,7 @@ fn open(store: &dyn Store, folder: &Path) -> (Wal, Vec<u64>) {
     (log, held.records.iter().map(|record| record.id().0).collect())
 }
 
-fn held(store: &dyn Store, folder: &Path) -> Vec<u64> {
+fn stored_ids(store: &dyn Store, folder: &Path) -> Vec<u64> {
     open(store, folder).1
 }
 
@@ -70,10 +70,10 @@ pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
     for first in (0..40).step_by(10) {
         log.append(&records(first..first + 10));
         flush(&log);
-        assert_eq!(after_a_crash(store, folder.path()), ids(0..first + 10), "records that were flushed");
+        assert_eq!(ids_after_crash(store, folder.path()), ids(0..first + 10), "records that were flushed");
     }
     log.append(&records(40..50));
-    let after = after_a_crash(store, folder.path());
+    let after = ids_after_crash(store, folder.path());
     assert!(
         (40..=50).any(|end| after == ids(0..end)),
         "expected the flushed records, followed by a prefix of the unflushed ones: {after:?}"
@@ -81,7 +81,7 @@ pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
     log.replace(&records(45..50));
     flush(&log);
     assert_eq!(
-        after_a_crash(store, folder.path()),
+        ids_after_crash(store, folder.path()),
         ids(45..50),
         "records after the log's contents were replaced"
     );
@@ -92,7 +92,7 @@ pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
     assert_eq!(held_again, ids(45..60), "records after the log was closed and reopened");
     log.append(&records(60..61));
     flush(&log);
-    assert_eq!(after_a_crash(store, folder.path()), ids(45..61), "records after an append to a reopened log");
+    assert_eq!(ids_after_crash(store, folder.path()), ids(45..61), "records after an append to a reopened log");
     if let Err(why) = flushes_reach_the_disk(store) {
         // Avoid `eprintln!`, whose output is hidden for a passing test.
         writeln!(std::io::stderr(), "not checked whether the store's flushes reach the disk: {why}").ok();
@@ -106,12 +106,12 @@ pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
 /// therefore be new and written back. The check cannot see whether the device's own cache and the folder were flushed.
 pub fn flushes_reach_the_disk(store: &dyn Store) -> Result<(), String> {
     let folder = tempfile::tempdir().unwrap();
-    page_cache::check_visible(folder.path())?;
+    page_cache::check_dirty_pages_visible(folder.path())?;
     let (log, _) = open(store, folder.path());
     // Repeat, because the system may happen to write the data back by itself.
     for round in 0..8 {
-        let before = Files::read(folder.path());
-        let record = [Command::new(CommandId(round), &noise(round))];
+        let before = FolderSnapshot::read(folder.path());
+        let record = [Command::new(CommandId(round), &random_bytes(round))];
         let (what, _) = if round % 4 == 3 {
             ("replaced", log.replace(&record))
         } else {
@@ -120,8 +120,8 @@ pub fn flushes_reach_the_disk(store: &dyn Store) -> Result<(), String> {
         flush(&log);
         let saved = before.new_bytes_on_disk(folder.path());
         assert!(
-            saved >= NOISE_BYTES,
-            "{NOISE_BYTES} bytes were {what} and flushed, but only {saved} reached the disk: the store has to call \
+            saved >= RANDOM_RECORD_BYTES,
+            "{RANDOM_RECORD_BYTES} bytes were {what} and flushed, but only {saved} reached the disk: the store has to call \
              `fsync` or `fdatasync` before its flush returns"
         );
     }
@@ -129,7 +129,7 @@ pub fn flushes_reach_the_disk(store: &dyn Store) -> Result<(), String> {
 }
 
 /// Returns pseudo-random bytes from Marsaglia's xorshift generator.
-fn noise(seed: u64) -> Vec<u8> {
+fn random_bytes(seed: u64) -> Vec<u8> {
     let mut state = (seed + 1).wrapping_mul(0x9E37_79B9_7F4A_7C15);
     let next = || {
         state ^= state << 13;
@@ -137,7 +137,7 @@ fn noise(seed: u64) -> Vec<u8> {
         state ^= state << 17;
         state.to_le_bytes()
     };
-    std::iter::repeat_with(next).flatten().take(NOISE_BYTES).collect()
+    std::iter::repeat_with(next).flatten().take(RANDOM_RECORD_BYTES).collect()
 }
 
 #[cfg(test)]
@@ -153,22 +153,22 @@ mod tests {
 
     /// A simple file-based store, optionally with a bug.
     #[derive(Clone, Copy, PartialEq)]
-    enum Simple {
+    enum TestStore {
         Sound,
         ForgetsTheLastRecord,
         NeverSyncs,
         SyncsAnotherFile,
     }
 
-    struct OpenSimple {
-        kind: Simple,
+    struct TestLog {
+        kind: TestStore,
         log: File,
         /// A file for the store's own metadata, which need not be synced.
         diary: File,
         unwritten: Vec<Vec<u8>>,
     }
 
-    impl Store for Simple {
+    impl Store for TestStore {
         fn open(&self, path: &Path) -> io::Result<(Box<dyn OpenLog>, Vec<Bytes>)> {
             let text = std::fs::read(path).unwrap_or_default();
             let mut rest = &text[..];
@@ -181,11 +181,11 @@ mod tests {
             }
             let open = |path: &Path| OpenOptions::new().append(true).create(true).open(path);
             let (log, diary) = (open(path)?, open(&path.with_extension("diary"))?);
-            Ok((Box::new(OpenSimple { kind: *self, log, diary, unwritten: Vec::new() }), records))
+            Ok((Box::new(TestLog { kind: *self, log, diary, unwritten: Vec::new() }), records))
         }
     }
 
-    impl OpenLog for OpenSimple {
+    impl OpenLog for TestLog {
         fn append(&mut self, records: Records<'_>) -> io::Result<()> {
             self.unwritten.extend(records.iter().map(<[u8]>::to_vec));
             Ok(())
@@ -199,7 +199,7 @@ mod tests {
         }
 
         fn flush(&mut self) -> io::Result<()> {
-            if self.kind == Simple::ForgetsTheLastRecord {
+            if self.kind == TestStore::ForgetsTheLastRecord {
                 self.unwritten.pop();
             }
             for record in self.unwritten.drain(..) {
@@ -207,33 +207,33 @@ mod tests {
             }
             self.diary.write_all(b"flushed\n")?;
             match self.kind {
-                Simple::NeverSyncs => Ok(()),
-                Simple::SyncsAnotherFile => self.diary.sync_data(),
+                TestStore::NeverSyncs => Ok(()),
+                TestStore::SyncsAnotherFile => self.diary.sync_data(),
                 _ => self.log.sync_data(),
             }
         }
     }
 
-    fn failure(store: Simple) -> String {
+    fn failure(store: TestStore) -> String {
         *catch_unwind(|| what_was_flushed_outlasts_a_crash(&store)).unwrap_err().downcast().unwrap()
     }
 
     #[test]
     fn a_sound_store_passes() {
-        what_was_flushed_outlasts_a_crash(&Simple::Sound);
+        what_was_flushed_outlasts_a_crash(&TestStore::Sound);
     }
 
     #[test]
     fn a_store_that_forgets_the_last_record_is_found() {
-        assert!(failure(Simple::ForgetsTheLastRecord).contains("records that were flushed"));
+        assert!(failure(TestStore::ForgetsTheLastRecord).contains("records that were flushed"));
     }
 
     #[test]
     fn a_store_that_does_not_sync_its_records_is_found() {
-        if let Err(why) = flushes_reach_the_disk(&Simple::Sound) {
+        if let Err(why) = flushes_reach_the_disk(&TestStore::Sound) {
             return eprintln!("not tested: {why}");
         }
-        for store in [Simple::NeverSyncs, Simple::SyncsAnotherFile] {
+        for store in [TestStore::NeverSyncs, TestStore::SyncsAnotherFile] {
             assert!(failure(store).contains("reached the disk"));
         }
     }

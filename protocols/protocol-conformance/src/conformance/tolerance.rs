@@ -26,7 +26,7 @@ fn cases(protocol: &dyn Protocol) -> Vec<(usize, usize, bool)> {
 }
 
 /// A time that is long enough for many elections or views.
-const ELECTIONS: Duration = Duration::from_secs(3);
+const ELECTION_WAIT: Duration = Duration::from_secs(3);
 
 fn launch(protocol: &dyn Protocol, replicas: usize) -> Box<dyn Simulation> {
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(2), 1);
@@ -63,7 +63,7 @@ pub fn one_crash_more_stops_all_commits(protocol: &dyn Protocol) {
         let victims = victims(&*simulation, tolerated + 1, with_leader);
         crash(&mut *simulation, victims.clone());
         submit(&mut *simulation, 10..20);
-        run_for(&mut *simulation, ELECTIONS);
+        run_for(&mut *simulation, ELECTION_WAIT);
         let answers = simulation.take_answers().len();
         assert_eq!(answers, 0, "commands acknowledged though {} replicas are down", tolerated + 1);
         // The unacknowledged commands must not have been applied either.

@@ -16,15 +16,15 @@ use super::{agree, bears_faults, size};
 /// cluster.
 pub const TRIED: [f64; 3] = [1.0, 2.0, 16.0];
 /// The number of backgrounds that set all other tunables together.
-const TOGETHER: usize = 3;
+const JOINT_BACKGROUNDS: usize = 3;
 /// The number of commands that clients send almost at once.
-const BURST: u64 = 30;
+const BURST_COMMANDS: u64 = 30;
 /// The time within which every command is answered, whatever delays the settings cause.
-const PATIENCE: Duration = Duration::from_secs(300);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(300);
 /// The time within which every command is answered that can be answered during a fault.
-const SETTLED: Duration = Duration::from_secs(1);
+const SETTLE_TIME: Duration = Duration::from_secs(1);
 
-type Seen = (Vec<Answered>, Observation, u64);
+type ObservedRun = (Vec<Answered>, Observation, u64);
 
 /// Checks that each tunable has two values that give different runs, for some values of the other tunables.
 ///
@@ -35,9 +35,9 @@ type Seen = (Vec<Answered>, Observation, u64);
 pub fn every_setting_takes_effect(protocol: &dyn Protocol, quiet: &[&str], tried: &[f64]) {
     let (all, replicas) = (usual_tunables(protocol), size(protocol) as f64);
     let shows = |tunable: &&Tunable| {
-        let most = if quiet.contains(&tunable.name) { TOGETHER } else { usize::MAX };
+        let most = if quiet.contains(&tunable.name) { JOINT_BACKGROUNDS } else { usize::MAX };
         let mut backgrounds = backgrounds(&all, tunable, replicas).take(most);
-        backgrounds.any(|background| differs(protocol, tunable, tried, &background))
+        backgrounds.any(|background| has_effect(protocol, tunable, tried, &background))
     };
     let hidden = all.iter().filter(|tunable| !shows(tunable)).map(|tunable| tunable.name);
     assert_eq!(hidden.collect::<Vec<_>>(), quiet, "settings that have no effect");
@@ -47,7 +47,7 @@ pub fn every_setting_takes_effect(protocol: &dyn Protocol, quiet: &[&str], tried
 pub(super) fn settings_take_effect(protocol: &dyn Protocol, is_checked: impl Fn(&str) -> bool) {
     let (all, replicas) = (usual_tunables(protocol), size(protocol) as f64);
     let shows = |tunable: &Tunable| {
-        backgrounds(&all, tunable, replicas).any(|background| differs(protocol, tunable, &TRIED, &background))
+        backgrounds(&all, tunable, replicas).any(|background| has_effect(protocol, tunable, &TRIED, &background))
     };
     let hidden = all.iter().filter(|tunable| is_checked(tunable.name) && !shows(tunable));
     let hidden = Vec::from_iter(hidden.map(|tunable| tunable.name));
@@ -61,13 +61,13 @@ fn usual_tunables(protocol: &dyn Protocol) -> Vec<Tunable> {
 
 /// Returns whether a tunable is a failure-detection time. These times depend on each other and on the links, so they
 /// stay near their usual values in every background.
-fn is_time(tunable: &Tunable) -> bool {
+fn is_timing(tunable: &Tunable) -> bool {
     Timing::default().in_force_ms(tunable).is_some()
 }
 
 /// Returns the values to compare. The ends of the range come first, and are not repeated, because that would only
 /// repeat a run.
-fn values(tunable: &Tunable, tried: &[f64], replicas: f64) -> Vec<f64> {
+fn candidate_values(tunable: &Tunable, tried: &[f64], replicas: f64) -> Vec<f64> {
     if let Some(usual) = Timing::default().in_force_ms(tunable) {
         return vec![0.0, usual * 1.5];
     }
@@ -84,35 +84,35 @@ fn backgrounds<'a>(
     tunable: &'a Tunable,
     replicas: f64,
 ) -> impl Iterator<Item = BTreeMap<String, f64>> {
-    let others = || all.iter().filter(|other| other.name != tunable.name && !is_time(other));
+    let others = || all.iter().filter(|other| other.name != tunable.name && !is_timing(other));
     let low = others().map(|other| (other.name.to_string(), other.range.0));
     let high = others().map(|other| (other.name.to_string(), other.range.1));
     let whole =
         others().map(move |other| (other.name.to_string(), replicas.clamp(other.range.0, other.range.1)));
     let alone = high.clone().chain(whole).chain(low.clone()).map(|one| BTreeMap::from([one]));
-    let together: [_; TOGETHER] = [BTreeMap::new(), low.collect(), high.collect()];
+    let together: [_; JOINT_BACKGROUNDS] = [BTreeMap::new(), low.collect(), high.collect()];
     together.into_iter().chain(alone)
 }
 
 /// Returns whether two values of a tunable give different runs with this background.
-fn differs(
+fn has_effect(
     protocol: &dyn Protocol,
     tunable: &Tunable,
     tried: &[f64],
     background: &BTreeMap<String, f64>,
 ) -> bool {
-    let mut first: Option<Seen> = None;
-    values(tunable, tried, size(protocol) as f64).into_iter().any(|value| {
+    let mut first: Option<ObservedRun> = None;
+    candidate_values(tunable, tried, size(protocol) as f64).into_iter().any(|value| {
         let mut values = background.clone();
         values.insert(tunable.name.into(), value);
-        let Some(seen) = super::failure::afresh(|| run(protocol, values)) else { return false };
+        let Some(seen) = super::failure::on_check_thread(|| run(protocol, values)) else { return false };
         *first.get_or_insert_with(|| seen.clone()) != seen
     })
 }
 
 /// Runs bursts of commands. If the protocol tolerates faults, one leader crashes and another is isolated. Returns
 /// `None` if the values contradict each other.
-fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<Seen> {
+fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<ObservedRun> {
     let replicas = size(protocol);
     let mut spec = SimulationSpec::uniform(replicas, Duration::from_millis(2), 1);
     lossy(&mut spec, Duration::from_micros(500), 0.01);
@@ -133,11 +133,11 @@ fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<See
         Err(refused) => panic!("{refused}"),
     };
     let mut seen = Vec::new();
-    burst(&mut *simulation, 0, &mut seen);
+    submit_burst(&mut *simulation, 0, &mut seen);
     let victim = |simulation: &dyn Simulation| bears_faults(protocol).then(|| leader(simulation));
     let crashed = victim(&*simulation);
     crash(&mut *simulation, crashed);
-    burst(&mut *simulation, 1, &mut seen);
+    submit_burst(&mut *simulation, 1, &mut seen);
     restart(&mut *simulation, crashed);
     if let Some(victim) = victim(&*simulation) {
         for peer in ReplicaId::all(replicas).filter(|&peer| peer != victim) {
@@ -145,21 +145,21 @@ fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<See
             simulation.inject(Fault::Cut { from: peer, to: victim }).unwrap();
         }
     }
-    burst(&mut *simulation, 2, &mut seen);
+    submit_burst(&mut *simulation, 2, &mut seen);
     simulation.inject(Fault::Heal).unwrap();
-    let until = simulation.now() + PATIENCE;
-    while (seen.len() as u64) < 3 * BURST && simulation.run_until_answer(until) {
+    let until = simulation.now() + ANSWER_TIMEOUT;
+    while (seen.len() as u64) < 3 * BURST_COMMANDS && simulation.run_until_answer(until) {
         seen.extend(simulation.take_answers());
     }
     let only_reads = spec.settings.get(&Operation::READ_PERCENT_OF_LOG) >= 100.0;
-    if only_reads && protocol.descriptor().order.shows_in_logs() && (seen.len() as u64) < 3 * BURST {
+    if only_reads && protocol.descriptor().order.shows_in_logs() && (seen.len() as u64) < 3 * BURST_COMMANDS {
         // A leader may delay reads until it has committed an entry in its term, which needs a write.
         values.insert(Operation::READ_PERCENT_OF_LOG.name.into(), 50.0);
         return run(protocol, values);
     }
     assert_eq!(
         seen.len() as u64,
-        3 * BURST,
+        3 * BURST_COMMANDS,
         "commands that were answered ({})",
         brief(&simulation.observe())
     );
@@ -167,10 +167,10 @@ fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<See
         let refused = seen.iter().find(|answer| answer.outcome.is_err());
         assert!(refused.is_none(), "not every command was committed: {refused:?}");
         match Mix::of_log(&spec.settings) {
-            None => agree(protocol, &mut *simulation, replicas, 3 * BURST),
+            None => agree(protocol, &mut *simulation, replicas, 3 * BURST_COMMANDS),
             // Reads may bypass the log.
             Some(mix) => {
-                let writes = (0..3 * BURST).filter(|&id| !mix.is_read(CommandId(id))).count() as u64;
+                let writes = (0..3 * BURST_COMMANDS).filter(|&id| !mix.is_read(CommandId(id))).count() as u64;
                 settle(&mut *simulation, writes);
                 let logs = simulation.audit();
                 let same = logs
@@ -188,12 +188,12 @@ fn run(protocol: &dyn Protocol, mut values: BTreeMap<String, f64>) -> Option<See
 }
 
 /// Submits commands faster than they can be committed, and adds the answers that arrive soon to `seen`.
-fn burst(simulation: &mut dyn Simulation, number: u64, seen: &mut Vec<Answered>) {
+fn submit_burst(simulation: &mut dyn Simulation, number: u64, seen: &mut Vec<Answered>) {
     for part in 0..3 {
-        let first = number * BURST + part * BURST / 3;
-        submit(simulation, first..first + BURST / 3);
+        let first = number * BURST_COMMANDS + part * BURST_COMMANDS / 3;
+        submit(simulation, first..first + BURST_COMMANDS / 3);
         run_for(simulation, Duration::from_millis(1));
     }
-    run_for(simulation, SETTLED);
+    run_for(simulation, SETTLE_TIME);
     seen.extend(simulation.take_answers());
 }

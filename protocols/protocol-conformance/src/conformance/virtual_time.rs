@@ -23,9 +23,9 @@ pub const MILLISECOND: u64 = 1_000_000;
 /// The size of each command's payload.
 pub const PAYLOAD_BYTES: u64 = 128;
 /// The time within which a command is answered if it ever is, whatever fault preceded it.
-const PATIENCE: Duration = Duration::from_secs(300);
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(300);
 /// The interval at which the replicas' logs are polled.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns a command whose payload is derived from its id.
 pub fn command(id: u64) -> Command {
@@ -42,7 +42,7 @@ pub fn submit(simulation: &mut dyn Simulation, ids: Range<u64>) {
 pub fn one_by_one(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<Answered> {
     let one = |id| {
         submit(simulation, id..id + 1);
-        let until = simulation.now() + PATIENCE;
+        let until = simulation.now() + ANSWER_TIMEOUT;
         assert!(
             simulation.run_until_answer(until),
             "command {id} got no answer: {}",
@@ -71,7 +71,7 @@ pub fn run_for(simulation: &mut dyn Simulation, time: Duration) {
 /// Runs until these commands are answered, and asserts that each is committed once and that no other command is
 /// answered.
 pub fn all_answered(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<Answered> {
-    let (until, mut answers) = (simulation.now() + PATIENCE, BTreeMap::new());
+    let (until, mut answers) = (simulation.now() + ANSWER_TIMEOUT, BTreeMap::new());
     while (answers.len() as u64) < ids.end - ids.start {
         assert!(
             simulation.run_until_answer(until),
@@ -91,14 +91,14 @@ pub fn all_answered(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<Ans
 
 /// Runs until all live replicas agree and have applied at least `commands` commands, or until a long timeout.
 pub fn settle(simulation: &mut dyn Simulation, commands: u64) {
-    let until = simulation.now() + PATIENCE;
+    let until = simulation.now() + ANSWER_TIMEOUT;
     let same = |simulation: &dyn Simulation| {
         let logs = simulation.audit();
         let agree = |log: &AppliedLog| log.ids().len() >= commands && log.agrees_with(&logs[0].1) == Ok(true);
         logs.iter().all(|(_, log)| agree(log))
     };
     while simulation.now() < until && !same(simulation) {
-        run_for(simulation, LOOK_INTERVAL);
+        run_for(simulation, POLL_INTERVAL);
     }
 }
 

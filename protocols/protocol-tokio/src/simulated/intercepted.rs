@@ -16,7 +16,7 @@ use super::machine::{self, Timeout, is_virtual_time, note_uncontrolled};
 
 const STARTS_THREAD: &str =
     "its library starts a thread, as `spawn_blocking` and `tokio::fs` do too: run that work in a task";
-const BLOCKS: &str = "its library blocks its thread for some time: use `tokio::time`";
+const BLOCKS_THREAD: &str = "its library blocks its thread for some time: use `tokio::time`";
 const OPENS_SOCKET: &str = "its library opens a real socket: send its messages through the `Port`";
 const FLUSHES_FILE: &str = "its library flushes a real file: write its log through the `Port`";
 
@@ -24,12 +24,12 @@ const FLUSHES_FILE: &str = "its library flushes a real file: write its log throu
 macro_rules! original {
     ($name:literal as $type:ty) => {{
         static ADDRESS: AtomicPtr<c_void> = AtomicPtr::new(std::ptr::null_mut());
-        std::mem::transmute::<*mut c_void, $type>(address_of($name, &ADDRESS))
+        std::mem::transmute::<*mut c_void, $type>(resolve_symbol($name, &ADDRESS))
     }};
 }
 
 #[inline]
-fn address_of(name: &CStr, known: &AtomicPtr<c_void>) -> *mut c_void {
+fn resolve_symbol(name: &CStr, known: &AtomicPtr<c_void>) -> *mut c_void {
     let mut address = known.load(Relaxed);
     if address.is_null() {
         // SAFETY: the name ends with a null byte.
@@ -41,7 +41,7 @@ fn address_of(name: &CStr, known: &AtomicPtr<c_void>) -> *mut c_void {
 }
 
 /// Sets `errno` and returns -1, as a C function does after an error.
-fn fail(error: c_int) -> c_int {
+fn fail_with_errno(error: c_int) -> c_int {
     // SAFETY: the pointer is to this thread's `errno`.
     unsafe { *libc::__errno_location() = error };
     -1
@@ -102,19 +102,19 @@ unsafe extern "C" fn syscall(
         }
         if number == libc::SYS_futex
             && is_virtual_time()
-            && let Some(timeout) = timeout_of(b as c_int, d as *const timespec)
+            && let Some(timeout) = futex_timeout(b as c_int, d as *const timespec)
         {
             if !machine::note_wait(timeout) {
-                note_uncontrolled(BLOCKS);
+                note_uncontrolled(BLOCKS_THREAD);
             }
-            return fail(libc::ETIMEDOUT).into();
+            return fail_with_errno(libc::ETIMEDOUT).into();
         }
         original!(c"syscall" as unsafe extern "C" fn(c_long, ...) -> c_long)(number, a, b, c, d, e, f)
     }
 }
 
 /// Returns the timeout of a futex operation, if it is a wait and has one. Waits for locks have no timeout.
-unsafe fn timeout_of(operation: c_int, timeout: *const timespec) -> Option<Timeout> {
+unsafe fn futex_timeout(operation: c_int, timeout: *const timespec) -> Option<Timeout> {
     let kind = match operation & !(libc::FUTEX_PRIVATE_FLAG | libc::FUTEX_CLOCK_REALTIME) {
         libc::FUTEX_WAIT => Timeout::After,
         libc::FUTEX_WAIT_BITSET => Timeout::At,
@@ -126,7 +126,7 @@ unsafe fn timeout_of(operation: c_int, timeout: *const timespec) -> Option<Timeo
 
 #[unsafe(no_mangle)]
 unsafe extern "C" fn nanosleep(wait: *const timespec, left: *mut timespec) -> c_int {
-    if note_uncontrolled(BLOCKS) {
+    if note_uncontrolled(BLOCKS_THREAD) {
         return 0;
     }
     unsafe {
@@ -142,7 +142,7 @@ unsafe extern "C" fn clock_nanosleep(
     left: *mut timespec,
 ) -> c_int {
     type Function = unsafe extern "C" fn(clockid_t, c_int, *const timespec, *mut timespec) -> c_int;
-    if note_uncontrolled(BLOCKS) {
+    if note_uncontrolled(BLOCKS_THREAD) {
         return 0;
     }
     unsafe { original!(c"clock_nanosleep" as Function)(clock, flags, wait, left) }
@@ -166,7 +166,7 @@ unsafe extern "C" fn pthread_create(
 #[unsafe(no_mangle)]
 unsafe extern "C" fn socket(domain: c_int, kind: c_int, protocol: c_int) -> c_int {
     if note_uncontrolled(OPENS_SOCKET) {
-        return fail(libc::EPERM);
+        return fail_with_errno(libc::EPERM);
     }
     unsafe {
         original!(c"socket" as unsafe extern "C" fn(c_int, c_int, c_int) -> c_int)(domain, kind, protocol)

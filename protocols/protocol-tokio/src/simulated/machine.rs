@@ -11,17 +11,17 @@ use protocol_core::simulation::is_on_fresh_thread;
 use protocol_core::{Time, panics};
 
 /// The start of the monotonic clock. It is not zero, so that a library can subtract from the first instant.
-const UPTIME: Duration = Duration::from_secs(86_400);
+const MONOTONIC_START: Duration = Duration::from_secs(86_400);
 /// The wall clock starts on 1 January 2025.
-const SINCE_1970: Duration = Duration::from_secs(1_735_689_600);
+const WALL_CLOCK_START: Duration = Duration::from_secs(1_735_689_600);
 /// The number of clock readings in one round beyond which a replica is assumed to be busy-waiting.
-const MOST_CLOCK_READS: u32 = 2_000_000;
+const MAX_CLOCK_READS: u32 = 2_000_000;
 const BUSY_WAITS: &str = "its library hangs in a busy loop that reads the clock, or on a timer that is always due: \
                           sleep for at least 1 ms in each turn";
 
 thread_local! {
-    static THREAD: Thread = const {
-        Thread {
+    static THREAD: ThreadState = const {
+        ThreadState {
             now: Cell::new(None),
             random: Cell::new(Random::new(0)),
             clock_reads: Cell::new(0),
@@ -33,7 +33,7 @@ thread_local! {
     };
 }
 
-struct Thread {
+struct ThreadState {
     /// The time of the replica that this thread runs, or `None` outside of any.
     now: Cell<Option<Time>>,
     /// The replica's random state. Outside a replica, it is the state for a fresh thread.
@@ -65,7 +65,7 @@ struct Random {
 
 impl Machine {
     pub(super) fn new(seeds: [u64; 2], now: Time) -> Machine {
-        Machine { now, random: Random::new(mix(mix(mix(seeds[0]) ^ seeds[1]) ^ now.0)) }
+        Machine { now, random: Random::new(splitmix64(splitmix64(splitmix64(seeds[0]) ^ seeds[1]) ^ now.0)) }
     }
 
     pub(super) fn seed(&self) -> u64 {
@@ -118,7 +118,7 @@ pub(super) fn read_clock(is_wall_clock: bool) -> Option<Duration> {
     THREAD.with(|thread| {
         let mut now = thread.now.get()?;
         thread.clock_reads.set(thread.clock_reads.get().saturating_add(1));
-        if thread.clock_reads.get() > MOST_CLOCK_READS {
+        if thread.clock_reads.get() > MAX_CLOCK_READS {
             note_uncontrolled(BUSY_WAITS);
         }
         if thread.uncontrolled.get().is_some() {
@@ -127,10 +127,10 @@ pub(super) fn read_clock(is_wall_clock: bool) -> Option<Duration> {
             thread.now.set(Some(now));
         }
         if is_wall_clock {
-            return Some(SINCE_1970 + Duration::from_nanos(now.0));
+            return Some(WALL_CLOCK_START + Duration::from_nanos(now.0));
         }
         let skipped = thread.requested_wait.get().filter(|_| thread.skips_wait.take());
-        Some(UPTIME + Duration::from_nanos(now.0) + skipped.unwrap_or_default())
+        Some(MONOTONIC_START + Duration::from_nanos(now.0) + skipped.unwrap_or_default())
     })
 }
 
@@ -145,8 +145,8 @@ pub(super) fn draw_random(length: usize, mut write: impl FnMut(usize, u8)) {
     let size = length.div_ceil(8).min(random.draws.len() - 1);
     random.draws[size] = random.draws[size].wrapping_add(1);
     THREAD.with(|thread| thread.random.set(random));
-    let request = mix(random.seed ^ mix(u64::from(random.draws[size]) << 8 | size as u64));
-    (0..length).for_each(|index| write(index, mix(request.wrapping_add(index as u64)) as u8));
+    let request = splitmix64(random.seed ^ splitmix64(u64::from(random.draws[size]) << 8 | size as u64));
+    (0..length).for_each(|index| write(index, splitmix64(request.wrapping_add(index as u64)) as u8));
 }
 
 /// Records that the replica performs an operation that cannot be simulated. Returns `false` outside a replica.
@@ -186,7 +186,7 @@ pub(super) fn note_wait(timeout: Timeout) -> bool {
         thread.skips_wait.set(matches!(timeout, Timeout::After(_)));
         thread.requested_wait.set(Some(match timeout {
             Timeout::After(wait) => wait,
-            Timeout::At(end) => end.saturating_sub(UPTIME + Duration::from_nanos(now.0)),
+            Timeout::At(end) => end.saturating_sub(MONOTONIC_START + Duration::from_nanos(now.0)),
         }));
         true
     })
@@ -198,7 +198,7 @@ pub(super) fn requested_wait() -> Option<Duration> {
 }
 
 /// Returns whether the round is over, because all tasks wait or the replica can't be simulated.
-pub(super) fn is_finished() -> bool {
+pub(super) fn is_round_over() -> bool {
     THREAD.with(|thread| thread.requested_wait.get().is_some() || thread.uncontrolled.get().is_some())
 }
 
@@ -209,7 +209,7 @@ impl Random {
 }
 
 /// The output function of SplitMix64 (Steele et al., 2014).
-fn mix(value: u64) -> u64 {
+fn splitmix64(value: u64) -> u64 {
     let mut z = value.wrapping_add(0x9E37_79B9_7F4A_7C15);
     z = (z ^ (z >> 30)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
     z = (z ^ (z >> 27)).wrapping_mul(0x94D0_49BB_1331_11EB);

@@ -30,7 +30,7 @@ const NOT_INTERCEPTED: &str =
 
 thread_local! {
     /// The waker that ends the `block_on` on this thread.
-    static END_OF_RUN: Cell<Option<Waker>> = const { Cell::new(None) };
+    static BLOCK_ON_WAKER: Cell<Option<Waker>> = const { Cell::new(None) };
 }
 
 pub(crate) struct Runtime {
@@ -47,8 +47,8 @@ pub(crate) struct Runtime {
 impl Runtime {
     /// Creates a runtime whose random numbers are derived from `seeds` and `now`.
     pub(crate) fn new(protocol: &'static str, seeds: [u64; 2], now: Time) -> Result<Runtime, LaunchError> {
-        static TRIED: OnceLock<Result<SelectSeed, &'static str>> = OnceLock::new();
-        let select_seed = TRIED.get_or_init(try_out).map_err(|why| failure(protocol, why))?;
+        static SELF_TEST_RESULT: OnceLock<Result<SelectSeed, &'static str>> = OnceLock::new();
+        let select_seed = SELF_TEST_RESULT.get_or_init(self_test).map_err(|why| cannot_simulate(protocol, why))?;
         Runtime::build(protocol, Machine::new(seeds, now), now, select_seed)
     }
 
@@ -74,7 +74,7 @@ impl Runtime {
             });
             Ok::<_, std::io::Error>(tokio)
         });
-        let tokio = built.map_err(|why| failure(protocol, why))?;
+        let tokio = built.map_err(|why| cannot_simulate(protocol, why))?;
         let tokio = tokio.map_err(|error| {
             LaunchError::Library(format!("a replica's runtime can't be started: {error}"))
         })?;
@@ -85,7 +85,7 @@ impl Runtime {
     pub(crate) fn enter<T>(&mut self, now: Time, work: impl FnOnce() -> T) -> Result<T, LaunchError> {
         self.has_input = true;
         let _entered = self.tokio.enter();
-        self.machine.enter(now, work).map_err(|why| failure(self.protocol, why))
+        self.machine.enter(now, work).map_err(|why| cannot_simulate(self.protocol, why))
     }
 
     /// Fires the timers that are due, and runs tasks until all of them wait. A panic of any task is passed on.
@@ -103,16 +103,16 @@ impl Runtime {
 
     fn run_on_this_thread(&mut self, now: Time) -> Result<(), LaunchError> {
         let until_idle = poll_fn(|context| {
-            if machine::is_finished() {
+            if machine::is_round_over() {
                 return Poll::Ready(machine::requested_wait());
             }
-            END_OF_RUN.set(Some(context.waker().clone()));
+            BLOCK_ON_WAKER.set(Some(context.waker().clone()));
             Poll::Pending
         });
         panics::take_latest();
         let wait = self.machine.enter(now, || self.tokio.block_on(until_idle));
         let panic = panics::take_first();
-        let wait = wait.map_err(|why| failure(self.protocol, why))?;
+        let wait = wait.map_err(|why| cannot_simulate(self.protocol, why))?;
         if let Some(message) = panic {
             std::panic::resume_unwind(Box::new(LaunchError::Library(message)));
         }
@@ -144,14 +144,14 @@ impl Runtime {
 
 /// Returns the error for an operation that cannot be simulated. It is not `NotSimulated`, because that makes the checks
 /// skip the protocol, and only an adapter may opt out of them.
-fn failure(protocol: &str, why: &str) -> LaunchError {
+fn cannot_simulate(protocol: &str, why: &str) -> LaunchError {
     LaunchError::Library(format!("{protocol} can't be simulated: {why}"))
 }
 
 fn end_parking() {
     machine::end_parking();
-    if machine::is_finished() {
-        END_OF_RUN.take().into_iter().for_each(Waker::wake);
+    if machine::is_round_over() {
+        BLOCK_ON_WAKER.take().into_iter().for_each(Waker::wake);
     }
 }
 
@@ -159,7 +159,7 @@ fn end_parking() {
 ///
 /// The check runs on its own thread. It happens only once per process, so it must not change the state of the caller's
 /// thread, and a wait that is not intercepted would never end.
-fn try_out() -> Result<SelectSeed, &'static str> {
+fn self_test() -> Result<SelectSeed, &'static str> {
     let (sender, outcome) = mpsc::channel();
     let trial = move || {
         let select_seed = SelectSeed::find()?;

@@ -11,9 +11,9 @@ use tokio::runtime::Builder;
 
 const NEEDS_FLAG: &str = "this version of tokio can seed `select!` only with a compiler flag: add \
                           `\"--cfg\", \"tokio_unstable\"` to `rustflags` under [build] in .cargo/config.toml";
-const WORDS: usize = size_of::<Builder>() / size_of::<u32>();
+const BUILDER_WORDS: usize = size_of::<Builder>() / size_of::<u32>();
 /// The maximum number of random values that building a runtime draws.
-const MOST_DRAWS: usize = 16;
+const MAX_DRAWS: usize = 16;
 
 /// A way to seed the runtimes of a `Builder`.
 #[derive(Clone, Copy, Debug)]
@@ -27,9 +27,9 @@ pub(super) enum SelectSeed {
 impl SelectSeed {
     pub(super) fn find() -> Result<SelectSeed, &'static str> {
         let mut builder = Builder::new_current_thread();
-        let before = words_of(&builder);
+        let before = read_words(&builder);
         drop(builder.build());
-        let found = generator_between(&before, &words_of(&builder));
+        let found = find_generator(&before, &read_words(&builder));
         #[cfg(tokio_unstable)]
         let found = found.or(Some(SelectSeed::Unstable));
         found.ok_or(NEEDS_FLAG)
@@ -54,8 +54,8 @@ impl SelectSeed {
     }
 }
 
-fn words_of(builder: &Builder) -> [u32; WORDS] {
-    let mut words = MaybeUninit::<[u32; WORDS]>::uninit();
+fn read_words(builder: &Builder) -> [u32; BUILDER_WORDS] {
+    let mut words = MaybeUninit::<[u32; BUILDER_WORDS]>::uninit();
     // SAFETY: the copy is no longer than the builder. The compiler must assume that the assembly block writes all of it, so the
     // bytes that were padding count as initialised.
     unsafe {
@@ -66,14 +66,14 @@ fn words_of(builder: &Builder) -> [u32; WORDS] {
 }
 
 /// Returns the two neighbouring words that have advanced as a xorshift64+ generator does (Marsaglia, 2003).
-fn generator_between(before: &[u32], after: &[u32]) -> Option<SelectSeed> {
+fn find_generator(before: &[u32], after: &[u32]) -> Option<SelectSeed> {
     let advance = |&(first, second): &(u32, u32)| {
         let mixed = first ^ first << 17;
         Some((second, mixed ^ second ^ mixed >> 7 ^ second >> 16))
     };
     let has_advanced = |&(first, second): &(usize, usize)| {
         let (old, new) = ((before[first], before[second]), (after[first], after[second]));
-        old != new && std::iter::successors(Some(old), advance).take(1 + MOST_DRAWS).any(|state| state == new)
+        old != new && std::iter::successors(Some(old), advance).take(1 + MAX_DRAWS).any(|state| state == new)
     };
     let mut neighbours = (1..before.len()).flat_map(|index| [(index - 1, index), (index, index - 1)]);
     neighbours.find(has_advanced).map(|(first, second)| SelectSeed::Words(first, second))
@@ -86,7 +86,7 @@ mod tests {
     #[test]
     fn only_xorshift_changes_identify_the_generator() {
         assert!(matches!(SelectSeed::find(), Ok(SelectSeed::Words(..))));
-        assert!(generator_between(&[0, 0, 7, 9], &[0, 0, 8, 10]).is_none());
-        assert!(generator_between(&[0, 0, 7, 9], &[0, 0, 7, 9]).is_none());
+        assert!(find_generator(&[0, 0, 7, 9], &[0, 0, 8, 10]).is_none());
+        assert!(find_generator(&[0, 0, 7, 9], &[0, 0, 7, 9]).is_none());
     }
 }

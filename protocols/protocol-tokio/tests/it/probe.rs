@@ -47,7 +47,7 @@ pub struct Probe(Arc<dyn Fn(Port<Echo>, Vec<Command>) -> Task + Send + Sync>);
 
 impl Probe {
     /// Returns a protocol whose replica 0 runs this task after each start.
-    pub fn of<F>(task: impl Fn(Port<Echo>, Vec<Command>) -> F + Send + Sync + 'static) -> Probe
+    pub fn new<F>(task: impl Fn(Port<Echo>, Vec<Command>) -> F + Send + Sync + 'static) -> Probe
     where
         F: Future<Output = ()> + Send + 'static,
     {

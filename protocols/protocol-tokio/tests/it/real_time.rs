@@ -11,7 +11,7 @@ use crate::probe::{Probe, ping};
 #[tokio::test]
 async fn nothing_is_intercepted_and_calls_are_answered() {
     let (began, (sender, mut seen)) = (SystemTime::now(), mpsc::unbounded_channel());
-    let probe = Probe::of(move |port, _| {
+    let probe = Probe::new(move |port, _| {
         let sender = sender.clone();
         async move {
             let random = tokio::task::spawn_blocking(rand::random::<u128>).await.unwrap();

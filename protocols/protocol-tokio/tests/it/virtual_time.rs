@@ -35,19 +35,19 @@ fn at(ms: u64) -> Time {
 }
 
 /// Runs a task in a simulation that `drive` advances, and returns the values that the task has recorded.
-fn noted<T: Send + 'static, F: Future<Output = ()> + Send + 'static>(
+fn run_and_record<T: Send + 'static, F: Future<Output = ()> + Send + 'static>(
     spec: SimulationSpec,
     task: impl Fn(Port<Echo>, Vec<Command>, Notes<T>) -> F + Send + Sync + 'static,
     drive: impl FnOnce(&mut dyn Simulation) + Send,
 ) -> Vec<T> {
     let notes = Arc::new(Mutex::new(Vec::new()));
     let of_task = notes.clone();
-    let probe = Probe::of(move |port, records| task(port, records, Notes(of_task.clone())));
+    let probe = Probe::new(move |port, records| task(port, records, Notes(of_task.clone())));
     on_fresh_thread(|| drive(&mut *probe.simulate(&spec).unwrap()));
     std::mem::take(&mut *notes.lock().unwrap())
 }
 
-fn for_a_minute(simulation: &mut dyn Simulation) {
+fn run_for_a_minute(simulation: &mut dyn Simulation) {
     simulation.run_until(at(60_000));
 }
 
@@ -64,7 +64,7 @@ fn each_source_of_nondeterminism_follows_the_seed() {
         let from_system = rand::TryRngCore::try_next_u64(&mut rand::rngs::OsRng);
         notes.push(("the system's generator", from_system.unwrap().to_string()));
     };
-    let [first, again, other] = [1, 1, 2].map(|seed| noted(spec(seed), task, for_a_minute));
+    let [first, again, other] = [1, 1, 2].map(|seed| run_and_record(spec(seed), task, run_for_a_minute));
     assert_eq!((first.len(), &first), (4, &again));
     first.iter().zip(&other).for_each(|(first, other)| assert_ne!(first, other));
 }
@@ -79,8 +79,8 @@ fn all_clocks_show_virtual_time_and_timers_fire_when_they_are_due() {
         }
     };
     let mut events = 0;
-    let seen = noted(spec(1), task, |simulation| {
-        for_a_minute(simulation);
+    let seen = run_and_record(spec(1), task, |simulation| {
+        run_for_a_minute(simulation);
         events = simulation.events();
     });
     assert_eq!(seen, [7, 307, 50_307].map(|ms| [ms * MS; 3]));
@@ -96,10 +96,10 @@ fn a_call_takes_a_round_trip_or_its_time_out() {
             notes.push((answer.is_ok(), began.elapsed()));
         }
     };
-    let seen = noted(spec(1), task, |simulation| {
+    let seen = run_and_record(spec(1), task, |simulation| {
         simulation.run_until(at(25));
         simulation.inject(Fault::Crash(ReplicaId(1))).unwrap();
-        for_a_minute(simulation);
+        run_for_a_minute(simulation);
     });
     assert_eq!(seen, [(true, 20 * MS), (false, 100 * MS)]);
 }
@@ -111,12 +111,12 @@ fn a_pause_stops_the_tasks_and_not_the_clock() {
         sleep(20 * MS).await;
         notes.push(began.elapsed());
     };
-    let seen = noted(spec(1), task, |simulation| {
+    let seen = run_and_record(spec(1), task, |simulation| {
         for (until, fault) in [(10, Fault::Pause(ReplicaId(0))), (500, Fault::Resume(ReplicaId(0)))] {
             simulation.run_until(at(until));
             simulation.inject(fault).unwrap();
         }
-        for_a_minute(simulation);
+        run_for_a_minute(simulation);
     });
     assert_eq!(seen, [500 * MS]);
 }
@@ -131,11 +131,11 @@ fn crash_ends_tasks_and_keeps_only_flushed_records() {
         sleep(200 * MS).await;
         notes.push(vec![200]);
     };
-    let seen = noted(SimulationSpec { durable: true, ..spec(1) }, task, |simulation| {
+    let seen = run_and_record(SimulationSpec { durable: true, ..spec(1) }, task, |simulation| {
         simulation.run_until(at(100));
         simulation.inject(Fault::Crash(ReplicaId(0))).unwrap();
         simulation.inject(Fault::Restart(ReplicaId(0))).unwrap();
-        for_a_minute(simulation);
+        run_for_a_minute(simulation);
     });
     assert_eq!(seen, [vec![], vec![1], vec![200]]);
 }
@@ -149,22 +149,22 @@ fn a_snapshot_has_exactly_the_commands_that_were_delivered_before_it() {
         notes.push(snapshot.await.0);
         notes.push(port.snapshot().await.0);
     };
-    assert_eq!(noted(spec(1), task, for_a_minute), [Some(Slot(0)), Some(Slot(1))]);
+    assert_eq!(run_and_record(spec(1), task, run_for_a_minute), [Some(Slot(0)), Some(Slot(1))]);
 }
 
 /// Returns the error with which a simulation ends if a task calls this function after some time.
-fn failure_of(work: fn()) -> LaunchError {
-    let probe = Probe::of(move |_, _| async move {
+fn simulation_error(work: fn()) -> LaunchError {
+    let probe = Probe::new(move |_, _| async move {
         sleep(MS).await;
         work();
     });
-    let ended = catch_unwind(AssertUnwindSafe(|| for_a_minute(&mut *probe.simulate(&spec(1)).unwrap())));
+    let ended = catch_unwind(AssertUnwindSafe(|| run_for_a_minute(&mut *probe.simulate(&spec(1)).unwrap())));
     *ended.unwrap_err().downcast().unwrap()
 }
 
 #[test]
 fn the_first_panic_of_any_task_ends_the_simulation_with_its_message() {
-    let error = failure_of(|| {
+    let error = simulation_error(|| {
         let core = tokio::spawn(async { panic!("the log has a gap") });
         tokio::spawn(async { assert!(core.await.is_ok(), "the core has stopped") });
     });
@@ -190,14 +190,14 @@ fn each_thing_that_cannot_be_simulated_is_named() {
         ),
     ];
     for (work, reason) in cases {
-        let error = failure_of(work);
+        let error = simulation_error(work);
         assert!(matches!(&error, LaunchError::Library(why) if why.contains(reason)), "{reason}: {error}");
     }
 }
 
 #[test]
 fn thread_at_startup_fails_the_launch_instead_of_skipping() {
-    let probe = Probe::of(|_, _| async { drop(tokio::task::spawn_blocking(|| {})) });
+    let probe = Probe::new(|_, _| async { drop(tokio::task::spawn_blocking(|| {})) });
     let error = probe.simulate(&spec(1)).err().unwrap();
     assert!(matches!(&error, LaunchError::Library(why) if why.contains("starts a thread")), "{error}");
 }

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::f64::consts::LOG10_2;
 
-use super::{Event, SimulatedCluster};
+use super::{SimEvent, SimulatedCluster};
 use crate::replica::{Replica, ReplicaId};
 
 /// Cores that the replicas of a simulated cluster share.
@@ -24,13 +24,13 @@ pub struct SharedCores {
 /// that arrive randomly at 1,000 per second.
 pub const USUAL_SLEEP_NS: u64 = 693_147;
 /// The sleep duration beyond which no further increase in wake-up latency was measured.
-const LONGEST_SLEEP_NS: u64 = 25_000_000;
+const MAX_SLEEP_NS: u64 = 25_000_000;
 
 /// Returns the wake-up latency after a sleep of `slept_ns`, given the latency `usual_ns` after [`USUAL_SLEEP_NS`].
 /// Cores that sleep longer enter deeper sleep states and lose more of their caches, so a sleep ten times as long
 /// doubles the latency.
 pub fn waking_ns(usual_ns: u64, slept_ns: u64) -> u64 {
-    let times_usual = slept_ns.min(LONGEST_SLEEP_NS) as f64 / USUAL_SLEEP_NS as f64;
+    let times_usual = slept_ns.min(MAX_SLEEP_NS) as f64 / USUAL_SLEEP_NS as f64;
     (usual_ns as f64 * times_usual.powf(LOG10_2)) as u64
 }
 
@@ -49,16 +49,16 @@ impl Cores {
     }
 
     /// Requests a core at `now`. Returns the nanoseconds until it is ready, or queues the replica and returns `None`.
-    pub(in crate::simulation) fn ask(&mut self, id: ReplicaId, life: u32, now: u64) -> Option<u64> {
+    pub(in crate::simulation) fn request(&mut self, id: ReplicaId, incarnation: u32, now: u64) -> Option<u64> {
         let Some(since) = self.asleep_since.pop() else {
-            self.queue.push_back((id, life));
+            self.queue.push_back((id, incarnation));
             return None;
         };
         Some(waking_ns(self.resume_ns, now.saturating_sub(since)))
     }
 
     /// Passes a core to the first replica in the queue without delay. If the queue is empty, the core goes to sleep.
-    pub(in crate::simulation) fn pass_on(&mut self, now: u64) -> Option<(ReplicaId, u32)> {
+    pub(in crate::simulation) fn release(&mut self, now: u64) -> Option<(ReplicaId, u32)> {
         let next = self.queue.pop_front();
         if next.is_none() {
             self.asleep_since.push(now);
@@ -72,14 +72,14 @@ impl<R: Replica> SimulatedCluster<R> {
     /// Requests a core for a woken replica, from time `ready` on. A replica that already has a core checks its inbox
     /// again before releasing it.
     #[inline(never)]
-    pub(in crate::simulation) fn ask_for_core(&mut self, id: ReplicaId, ready: u64) {
+    pub(in crate::simulation) fn request_core(&mut self, id: ReplicaId, ready: u64) {
         let (Some(cores), node) = (&mut self.cores, &mut self.nodes[id.index()]) else { return };
         if node.has_core {
             return;
         }
-        if let Some(after) = cores.ask(id, node.life, self.now) {
+        if let Some(after) = cores.request(id, node.incarnation, self.now) {
             node.has_core = true;
-            self.events.push(ready.max(self.now + after), Event::Wake(id, node.life));
+            self.events.push(ready.max(self.now + after), SimEvent::Wake(id, node.incarnation));
         }
     }
 
@@ -88,40 +88,40 @@ impl<R: Replica> SimulatedCluster<R> {
     pub(in crate::simulation) fn keep_core(&mut self, id: ReplicaId, ran: bool) {
         let node = &mut self.nodes[id.index()];
         if ran {
-            self.events.push(node.busy_until, Event::RoundOver(id, node.life, false));
+            self.events.push(node.busy_until, SimEvent::RoundOver(id, node.incarnation, false));
         } else {
             node.has_core = false;
-            self.pass_core_on();
+            self.release_core();
         }
     }
 
     /// Starts another round if more input has arrived, and releases the core otherwise. Other events of the same time
     /// are handled first, because the client that was just answered may have sent another request.
     #[inline(never)]
-    pub(in crate::simulation) fn round_over(&mut self, id: ReplicaId, life: u32, yielded: bool) {
+    pub(in crate::simulation) fn on_round_over(&mut self, id: ReplicaId, incarnation: u32, yielded: bool) {
         if !yielded && self.events.next_at() == Some(self.now) {
-            return self.events.push(self.now, Event::RoundOver(id, life, true));
+            return self.events.push(self.now, SimEvent::RoundOver(id, incarnation, true));
         }
         let node = &mut self.nodes[id.index()];
-        if node.life != life {
-            self.pass_core_on();
+        if node.incarnation != incarnation {
+            self.release_core();
         } else if node.woken {
-            self.events.push(self.now, Event::Wake(id, life));
+            self.events.push(self.now, SimEvent::Wake(id, incarnation));
         } else {
             node.has_core = false;
-            self.pass_core_on();
+            self.release_core();
         }
     }
 
     /// Gives a free core to the first waiting replica that has not crashed.
     #[inline(never)]
-    pub(in crate::simulation) fn pass_core_on(&mut self) {
+    pub(in crate::simulation) fn release_core(&mut self) {
         let Some(cores) = &mut self.cores else { return };
-        while let Some((id, life)) = cores.pass_on(self.now) {
+        while let Some((id, incarnation)) = cores.release(self.now) {
             let node = &mut self.nodes[id.index()];
-            if node.life == life {
+            if node.incarnation == incarnation {
                 node.has_core = true;
-                return self.events.push(node.busy_until.max(self.now), Event::Wake(id, life));
+                return self.events.push(node.busy_until.max(self.now), SimEvent::Wake(id, incarnation));
             }
         }
     }
@@ -136,15 +136,15 @@ mod tests {
         let usual = USUAL_SLEEP_NS;
         let mut cores = Cores::new(SharedCores { count: 2, resume_ns: 30 });
         assert_eq!(
-            [cores.ask(ReplicaId(4), 0, usual), cores.ask(ReplicaId(3), 1, 10 * usual)],
+            [cores.request(ReplicaId(4), 0, usual), cores.request(ReplicaId(3), 1, 10 * usual)],
             [Some(30), Some(60)]
         );
-        assert_eq!([cores.ask(ReplicaId(2), 0, usual), cores.ask(ReplicaId(1), 5, usual)], [None, None]);
+        assert_eq!([cores.request(ReplicaId(2), 0, usual), cores.request(ReplicaId(1), 5, usual)], [None, None]);
         let later = 11 * usual;
-        assert_eq!(cores.pass_on(later), Some((ReplicaId(2), 0)));
-        assert_eq!(cores.pass_on(later), Some((ReplicaId(1), 5)));
-        assert_eq!(cores.pass_on(later), None);
-        assert_eq!(cores.ask(ReplicaId(0), 0, later), Some(0), "it had no time to fall asleep");
+        assert_eq!(cores.release(later), Some((ReplicaId(2), 0)));
+        assert_eq!(cores.release(later), Some((ReplicaId(1), 5)));
+        assert_eq!(cores.release(later), None);
+        assert_eq!(cores.request(ReplicaId(0), 0, later), Some(0), "it had no time to fall asleep");
     }
 
     #[test]
@@ -153,6 +153,6 @@ mod tests {
             [0, USUAL_SLEEP_NS, 10 * USUAL_SLEEP_NS].map(|slept| waking_ns(1_000, slept)),
             [0, 1_000, 2_000]
         );
-        assert_eq!(waking_ns(1_000, u64::MAX), waking_ns(1_000, LONGEST_SLEEP_NS));
+        assert_eq!(waking_ns(1_000, u64::MAX), waking_ns(1_000, MAX_SLEEP_NS));
     }
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
-use super::super::node::Item;
+use super::super::node::InboxItem;
 use super::SimulatedCluster;
 use crate::cluster::Observation;
 use crate::command::Command;
@@ -14,9 +14,9 @@ use crate::replica::{Delivery, EffectQueues, Replica, ReplicaId, Time, TimerChan
 use crate::wire::Wire;
 
 /// The maximum number of events kept as text, which take some tens of megabytes. Later events only update a digest.
-const KEPT: usize = 200_000;
+const MAX_KEPT_EVENTS: usize = 200_000;
 /// The maximum number of a round's inputs that a report names.
-const NAMED: usize = 3;
+const MAX_NAMED_INPUTS: usize = 3;
 const REMEDY: &str = "look for a static, a memory address, an environment variable, the order of a `HashMap` (use a \
                       `BTreeMap`), a real clock, or random numbers without the run's seed. The tokio host controls the \
                       last three, except in `ahash`, `hashbrown` and `fastrand`";
@@ -24,18 +24,18 @@ const REMEDY: &str = "look for a static, a memory address, an environment variab
 /// The events of one run. Clones share the events, so they can be read after the simulation is dropped.
 #[derive(Clone, Debug, Default)]
 pub struct Trace {
-    record: Arc<Mutex<Record>>,
+    record: Arc<Mutex<TraceLog>>,
 }
 
 #[derive(Debug, Default)]
-struct Record {
-    kept: Vec<Event>,
+struct TraceLog {
+    kept: Vec<TraceEvent>,
     /// The number and the digest of the events after the kept ones.
     others: (u64, u64),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-struct Event {
+struct TraceEvent {
     at: Time,
     replica: ReplicaId,
     /// Whether the event is an input rather than an effect.
@@ -46,12 +46,12 @@ struct Event {
 impl Trace {
     /// Records a replica's input, such as `a message of 40 bytes from replica 1`.
     pub fn given(&self, at: Time, replica: ReplicaId, what: String) {
-        self.push(Event { at, replica, given: true, what });
+        self.push(TraceEvent { at, replica, given: true, what });
     }
 
     /// Records an effect of a replica's latest input, such as `applied command 7`.
     pub fn did(&self, at: Time, replica: ReplicaId, what: String) {
-        self.push(Event { at, replica, given: false, what });
+        self.push(TraceEvent { at, replica, given: false, what });
     }
 
     /// Records the progress of every replica. For a simulation that cannot be [traced](crate::Simulation::trace),
@@ -75,7 +75,7 @@ impl Trace {
         let most = one.kept.len().max(other.kept.len());
         let parts = (0..most).find(|&index| one.kept.get(index) != other.kept.get(index));
         let what = match parts {
-            Some(index) => describe(&one.kept[..index], [one.kept.get(index), other.kept.get(index)]),
+            Some(index) => describe_divergence(&one.kept[..index], [one.kept.get(index), other.kept.get(index)]),
             None if one.others == other.others => return None,
             None => format!("after {most} equal events"),
         };
@@ -86,7 +86,7 @@ impl Trace {
     #[doc(hidden)]
     pub fn to_text(&self) -> String {
         let record = self.lock();
-        let line = |Event { at, replica, given, what }: &Event| {
+        let line = |TraceEvent { at, replica, given, what }: &TraceEvent| {
             format!("{} {replica} {given} {}\n", at.0, what.replace('\n', " "))
         };
         let (count, digest) = record.others;
@@ -99,18 +99,18 @@ impl Trace {
         let event = |line: &str| {
             let mut fields = line.splitn(4, ' ');
             let (at, replica) = (Time(fields.next()?.parse().ok()?), ReplicaId(fields.next()?.parse().ok()?));
-            Some(Event { at, replica, given: fields.next()?.parse().ok()?, what: fields.next()?.into() })
+            Some(TraceEvent { at, replica, given: fields.next()?.parse().ok()?, what: fields.next()?.into() })
         };
         let mut lines = text.lines();
         let (count, digest) = lines.next()?.split_once(' ')?;
         let others = (count.parse().ok()?, digest.parse().ok()?);
         let kept = lines.map(event).collect::<Option<_>>()?;
-        Some(Trace { record: Arc::new(Mutex::new(Record { kept, others })) })
+        Some(Trace { record: Arc::new(Mutex::new(TraceLog { kept, others })) })
     }
 
-    fn push(&self, event: Event) {
+    fn push(&self, event: TraceEvent) {
         let mut record = self.lock();
-        if record.kept.len() < KEPT {
+        if record.kept.len() < MAX_KEPT_EVENTS {
             return record.kept.push(event);
         }
         let place = event.at.0 ^ u64::from(event.replica.0).rotate_left(48);
@@ -123,20 +123,20 @@ impl Trace {
         earlier.lock().kept.iter().for_each(|event| self.push(event.clone()));
     }
 
-    fn lock(&self) -> MutexGuard<'_, Record> {
+    fn lock(&self) -> MutexGuard<'_, TraceLog> {
         locked(&self.record)
     }
 }
 
 /// Describes where two runs diverge: the time, the replica, its inputs, and its effect in each run. `shared` holds the
 /// common events before that point.
-fn describe(shared: &[Event], events: [Option<&Event>; 2]) -> String {
+fn describe_divergence(shared: &[TraceEvent], events: [Option<&TraceEvent>; 2]) -> String {
     // A round begins with its inputs. If one run has an effect where the other has the next input, the first run did
     // more in that round.
     let more = events.into_iter().flatten().min_by_key(|event| (event.given, event.at));
-    let Some(Event { at, replica, given, .. }) = more else { return String::new() };
-    let of_round = |event: &Event| (event.at, event.replica) == (*at, *replica);
-    let what = |event: Option<&Event>| match event.filter(|event| of_round(event) && event.given == *given) {
+    let Some(TraceEvent { at, replica, given, .. }) = more else { return String::new() };
+    let of_round = |event: &TraceEvent| (event.at, event.replica) == (*at, *replica);
+    let what = |event: Option<&TraceEvent>| match event.filter(|event| of_round(event) && event.given == *given) {
         Some(event) => event.what.clone(),
         None => "nothing more".into(),
     };
@@ -148,19 +148,19 @@ fn describe(shared: &[Event], events: [Option<&Event>; 2]) -> String {
         );
     }
     let round = shared.iter().rev().take_while(|event| of_round(event)).filter(|event| event.given);
-    let mut inputs: Vec<&str> = round.map(|event| event.what.as_str()).take(NAMED).collect();
+    let mut inputs: Vec<&str> = round.map(|event| event.what.as_str()).take(MAX_NAMED_INPUTS).collect();
     inputs.reverse();
     let inputs = if inputs.is_empty() { String::new() } else { format!(", given {},", inputs.join(", ")) };
     format!("at {at_ms:.3} ms, where replica {replica}{inputs} {first}, and the second time {second}")
 }
 
-fn digest(value: &impl Wire) -> String {
+fn format_digest(value: &impl Wire) -> String {
     let mut bytes = Vec::with_capacity(value.encoded_len());
     value.encode(&mut bytes);
     format!("{} bytes ({:08x})", bytes.len(), xxh3_64(&bytes) as u32)
 }
 
-fn ids(commands: &[Command]) -> String {
+fn format_ids(commands: &[Command]) -> String {
     let ids: Vec<String> = commands.iter().map(|command| command.id().0.to_string()).collect();
     ids.join(", ")
 }
@@ -177,7 +177,7 @@ impl<R: Replica> SimulatedCluster<R> {
     #[inline(never)]
     pub(in crate::simulation) fn trace_commands(&self, id: ReplicaId, commands: &[Command]) {
         if let Some(trace) = &self.trace {
-            trace.given(Time(self.now), id, format!("clients' commands {}", ids(commands)));
+            trace.given(Time(self.now), id, format!("clients' commands {}", format_ids(commands)));
         }
     }
 
@@ -191,15 +191,15 @@ impl<R: Replica> SimulatedCluster<R> {
             &self.nodes[id.index()].effects;
         let EffectQueues { replies, rejections, view, .. } = &self.nodes[id.index()].effects;
         for (to, message) in sends {
-            did(format!("sent replica {to} {}", digest(message)));
+            did(format!("sent replica {to} {}", format_digest(message)));
         }
         for (_, to, message) in held {
-            did(format!("kept {} for replica {to} until a flush", digest(message)));
+            did(format!("kept {} for replica {to} until a flush", format_digest(message)));
         }
         for record in checkpoint.iter().flatten() {
-            did(format!("rewrote its log with {}", digest(record)));
+            did(format!("rewrote its log with {}", format_digest(record)));
         }
-        records.iter().for_each(|record| did(format!("wrote {} to its log", digest(record))));
+        records.iter().for_each(|record| did(format!("wrote {} to its log", format_digest(record))));
         sync.iter().for_each(|token| did(format!("asked for flush {}", token.0)));
         for timer in timers {
             did(match timer {
@@ -229,18 +229,18 @@ impl<R: Replica> SimulatedCluster<R> {
 /// Records an input as text. Requests are skipped, because they are traced when they are passed to the replica.
 #[cold]
 #[inline(never)]
-pub(in crate::simulation) fn trace_item<M>(trace: &Trace, at: u64, id: ReplicaId, item: &Item<M>) {
+pub(in crate::simulation) fn trace_item<M>(trace: &Trace, at: u64, id: ReplicaId, item: &InboxItem<M>) {
     let what = match item {
-        Item::Message(from, _, bytes) => format!("a message of {bytes} bytes from replica {from}"),
-        Item::Timer(timer) => format!("timer {}", timer.0),
-        Item::Synced(token) => format!("the end of flush {}", token.0),
-        Item::FlushFailed(token) => format!("the failure of flush {}", token.0),
-        Item::Link(peer, true) => format!("the link to replica {peer}, which is up"),
-        Item::Link(peer, false) => format!("the link to replica {peer}, which is down"),
-        Item::Corrupt(behaviour) => format!("the behaviour {behaviour:?}"),
-        Item::Change(change) => format!("the change {change:?}"),
-        Item::Tune(name, value) => format!("{name} = {value}"),
-        Item::Request(_) | Item::LingerOver => return,
+        InboxItem::Message(from, _, bytes) => format!("a message of {bytes} bytes from replica {from}"),
+        InboxItem::Timer(timer) => format!("timer {}", timer.0),
+        InboxItem::Synced(token) => format!("the end of flush {}", token.0),
+        InboxItem::FlushFailed(token) => format!("the failure of flush {}", token.0),
+        InboxItem::Link(peer, true) => format!("the link to replica {peer}, which is up"),
+        InboxItem::Link(peer, false) => format!("the link to replica {peer}, which is down"),
+        InboxItem::Corrupt(behaviour) => format!("the behaviour {behaviour:?}"),
+        InboxItem::Change(change) => format!("the change {change:?}"),
+        InboxItem::Tune(name, value) => format!("{name} = {value}"),
+        InboxItem::Request(_) | InboxItem::LingerOver => return,
     };
     trace.given(Time(at), id, what);
 }
@@ -289,7 +289,7 @@ mod tests {
     fn events_beyond_the_limit_are_compared_by_digest() {
         let long = |last: &str| {
             let trace = Trace::default();
-            (0..KEPT as u64).for_each(|at| trace.did(Time(at), SECOND, String::new()));
+            (0..MAX_KEPT_EVENTS as u64).for_each(|at| trace.did(Time(at), SECOND, String::new()));
             trace.did(Time(0), SECOND, last.into());
             trace
         };

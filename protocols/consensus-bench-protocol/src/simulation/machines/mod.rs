@@ -110,12 +110,12 @@ struct CardState<M> {
     /// The outgoing side, with one connection to each replica and a last one for all clients.
     uplink: Uplink<Packet<M>>,
     /// The time at which the uplink is checked next.
-    look_at: Option<u64>,
+    check_at: Option<u64>,
     received_until: u64,
     received: u64,
 }
 
-fn time_of(bytes: usize, bytes_per_s: f64) -> u64 {
+fn transfer_ns(bytes: usize, bytes_per_s: f64) -> u64 {
     (bytes as f64 * 1e9 / bytes_per_s).ceil() as u64
 }
 
@@ -124,7 +124,7 @@ impl<M: Clone> Cards<M> {
     pub fn new(machines: Machines) -> Self {
         let card = |_| CardState {
             uplink: Uplink::new(machines.card.outgoing, machines.replicas() + 1),
-            look_at: None,
+            check_at: None,
             received_until: 0,
             received: 0,
         };
@@ -137,10 +137,10 @@ impl<M: Clone> Cards<M> {
         match packet {
             Packet::Request(to, ref pending) => {
                 let delay = self.machines.client_delay(pending.command.id(), to);
-                push(events, at.saturating_add(delay), Stage::Reached(to, packet));
+                push_stage(events, at.saturating_add(delay), Stage::Reached(to, packet));
             }
             Packet::Message { from, .. } | Packet::Refused(from, ..) | Packet::Answered(from, _) => {
-                push(events, at, Stage::Given(from, packet));
+                push_stage(events, at, Stage::Given(from, packet));
             }
         }
     }
@@ -158,22 +158,22 @@ impl<M: Clone> Cards<M> {
                     Packet::Message { to, bytes, .. } => (to.index(), bytes as usize),
                     _ => (self.cards.len(), ANSWER_BYTES),
                 };
-                self.cards[id.index()].uplink.give(now, connection, bytes, packet);
+                self.cards[id.index()].uplink.enqueue(now, connection, bytes, packet);
                 id
             }
             Stage::Left(id) => {
-                self.cards[id.index()].look_at.take_if(|at| *at == now);
-                while let Some(packet) = self.cards[id.index()].uplink.take(now) {
-                    self.cross(now, packet, links, events);
+                self.cards[id.index()].check_at.take_if(|at| *at == now);
+                while let Some(packet) = self.cards[id.index()].uplink.take_departed(now) {
+                    self.cross_link(now, packet, links, events);
                 }
                 id
             }
         };
         let card = &mut self.cards[id.index()];
-        if let Some(at) = card.uplink.next_at().filter(|&at| card.look_at.is_none_or(|planned| at < planned))
+        if let Some(at) = card.uplink.next_at().filter(|&at| card.check_at.is_none_or(|planned| at < planned))
         {
-            card.look_at = Some(at);
-            push(events, at, Stage::Left(id));
+            card.check_at = Some(at);
+            push_stage(events, at, Stage::Left(id));
         }
     }
 
@@ -184,14 +184,14 @@ impl<M: Clone> Cards<M> {
             // With an infinite rate the product is NaN, which the cast turns into 0.
             CardBytes {
                 incoming: card.received.saturating_sub(queued as u64),
-                outgoing: card.uplink.sent(now),
+                outgoing: card.uplink.sent_bytes(now),
             }
         };
         self.cards.iter().map(of).collect()
     }
 
     /// Sends a packet that has left its card to the other end.
-    fn cross<E>(&self, now: u64, mut packet: Packet<M>, links: &mut Links, events: &mut Events<E>)
+    fn cross_link<E>(&self, now: u64, mut packet: Packet<M>, links: &mut Links, events: &mut Events<E>)
     where
         E: From<CardEvent<M>> + From<Packet<M>>,
     {
@@ -201,10 +201,10 @@ impl<M: Clone> Cards<M> {
                 let fate = links.pass(from, to, now, bytes as usize);
                 if let Some(due) = fate.again {
                     let twin = Packet::Message { from, to, message: message.clone(), bytes, connection };
-                    push(events, due, Stage::Reached(to, twin));
+                    push_stage(events, due, Stage::Reached(to, twin));
                 }
                 if let Some(due) = fate.arrival {
-                    push(events, due, Stage::Reached(to, packet));
+                    push_stage(events, due, Stage::Reached(to, packet));
                 }
             }
             Packet::Answered(by, ref mut answer) => {
@@ -222,19 +222,19 @@ impl<M: Clone> Cards<M> {
         let Card { incoming, outgoing } = self.machines.card;
         let (bytes, first_byte_at) = match packet {
             Packet::Message { bytes, .. } => {
-                (*bytes as usize, now.saturating_sub(time_of(*bytes as usize, outgoing)))
+                (*bytes as usize, now.saturating_sub(transfer_ns(*bytes as usize, outgoing)))
             }
             Packet::Request(_, pending) => (FRAME_HEADER_BYTES + pending.command.encoded_len(), now),
             Packet::Refused(..) | Packet::Answered(..) => (ANSWER_BYTES, now),
         };
         let card = &mut self.cards[id.index()];
         card.received += bytes as u64;
-        card.received_until = card.received_until.max(first_byte_at).saturating_add(time_of(bytes, incoming));
+        card.received_until = card.received_until.max(first_byte_at).saturating_add(transfer_ns(bytes, incoming));
         card.received_until.max(now)
     }
 }
 
-fn push<M, E: From<CardEvent<M>>>(events: &mut Events<E>, at: u64, stage: Stage<M>) {
+fn push_stage<M, E: From<CardEvent<M>>>(events: &mut Events<E>, at: u64, stage: Stage<M>) {
     events.push(at, CardEvent(Box::new(stage)).into());
 }
 

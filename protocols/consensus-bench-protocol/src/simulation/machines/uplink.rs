@@ -36,7 +36,7 @@ impl<T> Uplink<T> {
     }
 
     /// Queues a message of at least one byte.
-    pub(super) fn give(&mut self, now: u64, connection: usize, bytes: usize, message: T) {
+    pub(super) fn enqueue(&mut self, now: u64, connection: usize, bytes: usize, message: T) {
         (self.served, self.served_at) = (self.served_by(now), now.max(self.served_at));
         let (mark, waiting) = &mut self.connections[connection];
         *mark = if *waiting == 0 { self.served } else { *mark } + bytes as f64;
@@ -54,7 +54,7 @@ impl<T> Uplink<T> {
     }
 
     /// Removes and returns a message that has left by `now`, if any.
-    pub(super) fn take(&mut self, now: u64) -> Option<T> {
+    pub(super) fn take_departed(&mut self, now: u64) -> Option<T> {
         self.served_at = self.next_at().filter(|&at| at <= now)?;
         let ((mark, _), (connection, message)) = self.waiting.pop_first()?;
         self.connections[connection].1 -= 1;
@@ -64,7 +64,7 @@ impl<T> Uplink<T> {
     }
 
     /// Returns the number of bytes that have left by `now`.
-    pub(super) fn sent(&self, now: u64) -> u64 {
+    pub(super) fn sent_bytes(&self, now: u64) -> u64 {
         let (served, busy) =
             (self.served_by(now), self.connections.iter().filter(|(_, waiting)| *waiting > 0));
         self.given.saturating_sub(busy.map(|(mark, _)| (mark - served).max(0.0)).sum::<f64>() as u64)
@@ -90,13 +90,13 @@ mod tests {
         let (mut uplink, mut times) = (Uplink::new(1e9, 4), vec![0; messages.len()]);
         let mut run_until = |uplink: &mut Uplink<usize>, until| {
             while let Some(at) = uplink.next_at().filter(|&at| at <= until) {
-                times[uplink.take(at).unwrap()] = at;
-                assert!(uplink.sent(at) <= at + 1, "it never sends more than its rate");
+                times[uplink.take_departed(at).unwrap()] = at;
+                assert!(uplink.sent_bytes(at) <= at + 1, "it never sends more than its rate");
             }
         };
         for (index, &(at, connection, bytes)) in messages.iter().enumerate() {
             run_until(&mut uplink, at);
-            uplink.give(at, connection, bytes, index);
+            uplink.enqueue(at, connection, bytes, index);
         }
         run_until(&mut uplink, u64::MAX);
         times
@@ -116,8 +116,8 @@ mod tests {
     #[test]
     fn a_card_without_a_limit_takes_no_time() {
         let mut uplink = Uplink::new(f64::INFINITY, 1);
-        uplink.give(7, 0, 1_000, ());
-        assert_eq!((uplink.next_at(), uplink.take(7), uplink.sent(9)), (Some(7), Some(()), 1_000));
+        uplink.enqueue(7, 0, 1_000, ());
+        assert_eq!((uplink.next_at(), uplink.take_departed(7), uplink.sent_bytes(9)), (Some(7), Some(()), 1_000));
     }
 
     proptest! {

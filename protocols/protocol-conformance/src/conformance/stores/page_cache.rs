@@ -9,27 +9,27 @@ use std::path::{Path, PathBuf};
 const BLOCK_BYTES: usize = 4096;
 
 /// The contents of all files below a folder at one time.
-pub(super) struct Files(BTreeMap<PathBuf, Vec<u8>>);
+pub(super) struct FolderSnapshot(BTreeMap<PathBuf, Vec<u8>>);
 
-impl Files {
+impl FolderSnapshot {
     /// Reads all files below a folder, skipping those that the store removes in the meantime.
-    pub(super) fn read(folder: &Path) -> Files {
+    pub(super) fn read(folder: &Path) -> FolderSnapshot {
         let mut files = BTreeMap::new();
         for path in std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path()) {
             if path.is_dir() {
-                files.extend(Files::read(&path).0);
+                files.extend(FolderSnapshot::read(&path).0);
             } else if let Ok(content) = std::fs::read(&path) {
                 files.insert(path, content);
             }
         }
-        Files(files)
+        FolderSnapshot(files)
     }
 
     /// Returns the total size of the blocks that have changed since this reading, are not all zeros, and have been
     /// written back.
     pub(super) fn new_bytes_on_disk(&self, folder: &Path) -> usize {
         let mut bytes = 0;
-        for (path, content) in Files::read(folder).0 {
+        for (path, content) in FolderSnapshot::read(folder).0 {
             let Ok(file) = File::open(&path) else { continue };
             let mut before = self.0.get(&path).map_or(&[][..], Vec::as_slice).chunks(BLOCK_BYTES);
             for (index, block) in content.chunks(BLOCK_BYTES).enumerate() {
@@ -45,7 +45,7 @@ impl Files {
 
 /// Checks that a file in this folder appears dirty after a write and clean after a flush. The error gives the reason if
 /// not.
-pub(super) fn check_visible(folder: &Path) -> Result<(), String> {
+pub(super) fn check_dirty_pages_visible(folder: &Path) -> Result<(), String> {
     let is_visible = || -> io::Result<bool> {
         let mut file = tempfile::tempfile_in(folder)?;
         file.write_all(&[1; BLOCK_BYTES])?;
