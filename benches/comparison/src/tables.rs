@@ -140,7 +140,7 @@ fn single_client_cells(row: &ScenarioResult) -> impl Iterator<Item = &ExactCell>
 }
 
 /// Returns a count of one cell, or `None` if it depends on a knob.
-fn counted<'a>(row: &ScenarioResult, cell: &'a ExactCell, name: &str) -> Option<&'a Metric> {
+fn stable_metric<'a>(row: &ScenarioResult, cell: &'a ExactCell, name: &str) -> Option<&'a Metric> {
     cell.metric(name).filter(|_| !row.follows_a_knob(&format!("{}_{name}", row.prefix_of(cell))))
 }
 

@@ -6,7 +6,6 @@
 //! without valgrind, and reports their numbers of operations and their heap allocations.
 
 mod closed_loop;
-mod entropy;
 mod paths;
 mod relay;
 
@@ -32,7 +31,11 @@ pub fn names() -> Vec<(&'static str, Per)> {
 }
 
 /// Prepares the workload with this name. Fails if it is unknown or cannot start.
+///
+/// From then on the tokio host, which openraft brings into this program, seeds the thread's random numbers. The hash
+/// tables of some libraries draw their keys from them, and different keys cause different work.
 pub fn prepare(name: &str) -> Result<Box<dyn Workload>, String> {
+    protocol_core::simulation::mark_thread_as_fresh();
     if let Some((_, make)) = paths::ALL.iter().find(|(path, _)| *path == name) {
         return make().map_err(|error| format!("{name}: {error}"));
     }
@@ -63,6 +66,14 @@ mod tests {
             assert!(operations > 0, "{name} did nothing");
             assert_eq!(run(), operations, "{name}");
         }
+    }
+
+    #[test]
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    fn hash_tables_have_the_same_keys_in_every_thread() {
+        use std::hash::{BuildHasher, RandomState};
+        let hash = || prepare("record").map(|_| RandomState::new().hash_one(1)).unwrap();
+        assert_eq!(std::thread::spawn(hash).join().unwrap(), std::thread::spawn(hash).join().unwrap());
     }
 
     #[test]

@@ -112,7 +112,7 @@ impl ServerChoice {
     }
 
     /// Returns the choices for `product` whose names have a suffix, such as `etcd-next`.
-    pub(crate) fn beside<'a>(&'a self, product: &'a str) -> impl Iterator<Item = (&'a str, &'a Source)> {
+    pub(crate) fn variants_of<'a>(&'a self, product: &'a str) -> impl Iterator<Item = (&'a str, &'a Source)> {
         let named = self.chosen.iter().map(|(name, source)| (name.as_str(), source));
         named.filter(move |(name, _)| *name != product && is_variant_of(name, product))
     }
@@ -154,7 +154,7 @@ fn split(mut arguments: impl Iterator<Item = OsString>) -> (Vec<OsString>, Vec<O
 }
 
 /// Parses `NAME=VALUE` into the variable's name and the value. NAME must be a product, optionally with a suffix.
-fn named<'a>(prefix: &str, text: &'a str) -> Result<(String, &'a str), String> {
+fn parse_assignment<'a>(prefix: &str, text: &'a str) -> Result<(String, &'a str), String> {
     let products = Vec::from_iter(crate::products().iter().map(|(service, _)| service.product().name));
     let (name, value) = text
         .split_once('=')

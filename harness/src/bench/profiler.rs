@@ -80,7 +80,7 @@ mod tests {
         let named = parse_id("high_load/raft-rs/clients=64");
         assert_eq!((named.scenario.as_str(), named.protocol.as_str()), ("high_load", "raft-rs"));
         assert_eq!(named.load, ProfiledLoad::Closed { clients: 64 });
-        assert_eq!(super::parse_id("simulator/events").load, ProfiledLoad::Other);
-        assert_eq!(super::parse_id("alone").protocol, "");
+        assert_eq!(parse_id("simulator/events").load, ProfiledLoad::Other);
+        assert_eq!(parse_id("alone").protocol, "");
     }
 }

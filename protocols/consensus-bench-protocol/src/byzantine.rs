@@ -231,7 +231,11 @@ mod tests {
     const SLOW_BY: Duration = Duration::from_nanos(100);
 
     /// Runs one round of the replica with this input at time `at`, and returns the effects.
-    fn run_round(corrupted: &mut Byzantine<Broadcaster>, at: u64, input: Input<Word>) -> Effects<Broadcaster> {
+    fn run_round(
+        corrupted: &mut Byzantine<Broadcaster>,
+        at: u64,
+        input: Input<Word>,
+    ) -> Effects<Broadcaster> {
         let mut effects = Effects::<Broadcaster>::default();
         corrupted.step(Time(at), input, &mut effects);
         corrupted.flush(Time(at), &mut effects);

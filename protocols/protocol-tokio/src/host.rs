@@ -243,7 +243,9 @@ impl<L: Library, const HAS_CALLS: bool> Replica for Host<L, HAS_CALLS> {
                 Header::OneWay => Call::Receive(from, message),
                 Header::Call(number) => Call::Serve(message, Reply { port: port.clone(), to: from, number }),
                 Header::Answer(number) => {
-                    return unwrap_or_unwind(in_runtime(&mut self.runtime, now, || port.complete_call(number, message)));
+                    return unwrap_or_unwind(in_runtime(&mut self.runtime, now, || {
+                        port.complete_call(number, message)
+                    }));
                 }
             },
             Input::Requests(commands) => Call::Propose(commands),
@@ -312,7 +314,11 @@ impl<L: Library, const HAS_CALLS: bool> Drop for Host<L, HAS_CALLS> {
 }
 
 /// Runs `work` inside the replica's runtime, which in real time is the current runtime.
-fn in_runtime<T>(runtime: &mut Option<Runtime>, now: Time, work: impl FnOnce() -> T) -> Result<T, LaunchError> {
+fn in_runtime<T>(
+    runtime: &mut Option<Runtime>,
+    now: Time,
+    work: impl FnOnce() -> T,
+) -> Result<T, LaunchError> {
     match runtime {
         Some(runtime) => runtime.enter(now, work),
         None => Ok(work()),

@@ -8,7 +8,7 @@ use tokio::io::AsyncReadExt;
 use tokio::net::TcpListener;
 
 use super::codec::{Inboxes, Outbox};
-use super::frames::{connect, read_peer_id, read_frames, write_frames};
+use super::frames::{connect, read_frames, read_peer_id, write_frames};
 use crate::lock::locked;
 use crate::replica::ReplicaId;
 

@@ -10,7 +10,7 @@ use tokio::task::{AbortHandle, JoinHandle};
 
 use super::apart::{self, Peers};
 use super::codec::{Endpoints, Inboxes};
-use super::frames::{connect, read_peer_id, read_frames, write_frames};
+use super::frames::{connect, read_frames, read_peer_id, write_frames};
 use crate::launch_error::LaunchError;
 use crate::replica::ReplicaId;
 use crate::seat::Seat;
@@ -32,7 +32,11 @@ impl TcpLinks {
         Box::pin(TcpLinks::connect_all(address, base_port, ends))
     }
 
-    async fn connect_all(address: IpAddr, base_port: Option<u16>, ends: Endpoints) -> Result<Self, LaunchError> {
+    async fn connect_all(
+        address: IpAddr,
+        base_port: Option<u16>,
+        ends: Endpoints,
+    ) -> Result<Self, LaunchError> {
         let Endpoints { inboxes, outboxes } = ends;
         let mut links = TcpLinks::default();
         let mut addresses = Vec::new();

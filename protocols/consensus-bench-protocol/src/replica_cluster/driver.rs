@@ -226,7 +226,8 @@ impl<R: Replica> Driver<R> {
             self.node.counters.computed(std::mem::take(&mut self.effects.cryptography));
         }
         if !self.effects.misbehaviour.is_empty() || !self.effects.suspicions.is_empty() {
-            locked(&self.node.accusations).take_reports(&mut self.effects.misbehaviour, &mut self.effects.suspicions);
+            locked(&self.node.accusations)
+                .take_reports(&mut self.effects.misbehaviour, &mut self.effects.suspicions);
         }
         self.send_replies();
         self.deliver()?;

@@ -28,7 +28,7 @@ use crate::cluster::Cluster;
 use crate::descriptor::{Descriptor, Particulars};
 use crate::launch_error::LaunchError;
 use crate::launch_spec::LaunchSpec;
-use crate::network::{Degradation, Inbox, NetworkLinks, Network, NetworkSpec};
+use crate::network::{Degradation, Inbox, Network, NetworkLinks, NetworkSpec};
 use crate::replica::{Replica, ReplicaId, Time};
 use crate::role::Role;
 use crate::storage::{Store, Wal};

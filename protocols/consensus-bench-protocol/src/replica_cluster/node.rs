@@ -115,7 +115,11 @@ impl Wake for Node {
 }
 
 /// Returns to the client all requests in an inbox that no task is reading.
-pub(super) fn return_requests(by: ReplicaId, inbox: &mut mpsc::UnboundedReceiver<Event>, client: &SharedClient) {
+pub(super) fn return_requests(
+    by: ReplicaId,
+    inbox: &mut mpsc::UnboundedReceiver<Event>,
+    client: &SharedClient,
+) {
     while let Ok(event) = inbox.try_recv() {
         if let Event::Request(request) = event {
             client.refused(by, request, None);

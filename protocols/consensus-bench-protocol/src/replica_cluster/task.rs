@@ -47,7 +47,8 @@ impl Task {
         let mut sleep = Box::pin(tokio::time::sleep(Duration::ZERO));
         let mut expire_at = self.epoch.elapsed() + EXPIRY_INTERVAL;
         while failure.is_none() {
-            let next = self.epoch + self.driver.next_timer().map_or(IDLE_SLEEP, |due| Duration::from_nanos(due.0));
+            let next =
+                self.epoch + self.driver.next_timer().map_or(IDLE_SLEEP, |due| Duration::from_nanos(due.0));
             // Avoid needless resets, which update tokio's timer wheel.
             if sleep.deadline() != next.into() {
                 sleep.as_mut().reset(next.into());

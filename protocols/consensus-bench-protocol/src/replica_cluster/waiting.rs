@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::batches::{Batches, BatchTimes};
+use super::batches::{BatchTimes, Batches};
 use crate::cluster::{Request, SubmitError};
 use crate::command::CommandId;
 

@@ -14,7 +14,9 @@ impl<R: Replica> SimulatedCluster<R> {
     pub(super) fn route_command(&mut self, pending: Pending) {
         let id = pending.command.id();
         match self.clients.rule {
-            ClientRule::Leader | ClientRule::Coordinator => self.send_request(self.clients.believed(id), pending),
+            ClientRule::Leader | ClientRule::Coordinator => {
+                self.send_request(self.clients.believed(id), pending)
+            }
             ClientRule::Everyone { .. } => {
                 self.clients.start_tally(id, pending.submitted);
                 ReplicaId::all(self.nodes.len()).for_each(|to| self.send_request(to, pending.clone()));
@@ -69,7 +71,13 @@ impl<R: Replica> SimulatedCluster<R> {
         }
     }
 
-    pub(super) fn return_to_client(&mut self, by: ReplicaId, at: u64, pending: Pending, hint: Option<ReplicaId>) {
+    pub(super) fn return_to_client(
+        &mut self,
+        by: ReplicaId,
+        at: u64,
+        pending: Pending,
+        hint: Option<ReplicaId>,
+    ) {
         match &self.cards {
             Some(cards) => cards.send(at, Packet::Refused(by, pending, hint), &mut self.events),
             None => self

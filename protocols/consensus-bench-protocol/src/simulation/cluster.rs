@@ -205,7 +205,8 @@ impl<R: Replica> SimulatedCluster<R> {
             None => Vec::new(),
         };
         let now = Time(self.nodes[id.index()].local_time(self.now));
-        let application = Application::started_at(self.order, now).with_registers(self.mix, self.clients.rule);
+        let application =
+            Application::started_at(self.order, now).with_registers(self.mix, self.clients.rule);
         let replica = (self.factory)(Boot { id, replicas, application: application.clone(), records })?;
         let node = &mut self.nodes[id.index()];
         node.begin_incarnation(replica, application);
@@ -269,7 +270,9 @@ impl<R: Replica> SimulatedCluster<R> {
                     self.post(id, InboxItem::Timer(timer));
                 }
             }
-            SimEvent::Flushed(id, incarnation) if self.nodes[id.index()].incarnation == incarnation => self.on_flushed(id),
+            SimEvent::Flushed(id, incarnation) if self.nodes[id.index()].incarnation == incarnation => {
+                self.on_flushed(id)
+            }
             SimEvent::Answered(answered) => self.answers.extend(self.clients.record_answer(answered)),
             SimEvent::GivenUp(id) => self.give_up(id),
             SimEvent::LingerOver(id, wait) => {

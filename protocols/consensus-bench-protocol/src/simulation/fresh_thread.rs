@@ -22,7 +22,7 @@ thread_local! {
 pub fn on_fresh_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
     std::thread::scope(|scope| {
         let fresh = || {
-            IS_FRESH.set(true);
+            mark_thread_as_fresh();
             work()
         };
         match std::thread::Builder::new().stack_size(STACK_BYTES).spawn_scoped(scope, fresh) {
@@ -30,6 +30,12 @@ pub fn on_fresh_thread<T: Send>(work: impl FnOnce() -> T + Send) -> T {
             Err(error) => panic!("the simulation's thread can't be started: {error}"),
         }
     })
+}
+
+/// Treats the calling thread as one that [`on_fresh_thread`] has started. It must not have drawn random numbers yet.
+#[doc(hidden)]
+pub fn mark_thread_as_fresh() {
+    IS_FRESH.set(true);
 }
 
 /// Returns whether [`on_fresh_thread`] has started the calling thread.

@@ -35,7 +35,7 @@ pub use cluster::cores::{SharedCores, USUAL_SLEEP_NS, waking_ns};
 pub use cluster::trace::Trace;
 pub use disk::{Disk, Flushed, Flushes};
 pub use events::Events;
-pub use fresh_thread::{is_on_fresh_thread, on_fresh_thread};
+pub use fresh_thread::{is_on_fresh_thread, mark_thread_as_fresh, on_fresh_thread};
 pub use links::Links;
 pub use machines::{Card, CardBytes, CardEvent, Cards, Machines, Packet};
 pub use node::skewed;

@@ -298,7 +298,8 @@ impl<R: Replica> SimulatedCluster<R> {
             if let TimerChange::Set(timer, after) = change {
                 let after = node.true_duration(u64::try_from(after.as_nanos()).unwrap_or(u64::MAX));
                 let due = at.saturating_add(after);
-                self.events.push(due, SimEvent::Timer(id, node.incarnation, timer, node.set_timer(timer, due)));
+                self.events
+                    .push(due, SimEvent::Timer(id, node.incarnation, timer, node.set_timer(timer, due)));
             }
         }
         node.effects.timers.clear();
@@ -389,7 +390,8 @@ impl<R: Replica> SimulatedCluster<R> {
         match disk.end_flush() {
             Flushed::Ended { token, failed, another } => {
                 if another {
-                    self.events.push(self.now + self.flushes.next_ns(), SimEvent::Flushed(id, node.incarnation));
+                    self.events
+                        .push(self.now + self.flushes.next_ns(), SimEvent::Flushed(id, node.incarnation));
                 }
                 node.has_failed_flushes |= failed;
                 self.post(id, if failed { InboxItem::FlushFailed(token) } else { InboxItem::Synced(token) });
@@ -437,7 +439,9 @@ fn witness_item<M: Message>(witness: &Witness, item: &InboxItem<M>) {
     let given = |words: &dyn Fn() -> String| witness.see_detail(&|| Step::Given(words()));
     match item {
         InboxItem::Synced(token) => witness.see_detail(&|| Step::Flushed(*token)),
-        InboxItem::Message(from, message, _) => witness.see_detail(&|| Step::Received(Passed::of(*from, message))),
+        InboxItem::Message(from, message, _) => {
+            witness.see_detail(&|| Step::Received(Passed::of(*from, message)))
+        }
         InboxItem::Request(pending) => witness.see_detail(&|| Step::Requested(pending.command.id())),
         InboxItem::Timer(_) => witness.see_detail(&|| Step::Timer),
         InboxItem::Link(peer, true) => given(&|| format!("hears that its link to {peer} is up")),

@@ -100,7 +100,8 @@ pub struct Passed {
 impl Witness {
     /// Creates a cheap witness that records only starts, views, deliveries and inner states.
     pub fn of_decisions() -> Witness {
-        let record = WitnessLog { steps: Vec::new(), round: (Time(0), ReplicaId(0)), states: BTreeMap::new() };
+        let record =
+            WitnessLog { steps: Vec::new(), round: (Time(0), ReplicaId(0)), states: BTreeMap::new() };
         Witness { sees_all: false, record: Arc::new(Mutex::new(record)) }
     }
 

@@ -14,7 +14,11 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_ATTEMPTS: usize = 600;
 
 /// Returns a cluster that has committed ten commands, or `None` if the protocol does not support this change.
-fn launch_if_supported(protocol: &dyn Protocol, replicas: usize, change: &Change) -> Option<Box<dyn Simulation>> {
+fn launch_if_supported(
+    protocol: &dyn Protocol,
+    replicas: usize,
+    change: &Change,
+) -> Option<Box<dyn Simulation>> {
     if !protocol.supports(change) {
         not_tried(protocol, &format!("{change:?}"), "its adapter does not support it");
         return None;
@@ -44,7 +48,9 @@ fn set_members(simulation: &mut dyn Simulation, wanted: &Members) {
 pub fn a_removed_member_is_not_needed_and_can_be_added_again(protocol: &dyn Protocol) {
     let replicas = protocol.descriptor().size_for(size(protocol) + 1);
     let all: Members = ReplicaId::all(replicas).collect();
-    let Some(mut simulation) = launch_if_supported(protocol, replicas, &Change::Members(all.clone())) else { return };
+    let Some(mut simulation) = launch_if_supported(protocol, replicas, &Change::Members(all.clone())) else {
+        return;
+    };
     let simulation = &mut *simulation;
     let removed = leader(simulation);
     let others = &all - &Members::from([removed]);
@@ -61,7 +67,9 @@ pub fn a_removed_member_is_not_needed_and_can_be_added_again(protocol: &dyn Prot
 /// Checks that the leadership can be transferred to each replica.
 pub fn the_leader_moves(protocol: &dyn Protocol) {
     let replicas = size(protocol);
-    let Some(mut simulation) = launch_if_supported(protocol, replicas, &Change::Leader(ReplicaId(0))) else { return };
+    let Some(mut simulation) = launch_if_supported(protocol, replicas, &Change::Leader(ReplicaId(0))) else {
+        return;
+    };
     for (next, command) in ReplicaId::all(replicas).zip(10..) {
         simulation.change(leader(&*simulation), Change::Leader(next)).unwrap();
         run_for(&mut *simulation, RETRY_INTERVAL);

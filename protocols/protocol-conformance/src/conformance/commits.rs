@@ -84,7 +84,8 @@ async fn commit_once(protocol: &dyn Protocol, bench: Bench, on_disk: bool) {
 pub async fn a_closed_loop_takes_the_delays_of_the_floor(protocol: &dyn Protocol) {
     let floor = (protocol.descriptor().floors)(size(protocol)).delays;
     let one_way = [20, 60].map(Duration::from_millis);
-    let benches = [launch_with_delay(protocol, one_way[0]).await, launch_with_delay(protocol, one_way[1]).await];
+    let benches =
+        [launch_with_delay(protocol, one_way[0]).await, launch_with_delay(protocol, one_way[1]).await];
     let (mut fastest, mut delays) = ([u64::MAX; 2], 0.0);
     for _ in 0..MAX_MEASUREMENT_ROUNDS {
         for ((bench, one_way), fastest) in benches.iter().zip(one_way).zip(&mut fastest) {

@@ -43,7 +43,10 @@ pub fn updates(
     let one = |id: u64| {
         let now = simulation.now();
         simulation.submit(now, Command::new(CommandId(id), &[7; 128]), Time(now.0 + UPDATE_TIMEOUT_NS));
-        assert!(simulation.run_until_answer(Time(now.0 + 2 * UPDATE_TIMEOUT_NS)), "update {id} never completed");
+        assert!(
+            simulation.run_until_answer(Time(now.0 + 2 * UPDATE_TIMEOUT_NS)),
+            "update {id} never completed"
+        );
         let answers = simulation.take_answers();
         simulation.run_until(Time(now.0 + apart_ms * MILLISECOND).max(simulation.now()));
         answers
@@ -180,7 +183,10 @@ pub fn the_same_seed_gives_the_same_run(protocol: &dyn Protocol) {
         first == again,
         "two runs of one seed differ in their answers or counts, although their traces are equal"
     );
-    assert!(first.0 != run_with_faults(protocol, 8, &Trace::default()).0, "seeds 7 and 8 give the same answers");
+    assert!(
+        first.0 != run_with_faults(protocol, 8, &Trace::default()).0,
+        "seeds 7 and 8 give the same answers"
+    );
 }
 
 fn run_with_faults(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> (Vec<Answered>, Observation, u64) {

@@ -72,7 +72,11 @@ pub enum Verdict {
 }
 
 /// Runs a check, and returns its outcome instead of printing it.
-pub(super) fn run_for_verdict(protocol: &dyn Protocol, check: &str, run: impl FnOnce(&dyn Protocol)) -> Verdict {
+pub(super) fn run_for_verdict(
+    protocol: &dyn Protocol,
+    check: &str,
+    run: impl FnOnce(&dyn Protocol),
+) -> Verdict {
     let _guard = begin_check(protocol, check);
     RUNNING.with_borrow_mut(|running| running.iter_mut().for_each(|one| one.caught = Some(String::new())));
     let ended = catch_unwind(AssertUnwindSafe(|| run(&LaunchRecorder(protocol))));
@@ -82,7 +86,11 @@ pub(super) fn run_for_verdict(protocol: &dyn Protocol, check: &str, run: impl Fn
         Err(panic) => {
             let cause =
                 panic.downcast_ref::<LaunchError>().map(ToString::to_string).or(caught).unwrap_or_default();
-            Verdict::Failed(format!("{} ({})", with_requirement(check, &cause), cluster.trim_start_matches(", ")))
+            Verdict::Failed(format!(
+                "{} ({})",
+                with_requirement(check, &cause),
+                cluster.trim_start_matches(", ")
+            ))
         }
     }
 }
@@ -110,7 +118,8 @@ fn begin_check(protocol: &dyn Protocol, check: &str) -> ClearOnDrop {
             if RUNNING.with_borrow_mut(keep).is_some() {
                 return;
             }
-            let told = RUNNING.with_borrow(|running| running.as_ref().map(|running| format_report(running, panic)));
+            let told =
+                RUNNING.with_borrow(|running| running.as_ref().map(|running| format_report(running, panic)));
             if told.is_none() || std::env::var("RUST_BACKTRACE").is_ok_and(|wanted| wanted == "full") {
                 usual(panic);
             }

@@ -89,7 +89,9 @@ pub fn deduplicates(protocol: &dyn Protocol) -> bool {
 pub fn size_that_bears_more(protocol: &dyn Protocol, least: usize, borne: usize) -> Option<usize> {
     let descriptor = protocol.descriptor();
     let bears = |&size: &usize| (descriptor.tolerates)(size, &Settings::default()) > borne;
-    (least..=descriptor.cluster_sizes.1.min(MAX_CLUSTER_SIZE)).filter(|&size| descriptor.fits(size)).find(bears)
+    (least..=descriptor.cluster_sizes.1.min(MAX_CLUSTER_SIZE))
+        .filter(|&size| descriptor.fits(size))
+        .find(bears)
 }
 
 /// Returns whether some cluster size tolerates a fault. Otherwise the protocol guarantees nothing about crashes and

@@ -43,8 +43,8 @@ fn run(protocol: &dyn Protocol, seed: u64, trace: &Trace) -> RunResult {
 pub fn the_same_seed_gives_the_same_run_and_another_seed_another(protocol: &dyn Protocol) {
     let traces = [Trace::default(), Trace::default()];
     // Catch panics, so that a failure caused by non-determinism is reported as non-determinism.
-    let runs =
-        [0, 1].map(|index| catch_unwind(AssertUnwindSafe(|| on_check_thread(|| run(protocol, 7, &traces[index])))));
+    let runs = [0, 1]
+        .map(|index| catch_unwind(AssertUnwindSafe(|| on_check_thread(|| run(protocol, 7, &traces[index])))));
     if let Some(difference) = traces[0].difference(&traces[1]) {
         panic!("{difference}");
     }

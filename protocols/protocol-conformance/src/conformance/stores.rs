@@ -92,7 +92,11 @@ pub fn what_was_flushed_outlasts_a_crash(store: &dyn Store) {
     assert_eq!(held_again, ids(45..60), "records after the log was closed and reopened");
     log.append(&records(60..61));
     flush(&log);
-    assert_eq!(ids_after_crash(store, folder.path()), ids(45..61), "records after an append to a reopened log");
+    assert_eq!(
+        ids_after_crash(store, folder.path()),
+        ids(45..61),
+        "records after an append to a reopened log"
+    );
     if let Err(why) = flushes_reach_the_disk(store) {
         // Avoid `eprintln!`, whose output is hidden for a passing test.
         writeln!(std::io::stderr(), "not checked whether the store's flushes reach the disk: {why}").ok();

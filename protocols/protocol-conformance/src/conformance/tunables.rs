@@ -47,7 +47,8 @@ pub fn every_setting_takes_effect(protocol: &dyn Protocol, quiet: &[&str], tried
 pub(super) fn settings_take_effect(protocol: &dyn Protocol, is_checked: impl Fn(&str) -> bool) {
     let (all, replicas) = (usual_tunables(protocol), size(protocol) as f64);
     let shows = |tunable: &Tunable| {
-        backgrounds(&all, tunable, replicas).any(|background| has_effect(protocol, tunable, &TRIED, &background))
+        backgrounds(&all, tunable, replicas)
+            .any(|background| has_effect(protocol, tunable, &TRIED, &background))
     };
     let hidden = all.iter().filter(|tunable| is_checked(tunable.name) && !shows(tunable));
     let hidden = Vec::from_iter(hidden.map(|tunable| tunable.name));

@@ -48,7 +48,8 @@ impl Runtime {
     /// Creates a runtime whose random numbers are derived from `seeds` and `now`.
     pub(crate) fn new(protocol: &'static str, seeds: [u64; 2], now: Time) -> Result<Runtime, LaunchError> {
         static SELF_TEST_RESULT: OnceLock<Result<SelectSeed, &'static str>> = OnceLock::new();
-        let select_seed = SELF_TEST_RESULT.get_or_init(self_test).map_err(|why| cannot_simulate(protocol, why))?;
+        let select_seed =
+            SELF_TEST_RESULT.get_or_init(self_test).map_err(|why| cannot_simulate(protocol, why))?;
         Runtime::build(protocol, Machine::new(seeds, now), now, select_seed)
     }
 

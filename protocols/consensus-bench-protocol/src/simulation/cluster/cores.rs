@@ -49,7 +49,12 @@ impl Cores {
     }
 
     /// Requests a core at `now`. Returns the nanoseconds until it is ready, or queues the replica and returns `None`.
-    pub(in crate::simulation) fn request(&mut self, id: ReplicaId, incarnation: u32, now: u64) -> Option<u64> {
+    pub(in crate::simulation) fn request(
+        &mut self,
+        id: ReplicaId,
+        incarnation: u32,
+        now: u64,
+    ) -> Option<u64> {
         let Some(since) = self.asleep_since.pop() else {
             self.queue.push_back((id, incarnation));
             return None;
@@ -139,7 +144,10 @@ mod tests {
             [cores.request(ReplicaId(4), 0, usual), cores.request(ReplicaId(3), 1, 10 * usual)],
             [Some(30), Some(60)]
         );
-        assert_eq!([cores.request(ReplicaId(2), 0, usual), cores.request(ReplicaId(1), 5, usual)], [None, None]);
+        assert_eq!(
+            [cores.request(ReplicaId(2), 0, usual), cores.request(ReplicaId(1), 5, usual)],
+            [None, None]
+        );
         let later = 11 * usual;
         assert_eq!(cores.release(later), Some((ReplicaId(2), 0)));
         assert_eq!(cores.release(later), Some((ReplicaId(1), 5)));

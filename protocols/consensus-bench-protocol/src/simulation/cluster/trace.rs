@@ -75,7 +75,9 @@ impl Trace {
         let most = one.kept.len().max(other.kept.len());
         let parts = (0..most).find(|&index| one.kept.get(index) != other.kept.get(index));
         let what = match parts {
-            Some(index) => describe_divergence(&one.kept[..index], [one.kept.get(index), other.kept.get(index)]),
+            Some(index) => {
+                describe_divergence(&one.kept[..index], [one.kept.get(index), other.kept.get(index)])
+            }
             None if one.others == other.others => return None,
             None => format!("after {most} equal events"),
         };
@@ -136,10 +138,11 @@ fn describe_divergence(shared: &[TraceEvent], events: [Option<&TraceEvent>; 2]) 
     let more = events.into_iter().flatten().min_by_key(|event| (event.given, event.at));
     let Some(TraceEvent { at, replica, given, .. }) = more else { return String::new() };
     let of_round = |event: &TraceEvent| (event.at, event.replica) == (*at, *replica);
-    let what = |event: Option<&TraceEvent>| match event.filter(|event| of_round(event) && event.given == *given) {
-        Some(event) => event.what.clone(),
-        None => "nothing more".into(),
-    };
+    let what =
+        |event: Option<&TraceEvent>| match event.filter(|event| of_round(event) && event.given == *given) {
+            Some(event) => event.what.clone(),
+            None => "nothing more".into(),
+        };
     let [first, second] = events.map(what);
     let at_ms = at.0 as f64 / 1e6;
     if *given {

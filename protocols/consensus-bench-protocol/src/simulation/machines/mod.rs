@@ -229,7 +229,8 @@ impl<M: Clone> Cards<M> {
         };
         let card = &mut self.cards[id.index()];
         card.received += bytes as u64;
-        card.received_until = card.received_until.max(first_byte_at).saturating_add(transfer_ns(bytes, incoming));
+        card.received_until =
+            card.received_until.max(first_byte_at).saturating_add(transfer_ns(bytes, incoming));
         card.received_until.max(now)
     }
 }

@@ -117,7 +117,10 @@ mod tests {
     fn a_card_without_a_limit_takes_no_time() {
         let mut uplink = Uplink::new(f64::INFINITY, 1);
         uplink.enqueue(7, 0, 1_000, ());
-        assert_eq!((uplink.next_at(), uplink.take_departed(7), uplink.sent_bytes(9)), (Some(7), Some(()), 1_000));
+        assert_eq!(
+            (uplink.next_at(), uplink.take_departed(7), uplink.sent_bytes(9)),
+            (Some(7), Some(()), 1_000)
+        );
     }
 
     proptest! {
