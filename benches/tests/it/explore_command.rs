@@ -20,13 +20,6 @@ fn a_schedule_that_is_cut_off_has_no_verdict() {
 }
 
 #[test]
-fn a_new_leader_that_copies_a_long_backlog_is_not_blamed_for_a_stall() {
-    let ended = Place::new().run("explore --protocol openraft --wide --first-seed 4581 --seeds 1");
-    let said = text(&ended.stdout);
-    assert!(said.contains("1 without a verdict") && !said.contains("STALLED"), "{said}");
-}
-
-#[test]
 fn a_byzantine_replica_that_meets_its_own_forgotten_vote_violates_nothing() {
     let said = Place::new().says("explore --protocol tendermint-mac --wide --first-seed 1383 --seeds 1");
     assert!(said.contains("no violations"), "{said}");

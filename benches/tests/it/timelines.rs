@@ -215,7 +215,7 @@ fn what_cannot_run_as_written_is_refused_with_its_line() {
         (
             "abd",
             vec![fault("crash", "leader", 0.0, 2.0), fault("crash", "leader", 1.0, 1.0)],
-            "would be down already",
+            "would already be down",
         ),
     ] {
         let said = Place::with("s.toml", file(VIRTUAL, "", &events))

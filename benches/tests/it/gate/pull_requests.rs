@@ -76,8 +76,8 @@ fn only_the_protocols_that_a_change_reaches_get_seeds() {
     repository.commit();
     let (code, said) = reported(&repository.run("gate --tier safety --base HEAD^ --shard 1/2"));
     let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
-    assert!(code == Some(0) && said.contains("reaches: raft-rs; those"), "{said}");
-    assert!(said.contains("no timings: openraft, omnipaxos,") && said.contains("shard 1 of 2"), "{said}");
+    assert!(code == Some(0) && said.contains("reaches: raft-rs; unaffected"), "{said}");
+    assert!(said.contains("nor timed: openraft, omnipaxos,") && said.contains("shard 1 of 2"), "{said}");
     // Half of 2 plain, 20 varied and 20 wide schedules.
     assert!(said.starts_with("pass: 21 metrics judged"), "{said}");
     assert!(!said.contains("inner invariants"), "{said}");

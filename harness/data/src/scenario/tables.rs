@@ -311,8 +311,11 @@ mod tests {
         for (measure, expected) in [
             (on_timeline("{ kind = 'crash' }"), "event 1 (crash): target = none; expected leader"),
             (on_timeline("{ kind = 'join', target = 'leader' }"), "chooses its own replica"),
-            (on_timeline("{ kind = 'add_member', for_s = 1 }"), "for_s = 1; expected none"),
-            (on_timeline("{ kind = 'cut', target = 'leader', state_mb = 1 }"), "state_mb = 1; expected none"),
+            (on_timeline("{ kind = 'add_member', for_s = 1 }"), "for_s = 1; expected no value"),
+            (
+                on_timeline("{ kind = 'cut', target = 'leader', state_mb = 1 }"),
+                "state_mb = 1; expected no value",
+            ),
             (
                 on_timeline("{ kind = 'cut', target = 'leader', at_s = nan }"),
                 "at_s = NaN; expected 0 to 3600",

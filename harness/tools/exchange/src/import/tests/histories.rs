@@ -384,7 +384,7 @@ fn operations_with_equal_timestamps_overlap() {
         ])
     };
     assert_verdict(&chained(3), Unchecked("depends on the order of entries with equal times"));
-    assert_verdict(&chained(4), Unsafe("nothing came back"));
+    assert_verdict(&chained(4), Unsafe("the initial value (nothing) reappeared"));
 }
 
 #[test]

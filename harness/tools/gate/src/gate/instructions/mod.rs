@@ -317,7 +317,7 @@ mod tests {
         let empty = tempfile::tempdir().unwrap();
         let error = measure(empty.path(), &empty.path().join("target")).unwrap_err();
         assert!(matches!(error, InstructionsError::NoBenches { .. }));
-        assert!(error.to_string().contains("there is no benches/instructions/Cargo.toml: give sources"));
+        assert!(error.to_string().contains("there is no benches/instructions/Cargo.toml: use sources"));
     }
 
     #[test]
