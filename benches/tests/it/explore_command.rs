@@ -26,6 +26,12 @@ fn a_byzantine_replica_that_meets_its_own_forgotten_vote_violates_nothing() {
 }
 
 #[test]
+fn a_tick_that_is_due_within_a_microsecond_does_not_hang_openraft() {
+    let said = Place::new().says("explore --protocol openraft --wide --first-seed 2190 --seeds 1");
+    assert!(said.contains("no violations"), "{said}");
+}
+
+#[test]
 fn a_bare_majority_keeps_the_only_replica_that_knows_the_members() {
     let said = Place::new().says("explore --protocol openraft --wide --first-seed 320 --seeds 1");
     assert!(said.contains("no violations"), "{said}");

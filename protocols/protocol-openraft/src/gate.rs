@@ -4,6 +4,7 @@
 //! inherits the gate of its parent, so all tasks of a replica share one gate. While the gate is closed its tasks are
 //! not polled: they handle no messages, and their timers expire without effect.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
@@ -21,6 +22,19 @@ use tokio::runtime::Handle;
 
 /// The interval within which the library batches its log's progress reports.
 const MIN_SLEEP: Duration = Duration::from_micros(1);
+/// The number of times in a row that the sleep until one deadline is skipped.
+const MAX_SKIPS: u32 = 1_000;
+
+type Deadline = <TokioRuntime as AsyncRuntime>::Instant;
+
+/// Counts a skipped sleep, and returns whether it is within the limit. The library's ticker can also be less than
+/// [`MIN_SLEEP`] from its deadline. It then asks for the same sleep again, and would do so for ever.
+fn may_skip(deadline: Deadline) -> bool {
+    thread_local!(static SKIPPED: Cell<Option<(Deadline, u32)>> = const { Cell::new(None) });
+    let skips = SKIPPED.get().filter(|(latest, _)| *latest == deadline).map_or(1, |(_, skips)| skips + 1);
+    SKIPPED.set(Some((deadline, skips)));
+    skips <= MAX_SKIPS
+}
 
 tokio::task_local! {
     static GATE: Arc<Gate>;
@@ -141,7 +155,7 @@ impl AsyncRuntime for GatedRuntime {
         // Tokio rounds a sleep up to the next millisecond. Real work takes longer than a microsecond, so the library
         // rarely asks for such a short sleep. Simulated work takes no time, so every other flush would be delayed by
         // the rounding.
-        if is_virtual_time() && deadline <= Self::Instant::now() + MIN_SLEEP {
+        if is_virtual_time() && deadline <= Self::Instant::now() + MIN_SLEEP && may_skip(deadline) {
             return TokioRuntime::sleep_until(deadline - Duration::from_millis(2));
         }
         TokioRuntime::sleep_until(deadline)
