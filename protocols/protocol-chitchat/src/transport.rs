@@ -9,10 +9,8 @@ use bytes::Bytes;
 use chitchat::transport::{Socket, Transport};
 use chitchat::{ChitchatMessage, Deserializable, Serializable};
 use protocol_core::{Message, MessageKind, ReplicaId, Wire, WireError, locked};
-use protocol_tokio::Port;
+use protocol_tokio::{Library, Port};
 use tokio::sync::mpsc::UnboundedReceiver;
-
-use crate::node::Node;
 
 /// The size of a delta without any updates.
 const EMPTY_DELTA_BYTES: usize = 1;
@@ -73,13 +71,13 @@ impl Message for Datagram {
     }
 }
 
-pub(crate) struct PortSocket {
-    pub(crate) port: Port<Node>,
+pub(crate) struct PortSocket<L: Library> {
+    pub(crate) port: Port<L>,
     pub(crate) inbox: UnboundedReceiver<(ReplicaId, Datagram)>,
 }
 
 #[async_trait]
-impl Socket for PortSocket {
+impl<L: Library<Message = Datagram>> Socket for PortSocket<L> {
     async fn send(&mut self, to: SocketAddr, message: ChitchatMessage) -> anyhow::Result<()> {
         self.port.send(replica_at(to), Datagram::from_message(&message));
         Ok(())
@@ -97,10 +95,10 @@ impl Socket for PortSocket {
 }
 
 /// A transport that can open only one socket.
-pub(crate) struct SingleSocketTransport(pub(crate) Mutex<Option<PortSocket>>);
+pub(crate) struct SingleSocketTransport<L: Library>(pub(crate) Mutex<Option<PortSocket<L>>>);
 
 #[async_trait]
-impl Transport for SingleSocketTransport {
+impl<L: Library<Message = Datagram>> Transport for SingleSocketTransport<L> {
     async fn open(&self, _: SocketAddr) -> anyhow::Result<Box<dyn Socket>> {
         Ok(Box::new(locked(&self.0).take().context("the library tried to open a second socket")?))
     }

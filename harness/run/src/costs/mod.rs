@@ -7,6 +7,7 @@ mod machine_times;
 
 use std::time::Duration;
 
+use protocol_core::simulation::on_fresh_thread;
 use protocol_core::{Costs, LaunchError, SharedCores, SimulationSpec};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -144,10 +145,13 @@ impl CostModel {
     pub fn of_pair(pair: &Pair, plan: &ExactPlan) -> Result<CostModel, CalibrationError> {
         if plan.costs.is_calibrated() {
             let smallest = plan.replicas.first().copied().unwrap_or(1);
-            let tried = crate::run::try_launch(
-                &*pair.protocol,
-                &SimulationSpec::uniform(smallest, Duration::ZERO, 1),
-            );
+            let (protocol, spec) = (&*pair.protocol, &SimulationSpec::uniform(smallest, Duration::ZERO, 1));
+            // The trial must not use up random numbers of this thread, which later simulations draw.
+            let tried = on_fresh_thread(|| {
+                let tried = protocol.simulate(spec).map(drop);
+                consensus_bench_load::resources::release_lane();
+                tried
+            });
             if let Err(LaunchError::NotSimulated { .. }) = tried {
                 return Ok(CostModel::default());
             }
