@@ -291,7 +291,7 @@ impl Suite {
         Ok(self)
     }
 
-    /// Returns the protocols that can read, once for [every read mode](ways_of_reading), with names such as
+    /// Returns the protocols that can read, once for [every read mode](read_modes), with names such as
     /// `raft-rs:lease` and with `percent` of their commands as reads.
     pub fn reading(&self, percent: f64) -> Result<Suite, SuiteError> {
         let mut reading = Suite { registered: Vec::new(), ..self.clone() };
