@@ -231,7 +231,7 @@ fn exports_go_into_pipes_and_to_standard_output() {
 fn a_history_that_cant_be_written_can_be_read() {
     let place = Recorded::run();
     let listed = place.says("list");
-    // A directory at this path keeps SQLite from creating its write-ahead log, whoever the user is.
+    // A directory at this path keeps SQLite from creating its write-ahead log, even for root.
     std::fs::create_dir(place.path().join("home/history.sqlite-wal")).unwrap();
     assert_eq!(place.says("list"), listed);
     assert!(place.says("show 1").contains("entry 1"));

@@ -133,7 +133,7 @@ impl Body {
     pub(crate) const STATE: u8 = 11;
     pub(crate) const COMMITTED: u8 = 12;
 
-    /// Returns whether the body contains its own signatures, so that it can be verified whoever relays it.
+    /// Returns whether the body contains its own signatures, so that any replica can relay it verifiably.
     pub fn proves_itself(&self) -> bool {
         use Body::{Checkpoint, NewView, Stable, ViewChange};
         matches!(self, Checkpoint(_) | ViewChange(_) | NewView(_) | Stable(_))

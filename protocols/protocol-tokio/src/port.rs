@@ -37,13 +37,13 @@ pub trait Library: Sized + Send + 'static {
 
     /// Handles a message that a peer has [sent](Port::send).
     fn receive(&mut self, from: ReplicaId, _message: Self::Message) {
-        unimplemented!("replica {from} uses `Port::send`, so its adapter must implement `Library::receive`")
+        panic!("replica {from} uses `Port::send`, so its adapter must implement `Library::receive`")
     }
 
     /// Handles the request of a peer's [call](Port::call). Unless links are [FIFO](Library::FIFO), a request may arrive
     /// twice.
     fn serve(&mut self, from: ReplicaId, _request: Self::Message, _reply: Reply<Self>) {
-        unimplemented!("replica {from} uses `Port::call`, so its adapter must implement `Library::serve`")
+        panic!("replica {from} uses `Port::call`, so its adapter must implement `Library::serve`")
     }
 
     /// Handles the loss or return of the connection to a peer, if links are [FIFO](Library::FIFO). Messages in flight

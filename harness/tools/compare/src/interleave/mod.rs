@@ -205,7 +205,7 @@ impl<S: Screening> Engine<'_, S> {
             all.push(PlannedRounds { round_duration, count: design.screen_rounds, ..one });
         }
         self.course.left_out = deadline.drop_slowest(&mut all);
-        // If there is no time for two stages, every comparison is treated as a suspect.
+        // If two stages exceed the budget, every comparison is treated as a suspect.
         let of_one_suspect = design.confirm_rounds.div_ceil(all.len().max(1));
         let screens = deadline.rounds_that_fit(&all) >= design.screen_rounds + of_one_suspect;
         if screens {

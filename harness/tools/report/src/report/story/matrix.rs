@@ -41,7 +41,7 @@ pub struct Cell {
     pub disturbed: Vec<String>,
     /// Whether the measurement was interrupted, so that the number covers only the part that ran.
     pub interrupted: bool,
-    /// The reason why there is no number, if there is none.
+    /// The reason why the number is missing, if it is.
     pub failed: Option<String>,
 }
 
