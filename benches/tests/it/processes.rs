@@ -58,6 +58,52 @@ fn results(scenario: &str, arguments: &str) -> Vec<ScenarioResult> {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn the_limit_of_open_files_is_raised_or_named_before_the_start() {
+    let place = Place::with("scenario.toml", LOAD.replace("timeout_ms", "network.kind = 'tcp'\ntimeout_ms"));
+    let run_under = |limit: &str| {
+        let arguments = "run --no-history --quiet --file scenario.toml --protocol abd --replicas 9";
+        let mut command = Command::new("sh");
+        command.args(["-c", &format!("ulimit {limit} && exec \"$0\" {arguments}")]);
+        command.arg(env!("CARGO_BIN_EXE_consensus-bench")).current_dir(place.path());
+        let output = command.env("CONSENSUS_BENCH_HOME", place.home()).output().unwrap();
+        (output.status.code(), text(&output.stderr))
+    };
+    let (code, said) = run_under("-n 100");
+    assert!(code == Some(2) && said.contains("may open only 100: raise `ulimit -n`"), "{said}");
+    let (code, said) = run_under("-Sn 100");
+    assert_eq!(code, Some(0), "{said}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_replica_whose_process_dies_ends_the_run_with_its_exit() {
+    let place = Place::with("scenario.toml", LOAD.replace("duration_s = 1", "duration_s = 3600"));
+    let mut command = place.command("run --no-history --quiet --file scenario.toml --protocol abd@processes");
+    let mut run = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    let read = |path: String| std::fs::read_to_string(path).unwrap_or_default();
+    let (mut killed, mut seen) = (None, std::time::Instant::now());
+    while run.try_wait().unwrap().is_none() {
+        let threads = std::fs::read_dir(format!("/proc/{}/task", run.id())).into_iter().flatten().flatten();
+        let threads = Vec::from_iter(threads.map(|thread| thread.path().display().to_string()));
+        let named = |name: &str| threads.iter().find(|thread| read(format!("{thread}/comm")).trim() == name);
+        if let (None, Some(_), Some(parent)) = (killed, named("load"), named("servers")) {
+            let children = read(format!("{parent}/children"));
+            let replica = children.split_whitespace().last().unwrap();
+            killed = Some(Command::new("sh").args(["-c", "kill -9 $0", replica]).status().unwrap());
+            seen = std::time::Instant::now();
+        }
+        if seen.elapsed() > protocol_core::patient(std::time::Duration::from_secs(60)) {
+            run.kill().unwrap();
+        }
+        std::thread::sleep(std::time::Duration::from_millis(20));
+    }
+    let output = run.wait_with_output().unwrap();
+    let said = text(&output.stdout) + &text(&output.stderr);
+    assert!(output.status.code() == Some(1) && said.contains("stopped: signal: 9"), "{said}");
+}
+
+#[test]
 fn protocols_of_every_kind_commit_across_processes() {
     // One protocol for each way in which clients send requests.
     let results = results(LOAD, "--place processes --protocol raft-rs,openraft,pbft,plumtree,abd");
@@ -219,11 +265,14 @@ fn pods_are_reached_by_kubectl() {
     assert!(results.contains("cores@replica-0") && results.contains("cores@replica-1"));
     let said = run("replica-0,replica-9");
     assert!(
-        said.contains("replica-9: its address is unknown (kubectl: Error from server (NotFound)"),
+        said.contains("replica-9: its address is unknown (kubectl: ended (exit status: 1); it printed: Error from server (NotFound)"),
         "{said}"
     );
     let said = run("replica-0,replica-8");
-    assert!(said.contains("replica-8: OCI runtime exec failed"), "{said}");
+    assert!(
+        said.contains("replica-8: its program ended") && said.contains("OCI runtime exec failed"),
+        "{said}"
+    );
 }
 
 #[test]

@@ -56,7 +56,7 @@ pub async fn settle_and_check(cluster: Arc<dyn Cluster>, claims: Claims, limit: 
 pub(crate) enum SettleOutcome {
     /// The replicas are at the same point, and have delivered enough.
     CaughtUp,
-    /// The replicas make no progress, or there is nothing to wait for.
+    /// The replicas make no progress, a process has exited, or there is nothing to wait for.
     NoProgress,
     /// The replicas are still catching up.
     Progressing,
@@ -87,6 +87,9 @@ pub(crate) async fn settle(
         let now = cluster.observe();
         if is_settled(&now, entries.max(deliveries)) {
             return SettleOutcome::CaughtUp;
+        }
+        if stopped(&now).is_some() && cluster.refuses().is_some() {
+            return SettleOutcome::NoProgress;
         }
         if interrupt::is_overdue(INTERRUPT_GRACE) {
             return SettleOutcome::Interrupted;

@@ -62,6 +62,15 @@ pub trait Answers: Send + Sync {
     /// Receives the outcome of one submission.
     fn answer(&self, id: CommandId, outcome: Result<Committed, SubmitError>);
 
+    /// Receives the acknowledgement of one submission, with the replica that gave it.
+    fn acknowledge(&self, id: CommandId, _by: ReplicaId, committed: Committed) {
+        self.answer(id, Ok(committed));
+    }
+
+    /// Notes that a command is sent again, so that another replica may already have it.
+    #[doc(hidden)]
+    fn note_resubmission(&self, _id: CommandId) {}
+
     /// Returns whether the answer is still needed. If not, the request need not be retried.
     fn is_wanted(&self) -> bool {
         true
@@ -85,6 +94,20 @@ impl Reply {
     pub fn answer(mut self, outcome: Result<Committed, SubmitError>) {
         if let Some(answers) = self.answers.take() {
             answers.answer(self.id, outcome);
+        }
+    }
+
+    /// Sends the acknowledgement of replica `by` to the client. Unlike [`answer`](Reply::answer), this lets the harness
+    /// check that the replica could reach a quorum.
+    pub fn acknowledge(mut self, by: ReplicaId, committed: Committed) {
+        if let Some(answers) = self.answers.take() {
+            answers.acknowledge(self.id, by, committed);
+        }
+    }
+
+    pub(crate) fn note_resubmission(&self) {
+        if let Some(answers) = &self.answers {
+            answers.note_resubmission(self.id);
         }
     }
 
@@ -453,9 +476,15 @@ pub trait Cluster: Send + Sync {
         None
     }
 
-    /// Returns the reason why the cluster accepts no more commands although its replicas are running, such as a full
-    /// store. The caller then stops sending. Returns `None` as long as commands may be accepted.
+    /// Returns the reason why the cluster accepts no more commands, such as a full store or a process that exited by
+    /// itself. The caller then stops sending. Returns `None` as long as commands may be accepted.
     fn refuses(&self) -> Option<String> {
+        None
+    }
+
+    /// Describes a replica whose process runs but does not answer, with its output. A failed wait reports this.
+    #[doc(hidden)]
+    fn silence(&self) -> Option<String> {
         None
     }
 

@@ -88,6 +88,8 @@ mod lock;
 mod mempool;
 mod network;
 mod on_store;
+#[doc(hidden)]
+pub mod open_files;
 mod operation;
 #[doc(hidden)]
 pub mod panics;

@@ -7,8 +7,12 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use crate::child_output::strip_escapes;
+
 /// The number of bytes that are searched at the end of a log.
 const LOG_TAIL_BYTES: u64 = 64 << 10;
+/// The number of lines that are searched at the end of a log.
+const MAX_SEARCHED_LINES: usize = 1_000;
 /// The maximum number of characters kept from a server's message.
 const MAX_MESSAGE_CHARS: usize = 300;
 /// Phrases that indicate that a server has no space left for any writer.
@@ -82,20 +86,34 @@ pub fn last_words(log: &Path) -> String {
     find_cause(&String::from_utf8_lossy(&text)).unwrap_or_else(|| "it printed nothing".into())
 }
 
-/// Returns the line with the most specific error phrase. If several lines contain that phrase, returns the last.
+/// Returns the line with the most specific error phrase, or else the last line that is no part of a stack trace.
 fn find_cause(text: &str) -> Option<String> {
-    let lines: Vec<String> = text.lines().filter(|line| !is_stack_frame(line)).map(extract_message).collect();
-    let lines: Vec<&String> = lines.iter().filter(|line| !line.trim().is_empty()).collect();
-    let full = || lines.iter().rev().find(|line| is_full(line));
-    let with = |sign: &&str| lines.iter().rev().find(|line| line.to_lowercase().contains(*sign));
-    let line = full().or_else(|| CAUSE_PHRASES.iter().find_map(with)).or(lines.last())?;
+    find_known_cause(text).or_else(|| last_messages(text).next().map(|line| to_single_line(&line)))
+}
+
+/// Returns the line with the most specific error phrase. If several lines contain that phrase, returns the last.
+pub(crate) fn find_known_cause(text: &str) -> Option<String> {
+    let lines = Vec::from_iter(last_messages(text).map(|line| (line.to_lowercase(), line)));
+    let with =
+        |phrases: &[&str]| lines.iter().find(|(lower, _)| phrases.iter().any(|one| lower.contains(one)));
+    let (_, line) = with(&FULL_PHRASES).or_else(|| CAUSE_PHRASES.chunks(1).find_map(with))?;
     Some(to_single_line(line))
 }
 
-/// Replaces control characters with spaces and truncates the text, so that it can be printed in a terminal.
+/// Returns the messages at the end of a log, the last one first.
+fn last_messages(text: &str) -> impl Iterator<Item = String> {
+    let lines = text.lines().rev().filter(|line| !is_stack_frame(line)).take(MAX_SEARCHED_LINES);
+    lines.map(extract_message).filter(|line| !line.trim().is_empty())
+}
+
+/// Returns the text as one line that can be printed in a terminal. A long text loses its middle.
 pub(crate) fn to_single_line(words: &str) -> String {
-    let visible = words.trim().chars().map(|letter| if letter.is_control() { ' ' } else { letter });
-    visible.take(MAX_MESSAGE_CHARS).collect()
+    let letters = Vec::from_iter(strip_escapes(words).replace('\n', " ").trim().chars());
+    if letters.len() <= MAX_MESSAGE_CHARS {
+        return String::from_iter(letters);
+    }
+    let (start, end) = (2 * MAX_MESSAGE_CHARS / 3 - 1, letters.len() - MAX_MESSAGE_CHARS / 3);
+    String::from_iter(letters[..start].iter().chain(&['…']).chain(&letters[end..]))
 }
 
 /// Returns whether a line is part of a stack trace: `at org.apache.Main.run(Main.java:12)`,
@@ -111,9 +129,10 @@ fn is_stack_frame(line: &str) -> bool {
 
 /// Returns the message of a log line. For a JSON line this is only the message and error fields, because other fields
 /// contain stack traces.
-fn extract_message(line: &str) -> String {
+pub(crate) fn extract_message(line: &str) -> String {
     let line = line.trim();
-    let Ok(Value::Object(entry)) = serde_json::from_str(line) else { return line.into() };
+    let entry = line.starts_with('{').then(|| serde_json::from_str(line));
+    let Some(Ok(Value::Object(entry))) = entry else { return line.into() };
     let said = ["msg", "message", "error", "err"].iter().filter_map(|name| entry.get(*name)?.as_str());
     let said: Vec<&str> = said.collect();
     if said.is_empty() { line.into() } else { said.join(": ") }
@@ -150,7 +169,7 @@ go.uber.org/zap.(*Logger).Fatal(0xc0001, 0x2, 0x2)
                 "[warning] <0.1> disk resource limit alarm set on node r0@localhost.\n[error] later\n",
                 "[warning] <0.1> disk resource limit alarm set on node r0@localhost.",
             ),
-            ("one\ntwo\u{1b}[31m\n", "two [31m"),
+            ("one\ntwo\u{1b}[31m\n", "two"),
         ] {
             assert_eq!(find_cause(log).as_deref(), Some(cause));
         }

@@ -5,6 +5,7 @@
 //! carry requests have to be spawned here, by functions that are not generic.
 
 pub mod allowance;
+pub mod child_output;
 pub mod durability;
 pub mod error_messages;
 pub mod lines;

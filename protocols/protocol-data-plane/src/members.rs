@@ -42,6 +42,8 @@ pub struct Known {
     pub restarts: u64,
     /// The latest status that the node reported since its last start.
     pub status: Option<Status>,
+    /// Whether the node answered the latest poll of its status.
+    pub answers: bool,
     /// The reason why the node exited unexpectedly.
     pub failure: Option<String>,
 }
@@ -109,7 +111,7 @@ impl Members {
     /// Records that the process of a node has ended, and discards its status and connections.
     pub fn went_down(&self, id: ReplicaId) {
         let mut known = self.known(id);
-        (known.is_up, known.is_paused, known.status) = (false, false, None);
+        (known.is_up, known.is_paused, known.answers, known.status) = (false, false, false, None);
         drop(known);
         self.members[id.index()].disconnect();
         self.skip_node(id.index());
@@ -118,6 +120,7 @@ impl Members {
     /// Records the result of a status poll, which is `None` if the node did not answer.
     fn record_status(&self, id: ReplicaId, status: Option<Status>) {
         let mut known = self.known(id);
+        known.answers = known.is_up && status.is_some();
         known.status = match status {
             _ if !known.is_up => None,
             Some(status) => Some(status),

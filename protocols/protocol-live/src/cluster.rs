@@ -1,15 +1,18 @@
 //! The implementation of `Cluster` for servers.
 
 use std::io;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{
+    AtomicBool, AtomicU64,
+    Ordering::{Relaxed, SeqCst},
+};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use protocol_core::{
     AppliedLog, Cluster, Counters, DiskFault, DiskFaultError, DiskSeen, Fault, FaultError, HostUse,
-    HostsMeasured, MessageKind, Observation, Order, ProcessUse, ReplicaId, ReplicaStatus, Request, View,
-    locked,
+    HostsMeasured, LaunchError, MessageKind, Observation, Order, ProcessUse, ReplicaId, ReplicaStatus,
+    Request, View, locked,
 };
 use protocol_data_plane::allowance::Allowance;
 use protocol_data_plane::error_messages::is_full;
@@ -21,6 +24,7 @@ use protocol_data_plane::service::{Failure, Kept, Service};
 use protocol_data_plane::serving::AGAIN_AFTER;
 use tokio::sync::mpsc::UnboundedSender;
 
+use crate::effects::{Commands, PROXY_REMEDY, Witness};
 use crate::hosts::{HostAnswer, HostOrder};
 use crate::read_back::{is_responsive, read_back};
 use crate::servers::ServerPoll;
@@ -30,6 +34,9 @@ use crate::start::{ClusterResources, LinkControl, StartedServers};
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(8);
 /// The timeout for deleting a run's data. It is long because nothing else would delete the data.
 const CLEAN_UP_TIMEOUT: Duration = Duration::from_secs(120);
+/// The number of nodes that may fail to be read back before the rest is skipped. Each may use up its time limit, and
+/// the caller would then give up without the cause.
+const MAX_UNREAD_NODES: usize = 2;
 /// The minimum interval between two polls of other hosts.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -57,6 +64,9 @@ pub(crate) struct LiveCluster {
     /// Whether a fault was injected, in which case failed requests are expected.
     pub(crate) had_fault: AtomicBool,
     pub(crate) requests: UnboundedSender<Request>,
+    /// The number of requests that were submitted.
+    pub(crate) submitted: AtomicU64,
+    pub(crate) witness: Mutex<Witness>,
     pub(crate) resubmissions: Arc<AtomicU64>,
     pub(crate) resources: Mutex<Option<Arc<ClusterResources>>>,
     /// The time and result of the last poll of the hosts.
@@ -133,12 +143,12 @@ impl LiveCluster {
         self.resources()?.started.as_ref().map(act)
     }
 
-    fn request(&self, id: ReplicaId, order: HostOrder) -> io::Result<HostAnswer> {
+    pub(crate) fn request(&self, id: ReplicaId, order: HostOrder) -> io::Result<HostAnswer> {
         let stopped = || Err(io::Error::other("the cluster was stopped"));
         self.with_started(|started| started.fleet.host(id).request(order)).unwrap_or_else(stopped)
     }
 
-    pub(crate) fn last_words(&self, id: ReplicaId) -> Option<String> {
+    fn last_words(&self, id: ReplicaId) -> Option<String> {
         match self.request(id, HostOrder::Words(id)) {
             Ok(HostAnswer::Words(words)) => Some(words),
             _ => None,
@@ -182,7 +192,18 @@ impl LiveCluster {
         seen
     }
 
-    /// Applies a network fault on all hosts.
+    /// Checks that signals reach the servers that this process started.
+    pub(crate) fn check_reach(&self) -> Result<(), LaunchError> {
+        let name = self.service.product().name;
+        let check = |started: &StartedServers| {
+            started.fleet.all().try_for_each(|(_, host)| host.execute(HostOrder::Reach))
+        };
+        self.with_started(check)
+            .unwrap_or(Ok(()))
+            .map_err(|error| LaunchError::Library(format!("{name}: {error}")))
+    }
+
+    /// Applies a network fault on all hosts. Fails if it would have no effect, or if those before it had none.
     fn change_links(&self, fault: Fault) -> Result<(), FaultError> {
         let unsupported = |why: &str| FaultError::Unsupported { fault, why: why.into() };
         let refused = |why: String| FaultError::NotApplicable { fault, why };
@@ -190,24 +211,72 @@ impl LiveCluster {
             if let LinkControl::Unavailable(why) = &started.links {
                 return if fault == Fault::Heal { Ok(()) } else { Err(unsupported(why)) };
             }
-            let hosts = || started.fleet.all().map(|(_, host)| host);
-            for host in hosts().filter(|_| fault != Fault::Heal && started.links == LinkControl::Proxy) {
-                let answer = host.request(HostOrder::Bypass).map_err(|error| refused(error.to_string()))?;
-                if let HostAnswer::Bypass(Some((from, to))) = answer {
-                    return Err(refused(format!(
-                        "node {from} has a connection to node {to} that bypasses the proxy, so the fault would not \
-                         affect it"
-                    )));
-                }
+            let mut witness = locked(&self.witness);
+            // The search is slow, so it is not repeated between the links of one event.
+            let (had_faults, is_heal) = (witness.has_link_faults, fault == Fault::Heal);
+            if !had_faults && !is_heal {
+                self.check_proxy(started).map_err(refused)?;
             }
-            hosts()
-                .try_for_each(|host| host.execute(HostOrder::Links(fault)))
-                .map_err(|error| refused(error.to_string()))
+            let held = witness.check_cuts(&self.commands());
+            let changed = started.fleet.all().try_for_each(|(_, host)| host.execute(HostOrder::Links(fault)));
+            witness.record_links(fault, &self.commands());
+            changed.map_err(|error| refused(error.to_string()))?;
+            if had_faults && is_heal {
+                self.check_proxy(started).map_err(refused)?;
+            }
+            held.map_err(refused)
         };
         match self.with_started(change) {
             None if fault == Fault::Heal => Ok(()),
             changed => changed.unwrap_or_else(|| Err(unsupported("the cluster was stopped"))),
         }
+    }
+
+    /// Checks that the nodes talk through the proxy, if that is what injects network faults.
+    fn check_proxy(&self, started: &StartedServers) -> Result<(), String> {
+        if started.links != LinkControl::Proxy {
+            return Ok(());
+        }
+        let no_effect = |why: &str| format!("network faults have no effect: {why}; {PROXY_REMEDY}");
+        let is_replicated = self.commands().is_replicated();
+        let mut bytes = 0;
+        for (_, host) in started.fleet.all() {
+            if let HostAnswer::Bypass(Some(why)) =
+                host.request(HostOrder::Bypass).map_err(|error| error.to_string())?
+            {
+                return Err(no_effect(&why));
+            }
+            if let HostAnswer::Seen(seen) =
+                host.request(HostOrder::Look).map_err(|error| error.to_string())?
+            {
+                bytes += seen.bytes.iter().sum::<u64>();
+            }
+        }
+        if is_replicated && bytes == 0 {
+            return Err(no_effect("the nodes share commands, but have sent nothing through the proxy"));
+        }
+        Ok(())
+    }
+
+    fn commands(&self) -> Commands {
+        let held =
+            self.ids().map(|id| self.members.known(id).status.map_or(0, |status| status.held)).collect();
+        Commands { held, submitted: self.submitted.load(SeqCst) }
+    }
+
+    /// Pauses a node, and asks it a question that it must not answer.
+    fn pause(&self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
+        self.members.known(id).is_paused = true;
+        self.signal(fault, HostOrder::Stop(id), id)?;
+        if let (Some(resources), Some(node)) = (self.resources(), self.members.nodes().nth(id.index())) {
+            locked(&self.witness).ask_paused(self.service.clone(), node.clone(), resources.clients.handle());
+        }
+        Ok(())
+    }
+
+    /// Fails if a node has answered during its pause. Must be called before the pause ends.
+    fn check_silence(&self, fault: Fault, id: ReplicaId) -> Result<(), FaultError> {
+        locked(&self.witness).check_silence(id).map_err(|why| FaultError::NotApplicable { fault, why })
     }
 
     fn signal(&self, fault: Fault, order: HostOrder, id: ReplicaId) -> Result<(), FaultError> {
@@ -234,10 +303,12 @@ impl LiveCluster {
         }
         let resources = self.resources()?;
         let node = self.members.nodes().nth(id.index()).cloned()?;
-        match read_back(self.service.clone(), node, self.order, resources.clients.handle()) {
+        match read_back(self.service.clone(), node, self.order, resources.clients.handle(), &|| {
+            self.has_exited(id)
+        }) {
             Ok(read) => Some(read),
             Err(failure) => {
-                let why = self.out_of_space_message().unwrap_or_else(|| failure.why().into());
+                let why = self.explain_failure(id, failure.why());
                 self.members.known(id).failure = Some(format!("its data can't be read back: {why}"));
                 None
             }
@@ -248,6 +319,7 @@ impl LiveCluster {
 #[async_trait]
 impl Cluster for LiveCluster {
     fn submit(&self, request: Request) {
+        self.submitted.fetch_add(1, SeqCst);
         // Sending fails once the cluster has been stopped.
         self.requests.send(request).ok();
     }
@@ -264,12 +336,13 @@ impl Cluster for LiveCluster {
             Fault::Restart(id) if known(id).is_up => Err(FaultError::is_running(fault, id)),
             Fault::Resume(id) if !known(id).is_paused => Err(FaultError::is_running(fault, id)),
             Fault::Crash(id) => {
+                let was_silent = self.check_silence(fault, id);
                 // Mark the node as down first, so that its exit is not reported as unexpected.
                 self.members.went_down(id);
                 if self.graceful_shutdown {
                     self.shut_down_gracefully(fault, id).await?;
                 }
-                self.signal(fault, HostOrder::Kill(id), id)
+                self.signal(fault, HostOrder::Kill(id), id).and(was_silent)
             }
             Fault::Restart(id) => {
                 self.signal(fault, HostOrder::Again(id), id)?;
@@ -280,13 +353,11 @@ impl Cluster for LiveCluster {
                 known.restarts += 1;
                 Ok(())
             }
-            Fault::Pause(id) => {
-                self.members.known(id).is_paused = true;
-                self.signal(fault, HostOrder::Stop(id), id)
-            }
+            Fault::Pause(id) => self.pause(fault, id),
             Fault::Resume(id) => {
+                let was_silent = self.check_silence(fault, id);
                 self.members.known(id).is_paused = false;
-                self.signal(fault, HostOrder::Continue(id), id)
+                self.signal(fault, HostOrder::Continue(id), id).and(was_silent)
             }
             Fault::Cut { .. } | Fault::Degrade { .. } | Fault::Heal => self.change_links(fault),
             Fault::Corrupt(_, behaviour) => FaultError::check_behaviour(fault, behaviour, &[]),
@@ -351,15 +422,21 @@ impl Cluster for LiveCluster {
     }
 
     fn refuses(&self) -> Option<String> {
+        let all_were_served = self.refusals.all_were_served();
+        self.end_run_after_exit(!all_were_served);
         let end = self.refusals.end();
         // A full server may report the problem only in its log, and leave its clients waiting.
-        if end.is_some() || self.refusals.all_were_served() {
+        if end.is_some() || all_were_served {
             return end;
         }
         if let Some(full) = self.out_of_space_message() {
             self.refusals.end_with(&full);
         }
         self.refusals.end()
+    }
+
+    fn silence(&self) -> Option<String> {
+        self.describe_silent_node()
     }
 
     fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {
@@ -369,7 +446,17 @@ impl Cluster for LiveCluster {
             Kept::ByEachNode => live.collect::<Vec<_>>(),
             Kept::ByAll => self.members.leader().into_iter().chain(live).take(1).collect(),
         };
-        asked.into_iter().filter_map(|id| Some((id, self.read_back(id)?))).collect()
+        let (mut logs, mut unread) = (Vec::new(), 0);
+        for id in asked {
+            match self.read_back(id) {
+                Some(log) => logs.push((id, log)),
+                None => unread += 1,
+            }
+            if unread == MAX_UNREAD_NODES {
+                break;
+            }
+        }
+        logs
     }
 
     fn order(&self) -> Order {

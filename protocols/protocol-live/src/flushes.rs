@@ -8,6 +8,8 @@ use std::sync::Mutex;
 
 use protocol_core::locked;
 
+use crate::program::read_version;
+
 /// The program that traces system calls. It stops a server only at the selected calls, so the overhead is small.
 pub(crate) const TRACER: &str = "strace";
 /// The system calls that wait until data is on its device.
@@ -33,9 +35,10 @@ impl FlushCounter {
     }
 
     /// Wraps a command so that its flushes are logged. The server remains a child of this process, so signals reach it.
+    /// The tracer gets a process group of its own, because it must keep running during a pause.
     pub(crate) fn wrap_command(command: &Command, log: &Path) -> Command {
         let mut traced = Command::new(TRACER);
-        traced.args(["-D", "-f", "--seccomp-bpf", "-qqq", "--signal=none", "-A", "-e"]);
+        traced.args(["-DD", "-f", "--seccomp-bpf", "-qqq", "--signal=none", "-A", "-e"]);
         traced.arg(format!("trace={FLUSH_CALLS}")).arg("-o").arg(log);
         traced.arg(command.get_program()).args(command.get_args());
         for (name, value) in command.get_envs() {
@@ -79,11 +82,14 @@ pub(crate) fn count_calls(text: &[u8]) -> u64 {
 
 /// Checks that the tracer is installed. The error says how to install it.
 pub(crate) fn check_tracer() -> io::Result<()> {
-    let missing = |error: io::Error| {
-        let why = format!("counting flushes needs `{TRACER}` (Debian: `apt install {TRACER}`): {error}");
-        io::Error::new(error.kind(), why)
+    let missing = |why: String| {
+        io::Error::other(format!(
+            "counting flushes needs `{TRACER}` (Debian: `apt install {TRACER}`), which {why}"
+        ))
     };
-    Command::new(TRACER).arg("--version").output().map(drop).map_err(missing)
+    let mut command = Command::new(TRACER);
+    command.arg("--version");
+    read_version(command).map(drop).map_err(missing)
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use protocol_core::{LaunchError, ReplicaId, locked, patient};
 use protocol_data_plane::allowance::{Allowance, in_mb};
@@ -11,11 +11,15 @@ use protocol_data_plane::members::Members;
 use protocol_data_plane::refusals::Refusals;
 use protocol_data_plane::running::Limit;
 use protocol_data_plane::service::{Failure, Service};
-use protocol_data_plane::serving::{AGAIN_AFTER, Serving};
+use protocol_data_plane::serving::Serving;
 use protocol_data_plane::tunables::{LIMIT, LIMIT_MB};
 
 use crate::cluster::{LiveCluster, Owner};
+use crate::short_limits::shortened_in_tests;
 use crate::start::{ClusterResources, LaunchPlan, Origin, start};
+
+/// The interval at which the nodes are checked while they start.
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The products for which the notice about writing to an externally managed cluster has been printed.
 static ANNOUNCED: Mutex<BTreeSet<&str>> = Mutex::new(BTreeSet::new());
@@ -75,47 +79,57 @@ impl LiveCluster {
             resubmissions,
             resources: Mutex::new(Some(Arc::new(resources))),
             last_poll: Mutex::default(),
+            witness: Default::default(),
+            submitted: Default::default(),
         };
         // Give up shortly before the caller's own timeout, so that the caller gets the cause.
-        let ready = cluster.wait_until_ready(patient(product.slowest_start).mul_f64(0.95)).await;
+        let ready =
+            cluster.wait_until_ready(patient(shortened_in_tests(product.slowest_start)).mul_f64(0.95)).await;
+        let ready = ready.and_then(|()| cluster.check_reach());
         if ready.is_err() && owner == Owner::External {
             cluster.clean_up().await;
         }
         ready.map(|()| Arc::new(cluster))
     }
 
-    /// Waits until all nodes respond, and then prepares them. A stream or queue created earlier might get fewer
-    /// replicas than configured.
+    /// Waits until the cluster is ready, a node has exited, or `limit` has passed.
     async fn wait_until_ready(&self, limit: Duration) -> Result<(), LaunchError> {
         let name = self.service.product().name;
-        let deadline = Instant::now() + limit;
+        let mut waits_for = String::from("it did not create the stream, queue or key space for the commands");
+        tokio::select! {
+            biased;
+            (id, how) = self.first_exit() => {
+                return Err(LaunchError::Library(format!("{name}: node {id} exited during start-up: {how}")));
+            }
+            () = self.become_ready(&mut waits_for) => return Ok(()),
+            () = tokio::time::sleep(limit) => {}
+        }
+        let why = self.out_of_space_message().or_else(|| self.describe_silent_node());
+        let why = why.unwrap_or_else(|| self.with_output(ReplicaId(0), &waits_for));
+        Err(LaunchError::Library(format!("{name} was not ready within {limit:?}: {why}")))
+    }
+
+    /// Waits until a node has exited, and returns it with the report of its exit.
+    async fn first_exit(&self) -> (ReplicaId, String) {
         loop {
             self.poll_hosts();
-            if let Some((id, why)) =
-                self.ids().find_map(|id| Some((id, self.members.known(id).failure.clone()?)))
-            {
-                return Err(LaunchError::Library(format!("{name}: node {id} exited during start-up: {why}")));
+            if let Some(exit) = self.ids().find_map(|id| Some((id, self.exit_of(id)?))) {
+                return exit;
             }
-            let silent = self.ids().find(|&id| self.members.known(id).status.is_none());
-            let waits_for = match silent {
-                Some(id) => match self.last_words(id) {
-                    Some(words) => format!("node {id} does not answer; its log ends with: {words}"),
-                    None => format!("node {id} does not report its status"),
-                },
-                None if self.owner == Owner::OtherProcess => return Ok(()),
-                None => match tokio::time::timeout_at(deadline.into(), self.prepare()).await {
-                    Ok(Ok(())) => return Ok(()),
-                    Ok(Err(failure)) => failure.why().into(),
-                    Err(_) => "it did not create the stream, queue or key space for the commands".into(),
-                },
-            };
-            if Instant::now() >= deadline {
-                let waits_for = self.out_of_space_message().unwrap_or(waits_for);
-                return Err(LaunchError::Library(format!(
-                    "{name} was not ready within {limit:?}: {waits_for}"
-                )));
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until all nodes respond, and then prepares them. A stream or queue created earlier might get fewer
+    /// replicas than configured. `waits_for` is set to the latest refusal.
+    async fn become_ready(&self, waits_for: &mut String) {
+        loop {
+            if self.ids().all(|id| self.members.known(id).status.is_some()) {
+                let prepared = if self.owner == Owner::OtherProcess { Ok(()) } else { self.prepare().await };
+                let Err(failure) = prepared else { return };
+                *waits_for = failure.why().into();
             }
-            tokio::time::sleep(10 * AGAIN_AFTER).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

@@ -8,10 +8,12 @@
 
 pub mod acknowledgement;
 mod assignment;
+mod child;
 mod cluster;
 #[doc(hidden)]
 pub mod direct;
 mod distributed;
+mod effects;
 mod flushes;
 mod folder;
 mod host_probe;
@@ -24,21 +26,31 @@ mod process_use;
 mod program;
 mod protocol;
 mod proxy;
+mod reach;
 mod read_back;
 mod servers;
+mod short_limits;
+mod sockets;
 mod start;
 mod supervisor;
 mod survey;
 mod synchronous;
 mod traced_disks;
+mod watch;
 mod wiring;
 
 pub use assignment::{Assignment, Start};
+#[doc(hidden)]
+pub use child::{Capture, Ending, Finished, Supervised, run_to_end};
 pub use distributed::{Distributed, serve};
 pub use host_probe::{HostSurvey, Times};
 pub use hosts::{Agent, HostSpec, Hosts, Talk, said_to_us, serve_replicas};
+#[doc(hidden)]
+pub use program::read_version;
 pub use program::{Missing, find_program, is_from, version};
 pub use protocol::{Server, majorities};
+#[doc(hidden)]
+pub use protocol_data_plane::child_output::ChildOutput;
 pub use protocol_data_plane::durability::Worth;
 pub use protocol_data_plane::listener::{Heard, Listener, Unknown};
 pub use protocol_data_plane::node::{Node, Peer};
@@ -50,6 +62,8 @@ pub use protocol_data_plane::traffic_recorder::Overheard;
 pub use protocol_data_plane::tunables::{CONNECTIONS, COUNT_FLUSHES, ENDS_IN_ORDER, PROXY, set_by_name};
 pub use protocol_data_plane::write_mode::{MANNERS_FIT, Manner};
 #[doc(hidden)]
-pub use supervisor::{die_with_parent, end_group, output_of};
+pub use short_limits::shortened_in_tests;
+#[doc(hidden)]
+pub use supervisor::{die_with_parent, die_with_parent_in_foreground, end_group};
 pub use survey::{Survey, survey};
 pub use traced_disks::out_of_reach;

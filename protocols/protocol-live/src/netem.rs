@@ -7,16 +7,21 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
-use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, Stdio};
 use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
-use protocol_core::{Degradation, Fault, LinkSpec, ReplicaId, locked};
+use protocol_core::{Degradation, Fault, LinkSpec, ReplicaId, locked, patient};
 use serde::{Deserialize, Serialize};
+
+use crate::child::run_to_end;
+use crate::supervisor::spare;
 
 /// The handle of the root qdisc that is added to a device. Its first class carries all traffic that is not between
 /// nodes.
 const ROOT_HANDLE: &str = "cb:";
+/// The time limit for one call of `tc` or `ip`.
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(5);
 /// The maximum number of classes under one root, excluding the class for other traffic.
 const MAX_PEERS: usize = 15;
 /// The maximum number of packets that the kernel queues for a link.
@@ -114,7 +119,10 @@ impl Netem {
 impl Drop for Netem {
     fn drop(&mut self) {
         drop(self.guard.stdin.take());
-        self.guard.wait().ok();
+        let deadline = Instant::now() + patient(COMMAND_TIMEOUT);
+        while matches!(self.guard.try_wait(), Ok(None)) && Instant::now() < deadline {
+            std::thread::sleep(Duration::from_millis(2));
+        }
     }
 }
 
@@ -185,19 +193,20 @@ fn spawn_guard(device: &str) -> io::Result<Child> {
     let mut guard = Command::new("sh");
     // The device is an argument, not part of the script.
     guard.args(["-c", "read -r _; exec tc qdisc del dev \"$0\" root", device]);
-    guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).process_group(0);
+    guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+    spare(&mut guard);
     guard.spawn()
 }
 
 fn run(program: &str, arguments: &[&str]) -> io::Result<String> {
-    let output = Command::new(program).args(arguments).output();
-    let output = output.map_err(|error| io::Error::new(error.kind(), format!("{program}: {error}")))?;
-    if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+    let mut command = Command::new(program);
+    command.args(arguments);
+    let finished = run_to_end(command, patient(COMMAND_TIMEOUT), &|| false);
+    let finished = finished.map_err(|error| io::Error::new(error.kind(), format!("{program}: {error}")))?;
+    if finished.ending.is_success() {
+        return Ok(finished.output.text());
     }
-    let errors = String::from_utf8_lossy(&output.stderr);
-    let last = errors.lines().rfind(|line| !line.trim().is_empty()).unwrap_or("it failed");
-    Err(io::Error::other(format!("`{program} {}`: {last}", arguments.join(" "))))
+    Err(io::Error::other(format!("`{program} {}` {finished}", arguments.join(" "))))
 }
 
 #[cfg(test)]

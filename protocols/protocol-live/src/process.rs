@@ -8,13 +8,17 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::Mutex;
 use std::sync::mpsc::{Sender, channel};
 use std::thread::JoinHandle;
 
+use protocol_core::locked;
+use protocol_data_plane::child_output::ChildOutput;
 use protocol_data_plane::runtime::use_all_cores;
 use rustix::process::Signal;
 
-use crate::supervisor::{die_with_parent, end_group, signal_family};
+use crate::child::Capture;
+use crate::supervisor::{die_with_parent, end_group, kill_family, signal_family};
 
 /// The key of a process: the node's index, and the process's index within the node. The server has index 0.
 pub(crate) type ProcessKey = (usize, usize);
@@ -26,6 +30,8 @@ type Task = Box<dyn FnOnce(&mut Children) + Send>;
 pub(crate) struct Processes {
     tasks: Option<Sender<Task>>,
     thread: Option<JoinHandle<()>>,
+    /// The output of each node process since its latest start, with the report of its exit once that was made.
+    outputs: Mutex<BTreeMap<ProcessKey, (Capture, Option<String>)>>,
 }
 
 impl Processes {
@@ -39,7 +45,7 @@ impl Processes {
             }
             children.values_mut().for_each(end_group);
         })?;
-        Ok(Processes { tasks: Some(tasks), thread: Some(thread) })
+        Ok(Processes { tasks: Some(tasks), thread: Some(thread), outputs: Mutex::default() })
     }
 
     /// Runs a task on the parent thread, and waits for the result.
@@ -66,10 +72,32 @@ impl Processes {
     ) -> io::Result<()> {
         let log = File::options().create(true).append(true).open(log)?;
         command.stdin(input).stdout(log.try_clone()?).stderr(log);
+        self.spawn(name, command)
+    }
+
+    /// Starts a process of a node with `input` as its standard input, and captures its output.
+    pub(crate) fn start_node(
+        &self,
+        name: ProcessKey,
+        mut command: Command,
+        input: impl Into<Stdio>,
+    ) -> io::Result<()> {
+        let capture = Capture::redirect(command.stdin(input))?;
+        self.spawn(name, command)?;
+        locked(&self.outputs).insert(name, (capture, None));
+        Ok(())
+    }
+
+    fn spawn(&self, name: ProcessKey, mut command: Command) -> io::Result<()> {
         self.run_on_parent_thread(move |children| {
             die_with_parent(&mut command);
             let child = command.spawn().map_err(|error| {
-                io::Error::new(error.kind(), format!("{}: {error}", command.get_program().to_string_lossy()))
+                let remedy =
+                    if error.kind() == io::ErrorKind::WouldBlock { ": raise `ulimit -u`" } else { "" };
+                io::Error::new(
+                    error.kind(),
+                    format!("{}: {error}{remedy}", command.get_program().to_string_lossy()),
+                )
             })?;
             children.insert(name, child);
             Ok(())
@@ -79,14 +107,39 @@ impl Processes {
     /// Sends a signal to a process and its descendants. For `SIGKILL`, waits until the process has exited.
     pub(crate) fn signal(&self, name: ProcessKey, signal: Signal) -> io::Result<()> {
         self.run_on_parent_thread(move |children| {
-            let Some(child) = children.get_mut(&name) else { return };
-            if signal == Signal::KILL {
-                end_group(child);
-                children.remove(&name);
-            } else {
-                signal_family(child.id(), signal);
+            let Some(child) = children.get_mut(&name) else { return Ok(()) };
+            if signal != Signal::KILL {
+                return signal_family(child.id(), signal);
             }
-        })
+            kill_family(child)?;
+            children.remove(&name);
+            Ok(())
+        })?
+    }
+
+    /// Returns the output of a node's server since its latest start.
+    pub(crate) fn output_of_node(&self, node: usize) -> ChildOutput {
+        locked(&self.outputs).get(&(node, 0)).map(|(capture, _)| capture.so_far()).unwrap_or_default()
+    }
+
+    /// Returns the exit status and the output of a node whose server has exited, or whose auxiliary process has failed.
+    pub(crate) fn exit_of_node(&self, node: usize) -> Option<String> {
+        let look = move |children: &mut Children| {
+            children.range_mut((node, 0)..(node + 1, 0)).find_map(|(&(_, index), child)| {
+                let status = child.try_wait().ok()??;
+                (index == 0 || !status.success()).then_some((index, status))
+            })
+        };
+        let (index, status) = self.run_on_parent_thread(look).ok()??;
+        let mut outputs = locked(&self.outputs);
+        let (capture, report) = outputs.get_mut(&(node, index))?;
+        let whose = if index == 0 { "" } else { "an auxiliary process ended: " };
+        let remedy = if status.success() { " (a node's command must stay in the foreground)" } else { "" };
+        Some(
+            report
+                .get_or_insert_with(|| format!("{whose}{status}{remedy}; {}", capture.after_exit()))
+                .clone(),
+        )
     }
 
     /// Returns the exit status of a process that has exited unexpectedly.
@@ -159,6 +212,29 @@ mod tests {
         while runs() {
             std::thread::yield_now();
         }
+    }
+
+    #[test]
+    fn an_exit_is_reported_with_the_output_of_that_start() {
+        let processes = Processes::new().unwrap();
+        let exit_of = |name: ProcessKey, script: &str| {
+            processes.start_node(name, shell(script), Stdio::null()).unwrap();
+            while processes.exit_status(name).is_none() {
+                std::thread::yield_now();
+            }
+            processes.exit_of_node(name.0)
+        };
+        assert_eq!(
+            exit_of((0, 0), "echo error: old; exit 3").unwrap(),
+            "exit status: 3; it printed: error: old"
+        );
+        assert_eq!(
+            exit_of((0, 0), "echo new").unwrap(),
+            "exit status: 0 (a node's command must stay in the foreground); it printed: new"
+        );
+        assert_eq!(exit_of((1, 1), "echo done"), None);
+        let failed = exit_of((1, 2), "echo lost; exit 4").unwrap();
+        assert_eq!(failed, "an auxiliary process ended: exit status: 4; it printed: lost");
     }
 
     #[test]

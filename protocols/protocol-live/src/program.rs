@@ -2,8 +2,16 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
+use protocol_core::patient;
 use protocol_data_plane::service::Product;
+
+use crate::child::{Finished, run_to_end};
+use crate::short_limits::shortened_in_tests;
+
+/// The time in which a program must print its version and exit, on an idle machine.
+const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The error for a program that is not installed on this machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,9 +53,26 @@ pub fn find_program(product: &Product, chosen: Option<&Path>) -> Result<PathBuf,
     })
 }
 
-/// Runs a command and returns the version that it prints: the first word that begins with digits and a dot.
+/// Runs a command and returns the version that it prints: the first word that begins with digits and a dot. Returns
+/// `None` if the command fails or does not end in time.
 pub fn version(command: Command) -> Option<String> {
-    parse_version(&crate::supervisor::output_of(command).ok()?.1)
+    read_version(command).ok()
+}
+
+/// Works like [`version`], but returns the reason for a failure. The reason continues a sentence that begins with the
+/// command.
+pub fn read_version(command: Command) -> Result<String, String> {
+    read_version_within(command, patient(shortened_in_tests(VERSION_TIMEOUT)))
+}
+
+fn read_version_within(command: Command, limit: Duration) -> Result<String, String> {
+    let finished =
+        run_to_end(command, limit, &|| false).map_err(|error| format!("can't be started: {error}"))?;
+    if !finished.ending.is_success() {
+        return Err(finished.to_string());
+    }
+    let Finished { output, .. } = finished;
+    parse_version(&output.text()).ok_or_else(|| format!("printed no version such as 1.2.3; {output}"))
 }
 
 fn parse_version(text: &str) -> Option<String> {
@@ -89,6 +114,24 @@ mod tests {
             assert_eq!(parse_version(text).as_deref(), Some(version));
         }
         assert_eq!(parse_version("no such option: --version"), None);
+    }
+
+    #[test]
+    fn a_command_that_gives_no_version_is_reported_with_the_cause() {
+        let read = |script: &str, limit: Duration| {
+            let mut command = Command::new("sh");
+            command.args(["-c", script]);
+            read_version_within(command, limit)
+        };
+        let long = patient(Duration::from_secs(60));
+        assert_eq!(read("printf 'x \\033[1m1.2\\033[0m'", long).as_deref(), Ok("1.2"));
+        assert_eq!(
+            read("echo needs 1.2; exit 3", long).unwrap_err(),
+            "ended (exit status: 3); it printed: needs 1.2"
+        );
+        assert_eq!(read("echo x", long).unwrap_err(), "printed no version such as 1.2.3; it printed: x");
+        let hung = read("sleep 600", Duration::from_millis(50));
+        assert_eq!(hung.unwrap_err(), "did not end within 50ms; it printed nothing");
     }
 
     #[test]

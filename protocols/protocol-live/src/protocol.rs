@@ -10,7 +10,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use protocol_core::{
     Cluster, Constraint, Descriptor, FaultModel, Floors, LaunchError, LaunchSpec, Operation, Order,
-    Particulars, Protocol, Quorums, Settings, SizeRule, Timing, Tunable, check_size, patient,
+    Particulars, Protocol, Quorums, Settings, SizeRule, Timing, Tunable, check_size, open_files, patient,
 };
 use protocol_data_plane::durability::Worth;
 use protocol_data_plane::listener::Unknown;
@@ -25,9 +25,11 @@ use protocol_data_plane::write_mode::MANNERS;
 
 use crate::cluster::LiveCluster;
 use crate::hosts::{Agent, HostSpec, Hosts, serve_servers};
-use crate::program::{find_program, version};
+use crate::program::{find_program, read_version};
 use crate::servers::InstalledProduct;
+use crate::short_limits::shortened_in_tests;
 use crate::start::{LaunchPlan, Origin};
+use crate::wiring::count_forwards;
 
 /// A product whose program was found.
 #[derive(Clone)]
@@ -52,10 +54,13 @@ impl Server {
     pub fn find(service: Arc<dyn Service>, chosen: Option<&Path>) -> Result<Server, String> {
         let product = service.product();
         let program = find_program(&product, chosen).map_err(|missing| missing.to_string())?;
-        let Some(version) = version(service.version(&program)) else {
-            let shown = program.display();
-            return Err(format!("{} is left out: {shown} does not report its version", product.name));
-        };
+        let version = read_version(service.version(&program)).map_err(|why| {
+            format!(
+                "{} is left out: {} does not report its version: it {why}",
+                product.name,
+                program.display()
+            )
+        })?;
         let implementation = leak_string(format!("{} {version}", product.name));
         let installed = InstalledProduct { service: service.clone(), program, implementation };
         let product = service.product_of(&version);
@@ -161,6 +166,23 @@ impl Server {
         self.runs_already().then(|| settings.get(&LIMIT))
     }
 
+    /// Returns the number of files that this process opens at least for a cluster of this size.
+    #[doc(hidden)]
+    pub fn open_files(&self, replicas: usize, settings: &Settings) -> usize {
+        // Each node has a further connection for its status.
+        let clients = replicas * (settings.get(&CONNECTIONS) as usize + 1);
+        if self.runs_already() || self.remote_hosts.is_some() {
+            return clients;
+        }
+        // The proxy has two sockets for each connection, and every node has a connection to at least one other.
+        let proxy = match count_forwards(self.product.wiring, replicas, self.product.peer_ports) {
+            listeners @ 1.. if settings.get(&PROXY) >= 0.5 => listeners + 2 * replicas.saturating_sub(1),
+            _ => 0,
+        };
+        // Each node also has a pipe for its output.
+        clients + proxy + replicas
+    }
+
     /// Returns the product's reference measurements, if it has any.
     pub fn usual(&self) -> Option<Usual> {
         self.service.usual()
@@ -197,6 +219,7 @@ impl Server {
     async fn launch_live(&self, spec: LaunchSpec) -> Result<Arc<LiveCluster>, LaunchError> {
         check_size(&self.descriptor(), spec.replicas)?;
         let failed = |error: io::Error| LaunchError::Library(error.to_string());
+        open_files::reserve(self.open_files(spec.replicas, &spec.settings)).map_err(failed)?;
         let (agent, hosts) = match (&self.remote_hosts, &self.origin) {
             (Some((agent, hosts)), Origin::Program(_)) => (agent.clone(), hosts().map_err(failed)?),
             _ => (Agent::default(), vec![HostSpec::here()]),
@@ -270,7 +293,7 @@ impl Protocol for Server {
     }
 
     fn slowest_start(&self) -> Duration {
-        patient(self.service.product().slowest_start)
+        patient(shortened_in_tests(self.service.product().slowest_start))
     }
 
     async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {

@@ -1,21 +1,31 @@
 //! The servers of a cluster that run on one host, with their folders and the proxy between them.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, Instant};
 
-use protocol_core::{Degradation, Fault, LinkSpec, ReplicaId};
+use protocol_core::{Degradation, Fault, LinkSpec, ReplicaId, locked, open_files};
 use protocol_data_plane::node::Node;
 use protocol_data_plane::runtime::OwnRuntime;
 use protocol_data_plane::service::Service;
+use rustix::process::Signal;
 use serde::{Deserialize, Serialize};
 
 use crate::flushes::{FlushCounter, check_tracer};
 use crate::folder::check_free_space;
 use crate::process::Processes;
 use crate::proxy::Proxy;
+use crate::reach::{Reached, check_closed, check_command, check_node, end_strays};
+use crate::supervisor::{
+    Process, descendants, forbid_new_privileges, reaches_other_users, remember_descendants,
+};
 use crate::wiring::PortForward;
+
+/// The minimum interval between two searches for new descendants of the servers' commands.
+const MIN_SEARCH_INTERVAL: Duration = Duration::from_millis(40);
 
 /// A product that is installed on this machine.
 #[derive(Clone)]
@@ -87,6 +97,11 @@ pub(crate) struct Servers {
     processes: Arc<Processes>,
     /// The flush counter of each node. Empty if flushes are not counted.
     flushes: Vec<FlushCounter>,
+    /// The start time of the first process, as [`Process::started`] gives it.
+    started: OnceLock<u64>,
+    /// The servers that were seen to be within reach.
+    reached: BTreeMap<ReplicaId, Reached>,
+    last_search: Mutex<Option<Instant>>,
 }
 
 impl Servers {
@@ -100,6 +115,7 @@ impl Servers {
         if counts_flushes {
             check_tracer()?;
         }
+        open_files::reserve(nodes.len() + doors.len())?;
         check_free_space(folder, installed.service.first_bytes() * nodes.len() as u64)?;
         for node in &mut nodes {
             node.program.clone_from(&installed.program);
@@ -118,7 +134,19 @@ impl Servers {
         let counted = if counts_flushes { &nodes[..] } else { &[] };
         let flushes = counted.iter().map(|node| FlushCounter::new(flush_log_path(node))).collect();
         let service = installed.service.clone();
-        let servers = Servers { service, nodes, listens, proxy, _companions: companions, processes, flushes };
+        let (started, reached, last_search) = Default::default();
+        let servers = Servers {
+            service,
+            nodes,
+            listens,
+            proxy,
+            _companions: companions,
+            processes,
+            flushes,
+            started,
+            reached,
+            last_search,
+        };
         for node in &servers.nodes {
             servers.start_processes(node, servers.service.processes(node)?)?;
         }
@@ -127,23 +155,64 @@ impl Servers {
 
     fn start_processes(&self, node: &Node, commands: Vec<Command>) -> io::Result<()> {
         for (index, mut command) in commands.into_iter().enumerate() {
+            check_command(&command, reaches_other_users())?;
             if index == 0 && !self.flushes.is_empty() {
                 command = FlushCounter::wrap_command(&command, &flush_log_path(node));
             }
-            let log = if index == 0 {
-                server_log_path(&node.folder)
-            } else {
-                node.folder.join(format!("companion-{index}.log"))
-            };
-            self.processes.start((node.id.index(), index), command, Stdio::null(), &log)?;
+            if !reaches_other_users() {
+                forbid_new_privileges(&mut command);
+            }
+            self.processes.start_node((node.id.index(), index), command, Stdio::null())?;
+            if let Some(first) = self.children_of(node).first().copied().and_then(Process::read) {
+                self.started.get_or_init(|| first.started);
+            }
         }
         Ok(())
     }
 
-    /// Restarts the server of a node that has exited.
-    pub(crate) fn restart(&self, id: ReplicaId) -> io::Result<()> {
+    /// Returns the processes that were started for a node, the server first.
+    fn children_of(&self, node: &Node) -> Vec<u32> {
+        self.processes.pids_of_node(node.id.index())
+    }
+
+    fn node(&self, id: ReplicaId) -> io::Result<&Node> {
         let node = self.nodes.iter().find(|node| node.id == id);
-        let node = node.ok_or_else(|| io::Error::other(format!("node {id} does not run on this host")))?;
+        node.ok_or_else(|| io::Error::other(format!("node {id} does not run on this host")))
+    }
+
+    /// Checks that signals reach all servers, once they answer.
+    pub(crate) fn check_reach(&mut self) -> io::Result<()> {
+        let check = |node: &Node| Ok((node.id, check_node(node, &self.children_of(node))?));
+        self.reached = self.nodes.iter().map(check).collect::<io::Result<_>>()?;
+        Ok(())
+    }
+
+    /// Checks that the ports of a server that was killed do not answer.
+    pub(crate) fn check_gone(&self, id: ReplicaId) -> io::Result<()> {
+        self.reached.get(&id).map_or(Ok(()), |reached| check_closed(self.node(id)?, &reached.ports))
+    }
+
+    /// Returns whether a node's server is, or may turn out to be, a descendant of the process that was started.
+    pub(crate) fn is_wrapped(&self, id: ReplicaId) -> bool {
+        self.reached.get(&id).is_none_or(|reached| reached.is_wrapped)
+    }
+
+    /// Records the processes below launchers such as `su`, which could not be found once the launcher has exited.
+    fn search_descendants(&self) {
+        let mut last_search = locked(&self.last_search);
+        if last_search.is_none_or(|at| at.elapsed() >= MIN_SEARCH_INTERVAL) {
+            let wrapped = self.nodes.iter().filter(|node| self.is_wrapped(node.id));
+            wrapped.flat_map(|node| self.children_of(node)).for_each(remember_descendants);
+            *last_search = Some(Instant::now());
+        }
+    }
+
+    /// Restarts the server of a node that has exited. Fails if something else serves its ports.
+    pub(crate) fn restart(&self, id: ReplicaId) -> io::Result<()> {
+        let node = self.node(id)?;
+        // A server that exited by itself may have left processes behind.
+        self.processes.signal((id.index(), 0), Signal::KILL)?;
+        self.check_gone(id)?;
         let mut commands = self.service.processes(node)?;
         // The server's auxiliary processes, such as monitors, are still running.
         commands.truncate(1);
@@ -170,17 +239,16 @@ impl Servers {
                 "its flushes are counted, and a process can have only one tracer: set count_flushes_flag to 0",
             ));
         }
-        let node = self.nodes.iter().find(|node| node.id == id);
-        node.map(|node| &*node.folder)
-            .ok_or_else(|| io::Error::other(format!("node {id} does not run on this host")))
+        Ok(&self.node(id)?.folder)
     }
 
-    /// Finds a connection from a server of this host to another node that bypasses the proxy.
-    pub(crate) fn find_bypass(&self) -> Option<(ReplicaId, ReplicaId)> {
+    /// Describes traffic from a server of this host that the proxy's faults do not affect, if there is any.
+    pub(crate) fn find_bypass(&self) -> Option<String> {
         self.proxy.as_ref()?.find_bypass(&self.listens)
     }
 
     pub(crate) fn poll(&self) -> ServerPoll {
+        self.search_descendants();
         let bytes =
             |proxy: &Proxy| ReplicaId::all(self.listens.len()).map(|id| proxy.bytes_from(id)).collect();
         ServerPoll {
@@ -192,11 +260,18 @@ impl Servers {
     }
 }
 
+impl Drop for Servers {
+    fn drop(&mut self) {
+        let Some(&since) = self.started.get() else { return };
+        let supervised =
+            Vec::from_iter(self.processes.all().into_iter().flat_map(|(_, child)| descendants(child)));
+        for error in self.nodes.iter().filter_map(|node| end_strays(node, since, &supervised).err()) {
+            eprintln!("warning: a process was left running: {error}");
+        }
+    }
+}
+
 /// Returns the path of a node's flush log. It is next to the node's folder, which belongs to the server.
 fn flush_log_path(node: &Node) -> PathBuf {
     node.folder.with_extension("flushes")
-}
-
-pub(crate) fn server_log_path(folder: &Path) -> PathBuf {
-    folder.join("server.log")
 }

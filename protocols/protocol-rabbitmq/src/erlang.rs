@@ -4,12 +4,16 @@
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
+use std::time::Duration;
 
-use protocol_live::is_from;
+use protocol_core::patient;
+use protocol_live::{is_from, run_to_end};
 
 /// The oldest Erlang release that RabbitMQ 4 supports.
 const MIN_RELEASE_FOR_4: u32 = 26;
+/// The time in which `erl` must print its release.
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Returns the `PATH` for the server, on which an Erlang that was installed together with the server comes first.
 pub(crate) fn path(program: &Path) -> OsString {
@@ -32,9 +36,14 @@ pub(crate) fn check(version: &str, path: &OsStr) -> io::Result<()> {
     }
     let question = "io:put_chars(erlang:system_info(otp_release)), halt().";
     let mut erlang = Command::new("erl");
-    erlang.args(["-noshell", "-eval", question]).env("PATH", path).stdin(Stdio::null());
-    let said = erlang.output().map_err(|error| io::Error::new(error.kind(), format!("erl: {error}")))?;
-    let release = String::from_utf8_lossy(&said.stdout).trim().parse().unwrap_or(MIN_RELEASE_FOR_4);
+    erlang.args(["-noshell", "-eval", question]).env("PATH", path);
+    let finished = run_to_end(erlang, patient(RELEASE_TIMEOUT), &|| false);
+    let finished = finished.map_err(|error| io::Error::new(error.kind(), format!("erl: {error}")))?;
+    if !finished.ending.is_success() {
+        return Err(io::Error::other(format!("`erl` {finished}")));
+    }
+    let release = finished.output.last_lines().pop().and_then(|line| line.parse().ok());
+    let release = release.unwrap_or(MIN_RELEASE_FOR_4);
     if release >= MIN_RELEASE_FOR_4 {
         return Ok(());
     }

@@ -14,7 +14,7 @@ use futures::StreamExt;
 use lapin::options::{BasicConsumeOptions, BasicPublishOptions, ConfirmSelectOptions, QueueDeclareOptions};
 use lapin::types::{AMQPValue, FieldTable};
 use lapin::{BasicProperties, Channel, Confirmation, ConnectionProperties};
-use protocol_core::{Command as Entry, Family, Operation, Order, ReplicaId, Slot, Timing};
+use protocol_core::{Command as Entry, Family, Operation, Order, ReplicaId, Slot, Timing, patient};
 use protocol_live::{
     Client, DiskStall, Failure, Kept, Node, Product, Service, Status, Wiring, Worth, is_from, majorities,
     version,
@@ -34,6 +34,8 @@ const MAX_MESSAGE_BYTES_BEFORE_4: usize = 128 << 20;
 /// The free disk space that each node needs. By default a node rejects messages when less than 50 MB is free, and the
 /// nodes of a machine share that space.
 const MIN_FREE_BYTES: u64 = 20_000_000;
+/// The time after which `erl_call` gives up, for example because the node is paused.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(20);
 const REGISTER_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The seconds by which all nodes but the first delay their start. All nodes of a new cluster compete for one lock and
 /// back off further after each failure, so the others wait until the first has released it.
@@ -301,6 +303,7 @@ fn eval_status_query(address: &str, count: &str) -> io::Result<String> {
     let question = format!("Q = '%2F_{QUEUE}', N = {count}, {{ra_leaderboard:lookup_leader(Q), N}}.\n");
     let mut asking = Command::new("erl_call")
         .args(["-c", COOKIE, "-address", address, "-e"])
+        .args(["-timeout", &patient(QUERY_TIMEOUT).as_secs().to_string()])
         // `erl_call` looks for a cookie file in the home folder.
         .env("HOME", "/nonexistent")
         .stdin(Stdio::piped())

@@ -31,16 +31,30 @@ impl Agent {
         self.is_open.load(Relaxed)
     }
 
-    /// Sends a request, and returns the body of the response if it has one.
+    /// Sends a request, and returns the body of the response if it has one. An error of the kind `NotConnected` means
+    /// that nothing was sent.
     pub(crate) async fn request(&self, what: &str, body: Option<Value>) -> io::Result<Value> {
         let mut rpc = self.rpc.lock().await;
-        let has_answer = what == "members";
-        // Mark the connection as closed meanwhile, because a cancelled request would leave its response to the next
-        // one.
-        self.is_open.store(false, Relaxed);
-        let answer = rpc.request(what, body, has_answer).await?;
-        self.is_open.store(true, Relaxed);
-        Ok(answer)
+        if !self.is_open() {
+            return Err(io::Error::new(io::ErrorKind::NotConnected, "the connection to the agent is closed"));
+        }
+        let mut exchange = Exchange { agent: self, is_complete: false };
+        let answer = rpc.request(what, body, what == "members").await;
+        exchange.is_complete = answer.is_ok();
+        answer
+    }
+}
+
+/// A request in progress. If it fails or is cancelled, it closes the connection, because the next request would get its
+/// response.
+struct Exchange<'a> {
+    agent: &'a Agent,
+    is_complete: bool,
+}
+
+impl Drop for Exchange<'_> {
+    fn drop(&mut self) {
+        self.agent.is_open.store(self.is_complete, Relaxed);
     }
 }
 
@@ -103,5 +117,29 @@ impl RpcStream {
                 return Err(io::ErrorKind::UnexpectedEof.into());
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_busy_connection_is_open_until_its_request_is_cancelled() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        let (mut server, _) = listener.accept().await.unwrap();
+        let rpc = Mutex::new(RpcStream { stream, buffer: Vec::new(), sequence: 0 });
+        let agent = Agent { rpc, is_open: AtomicBool::new(true) };
+        let mut request = Box::pin(agent.request("event", None));
+        tokio::select! {
+            _ = &mut request => panic!("nothing was answered"),
+            _ = server.read_u8() => assert!(agent.is_open()),
+        }
+        drop(request);
+        assert!(!agent.is_open());
+        assert_eq!(agent.request("event", None).await.unwrap_err().kind(), io::ErrorKind::NotConnected);
     }
 }

@@ -141,8 +141,11 @@ impl Client for Connection {
             ("Payload".into(), Value::Binary(command.encoded().to_vec())),
             ("Coalesce".into(), false.into()),
         ]);
-        let unknown = |error: io::Error| Failure::Unknown(error.to_string());
-        self.agent.request("event", Some(event)).await.map_err(unknown)?;
+        let failed = |error: io::Error| match error.kind() {
+            io::ErrorKind::NotConnected => refused(error),
+            _ => Failure::Unknown(error.to_string()),
+        };
+        self.agent.request("event", Some(event)).await.map_err(failed)?;
         everywhere.await.map(|()| 0).map_err(|_| Failure::Unknown("the cluster has ended".into()))
     }
 

@@ -5,8 +5,10 @@ use std::path::Path;
 
 use consensus_bench_data::machine::{file_system, free_memory_bytes};
 use consensus_bench_data::plan::{Clock, Episode, Work};
-use consensus_bench_data::scenario::{Phase, Scenario};
+use consensus_bench_data::scenario::{Phase, Scenario, StorageConfig, TransportKind};
 use consensus_bench_load::quantity::in_unit;
+use protocol_core::open_files;
+use protocol_live::Server;
 
 use super::groups;
 use crate::pair::Job;
@@ -17,7 +19,7 @@ const MAX_BYTES_PER_S: f64 = 2e9;
 /// The memory of a request in flight apart from its payload, on each replica that has it.
 const BYTES_PER_REQUEST: f64 = 200.0;
 /// The memory of each traced request around an event.
-const BYTES_PER_TRACED_REQUEST: f64 = 24.0;
+const BYTES_PER_TRACED_REQUEST: f64 = 64.0;
 /// The fastest library takes this long to simulate one commit on one replica.
 const SIMULATED_COMMIT_S: f64 = 1e-7;
 /// The time to simulate one request on one replica around events, and the memory that the simulation keeps per request.
@@ -90,7 +92,28 @@ impl Job {
         let needs = parts.into_iter().fold(Needs::default(), Needs::then);
         check_fits("memory", needs.memory_bytes, Some(free_memory_bytes()))?;
         check_fits("disk", needs.disk_bytes, folder.ancestors().find_map(file_system::free_bytes))?;
+        open_files::reserve(self.open_files()).map_err(|error| error.to_string())?;
         Ok(needs)
+    }
+
+    /// Returns the number of files that this process opens for the job's largest cluster in real time.
+    fn open_files(&self) -> usize {
+        let scenario = &self.pair.scenario;
+        let is_real = |episode: &&Episode| matches!(episode.load.clock, Clock::Real);
+        let replicas = match &self.work {
+            Work::Exact(_) => None,
+            Work::Events { .. } => self.episodes().iter().filter(is_real).map(Episode::replicas).max(),
+            Work::Scalability(sweep) => sweep.replicas.iter().copied().max(),
+            _ => Some(scenario.replicas),
+        };
+        let Some(replicas) = replicas.filter(|_| self.deployment.is_none()) else { return 0 };
+        let logs = if scenario.storage == StorageConfig::Wal { replicas } else { 0 };
+        match Server::behind(&*self.pair.protocol) {
+            Some(server) => server.open_files(replicas, &self.pair.checked_settings().unwrap_or_default()),
+            None if self.placement.place.is_some() => 2 * replicas,
+            None if scenario.network.kind == TransportKind::Tcp => open_files::of_tcp_links(replicas) + logs,
+            None => logs,
+        }
     }
 }
 

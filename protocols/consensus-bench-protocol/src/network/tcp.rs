@@ -12,6 +12,7 @@ use super::apart::{self, Peers};
 use super::codec::{Endpoints, Inboxes};
 use super::frames::{connect, read_frames, read_peer_id, write_frames};
 use crate::launch_error::LaunchError;
+use crate::open_files;
 use crate::replica::ReplicaId;
 use crate::seat::Seat;
 
@@ -38,6 +39,8 @@ impl TcpLinks {
         ends: Endpoints,
     ) -> Result<Self, LaunchError> {
         let Endpoints { inboxes, outboxes } = ends;
+        open_files::reserve(open_files::of_tcp_links(inboxes.replicas()))
+            .map_err(|source| LaunchError::Network { address: address.to_string(), source })?;
         let mut links = TcpLinks::default();
         let mut addresses = Vec::new();
         for to in ReplicaId::all(inboxes.replicas()) {
@@ -67,6 +70,7 @@ impl TcpLinks {
     pub(super) fn for_seat(seat: &Seat, ends: Endpoints, peers: Arc<Peers>) -> Result<Self, LaunchError> {
         let own = seat.replica();
         let address = seat.addresses()[own.index()];
+        open_files::reserve(2 * seat.addresses().len()).map_err(|source| network_error(address, source))?;
         let listener =
             seat.take_listener().ok_or_else(|| io::Error::other("a seat can be used for only one launch"));
         let listener = listener.and_then(|listener| {

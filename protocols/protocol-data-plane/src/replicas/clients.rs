@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use async_trait::async_trait;
 use protocol_core::{
     AppliedLog, ClientRule, Cluster, Fault, FaultError, Observation, ReplicaId, Request, SharedClient, View,
-    locked,
+    locked, patient,
 };
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,8 @@ use crate::runtime::OwnRuntime;
 
 /// The interval between two scans for requests whose deadline has passed.
 const EXPIRY_INTERVAL: Duration = Duration::from_millis(50);
+/// The time within which running replicas must answer a new client.
+const JOIN_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// Connects a client to the replicas and starts serving their links. Must be called within the clients' runtime.
 pub fn connect(links: &Arc<Vec<Arc<Link>>>, connections: Vec<Connection>) -> Connected {
@@ -79,7 +81,10 @@ impl Guest {
         let clients = OwnRuntime::new("clients")?;
         let connecting = async move {
             let all = replicas.into_iter().map(|replica| Connection::open(replica, password));
-            futures::future::try_join_all(all).await
+            let late = |_| io::Error::other(format!("no answer within {:?}", patient(JOIN_TIMEOUT)));
+            tokio::time::timeout(patient(JOIN_TIMEOUT), futures::future::try_join_all(all))
+                .await
+                .map_err(late)?
         };
         let connections = clients.handle().spawn(connecting).await.map_err(io::Error::other)??;
         let links = Arc::new(connections.iter().map(|_| Arc::default()).collect());

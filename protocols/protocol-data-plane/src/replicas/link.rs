@@ -105,6 +105,7 @@ impl Link {
                     Err(SubmitError::Redirected { leader }) => client.refused(id, request, leader),
                     Err(SubmitError::Unavailable) => client.refused(id, request, None),
                     Err(SubmitError::Lost) => client.lost(id, request),
+                    Ok(committed) => request.reply.acknowledge(id, committed),
                     outcome => request.reply.answer(outcome),
                 }
             }

@@ -2,6 +2,7 @@
 
 mod clients;
 mod link;
+mod listener;
 mod replica;
 mod wire;
 

@@ -9,10 +9,11 @@ use protocol_core::{
     Answers, Cluster, CommandId, Committed, LaunchSpec, Protocol, ReplicaId, Reply, Request, Seat,
     SubmitError, patient,
 };
-use tokio::io::{AsyncReadExt, BufReader};
+use tokio::io::BufReader;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
+use super::listener::ClientListener;
 use super::wire::{Answer, Order, Report, State, Task, read, write};
 
 /// The time for which a replica waits for its coordinator to connect.
@@ -41,8 +42,7 @@ async fn run(
     control: TcpListener,
     password: u64,
 ) -> io::Result<()> {
-    control.set_nonblocking(true)?;
-    let control = tokio::net::TcpListener::from_std(control)?;
+    let mut control = ClientListener::new(control, password)?;
     let cluster = seat.launch(protocol.launch(spec)).await.map_err(io::Error::other)?;
     // An adapter that ignores the `Seat` launches all replicas, and would do so again in every replica's process.
     let launched = cluster.observe().replicas;
@@ -53,10 +53,10 @@ async fn run(
              hosts",
         ));
     }
-    let coordinator = tokio::time::timeout(patient(COORDINATOR_TIMEOUT), accept_client(&control, password));
+    let coordinator = tokio::time::timeout(patient(COORDINATOR_TIMEOUT), control.accept());
     let coordinator = coordinator.await.map_err(|_| io::Error::other("no coordinator connected"))??;
     let others = async {
-        while let Ok(generator) = accept_client(&control, password).await {
+        while let Ok(generator) = control.accept().await {
             let cluster = cluster.clone();
             tokio::spawn(async move { serve_client(&*cluster, None, generator).await });
         }
@@ -81,17 +81,6 @@ async fn serve_client(cluster: &dyn Cluster, watched: Option<ReplicaId>, client:
         _ = write(write_half, outgoing) => {}
         _ = execute_orders(cluster, BufReader::new(read_half), &client) => {}
         () = report_state_changes(cluster, watched, &answers) => {}
-    }
-}
-
-/// Accepts connections until a client sends the correct password, and returns that connection.
-async fn accept_client(listener: &tokio::net::TcpListener, password: u64) -> io::Result<TcpStream> {
-    loop {
-        let (mut stream, _) = listener.accept().await?;
-        stream.set_nodelay(true)?;
-        if stream.read_u64().await.is_ok_and(|said| said == password) {
-            return Ok(stream);
-        }
     }
 }
 

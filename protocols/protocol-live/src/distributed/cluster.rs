@@ -14,7 +14,7 @@ use protocol_core::{
     AppliedLog, Change, ChangeError, ClientRule, Cluster, Descriptor, DiskFault, DiskFaultError, DiskSeen,
     Fault, FaultError, HostUse, HostsMeasured, LaunchError, LaunchSpec, LiveError, Mix, NetworkKind,
     Observation, ProcessUse, ReplicaId, ReplicaStatus, Request, SharedClient, Standing, StorageSpec, locked,
-    patient,
+    open_files, patient,
 };
 use protocol_data_plane::replicas::{Connected, Connection, Invitation, Link, Report, Task, connect, leader};
 use protocol_data_plane::runtime::OwnRuntime;
@@ -23,9 +23,11 @@ use tokio::sync::oneshot;
 use super::Assignment;
 use crate::hosts::{Agent, Fleet, HostAnswer, HostOrder, HostSpec, NodeKind, PreparedHosts};
 
-/// The timeout for a replica's process to start.
-const START_TIMEOUT: Duration = Duration::from_secs(10);
+/// The timeout for a replica's process to start. It is shorter than the caller's, so that the caller gets the cause.
+const START_TIMEOUT: Duration = Duration::from_secs(9);
 const CONNECT_RETRY_DELAY: Duration = Duration::from_millis(5);
+/// The timeout for the connection to a replica to close after its process is gone.
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(8);
 /// The timeout for a replica to return its applied log.
 const AUDIT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -42,6 +44,8 @@ pub(super) struct DistributedCluster {
     link_faults: Mutex<Vec<Fault>>,
     disk_faults: Mutex<BTreeMap<ReplicaId, DiskFault>>,
     live: Mutex<BTreeMap<String, f64>>,
+    /// Whether a disk fault was injected, after which a replica may exit.
+    had_disk_fault: AtomicBool,
 }
 
 struct Replica {
@@ -65,7 +69,10 @@ impl ReplicaResources {
         self.fleet.host(id).execute(HostOrder::Replica(Box::new(assignment.clone())))?;
         let (address, password) = (assignment.control, assignment.password);
         loop {
-            let connecting = self.clients.handle().spawn(Connection::open(address, password));
+            let connecting = self.clients.handle().spawn(async move {
+                let opened = tokio::time::timeout_at(deadline.into(), Connection::open(address, password));
+                opened.await.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
+            });
             let error = match connecting.await.map_err(io::Error::other)? {
                 Ok(connection) => return Ok(connection),
                 Err(error) => error,
@@ -73,11 +80,12 @@ impl ReplicaResources {
             if let HostAnswer::Ended(Some(how)) = self.fleet.host(id).request(HostOrder::Ended(id))? {
                 return Err(io::Error::other(format!("replica {id} exited during start-up: {how}")));
             }
-            if Instant::now() > deadline {
-                let why = format!(
-                    "replica {id} at {address} did not answer within {:?}: {error}",
-                    patient(START_TIMEOUT)
-                );
+            if Instant::now() >= deadline {
+                let limit = patient(START_TIMEOUT);
+                let mut why = format!("replica {id} at {address} did not answer within {limit:?}: {error}");
+                if let Ok(HostAnswer::Words(output)) = self.fleet.host(id).request(HostOrder::Output(id)) {
+                    why += &format!("; {output}");
+                }
                 return Err(io::Error::other(why));
             }
             tokio::time::sleep(CONNECT_RETRY_DELAY).await;
@@ -121,6 +129,8 @@ impl DistributedCluster {
         hosts: &[HostSpec],
     ) -> Result<Arc<Self>, LaunchError> {
         let failed = |error: io::Error| LaunchError::Library(error.to_string());
+        // Each replica has a connection and a pipe for its output.
+        open_files::reserve(2 * spec.replicas).map_err(failed)?;
         // Each replica needs two ports: one for its peers and one for clients.
         let reached =
             Fleet::connect(hosts, spec.replicas, 2, &spec.storage, node_kind, agent).map_err(failed)?;
@@ -147,6 +157,7 @@ impl DistributedCluster {
             link_faults: Mutex::default(),
             disk_faults: Mutex::default(),
             live: Mutex::default(),
+            had_disk_fault: AtomicBool::default(),
         }))
     }
 
@@ -188,7 +199,12 @@ impl DistributedCluster {
         let refused = |error: io::Error| FaultError::NotApplicable { fault, why: error.to_string() };
         resources.fleet.host(id).execute(HostOrder::Kill(id)).map_err(refused)?;
         replica.is_paused.store(false, Relaxed);
+        let deadline = Instant::now() + patient(DISCONNECT_TIMEOUT);
         while replica.link.is_up() {
+            if Instant::now() >= deadline {
+                let why = format!("replica {id} was killed, but its connection stays open");
+                return Err(FaultError::NotApplicable { fault, why });
+            }
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         Ok(())
@@ -311,6 +327,7 @@ impl Cluster for DistributedCluster {
             return Err(DiskFaultError::new(fault, id, "there is no such replica"));
         };
         let refused = |why: String| DiskFaultError::new(fault, id, why);
+        self.had_disk_fault.store(true, Relaxed);
         match fault {
             DiskFault::Heal => drop(locked(&self.disk_faults).remove(&id)),
             DiskFault::FailOnce | DiskFault::PowerFailure => {}
@@ -359,6 +376,14 @@ impl Cluster for DistributedCluster {
             replicas: self.replicas.iter().map(|replica| replica.status(resources.as_deref())).collect(),
             resubmissions: self.client.resubmissions(),
         }
+    }
+
+    fn refuses(&self) -> Option<String> {
+        let resources = self.resources().filter(|_| !self.had_disk_fault.load(Relaxed))?;
+        self.replicas.iter().filter(|replica| !replica.link.is_up()).find_map(|replica| {
+            let how = replica.status(Some(&resources)).failure?;
+            Some(format!("replica {} stopped: {how}", replica.assignment.replica))
+        })
     }
 
     fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {

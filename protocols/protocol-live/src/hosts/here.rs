@@ -1,13 +1,13 @@
 //! This machine as a host, either for its own cluster or for a cluster that another machine controls.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, Read, Write};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
-use protocol_core::{ReplicaId, StorageSpec, locked};
-use protocol_data_plane::error_messages::last_words;
+use protocol_core::{ProcessUse, ReplicaId, StorageSpec, locked};
 use rustix::process::Signal;
 
 use super::talk::said_to_us;
@@ -19,7 +19,8 @@ use crate::netem::Netem;
 use crate::ports;
 use crate::process::Processes;
 use crate::process_use::{busy_ns, read_usage};
-use crate::servers::{InstalledProduct, Servers, server_log_path};
+use crate::servers::{InstalledProduct, Servers};
+use crate::supervisor::{Paused, descendants};
 use crate::traced_disks::TracedDisks;
 
 /// The kind of nodes that a host runs.
@@ -47,6 +48,7 @@ pub(super) struct LocalHost {
     servers: Mutex<Option<Servers>>,
     netem: Mutex<Option<Netem>>,
     disks: Mutex<TracedDisks>,
+    paused: Mutex<BTreeMap<ReplicaId, Paused>>,
     processes: Arc<Processes>,
     node_kind: NodeKind,
     folder: Mutex<Option<DataFolder>>,
@@ -55,8 +57,8 @@ pub(super) struct LocalHost {
 impl LocalHost {
     pub(super) fn new(node_kind: NodeKind, folder: Option<DataFolder>) -> io::Result<Self> {
         let (processes, folder) = (Arc::new(Processes::new()?), Mutex::new(folder));
-        let (servers, netem, disks) = Default::default();
-        Ok(LocalHost { servers, netem, disks, processes, node_kind, folder })
+        let (servers, netem, disks, paused) = Default::default();
+        Ok(LocalHost { servers, netem, disks, paused, processes, node_kind, folder })
     }
 
     fn folder(&self) -> io::Result<PathBuf> {
@@ -76,31 +78,69 @@ impl LocalHost {
         let (command, input) = start(&assignment)?;
         let file = folder.join(format!("replica-{id}.json"));
         std::fs::write(&file, input)?;
-        self.processes.start((id.index(), 0), command, File::open(file)?, &self.log_path(&folder, id))
+        // A replica that exited by itself may have left processes behind.
+        self.signal(id, Signal::KILL)?;
+        self.processes.start_node((id.index(), 0), command, File::open(file)?)
     }
 
-    fn log_path(&self, folder: &Path, id: ReplicaId) -> PathBuf {
-        match &self.node_kind {
-            NodeKind::Replicas(_) => folder.join(format!("replica-{id}.log")),
-            NodeKind::Servers(installed) => server_log_path(&installed.node_folder(folder, id)),
-        }
+    /// Returns a message if the folder has no space left, which not every server reports.
+    fn full_folder(&self) -> Option<String> {
+        let folder = self.folder().ok().filter(|folder| is_full(folder))?;
+        Some(format!("no space left on device: {}", folder.display()))
     }
 
-    fn last_message(&self, id: ReplicaId) -> io::Result<String> {
-        let folder = self.folder()?;
-        if is_full(&folder) {
-            return Ok(format!("no space left on device: {}", folder.display()));
-        }
-        Ok(last_words(&self.log_path(&folder, id)))
+    fn last_message(&self, id: ReplicaId) -> String {
+        self.full_folder()
+            .or_else(|| self.processes.output_of_node(id.index()).likely_cause())
+            .unwrap_or_default()
     }
 
     fn signal(&self, id: ReplicaId, signal: Signal) -> io::Result<HostAnswer> {
         self.processes.signal((id.index(), 0), signal).map(|()| HostAnswer::Done)
     }
 
+    /// Returns the process that was started for a node's server or replica, unless it has been killed.
+    fn child(&self, id: ReplicaId) -> Option<u32> {
+        self.processes.all().into_iter().find(|(name, _)| *name == (id.index(), 0)).map(|(_, child)| child)
+    }
+
+    fn kill(&self, id: ReplicaId) -> io::Result<HostAnswer> {
+        locked(&self.paused).remove(&id);
+        self.signal(id, Signal::KILL).map_err(|error| not_done(id, "was not killed", &error))?;
+        locked(&self.servers).as_ref().map_or(Ok(()), |all| all.check_gone(id)).map(|()| HostAnswer::Done)
+    }
+
+    fn pause(&self, id: ReplicaId) -> io::Result<HostAnswer> {
+        let child = self.child(id).ok_or_else(|| io::Error::other(format!("node {id} is down")))?;
+        let paused = Paused::stop(child).map_err(|error| not_done(id, "was not paused", &error))?;
+        locked(&self.paused).insert(id, paused);
+        Ok(HostAnswer::Done)
+    }
+
+    fn resume(&self, id: ReplicaId) -> io::Result<HostAnswer> {
+        let child = self.child(id).ok_or_else(|| io::Error::other(format!("node {id} is down")))?;
+        // A pause that failed may have stopped some processes.
+        let paused = locked(&self.paused).remove(&id).unwrap_or_default();
+        paused.resume(child).map_err(|error| not_done(id, "was not paused as planned", &error))?;
+        Ok(HostAnswer::Done)
+    }
+
+    /// Returns the resource usage of a node's process. For a launcher such as `su`, it includes the descendants.
+    fn usage(&self, id: ReplicaId, child: u32) -> Option<ProcessUse> {
+        let mut sum = read_usage(id, child)?;
+        if locked(&self.servers).as_ref().is_some_and(|all| all.is_wrapped(id)) {
+            for more in descendants(child).into_iter().skip(1).filter_map(|process| read_usage(id, process)) {
+                sum.cpu_ns += more.cpu_ns;
+                sum.resident_bytes += more.resident_bytes;
+                sum.stored_bytes += more.stored_bytes;
+            }
+        }
+        Some(sum)
+    }
+
     fn exit_reason(&self, id: ReplicaId) -> Option<String> {
-        let how = self.processes.exit_status((id.index(), 0))?;
-        Some(format!("{} ({how})", self.last_message(id).ok()?))
+        let how = self.processes.exit_of_node(id.index())?;
+        Some(self.full_folder().map(|full| format!("{full}; {how}")).unwrap_or(how))
     }
 
     fn with_servers<T>(&self, act: impl FnOnce(&Servers) -> io::Result<T>) -> io::Result<T> {
@@ -133,13 +173,21 @@ impl Host for LocalHost {
             (HostOrder::Replica(_) | HostOrder::Servers(_), _) => {
                 Err(io::Error::other("this host is running something else"))
             }
+            (HostOrder::Reach, _) => {
+                locked(&self.servers).as_mut().map_or(Ok(()), Servers::check_reach).map(|()| HostAnswer::Done)
+            }
             (HostOrder::Again(id), _) => self.with_servers(|all| all.restart(id)).map(|()| HostAnswer::Done),
-            (HostOrder::Kill(id), _) => self.signal(id, Signal::KILL),
-            (HostOrder::Terminate(id), _) => self.signal(id, Signal::TERM),
-            (HostOrder::Stop(id), _) => self.signal(id, Signal::STOP),
-            (HostOrder::Continue(id), _) => self.signal(id, Signal::CONT),
+            (HostOrder::Kill(id), _) => self.kill(id),
+            (HostOrder::Terminate(id), _) => {
+                self.signal(id, Signal::TERM).map_err(|error| not_done(id, "was not shut down", &error))
+            }
+            (HostOrder::Stop(id), _) => self.pause(id),
+            (HostOrder::Continue(id), _) => self.resume(id),
             (HostOrder::Ended(id), _) => Ok(HostAnswer::Ended(self.exit_reason(id))),
-            (HostOrder::Words(id), _) => self.last_message(id).map(HostAnswer::Words),
+            (HostOrder::Words(id), _) => Ok(HostAnswer::Words(self.last_message(id))),
+            (HostOrder::Output(id), _) => {
+                Ok(HostAnswer::Words(self.processes.output_of_node(id.index()).to_string()))
+            }
             (HostOrder::Ways(peer_links), _) => {
                 *locked(&self.netem) = Some(Netem::start(&peer_links)?);
                 Ok(HostAnswer::Done)
@@ -152,9 +200,8 @@ impl Host for LocalHost {
                 changed.map(|()| HostAnswer::Done)
             }
             (HostOrder::BreakDisk(id, fault), _) => {
-                let process = self.processes.all().into_iter().find(|(name, _)| *name == (id.index(), 0));
-                let (_, process) =
-                    process.ok_or_else(|| io::Error::other("the host's process has exited"))?;
+                let process =
+                    self.child(id).ok_or_else(|| io::Error::other("the host's process has exited"))?;
                 self.with_servers(|all| {
                     locked(&self.disks).inject((id, fault), process, all.traceable_folder(id)?)
                 })
@@ -178,11 +225,16 @@ impl Host for LocalHost {
             (HostOrder::Cores, _) => Ok(HostAnswer::Cores(usable_cores())),
             (HostOrder::Use, _) => {
                 let all = self.processes.all().into_iter();
-                let used = all.filter_map(|((id, _), process)| read_usage(ReplicaId(id as u32), process));
+                let used = all.filter_map(|((id, _), process)| self.usage(ReplicaId(id as u32), process));
                 Ok(HostAnswer::Use(used.collect()))
             }
         }
     }
+}
+
+/// Returns the error for a signal that did not have its effect on a node.
+fn not_done(id: ReplicaId, what: &str, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("node {id} {what}: {error}"))
 }
 
 /// Returns a hash of this program's executable.

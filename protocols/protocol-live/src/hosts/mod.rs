@@ -14,6 +14,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use protocol_core::{DiskFault, DiskSeen, Fault, ProcessUse, ReplicaId, StorageSpec, locked, patient};
+use protocol_data_plane::child_output::ChildOutput;
 use serde::{Deserialize, Serialize};
 
 use crate::assignment::Assignment;
@@ -79,11 +80,7 @@ pub struct Agent {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum HostOrder {
     /// Prepares a folder for logs, on disk or in memory, and finds `ports` free ports.
-    Prepare {
-        durable: bool,
-        ports: usize,
-        part: PortPartition,
-    },
+    Prepare { durable: bool, ports: usize, part: PortPartition },
     /// Reads the host's clock.
     Clock,
     /// Returns those of the given ports that are free.
@@ -92,17 +89,24 @@ pub(crate) enum HostOrder {
     Replica(Box<Assignment>),
     /// Starts servers, and the proxy through which they reach their peers.
     Servers(Box<ServersSetup>),
+    /// Checks that signals reach the servers, once they answer.
+    Reach,
     /// Restarts a server that has exited.
     Again(ReplicaId),
+    /// Kills the processes of a node, and checks that they are gone and that a server's ports are closed.
     Kill(ReplicaId),
     /// Sends `SIGTERM` to the process of a node.
     Terminate(ReplicaId),
+    /// Stops the processes of a node, and waits until none of their threads runs.
     Stop(ReplicaId),
+    /// Continues the processes of a node, and checks that they had stayed stopped.
     Continue(ReplicaId),
     /// Checks whether the process of a node has exited unexpectedly.
     Ended(ReplicaId),
     /// Returns the most relevant of the last lines that a node printed.
     Words(ReplicaId),
+    /// Returns the first error and the last lines that a node printed.
+    Output(ReplicaId),
     /// Returns the resource usage of the host's node processes.
     Use,
     /// Returns the time for which the host's cores were busy.
@@ -117,7 +121,7 @@ pub(crate) enum HostOrder {
     BreakDisk(ReplicaId, DiskFault),
     /// Returns the effects of the latest fault of a server's disk.
     DiskSeen(ReplicaId),
-    /// Finds two servers whose connection bypasses the proxy, so that network faults would not affect it.
+    /// Describes traffic between servers that network faults do not affect, if there is any.
     Bypass,
     /// Polls all servers of the host.
     Look,
@@ -128,10 +132,7 @@ pub(crate) enum HostOrder {
     /// Measures the flush latency of the storage that holds the logs.
     Flush,
     /// Measures the host's capabilities for the duration `lasts`.
-    Survey {
-        folder: Option<PathBuf>,
-        lasts: Duration,
-    },
+    Survey { folder: Option<PathBuf>, lasts: Duration },
 }
 
 impl HostOrder {
@@ -155,14 +156,14 @@ pub(crate) enum HostAnswer {
         has: Option<ProgramVersions>,
     },
     Done,
-    /// The exit status and the last message of the process, if it has exited.
+    /// The exit status and the output of the process, if it has exited.
     Ended(Option<String>),
     Words(String),
     Use(Vec<ProcessUse>),
     /// The busy time in nanoseconds, if the system reports it.
     Busy(Option<u64>),
     Cores(usize),
-    Bypass(Option<(ReplicaId, ReplicaId)>),
+    Bypass(Option<String>),
     Disk(DiskSeen),
     Seen(ServerPoll),
     Link(LinkMeasurement),
@@ -240,7 +241,9 @@ impl Host for RemoteHost {
             Ok(HostAnswer::Failed(why)) => Err(io::Error::other(format!("{}: {why}", talk.name()))),
             Ok(answer) => Ok(answer),
             Err(_) => {
-                Err(io::Error::other(format!("{}: unexpected output from the agent: {answer}", talk.name())))
+                let mut output = ChildOutput::default();
+                output.push(answer.as_bytes());
+                Err(io::Error::other(format!("{}: unexpected output from the agent; {output}", talk.name())))
             }
         }
     }

@@ -2,17 +2,26 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::os::unix::process::CommandExt;
-use std::process::{Child, ChildStdin, Command, Stdio};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
+use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, sync_channel};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use protocol_core::locked;
+use protocol_core::{locked, patient};
 
 use super::{Agent, HostSpec};
+use crate::child::Capture;
+use crate::supervisor::end_group;
 
 /// The timeout for the program to exit after its input is closed.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(20);
+/// The time that the program gets to exit after it has closed a pipe, so that its status is known.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
+/// The interval at which a wait checks whether the program has exited.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The number of lines that are read ahead, and the length at which a line is split. They bound the memory.
+const QUEUED_LINES: usize = 2;
+const MAX_LINE_BYTES: u64 = 256 << 20;
 /// The interval between the empty lines that are sent as keep-alives.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
 /// The program exits after this long without a line, because a host that loses power does not close its connections.
@@ -28,7 +37,7 @@ pub struct Talk {
     input: Arc<Mutex<Option<ChildStdin>>>,
     lines: Mutex<Receiver<String>>,
     /// The standard error of the program and of the tool that reaches the host.
-    errors: Mutex<Receiver<String>>,
+    errors: Capture,
 }
 
 impl Talk {
@@ -46,7 +55,7 @@ impl Talk {
         let piped = || io::Error::other("no pipe");
         let mut input = child.stdin.take().ok_or_else(piped)?;
         let lines = spawn_line_reader(child.stdout.take().ok_or_else(piped)?);
-        let errors = spawn_line_reader(child.stderr.take().ok_or_else(piped)?);
+        let errors = Capture::read(child.stderr.take().ok_or_else(piped)?)?;
         // If the program has already exited, the next exchange reports the reason.
         writeln!(input, "{}", program.question).ok();
         let input = Arc::new(Mutex::new(Some(input)));
@@ -61,7 +70,7 @@ impl Talk {
             child: Mutex::new(child),
             input,
             lines: Mutex::new(lines),
-            errors: Mutex::new(errors),
+            errors,
         })
     }
 
@@ -77,28 +86,41 @@ impl Talk {
         if matches!(said, Some(Ok(()))) { Ok(()) } else { Err(self.exit_error()) }
     }
 
-    /// Receives the next line, waiting at most `patience`.
+    /// Receives the next line, waiting at most `patience`. Fails as soon as the program has exited.
     pub fn hear(&self, patience: Duration) -> io::Result<String> {
-        let heard = locked(&self.lines).recv_timeout(patience);
-        heard.map_err(|error| match error {
-            RecvTimeoutError::Timeout => {
-                io::Error::other(format!("{}: no answer within {patience:?}", self.name))
+        let (lines, start) = (locked(&self.lines), Instant::now());
+        loop {
+            match lines.recv_timeout(POLL_INTERVAL.min(patience)) {
+                Ok(line) => return Ok(line),
+                Err(RecvTimeoutError::Disconnected) => return Err(self.exit_error()),
+                // A descendant of the program keeps the pipe open, or the last line is still being read.
+                Err(RecvTimeoutError::Timeout) if self.wait_for_exit(Duration::ZERO).is_some() => {
+                    return lines.recv_timeout(patient(STATUS_TIMEOUT)).map_err(|_| self.exit_error());
+                }
+                Err(RecvTimeoutError::Timeout) if start.elapsed() >= patience => {
+                    let (name, errors) = (&self.name, self.errors.so_far());
+                    return Err(io::Error::other(format!("{name}: no answer within {patience:?}; {errors}")));
+                }
+                Err(RecvTimeoutError::Timeout) => {}
             }
-            RecvTimeoutError::Disconnected => self.exit_error(),
-        })
+        }
     }
 
     fn exit_error(&self) -> io::Error {
-        let errors = locked(&self.errors);
-        // The last error line may arrive shortly after the program has exited.
-        let first = errors.recv_timeout(Duration::from_secs(1)).ok();
-        let mut all: Vec<String> = first.into_iter().chain(errors.try_iter()).collect();
-        // The last line that kubectl prints is the least informative.
-        if all.len() > 1 {
-            all.retain(|line| !line.starts_with("command terminated with exit code"));
+        let status = self.wait_for_exit(patient(STATUS_TIMEOUT));
+        let how = status.map_or("closed its connection".into(), |status| format!("ended ({status})"));
+        io::Error::other(format!("{}: its program {how}; {}", self.name, self.errors.after_exit()))
+    }
+
+    fn wait_for_exit(&self, limit: Duration) -> Option<ExitStatus> {
+        let (mut child, start) = (locked(&self.child), Instant::now());
+        loop {
+            let status = child.try_wait().ok()?;
+            if status.is_some() || start.elapsed() >= limit {
+                return status;
+            }
+            std::thread::sleep(Duration::from_millis(10));
         }
-        let last = all.pop().unwrap_or_else(|| "it does not answer".into());
-        io::Error::other(format!("{}: {last}", self.name))
     }
 }
 
@@ -106,12 +128,11 @@ impl Drop for Talk {
     fn drop(&mut self) {
         // Closing the input ends the agent and its children. The tool that reaches the host then exits too.
         drop(locked(&self.input).take());
-        let (mut child, deadline) = (locked(&self.child), Instant::now() + EXIT_TIMEOUT);
-        while child.try_wait().is_ok_and(|ended| ended.is_none()) && Instant::now() < deadline {
-            std::thread::sleep(Duration::from_millis(10));
+        // A program that is still writing would never get to see that.
+        *locked(&self.lines) = sync_channel(0).1;
+        if self.wait_for_exit(EXIT_TIMEOUT).is_none() {
+            end_group(&mut locked(&self.child));
         }
-        child.kill().ok();
-        child.wait().ok();
     }
 }
 
@@ -133,9 +154,15 @@ fn lines_until_idle(input: impl Read + Send + 'static, silence: Duration) -> imp
 }
 
 fn spawn_line_reader(output: impl Read + Send + 'static) -> Receiver<String> {
-    let (sender, lines) = channel();
+    let (sender, lines) = sync_channel(QUEUED_LINES);
     std::thread::spawn(move || {
-        BufReader::new(output).lines().map_while(Result::ok).try_for_each(|line| sender.send(line)).ok()
+        let (mut output, mut line) = (BufReader::new(output), Vec::new());
+        while let Ok(1..) = output.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line) {
+            if sender.send(String::from_utf8_lossy(&line).trim_end_matches(['\r', '\n']).into()).is_err() {
+                return;
+            }
+            line.clear();
+        }
     });
     lines
 }
@@ -144,6 +171,22 @@ fn spawn_line_reader(output: impl Read + Send + 'static) -> Receiver<String> {
 mod tests {
     use super::*;
     use std::os::unix::net::UnixStream;
+
+    fn talk_to(script: &str) -> Talk {
+        let agent = Agent { command: ["sh", "-c", script].map(String::from).into(), question: String::new() };
+        Talk::start(&HostSpec::here(), &agent).unwrap()
+    }
+
+    #[test]
+    fn an_exit_ends_the_wait_although_a_descendant_holds_the_pipes() {
+        // The descendant ends when its input is closed.
+        let script =
+            "exec 3<&0; cat <&3 4>&1 >/dev/null & printf '\\033[1merror: lost\\n' >&2; seq 9 >&2; exit 3";
+        assert_eq!(
+            talk_to(script).hear(patient(Duration::from_secs(60))).unwrap_err().to_string(),
+            "this machine: its program ended (exit status: 3); first error: error: lost; last lines: 5 | 6 | 7 | 8 | 9"
+        );
+    }
 
     #[test]
     fn input_ends_after_the_silence_timeout() {

@@ -6,11 +6,14 @@ use std::time::Duration;
 
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_load::load::{ClosedLoop, SpanTotals};
+use consensus_bench_load::load::{ClosedLoop, ClosedLoopError, SpanTotals};
 
 use super::super::{Pair, RunError};
 use super::stage::Stage;
 use crate::safety::Claims;
+
+/// The interval at which a round checks whether the cluster still accepts commands.
+const REFUSAL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A cluster with its closed loop.
 pub struct ClosedStage {
@@ -32,8 +35,7 @@ impl ClosedStage {
     pub fn round(&self, clients: usize, commands: u64, limit: Duration) -> Result<Duration, RunError> {
         let closed_loop = self.clients.clone();
         let round = async move { closed_loop.round(clients, commands, limit).await };
-        let took = self.stage.call("closed loop", limit + Duration::from_secs(1), round)?;
-        took.map_err(|error| self.stage.cause_of(error.into()))
+        self.watch(round, limit)
     }
 
     /// Runs a round and also returns the latency of each command.
@@ -45,8 +47,29 @@ impl ClosedStage {
     ) -> Result<(Duration, Vec<Duration>), RunError> {
         let closed_loop = self.clients.clone();
         let round = async move { closed_loop.timed_round(clients, commands, limit).await };
-        let times = self.stage.call("closed loop", limit + Duration::from_secs(1), round)?;
-        times.map_err(|error| self.stage.cause_of(error.into()))
+        self.watch(round, limit)
+    }
+
+    /// Runs a round until it ends or the cluster accepts no more commands.
+    fn watch<T: Send + 'static>(
+        &self,
+        round: impl Future<Output = Result<T, ClosedLoopError>> + Send + 'static,
+        limit: Duration,
+    ) -> Result<T, RunError> {
+        let cluster = self.stage.cluster().clone();
+        let watched = async move {
+            let mut round = std::pin::pin!(round);
+            loop {
+                if let Ok(ended) = tokio::time::timeout(REFUSAL_CHECK_INTERVAL, &mut round).await {
+                    return ended.map_err(RunError::from);
+                }
+                if let Some(why) = cluster.refuses() {
+                    return Err(RunError::Failed(why));
+                }
+            }
+        };
+        let ended = self.stage.call("closed loop", limit + Duration::from_secs(1), watched)?;
+        ended.map_err(|error| self.stage.cause_of(error))
     }
 
     /// Adds `iterations` of a busy loop to every command from now on.

@@ -12,7 +12,7 @@ use consensus_bench_data::results::{FsyncCalibration, Metric, Safety};
 use consensus_bench_data::scenario::{Scenario, StorageConfig};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::workload::Workload;
-use protocol_core::{AppliedLog, Cluster, Fault, FaultError, Observation, Span};
+use protocol_core::{AppliedLog, Cluster, Fault, FaultError, LaunchError, Observation, ReplicaId, Span};
 use tempfile::TempDir;
 use tokio::runtime::Handle;
 
@@ -20,7 +20,7 @@ use super::super::{Limits, Pair, RunError};
 use crate::host::{Host, HostError};
 use crate::place::is_server;
 use crate::safety::{
-    Claims, SettleOutcome, check, check_unless_behind, describe_wrong_payload, settle, stopped,
+    Claims, SettleOutcome, check, check_unless_behind, conflicts, describe_wrong_payload, settle, stopped,
 };
 
 /// The wait before a server's logs are read again. It is longer than the heartbeat that tells followers of the last
@@ -161,6 +161,9 @@ impl Stage {
                 self.call("safety check", limit, async move { (cluster.observe(), cluster.audit()) })?;
             observation.resubmissions += sent_again;
             let safety = check(&logs, &observation, &claims);
+            if let Some(error) = self.stop_that_spoils(&logs, &observation, &safety) {
+                return Err(error);
+            }
             // Replicas can appear caught up while they still apply commands: reads and unanswered commands count as
             // deliveries, and processes report deliveries late. So wait for the longest log, or for one more delivery
             // if all logs are equally long.
@@ -193,6 +196,27 @@ impl Stage {
         }
     }
 
+    /// Returns the error of a node that has exited or can't be read back, unless the other logs show a violation. If
+    /// the node was down `before` they were read, missing commands are none: the others may never catch up without it.
+    fn stop_that_spoils(
+        &self,
+        logs: &[(ReplicaId, AppliedLog)],
+        before: &Observation,
+        safety: &Safety,
+    ) -> Option<RunError> {
+        if !self.is_server && self.cluster().refuses().is_none() {
+            return None;
+        }
+        let why = stopped(&self.observe().ok()?)?;
+        let is_violated = if before.replicas.iter().any(|one| !one.live && one.failure.is_some()) {
+            let is_invalid = logs.iter().any(|(_, log)| !log.violations().is_empty());
+            is_invalid || safety.applied_twice > 0 || !conflicts(logs).is_empty()
+        } else {
+            !safety.violations.is_empty()
+        };
+        (!is_violated).then_some(RunError::ReplicaStopped(why))
+    }
+
     /// Runs a future on the cluster's runtime, within `limit`.
     pub fn call<T: Send + 'static>(
         &self,
@@ -218,9 +242,18 @@ impl Stage {
     }
 
     /// Returns the error to report for a failed load. If a replica has stopped, that is the cause, whatever symptom the
-    /// load saw.
+    /// load saw. A node that does not answer is added to the error.
     pub fn cause_of(&self, error: RunError) -> RunError {
-        self.replica_stopped().unwrap_or(error)
+        if let Some(stopped) = self.replica_stopped() {
+            return stopped;
+        }
+        let Ok(Some(silence)) = self.ask("silence", |cluster| cluster.silence()) else { return error };
+        let why = format!("{error}; {silence}");
+        match error {
+            // Both mean that a server has served nothing.
+            RunError::NoFirstCommit(_) => HostError::from(LaunchError::Library(why)).into(),
+            _ => RunError::Failed(why),
+        }
     }
 
     /// Returns an error if a replica has stopped by itself or the cluster accepts no more commands.
