@@ -446,14 +446,15 @@ fn the_script_builds_the_judge_where_the_gate_builds_the_head() {
     repository.write("main.rs", program);
     repository.commit();
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().join("ci/gate");
-    let output = Command::new(script)
+    let mut command = Command::new(script);
+    command
         .args(["HEAD", "--", "--tier", "exact"])
         .current_dir(repository.path())
         .env("CONSENSUS_BENCH_PACKAGE", "own")
         .env_remove("CARGO_TARGET_DIR")
         .env_remove("CONSENSUS_BENCH_HOME")
-        .output()
-        .unwrap();
+        .env_remove("RUSTFLAGS");
+    let output = command.output().unwrap();
     let (code, reported) = reported(&output);
     assert_eq!(code, Some(3), "{reported}");
     assert_eq!(text(&output.stdout).trim_end(), r#"["gate", "--base", "HEAD", "--tier", "exact"]"#);
@@ -461,6 +462,15 @@ fn the_script_builds_the_judge_where_the_gate_builds_the_head() {
     let target = repository.path().join("target");
     assert!(target.join("consensus-bench/gate/head-target/release/consensus-bench").is_file());
     assert!(!target.join("release").exists());
+
+    // A package that has the gate's flag gets the same flags, so nothing is compiled again.
+    assert!(text(&output.stderr).contains("Compiling"), "{reported}");
+    const FLAGS: &str = r#"build.rustflags = ["-C", "llvm-args=-align-all-functions=6"]"#;
+    std::fs::create_dir_all(repository.path().join(".cargo")).unwrap();
+    repository.write(".cargo/config.toml", FLAGS);
+    let again = command.output().unwrap();
+    assert_eq!(again.status.code(), Some(3));
+    assert!(!text(&again.stderr).contains("Compiling"), "{}", text(&again.stderr));
 }
 
 #[test]
