@@ -1,9 +1,9 @@
 //! Disk faults for servers. During a fault, a tracer is attached to the server's process and delays or fails its flush
-//! system calls. At all other times nothing is attached.
+//! system calls, or its writes to files that were opened with `O_SYNC` or `O_DSYNC`. At all other times nothing is attached.
 
 mod between_calls;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -19,12 +19,15 @@ use rustix::process::Signal;
 use crate::flushes::{FLUSH_CALLS, TRACER, check_tracer, count_calls};
 use crate::process::{ProcessKey, Processes};
 use crate::supervisor::{family_of, is_alive};
+use crate::synchronous::{DurableWrites, WRITE_CALLS, open_sync_files};
 
 /// The timeout for the tracer to attach to all threads of a server.
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(10);
 /// The timeout for the tracer to detach. A tracer whose server has exited may wait forever.
 const DETACH_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
+/// The time for which a server with synchronous files is traced before a fault, to see how it flushes.
+const SAMPLE_TIME: Duration = Duration::from_millis(100);
 /// A delay that is longer than any fault. The tracer is ended before it elapses.
 const STALL_DELAY: &str = "86400s";
 /// The marker that the tracer appends to a call whose failure it injected.
@@ -61,16 +64,49 @@ impl TracedDisks {
             return Err(io::Error::other(why));
         }
         let Some(inject) = injection_option(fault) else { return Ok(()) };
-        let mut options = vec![format!("--trace={FLUSH_CALLS}")];
-        options.extend((!inject.is_empty()).then(|| format!("--inject={FLUSH_CALLS}:{inject}")));
-        let log = folder.with_extension("disk");
-        self.attach(id, &family_of(process), &options, &log)?;
+        let (processes, log) = (family_of(process), folder.with_extension("disk"));
+        let (calls, mut options) = self.select_flushes(id, &processes, &log)?;
+        options.push(format!("--trace={calls}"));
+        options.extend((!inject.is_empty()).then(|| format!("--inject={calls}:{inject}")));
+        self.attach(id, &processes, &options, &log)?;
         let (Some(tracers), Some(traced)) = (&self.tracers, self.faults.get_mut(&id)) else { return Ok(()) };
         let tracers = Arc::downgrade(tracers);
         traced.fails = matches!(fault, DiskFault::Fail | DiskFault::FailOnce);
         traced.watch = (fault == DiskFault::FailOnce)
             .then(|| std::thread::spawn(move || end_after_a_failure(&tracers, id, &log)));
         Ok(())
+    }
+
+    /// Returns the calls by which a server flushes, and the tracer's options that restrict them to its synchronous
+    /// files.
+    ///
+    /// A tracer that selects files can't also select the flushes of other files. If a server has synchronous files, it
+    /// is therefore traced for a moment, and the more frequent kind of flush is chosen.
+    fn select_flushes(
+        &mut self,
+        id: ReplicaId,
+        processes: &[u32],
+        log: &Path,
+    ) -> io::Result<(String, Vec<String>)> {
+        let (open, flush_calls) = (open_sync_files(processes), (FLUSH_CALLS.into(), Vec::new()));
+        if open.is_empty() {
+            return Ok(flush_calls);
+        }
+        self.attach(id, processes, &DurableWrites::trace_options(), log)?;
+        std::thread::sleep(SAMPLE_TIME);
+        self.detach(id)?;
+        let sample = String::from_utf8_lossy(&fs::read(log)?).into_owned();
+        // A file that has been closed meanwhile is not the server's log.
+        let lasting = &open & &open_sync_files(processes);
+        let others = DurableWrites::from_log(&sample, BTreeSet::new()).count;
+        if lasting.is_empty() || DurableWrites::from_log(&sample, open).count < 2 * others {
+            return Ok(flush_calls);
+        }
+        let mut files = DurableWrites::default();
+        files.add_files(&lasting);
+        // Without `-s0` the log would contain the data, which could look like the tracer's own words.
+        let options = files.path_options().chain(["-s0".into()]).collect();
+        Ok((format!("{FLUSH_CALLS},{}", WRITE_CALLS.join(",")), options))
     }
 
     /// Attaches a tracer with these options to the processes of an untraced node, and waits until every thread is
@@ -307,6 +343,25 @@ mod tests {
         writer.wait_for("done", 5);
         assert!(writer.disks.effects(ReplicaId(0)).held >= 1);
         assert_eq!((writer.disks.effects(ReplicaId(0)).failed, writer.count("failed")), (0, 0));
+    }
+
+    #[test]
+    fn writes_to_a_synchronous_file_are_flushes() {
+        let script = "yes | dd of=data bs=1 oflag=dsync status=none & echo >done; \
+                      while :; do echo >>done; sleep 0.01; done";
+        let Some(mut writer) = Writer::with_script(script) else { return };
+        writer.wait_for("data", 1);
+        writer.inject(DiskFault::Stall).unwrap();
+        let deadline = Instant::now() + protocol_core::patient(Duration::from_secs(20));
+        while writer.disks.effects(ReplicaId(0)).held == 0 {
+            assert!(Instant::now() < deadline, "no write was held");
+            std::thread::sleep(POLL_INTERVAL);
+        }
+        let before = writer.count("data");
+        writer.wait_for("done", 5);
+        assert_eq!(writer.count("data"), before, "only the synchronous file stalls");
+        writer.inject(DiskFault::Heal).unwrap();
+        writer.wait_for("data", 1);
     }
 
     #[test]

@@ -1,0 +1,76 @@
+//! The TCP sockets of this machine and of its processes. Linux lists them, and reading them for the same user's
+//! processes needs no root.
+
+use std::collections::BTreeSet;
+use std::fs::{read_dir, read_link, read_to_string};
+use std::io;
+use std::path::PathBuf;
+
+/// A listener or one end of a connection, which some process has open.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Socket {
+    pub(crate) local: u16,
+    /// The port of the other end, or 0 for a listener.
+    pub(crate) remote: u16,
+    pub(crate) inode: u64,
+    pub(crate) is_established: bool,
+}
+
+/// Returns all open TCP sockets. The IPv6 table is included, because IPv6 sockets can carry IPv4 connections.
+///
+/// The kernel may omit a socket if others are closed while the table is being read.
+pub(crate) fn tcp_sockets() -> Vec<Socket> {
+    let tables = ["/proc/self/net/tcp", "/proc/self/net/tcp6"];
+    tables.iter().flat_map(|table| parse_table(&read_to_string(table).unwrap_or_default())).collect()
+}
+
+fn parse_table(table: &str) -> Vec<Socket> {
+    const ESTABLISHED: &str = "01";
+    let socket = |line: &str| {
+        let fields: Vec<&str> = line.split_ascii_whitespace().collect();
+        let port = |field: &str| u16::from_str_radix(field.rsplit_once(':')?.1, 16).ok();
+        let [_, local, remote, state, _, _, _, _, _, inode, ..] = fields[..] else { return None };
+        let inode = inode.parse().ok().filter(|&inode| inode != 0)?;
+        Some(Socket {
+            local: port(local)?,
+            remote: port(remote)?,
+            inode,
+            is_established: state == ESTABLISHED,
+        })
+    };
+    table.lines().filter_map(socket).collect()
+}
+
+/// Returns the inodes of a process's sockets, or `None` if this process may not see them.
+pub(crate) fn sockets_of(process: u32) -> Option<BTreeSet<u64>> {
+    let inode = |target: &PathBuf| target.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok();
+    Some(open_files(process)?.iter().filter_map(inode).collect())
+}
+
+/// Returns the paths of a process's open files, or `None` if this process may not see them.
+pub(crate) fn open_files(process: u32) -> Option<Vec<PathBuf>> {
+    let is_denied = |error: &io::Error| error.kind() == io::ErrorKind::PermissionDenied;
+    let files = read_dir(format!("/proc/{process}/fd"));
+    if files.as_ref().is_err_and(is_denied) {
+        return None;
+    }
+    let targets = Vec::from_iter(files.into_iter().flatten().flatten().map(|file| read_link(file.path())));
+    let may_see = !targets.iter().any(|target| target.as_ref().is_err_and(is_denied));
+    may_see.then(|| targets.into_iter().flatten().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn open_sockets_are_read_with_their_ports() {
+        let table = "  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode\n\
+            0: 0100007F:1F90 00000000:0000 0A 00000000:00000000 00:00000000 00000000     0        0 111 1 0 100 0 0 10 0\n\
+            1: 0100007F:D431 0100007F:1F90 01 00000000:00000000 00:00000000 00000000     0        0 222 1 0 20 4 30 10 -1\n\
+            2: 0100007F:D432 0100007F:1F90 06 00000000:00000000 03:00000000 00000000     0        0 0 3 0\n";
+        let listener = Socket { local: 0x1F90, remote: 0, inode: 111, is_established: false };
+        let connection = Socket { local: 0xD431, remote: 0x1F90, inode: 222, is_established: true };
+        assert_eq!(parse_table(table), [listener, connection]);
+    }
+}
