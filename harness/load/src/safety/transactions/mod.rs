@@ -244,14 +244,16 @@ fn collect_lists<'a>(
     let committed = |(_, transaction): &(usize, &Transaction)| transaction.fate == Fate::Committed;
     for (reader, transaction) in transactions.iter().enumerate().filter(committed) {
         let mut own: BTreeMap<Key, Vec<Element>> = BTreeMap::new();
-        for (place, step) in transaction.steps.iter().enumerate() {
-            if let Some(key) = read_of_later_append(step, &transaction.steps[place..]) {
+        let mut later: HashSet<(Key, Element)> = transaction.steps.iter().filter_map(appended).collect();
+        for step in &transaction.steps {
+            if let Some(key) = read_of_later_append(step, &later) {
                 let links = vec![Link { from: reader, to: reader, why: Why::SeenBy(key) }];
                 anomalies.push(Anomaly::Cycle { links, breaks: Promise::ReadCommitted });
                 continue;
             }
             match step {
                 Step::Append(key, element) => {
+                    later.remove(&(*key, *element));
                     own.entry(*key).or_default().push(*element);
                     lists.entry(*key).or_default().appended.push((*element, reader));
                 }
@@ -268,12 +270,14 @@ fn collect_lists<'a>(
     lists
 }
 
+fn appended(step: &Step) -> Option<(Key, Element)> {
+    if let Step::Append(key, element) = *step { Some((key, element)) } else { None }
+}
+
 /// Returns the list's key if `read` saw an element that its own transaction appended only later.
-fn read_of_later_append(read: &Step, later: &[Step]) -> Option<Key> {
-    let Step::Read(list, elements) = read else { return None };
-    let is_seen =
-        |step: &Step| matches!(step, Step::Append(key, element) if key == list && elements.contains(element));
-    later.iter().any(is_seen).then_some(*list)
+fn read_of_later_append(read: &Step, later: &HashSet<(Key, Element)>) -> Option<Key> {
+    let Step::Read(key, elements) = read else { return None };
+    elements.iter().any(|element| later.contains(&(*key, *element))).then_some(*key)
 }
 
 impl ListHistory<'_> {

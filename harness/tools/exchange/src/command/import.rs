@@ -7,9 +7,9 @@ use crate::import::{
     put_beside, put_files_beside,
 };
 use clap::{Args, ValueEnum};
-use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_UNCHECKED, EXIT_UNSAFE, record_violation};
 use consensus_bench_data::files::{self, FileError};
-use consensus_bench_data::output::{printable, say, with_own_command};
+use consensus_bench_data::output::{printable, report_error, say, with_own_command};
 use consensus_bench_explore::FINDINGS;
 use consensus_bench_run::safety::transactions::Promise;
 
@@ -90,9 +90,23 @@ impl Import {
         options.initial = self.initial.clone();
         // Resolve the destination first, because reading the files may take a long time.
         let folder = self.beside.as_deref().map(run_folder).transpose()?;
-        let read = self.files.iter().map(|file| import_with_findings(file, &options));
-        let (imported, findings): (Vec<Imported>, Vec<Vec<ViolationReport>>) =
-            read.collect::<Result<_, _>>()?;
+        let read = Vec::from_iter(self.files.iter().map(|file| import_with_findings(file, &options)));
+        let has_violation = read.iter().flatten().any(|(imported, _)| imported.is_unsafe());
+        if has_violation {
+            record_violation();
+        }
+        let (mut imported, mut findings) = (Vec::new(), Vec::new());
+        for outcome in read {
+            match outcome {
+                Ok((one, found)) => {
+                    imported.push(one);
+                    findings.push(found);
+                }
+                // A violation is described even if another file can't be read.
+                Err(error) if has_violation => report_error(&error),
+                Err(error) => return Err(error.into()),
+            }
+        }
         let told = |(imported, findings): (&Imported, &Vec<ViolationReport>)| {
             imported_table(imported) + &write_and_describe_findings(imported, findings)
         };
@@ -101,14 +115,14 @@ impl Import {
             "{}\n\nNot ranked against results of consensus-bench: loads and machines differ.",
             tables.join("\n\n")
         );
-        let code = if imported.iter().any(Imported::is_unsafe) {
+        let code = if has_violation {
             EXIT_UNSAFE
         } else if imported.iter().any(Imported::is_unchecked) {
             EXIT_UNCHECKED
         } else {
             EXIT_OK
         };
-        if let Some(folder) = folder {
+        if let Some(folder) = folder.filter(|_| imported.len() == self.files.len()) {
             let names = self.attach_to_run(&folder, imported)?.join(", ");
             let run = self.beside.as_deref().unwrap_or_default();
             let hint = with_own_command(format!("`cargo consensus-bench report {run}` shows them"));
@@ -127,7 +141,7 @@ impl Import {
 }
 
 /// Writes an HTML page with diagrams of the findings, and returns a text with the first finding's operations and the
-/// page's path. A failure to write the page is only mentioned in that text, so the verdict is still shown.
+/// page's path. If the page can't be written, the error is reported and the verdict is still shown.
 fn write_and_describe_findings(imported: &Imported, findings: &[ViolationReport]) -> String {
     let Some(first) = findings.first() else { return String::new() };
     let page = findings_page(&imported.name, findings);
@@ -138,7 +152,10 @@ fn write_and_describe_findings(imported: &Imported, findings: &[ViolationReport]
     path.parent().map(std::fs::create_dir_all);
     let diagram = match files::write_atomically(&path, page.as_bytes()) {
         Ok(()) => format!("diagram: {}", path.display()),
-        Err(error) => format!("no diagram: {error}"),
+        Err(error) => {
+            report_error(&error);
+            format!("no diagram: {error}")
+        }
     };
     format!("\n{}\n{}", first.operations_table().trim_end(), printable(&diagram))
 }

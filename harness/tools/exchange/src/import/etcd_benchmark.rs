@@ -1,28 +1,48 @@
 //! The text that etcd's `benchmark` prints at the end of a run: a summary, a histogram, percentiles, and errors if there were any.
 
-use super::{Options, PERCENTILES, ParsedFile, Row, concat_results};
+use super::runs::{Run, concat_runs};
+use super::{Options, PERCENTILES, ParsedFile, Row};
 
 /// The time units that the tool prints, with the nanoseconds per unit.
 const UNITS: [(&str, f64); 2] = [("secs", 1e9), ("ms", 1e6)];
 const SUMMARY: &str = "Summary:";
 const ERRORS: &str = "Error distribution:";
+const RATE: &str = "Requests/sec:";
 
-/// The headings that start a report, each with the name of its requests. One result may consist of two reports.
-const HEADINGS: [(&str, &str); 4] = [
-    ("Total Read Ops:", "reads"),
-    ("Total Write Ops:", "writes"),
-    ("Watch creation summary:", "watch creations"),
-    ("Watch events summary:", "watch events"),
+/// A heading that starts a report.
+struct Heading {
+    text: &'static str,
+    /// The name of the report's requests.
+    requests: &'static str,
+    /// The requests of the report that precedes it in the same run, if there is one.
+    follows: Option<&'static str>,
+}
+
+const HEADINGS: [Heading; 7] = [
+    Heading { text: "Total Read Ops:", requests: "reads", follows: None },
+    Heading { text: "Total Write Ops:", requests: "writes", follows: Some("reads") },
+    Heading { text: "Watch creation summary:", requests: "watch creations", follows: None },
+    Heading {
+        text: "Watch events received summary:",
+        requests: "watch events",
+        follows: Some("watch creations"),
+    },
+    Heading { text: "Put summary:", requests: "puts", follows: None },
+    Heading { text: "Watch events summary:", requests: "watch events", follows: Some("puts") },
+    Heading { text: "Get during watch summary:", requests: "gets during watches", follows: None },
 ];
 
-/// A summary and the lines that follow it. If no request succeeded, the report has only errors.
+/// A summary and the lines that follow it. If no request succeeded, the report has only errors. Some versions report
+/// only a rate for watches.
 #[derive(Default)]
 struct Report {
-    /// The name of the requests, or `None` if the report has no heading.
-    requests: Option<&'static str>,
+    heading: Option<&'static Heading>,
     has_summary: bool,
-    /// Whether the progress bar of another run has followed the summary.
+    has_deviation: bool,
+    /// Whether the progress bar of another run has followed the report.
     is_over: bool,
+    /// Whether it stands for a run that ended without a report.
+    is_aborted: bool,
     total_ns: Option<f64>,
     /// The rate of successful requests. The times also cover only successful requests.
     per_s: Option<f64>,
@@ -35,46 +55,87 @@ pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>
     let has = |start: &str| text.lines().any(|line| line.trim_start().starts_with(start));
     // `hey` prints almost the same format without `Stddev:`. It is not accepted, because its rate includes failed
     // requests.
-    if has(SUMMARY) && has("Stddev:") {
-        return Some(parse_rows(text).map(ParsedFile::from));
+    if has(SUMMARY) && has("Stddev:") || HEADINGS.iter().any(|heading| text.contains(heading.text)) {
+        return Some(parse_reports(text).and_then(rows).map(ParsedFile::from));
     }
     (has(ERRORS) && !has(SUMMARY)).then(|| Err("it lists only errors: no request succeeded".into()))
 }
 
-fn parse_rows(text: &str) -> Result<Vec<Row>, String> {
+pub(super) fn is_result(line: &str) -> bool {
+    [RATE, ERRORS, "Stddev:"].iter().any(|start| line.trim_start().starts_with(start))
+}
+
+fn parse_reports(text: &str) -> Result<Vec<Report>, String> {
     let mut reports: Vec<Report> = Vec::new();
-    for (index, line) in text.lines().map(str::trim).enumerate() {
-        let requests =
-            HEADINGS.iter().find(|(heading, _)| line.contains(heading)).map(|(_, requests)| *requests);
-        let goes_on = match (line, reports.last()) {
-            _ if requests.is_some() => false,
-            (SUMMARY, last) => last.is_some_and(|last| !last.has_summary && last.errors.is_none()),
-            (ERRORS, last) => last.is_some_and(|last| last.errors.is_none() && !last.is_over),
-            _ => true,
-        };
-        if !goes_on {
-            reports.push(Report { requests, ..Report::default() });
+    let aborted = || Report { is_aborted: true, is_over: true, ..Report::default() };
+    // The state of the progress bar of a run that has not printed its report yet.
+    let mut progress: Option<(u64, u64)> = None;
+    // A progress bar redraws itself after a carriage return.
+    let lines = text
+        .lines()
+        .enumerate()
+        .flat_map(|(index, line)| line.split('\r').map(move |part| (index, part.trim())));
+    for (index, line) in lines {
+        let heading = HEADINGS.iter().find(|heading| line.contains(heading.text));
+        if let Some((done, all)) = parse_progress(line) {
+            if let Some(last) = reports.last_mut() {
+                last.is_over = true;
+            }
+            if progress.replace((done, all)).is_some_and(|before| done < before.0 || all != before.1) {
+                reports.push(aborted());
+            }
         }
-        if let Some(report) = reports.last_mut() {
+        if heading.is_some() || Report::is_begun_by(line, reports.last()) {
+            reports.push(Report { heading, ..Report::default() });
+            progress = None;
+        }
+        if let Some(report) = reports.last_mut().filter(|report| !report.is_over) {
             report.parse_line(line).ok_or_else(|| format!("line {} is damaged or truncated", index + 1))?;
         }
     }
-    let mut results: Vec<Vec<Row>> = Vec::new();
-    for report in reports.into_iter().filter(|report| report.has_summary || report.errors.is_some()) {
-        let is_second = HEADINGS.chunks(2).any(|pair| Some(pair[1].1) == report.requests);
+    reports.extend(progress.map(|_| aborted()));
+    Ok(reports)
+}
+
+/// Parses a progress bar such as `500 / 10000 [=>---] 5.00% 2s` into its two counts.
+fn parse_progress(line: &str) -> Option<(u64, u64)> {
+    let (done, rest) = line.split_once(" / ").filter(|(_, rest)| rest.contains('%'))?;
+    Some((done.split_whitespace().next_back()?.parse().ok()?, rest.split_whitespace().next()?.parse().ok()?))
+}
+
+fn rows(reports: Vec<Report>) -> Result<Vec<Row>, String> {
+    let mut runs: Vec<Run> = Vec::new();
+    let mut previous = None;
+    for report in reports {
+        let follows = report.heading.and_then(|heading| heading.follows);
+        let is_second = follows.is_some() && follows == previous;
+        previous = report.heading.map(|heading| heading.requests);
+        if report.is_aborted {
+            runs.push(Run::aborted());
+            continue;
+        }
         let row = report.into_row()?;
-        match results
-            .last_mut()
-            .filter(|rows| is_second && rows.iter().all(|other| other.requests != row.requests))
-        {
-            Some(rows) => rows.push(row),
-            None => results.push(vec![row]),
+        match runs.last_mut().filter(|_| is_second) {
+            Some(run) => run.rows.push(row),
+            None => runs.push(vec![row].into()),
         }
     }
-    Ok(concat_results(results))
+    Ok(concat_runs(runs))
 }
 
 impl Report {
+    /// Returns whether a line begins a report, because it is a part of one and cannot continue `last`.
+    fn is_begun_by(line: &str, last: Option<&Report>) -> bool {
+        let last = last.filter(|last| !last.is_over && last.errors.is_none());
+        match line {
+            SUMMARY => last.is_none_or(|last| last.has_summary || last.per_s.is_some()),
+            ERRORS => last.is_none(),
+            _ if line.starts_with(RATE) => last.is_none_or(|last| last.per_s.is_some()),
+            _ if line.starts_with("Total:") => last.is_some_and(|last| last.total_ns.is_some()),
+            _ => false,
+        }
+    }
+
     /// Parses a line into the report. Returns `None` if the line is recognised but damaged.
     fn parse_line(&mut self, line: &str) -> Option<()> {
         if line == SUMMARY {
@@ -89,39 +150,41 @@ impl Report {
             self.total_ns = Some(parse_time_ns(total)?);
         } else if let Some(slowest) = line.strip_prefix("Slowest:") {
             self.ns.push((100.0, parse_time_ns(slowest)?));
-        } else if let Some(rate) = line.strip_prefix("Requests/sec:") {
+        } else if let Some(rate) = line.strip_prefix(RATE) {
             self.per_s = Some(parse_non_negative(rate)?);
         } else if let Some((percent, time)) = line.split_once("% in")
             && let Some(percent) = parse_non_negative(percent)
         {
             self.ns.push((percent, parse_time_ns(time)?));
         } else {
-            self.is_over |= self.has_summary && line.contains(" / ") && line.contains('%');
+            self.has_deviation |= line.starts_with("Stddev:");
         }
         Some(())
     }
 
     fn into_row(mut self) -> Result<Row, String> {
-        let requests = self.requests.unwrap_or("requests").into();
-        if !self.has_summary {
-            return Ok(Row {
-                requests,
-                with_waiting: Some(false),
-                per_s: Some(0.0),
-                success: Some(0.0),
-                ns: Vec::new(),
-            });
-        }
-        let (Some(total_ns), Some(per_s)) = (self.total_ns, self.per_s) else {
+        if self.has_summary && (self.total_ns.is_none() || self.per_s.is_none()) {
             return Err("a summary lacks `Total` or `Requests/sec`: is the file truncated?".into());
+        }
+        if self.has_summary && !self.has_deviation {
+            return Err("a summary lacks `Stddev`, so it is of another tool: remove it".into());
+        }
+        let per_s = self.per_s.or(self.errors.map(|_| 0.0));
+        let succeeded = match self.per_s {
+            Some(per_s) => self.total_ns.map(|total_ns| (per_s * total_ns / 1e9).round()),
+            None => Some(0.0),
         };
-        let succeeded = (per_s * total_ns / 1e9).round();
-        let all = succeeded + self.errors.unwrap_or_default();
+        let failed = self.errors.unwrap_or_default();
         // A time of zero only means that it was too small for the printed digits.
         self.ns.retain(|(percent, ns)| PERCENTILES.contains(percent) && *ns > 0.0);
         self.ns.sort_by(|a, b| a.0.total_cmp(&b.0));
-        let success = (all > 0.0).then(|| succeeded / all);
-        Ok(Row { requests, with_waiting: Some(false), per_s: Some(per_s), success, ns: self.ns })
+        Ok(Row {
+            requests: self.heading.map_or("requests", |heading| heading.requests).into(),
+            with_waiting: Some(false),
+            per_s,
+            success: succeeded.filter(|done| done + failed > 0.0).map(|done| done / (done + failed)),
+            ns: self.ns,
+        })
     }
 }
 

@@ -2,9 +2,12 @@
 
 use indexmap::IndexMap;
 
-use super::{Options, ParsedFile, Row, concat_results};
+use super::runs::{Run, concat_runs};
+use super::{Options, ParsedFile, Row};
 
 const NS_PER_US: f64 = 1e3;
+/// A part of the first line of a run, which lists its properties between lines of asterisks.
+const BEGUN: &str = "* properties *";
 const FINISHED: &str = "Run finished";
 /// The suffix of the names of failed requests, which are counted separately.
 const ERROR_SUFFIX: &str = "_ERROR";
@@ -12,59 +15,110 @@ const ERROR_SUFFIX: &str = "_ERROR";
 const TOTAL: &str = "TOTAL";
 const PERCENTILES: [(f64, &str); 5] =
     [(50.0, "50th(us)"), (95.0, "95th(us)"), (99.0, "99th(us)"), (99.9, "99.9th(us)"), (100.0, "Max(us)")];
+/// The least time between two reports of running totals. The tool's interval is a whole number of seconds.
+const MIN_INTERVAL_S: f64 = 0.5;
 
-/// The latest row of each kind of request in one run, with its count.
+/// The totals of one kind of request.
+struct Totals {
+    row: Row,
+    count: f64,
+    seconds: f64,
+}
+
+impl Totals {
+    /// Returns whether these may be later totals of the same run, because counts and times never fall.
+    fn may_follow(&self, earlier: &Totals, after_s: f64) -> bool {
+        self.count >= earlier.count && self.seconds >= earlier.seconds + after_s
+    }
+}
+
+/// The latest totals of each kind of request.
+type Report<'a> = IndexMap<&'a str, Totals>;
+
+/// The runs that have ended, and the state of the current one.
 #[derive(Default)]
-struct GoYcsbRun<'a> {
-    rows: IndexMap<&'a str, (Row, f64)>,
-    /// The elapsed seconds for each kind of request.
-    seconds: IndexMap<&'a str, f64>,
-    is_finished: bool,
+struct Runs<'a> {
+    ended: Vec<Run>,
+    /// Whether the properties of the current run were printed.
+    has_begun: bool,
+    running: Report<'a>,
+    /// The totals after `Run finished`, or `None` before that line.
+    summary: Option<Report<'a>>,
 }
 
 pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>> {
-    text.lines()
-        .any(|line| name_and_values(line).is_some())
-        .then(|| parse_runs(text).map(|runs| concat_results(runs.into_iter().map(GoYcsbRun::rows)).into()))
+    text.lines().any(is_result).then(|| parse_runs(text).map(|runs| concat_runs(runs).into()))
+}
+
+pub(super) fn is_result(line: &str) -> bool {
+    name_and_values(line).is_some()
 }
 
 /// Splits a line such as `READ   - Takes(s): 10.0, Count: 500, OPS: 50.5, …` into the requests' name and the values.
 fn name_and_values(line: &str) -> Option<(&str, &str)> {
-    let (name, values) = line.trim().split_once(" - Takes(s): ")?;
+    let (name, values) = line.trim().split_once(" - Takes(s):")?;
     Some((name.trim(), values))
 }
 
-fn parse_runs(text: &str) -> Result<Vec<GoYcsbRun<'_>>, String> {
-    let (mut runs, mut run) = (Vec::new(), GoYcsbRun::default());
+fn parse_runs(text: &str) -> Result<Vec<Run>, String> {
+    let mut runs = Runs::default();
     for (index, line) in text.lines().enumerate() {
-        let Some((name, values)) = name_and_values(line) else {
-            let is_finish = line.contains(FINISHED);
-            // A run begins with its properties, between lines of asterisks.
-            if (run.is_finished && is_finish) || line.contains("* properties *") {
-                runs.push(std::mem::take(&mut run));
+        if let Some((name, values)) = name_and_values(line) {
+            let totals = parse_totals(name, values);
+            runs.add(name, totals.ok_or_else(|| format!("line {} is damaged or truncated", index + 1))?);
+        } else if line.contains(BEGUN) {
+            runs.end_run();
+            runs.has_begun = true;
+        } else if line.contains(FINISHED) {
+            if runs.summary.is_some() {
+                runs.end_run();
             }
-            if is_finish {
-                run = GoYcsbRun { is_finished: true, ..GoYcsbRun::default() };
-            }
-            continue;
-        };
-        let (row, count) =
-            parse_row(name, values).ok_or(format!("line {} is damaged or truncated", index + 1))?;
-        let seconds = values.split(',').next().and_then(|seconds| seconds.trim().parse().ok()).unwrap_or(0.0);
-        // Detect a new run: a summary lists each kind once, and counts and times never decrease within a run.
-        let has_fallen = |(_, before): &(Row, f64)| count < *before || seconds < run.seconds[name];
-        if run.rows.get(name).is_some_and(|before| run.is_finished || has_fallen(before)) {
-            runs.push(std::mem::take(&mut run));
+            runs.summary = Some(Report::new());
         }
-        run.seconds.insert(name, seconds);
-        run.rows.insert(name, (row, count));
     }
-    runs.push(run);
-    Ok(runs)
+    runs.end_run();
+    // An excerpt of only totals does not show whether they are final.
+    if !text.contains(BEGUN) && !text.contains(FINISHED) {
+        runs.ended.iter_mut().for_each(|run| run.is_unfinished = false);
+    }
+    Ok(runs.ended)
 }
 
-/// Parses the values of a line into a row and its number of requests.
-fn parse_row(name: &str, values: &str) -> Option<(Row, f64)> {
+impl<'a> Runs<'a> {
+    fn add(&mut self, name: &'a str, totals: Totals) {
+        let is_of_next_run = match &self.summary {
+            Some(summary) => summary.contains_key(name) || is_out_of_order(name, summary),
+            None => self.running.get(name).is_some_and(|earlier| !totals.may_follow(earlier, MIN_INTERVAL_S)),
+        };
+        if is_of_next_run {
+            self.end_run();
+        }
+        self.summary.as_mut().unwrap_or(&mut self.running).insert(name, totals);
+    }
+
+    fn end_run(&mut self) {
+        let (running, has_begun) = (std::mem::take(&mut self.running), std::mem::take(&mut self.has_begun));
+        let unfinished = Run { rows: rows(&running), is_unfinished: true };
+        let Some(summary) = self.summary.take() else {
+            return self.ended.extend((has_begun || !running.is_empty()).then_some(unfinished));
+        };
+        // The summary replaces the running totals only if it includes them. Otherwise they are of a run that was killed.
+        let is_included = |(name, earlier): (&&str, &Totals)| {
+            summary.get(name).is_some_and(|totals| totals.may_follow(earlier, 0.0))
+        };
+        let is_replaced = running.iter().all(is_included);
+        self.ended.extend((!is_replaced).then_some(unfinished));
+        self.ended.extend((is_replaced || !summary.is_empty()).then(|| rows(&summary).into()));
+    }
+}
+
+/// Returns whether a name cannot continue a summary. Versions that print `TOTAL` sort the names.
+fn is_out_of_order(name: &str, summary: &Report) -> bool {
+    let is_sorted = summary.contains_key(TOTAL) && summary.first().is_some_and(|(first, _)| *first < TOTAL);
+    is_sorted && name < TOTAL && !summary.contains_key(name.trim_end_matches(ERROR_SUFFIX))
+}
+
+fn parse_totals(name: &str, values: &str) -> Option<Totals> {
     let value = |wanted: &str| {
         let mut pairs = values.split(',').filter_map(|pair| pair.split_once(':'));
         pairs.find(|(name, _)| name.trim() == wanted).and_then(|(_, value)| value.trim().parse::<f64>().ok())
@@ -77,20 +131,17 @@ fn parse_row(name: &str, values: &str) -> Option<(Row, f64)> {
         success: None,
         ns: ns.collect(),
     };
-    Some((row, value("Count")?))
+    Some(Totals { row, count: value("Count")?, seconds: values.split(',').next()?.trim().parse().ok()? })
 }
 
-impl GoYcsbRun<'_> {
-    fn rows(self) -> Vec<Row> {
-        let failures = self.rows.iter().filter(|(name, _)| name.ends_with(ERROR_SUFFIX));
-        let all_failed: f64 = failures.map(|(_, (_, count))| count).sum();
-        let with_success = |(name, (row, count)): (&&str, &(Row, f64))| {
-            let failed =
-                self.rows.get(format!("{name}{ERROR_SUFFIX}").as_str()).map_or(0.0, |(_, failed)| *failed);
-            let failed = if *name == TOTAL { all_failed } else { failed };
-            let succeeded = if name.ends_with(ERROR_SUFFIX) { 0.0 } else { *count };
-            Row { success: (count + failed > 0.0).then(|| succeeded / (count + failed)), ..row.clone() }
-        };
-        self.rows.iter().map(with_success).collect()
-    }
+fn rows(report: &Report) -> Vec<Row> {
+    let failures = report.iter().filter(|(name, _)| name.ends_with(ERROR_SUFFIX));
+    let all_failed: f64 = failures.map(|(_, totals)| totals.count).sum();
+    let with_success = |(name, Totals { row, count, .. }): (&&str, &Totals)| {
+        let failed = report.get(format!("{name}{ERROR_SUFFIX}").as_str()).map_or(0.0, |failed| failed.count);
+        let failed = if *name == TOTAL { all_failed } else { failed };
+        let succeeded = if name.ends_with(ERROR_SUFFIX) { 0.0 } else { *count };
+        Row { success: (count + failed > 0.0).then(|| succeeded / (count + failed)), ..row.clone() }
+    };
+    report.iter().map(with_success).collect()
 }

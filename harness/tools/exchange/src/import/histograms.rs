@@ -1,4 +1,4 @@
-//! HdrHistogram interval logs of any program: one row for each tag.
+//! HdrHistogram interval logs of any program: one row for each tag of each run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,25 +10,51 @@ use hdrhistogram::Histogram;
 use hdrhistogram::serialization::Deserializer;
 use hdrhistogram::serialization::interval_log::{IntervalLogIterator, LogEntry};
 
+use super::runs::{Run, concat_runs};
 use super::{Options, PERCENTILES, ParsedFile, Row, old_histogram};
 
 /// The prefix of every base64-encoded histogram.
 const BASE64_PREFIX: &str = "HIST";
+/// The beginnings of the lines that a log has at most once, before its intervals. A spreadsheet removes the quotes
+/// from the column names.
+const HEADERS: [&str; 4] = ["#[Histogram log format", "#[StartTime", "\"StartTimestamp", "StartTimestamp"];
+
+/// The intervals of one tag, merged.
+struct Intervals {
+    histogram: Histogram<u64>,
+    length: Duration,
+    last_start: Duration,
+}
+
+type Tags = BTreeMap<String, Intervals>;
 
 pub(super) fn read(text: &str, options: &Options) -> Option<Result<ParsedFile, String>> {
     let has_histogram =
         |line: &str| line.rsplit(',').next().is_some_and(|last| last.starts_with(BASE64_PREFIX));
-    let is_log = text.lines().any(|line| line.starts_with("#[Histogram log format") || has_histogram(line));
+    let is_log = text.lines().any(|line| line.starts_with(HEADERS[0]) || has_histogram(line));
     is_log.then(|| parse_log(text, options.known.ns_per_unit))
 }
 
+pub(super) fn is_result(line: &str) -> bool {
+    let encoded = line.trim_end().rsplit_once(',').map(|(_, last)| last);
+    encoded.is_some_and(|encoded| encoded.starts_with(BASE64_PREFIX) && STANDARD.decode(encoded).is_ok())
+}
+
+/// Parses a log. Another run begins where a header is repeated, or where the time of a tag goes back.
 fn parse_log(text: &str, ns_per_unit: f64) -> Result<ParsedFile, String> {
-    let mut tags: BTreeMap<String, (Histogram<u64>, Duration)> = BTreeMap::new();
+    let (mut runs, mut tags) = (Vec::new(), Tags::new());
+    let mut headers = Vec::new();
     // Editors may leave trailing whitespace and trailing blank lines.
-    let lines = text.lines().map(str::trim).enumerate();
-    // A spreadsheet removes the quotes from the column names, so skip an unquoted header here.
-    let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with("StartTimestamp"));
+    let lines = text.lines().map(str::trim).enumerate().filter(|(_, line)| !line.is_empty());
     for (number, line) in lines.map(|(index, line)| (index + 1, format!("{line}\n"))) {
+        if let Some(header) = HEADERS.into_iter().find(|header| line.starts_with(header)) {
+            if headers.contains(&header) || !tags.is_empty() {
+                runs.push(rows(std::mem::take(&mut tags), ns_per_unit));
+                headers.clear();
+            }
+            headers.push(header);
+            continue;
+        }
         let interval = match IntervalLogIterator::new(line.as_bytes()).next() {
             Some(Ok(LogEntry::Interval(interval))) => interval,
             Some(Err(_)) => return Err(format!("line {number} is damaged or truncated")),
@@ -48,17 +74,26 @@ fn parse_log(text: &str, ns_per_unit: f64) -> Result<ParsedFile, String> {
                 "the histogram in line {number} can't be decoded: it is damaged or truncated, or written before 2015"
             ));
         };
+        let (length, last_start) = (interval.duration(), interval.start_timestamp());
+        if tags.get(&tag).is_some_and(|all| last_start < all.last_start) {
+            runs.push(rows(std::mem::take(&mut tags), ns_per_unit));
+        }
         match tags.get_mut(&tag) {
-            Some((all, length)) => {
-                all.add(&histogram).map_err(|error| error.to_string())?;
-                *length += interval.duration();
+            Some(all) => {
+                all.histogram.add(&histogram).map_err(|error| error.to_string())?;
+                (all.length, all.last_start) = (all.length.saturating_add(length), last_start);
             }
             None => {
-                tags.insert(tag, (histogram, interval.duration()));
+                tags.insert(tag, Intervals { histogram, length, last_start });
             }
         }
     }
-    let row = |(tag, (histogram, length)): (String, (Histogram<u64>, Duration))| {
+    runs.push(rows(tags, ns_per_unit));
+    Ok(concat_runs(runs).into())
+}
+
+fn rows(tags: Tags, ns_per_unit: f64) -> Run {
+    let row = |(tag, Intervals { histogram, length, .. }): (String, Intervals)| {
         // In our own logs, the tag distinguishes response times from service times.
         let with_waiting = (tag == TAGS[0]).then_some(true).or((tag == TAGS[1]).then_some(false));
         Row {
@@ -69,7 +104,7 @@ fn parse_log(text: &str, ns_per_unit: f64) -> Result<ParsedFile, String> {
             ns: percentiles(&histogram, ns_per_unit),
         }
     };
-    Ok(Vec::from_iter(tags.into_iter().map(row)).into())
+    Vec::from_iter(tags.into_iter().map(row)).into()
 }
 
 /// Returns an empty histogram that resizes automatically.

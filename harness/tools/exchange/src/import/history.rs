@@ -10,6 +10,7 @@ use super::lines::{self, NEMESIS};
 use super::notation::{Entries, EntryResult, Form};
 use super::operation::{Action, Operation, Outcome};
 use super::place::Location;
+use super::runs::Indexes;
 use super::values::{ValueId, Values};
 use super::verdict::{Verdict, check_history};
 use super::{Options, ParsedFile, Row};
@@ -48,10 +49,19 @@ pub(super) fn read(text: &str, options: &Options) -> Option<Result<ParsedFile, S
                 && [":type", "\"process\""].iter().any(|name| begins.contains(name))
         }
     };
-    if is_entry {
-        return Some(parse_and_check(Entries::new(text), options));
-    }
+    is_entry.then(|| parse_and_check(Entries::new(text), options))
+}
+
+/// Reads a history with one entry in each line.
+pub(super) fn read_lines(text: &str, options: &Options) -> Option<Result<ParsedFile, String>> {
     lines::entries(text).map(|entries| parse_and_check(entries, options))
+}
+
+/// Returns whether a line holds a client's invocation as a map. Jepsen's logs quote such maps only within other text.
+pub(super) fn is_result(line: &str) -> bool {
+    let is_map =
+        line.trim_start_matches('[').starts_with('{') && line.trim_end_matches([',', ']']).ends_with('}');
+    line.contains("\"invoke\"") || is_map && line.contains(":invoke") && line.contains(":process")
 }
 
 fn parse_and_check<'a>(
@@ -61,11 +71,13 @@ fn parse_and_check<'a>(
     let mut values = Values::new();
     let mut entries: Vec<HistoryEntry> = Vec::new();
     let (mut clock, mut candidates) = (None, ClockCandidates::default());
-    let mut location = Location::default();
+    let (mut location, mut indexes) = (Location::default(), Indexes::default());
     for form in forms {
         let (line, form) = form?;
         location = location.next(line);
-        let Some(mut entry) = parse_entry(location, &form, &mut values)? else { continue };
+        let entry = parse_entry(location, &form, &mut values)?;
+        indexes.add(location, &form, entry.as_ref().and_then(|entry| entry.process))?;
+        let Some(mut entry) = entry else { continue };
         let clock = clock.get_or_insert_with(|| Clock::detect(&form, options.ns_per_time));
         entry.at = clock.time_of(entry.location, &form)?;
         if entry.at.is_none() {
@@ -249,6 +261,8 @@ fn pair_into_operations(entries: &[HistoryEntry], values: &Values) -> Result<Vec
             ));
         };
         let operation = &mut operations[index];
+        check_completion(operation, entry, values)?;
+        operation.key = operation.key.or(key);
         operation.is_final |= is_final;
         operation.outcome = match kind {
             EntryType::Ok => Outcome::Done(value),
@@ -261,6 +275,21 @@ fn pair_into_operations(entries: &[HistoryEntry], values: &Values) -> Result<Vec
         }
     }
     Ok(operations)
+}
+
+/// Fails if a completion names another operation or key than its invocation, because then entries are missing.
+fn check_completion(operation: &Operation, completion: &HistoryEntry, values: &Values) -> Result<(), String> {
+    let is_other = operation.action != completion.action && completion.action != Action::Other;
+    let names = is_other.then_some(("f", (operation.what, completion.what)));
+    let keys = operation.key.zip(completion.key).filter(|(asked, answered)| asked != answered);
+    let Some((field, (asked, answered))) = names.or(keys.map(|keys| ("key", keys))) else { return Ok(()) };
+    Err(format!(
+        "{} has the `{field}` {}, but completes the operation in {}, which has {}: are entries missing?",
+        completion.location,
+        values.format(answered),
+        operation.location,
+        values.format(asked)
+    ))
 }
 
 fn describe_process(process: Option<ValueId>, location: Location, values: &Values) -> Result<String, String> {

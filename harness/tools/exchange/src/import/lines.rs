@@ -2,6 +2,7 @@
 //! format may follow, and may span several lines. In Jepsen's logs such lines are mixed with others.
 
 use super::notation::{Entries, EntryResult, Form};
+use super::runs::SPLIT_HISTORY;
 
 /// The fields of an entry, in order.
 const FIELDS: [&str; 4] = ["process", "type", "f", "value"];
@@ -15,20 +16,28 @@ pub(super) fn entries(text: &str) -> Option<impl Iterator<Item = EntryResult<'_>
     let is_log = first.has_prefix;
     // Whether the previous entry may have an error text, which may continue on the following lines.
     let mut is_in_error = false;
+    let mut has_entries = false;
     Some(text.lines().enumerate().filter_map(move |(index, line)| {
         let line = line.trim();
         let damaged = || Some(Err(format!("line {} is damaged or truncated", index + 1)));
         let is_quoted = |entry: &EntryLine| entry.has_prefix || entry.text.starts_with(['{', '(']);
         match find_entry(line).filter(|entry| is_log || !is_in_error || !is_quoted(entry)) {
             Some(entry) => {
-                is_in_error = entry.may_have_error;
+                (is_in_error, has_entries) = (entry.may_have_error, true);
                 parse_fields(entry.text).map(|form| Ok((index + 1, form))).or_else(damaged)
+            }
+            None if has_entries && line.contains("jepsen.core") && line.contains("Running test") => {
+                Some(Err(format!("line {} {SPLIT_HISTORY}", index + 1)))
             }
             None if is_log || line.is_empty() || line.starts_with(';') => None,
             None if is_in_error && !may_be_damaged_entry(line) => None,
             None => damaged(),
         }
     }))
+}
+
+pub(super) fn is_result(line: &str) -> bool {
+    find_entry(line).is_some()
 }
 
 /// Returns whether a line that failed to parse may be a damaged entry. Skipping such a line as error text would change
@@ -50,13 +59,14 @@ struct EntryLine<'a> {
 
 /// Finds the entry in a line by searching for the first type keyword between a process and an operation.
 fn find_entry(line: &str) -> Option<EntryLine<'_>> {
+    let line = line.trim_start();
     let mut words = line.split_whitespace().peekable();
     let mut process = words.next()?;
     loop {
         let word = words.next()?;
         // `process` is a slice of `line`, so the difference of the pointers is its offset.
         let (before, text) = line.split_at(process.as_ptr() as usize - line.as_ptr() as usize);
-        let is_process = before.trim().is_empty() || is_process_name(process);
+        let is_process = before.is_empty() || is_process_name(process);
         if is_process && TYPES.contains(&word) && words.peek().is_some_and(|next| next.starts_with(':')) {
             let has_prefix = before.trim().contains(|c: char| !c.is_ascii_digit());
             return Some(EntryLine { text, has_prefix, may_have_error: matches!(word, ":fail" | ":info") });

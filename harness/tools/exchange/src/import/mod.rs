@@ -19,6 +19,7 @@ mod old_histogram;
 mod open_messaging;
 mod operation;
 mod place;
+mod runs;
 mod text;
 mod values;
 mod verdict;
@@ -89,6 +90,10 @@ impl Row {
         let times = self.ns.iter().map(|(_, ns)| *ns);
         times.chain(self.per_s).chain(self.success).all(f64::is_finite)
     }
+
+    fn has_numbers(&self) -> bool {
+        !self.ns.is_empty() || self.per_s.is_some() || self.success.is_some()
+    }
 }
 
 /// Information about a file that the user has to supply.
@@ -155,8 +160,16 @@ pub enum ImportError {
     },
 }
 
-/// A parser for one tool's files. It returns `None` if the text is not in that tool's format.
-type Reader = fn(&str, &Options) -> Option<Result<ParsedFile, String>>;
+/// A reader of one tool's files.
+struct Reader {
+    tool: &'static str,
+    /// Parses a text. Returns `None` if it is not in the tool's format.
+    read: fn(&str, &Options) -> Option<Result<ParsedFile, String>>,
+    /// Whether `read` skips the lines that it does not know, and so would ignore the results of other tools.
+    skips_lines: bool,
+    /// Returns whether a line is a part of the tool's results.
+    is_result: fn(&str) -> bool,
+}
 
 /// The data that a reader extracts from a file.
 #[derive(Debug, Default)]
@@ -173,32 +186,35 @@ impl From<Vec<Row>> for ParsedFile {
     }
 }
 
-/// Concatenates the rows of all results in a file. If there are several results, each row's name gets the number of its
-/// result.
-fn concat_results(results: impl IntoIterator<Item = Vec<Row>>) -> Vec<Row> {
-    let results = Vec::from_iter(results.into_iter().filter(|rows| !rows.is_empty()));
-    let are_several = results.len() > 1;
-    let numbered = |(index, rows): (usize, Vec<Row>)| {
-        let number = if are_several { format!(", result {}", index + 1) } else { String::new() };
-        rows.into_iter().map(move |row| Row { requests: row.requests + &number, ..row })
-    };
-    results.into_iter().enumerate().flat_map(numbered).collect()
-}
+const HISTORY: &str = "history of operations";
 
-/// The readers with their tools' names, in the order in which they are tried. Histories come first: they can be far
-/// larger than other results, and their first entry is enough to recognise them.
-const READERS: [(&str, Reader); 7] = [
-    ("history of operations", history::read),
-    ("YCSB", ycsb::read),
-    ("YCSB", go_ycsb::read),
-    ("etcd benchmark", etcd_benchmark::read),
-    ("k6", k6::read),
-    ("OpenMessaging Benchmark", open_messaging::read),
-    ("HdrHistogram log", histograms::read),
+/// The readers, in the order in which they are tried. Histories come first: they can be far larger than other results,
+/// and their first entry is enough to recognise them.
+const READERS: [Reader; 8] = [
+    Reader { tool: HISTORY, read: history::read, skips_lines: false, is_result: history::is_result },
+    Reader { tool: HISTORY, read: history::read_lines, skips_lines: true, is_result: lines::is_result },
+    Reader { tool: "YCSB", read: ycsb::read, skips_lines: true, is_result: ycsb::is_result },
+    Reader { tool: "YCSB", read: go_ycsb::read, skips_lines: true, is_result: go_ycsb::is_result },
+    Reader {
+        tool: "etcd benchmark",
+        read: etcd_benchmark::read,
+        skips_lines: true,
+        is_result: etcd_benchmark::is_result,
+    },
+    Reader { tool: "k6", read: k6::read, skips_lines: false, is_result: k6::is_result },
+    Reader {
+        tool: "OpenMessaging Benchmark",
+        read: open_messaging::read,
+        skips_lines: false,
+        is_result: open_messaging::is_result,
+    },
+    Reader {
+        tool: "HdrHistogram log",
+        read: histograms::read,
+        skips_lines: false,
+        is_result: histograms::is_result,
+    },
 ];
-
-/// The indexes of the readers that skip unknown lines, and so would silently ignore each other's results.
-const LINE_BASED_READERS: std::ops::Range<usize> = 1..4;
 
 /// Reads a file in any of the known formats.
 pub fn import(path: &Path, known: &Known) -> Result<Imported, ImportError> {
@@ -230,22 +246,19 @@ pub fn parse_with(path: &Path, text: &str, options: &Options) -> Result<Imported
 
 fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<ViolationReport>), ImportError> {
     let stem = || path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-    for (index, (tool, read)) in READERS.into_iter().enumerate() {
+    for (index, Reader { tool, read, skips_lines, .. }) in READERS.into_iter().enumerate() {
         let Some(found) = read(text, options) else { continue };
         let damaged = |reason: String| {
             // The reason may quote the file, so it has to be made printable.
             ImportError::Damaged { path: path.into(), tool, reason: printable(&reason) }
         };
-        let mut later_summaries = READERS.iter().take(LINE_BASED_READERS.end).skip(index + 1);
-        if LINE_BASED_READERS.contains(&index)
-            && later_summaries.any(|(_, read)| read(text, options).is_some())
-        {
-            return Err(damaged(
-                "it also has results of another tool: put each tool's output into a file of its own".into(),
-            ));
+        if skips_lines && let Some(line) = find_foreign_result(text, index) {
+            return Err(damaged(format!(
+                "line {line} has results of another tool: put each tool's output into a file of its own"
+            )));
         }
         let ParsedFile { rows, verdict, findings } = found.map_err(damaged)?;
-        if rows.is_empty() && verdict.is_none() {
+        if !rows.iter().any(Row::has_numbers) && verdict.is_none() {
             return Err(damaged("it has no numbers".into()));
         }
         if !rows.iter().all(Row::is_finite) {
@@ -266,14 +279,36 @@ fn read(path: &Path, text: &str, options: &Options) -> Result<(Imported, Vec<Vio
     }
 }
 
+/// Returns the number of the first line that belongs to the results of any reader but `READERS[own]`.
+fn find_foreign_result(text: &str, own: usize) -> Option<usize> {
+    let is_foreign = |line: &str| {
+        READERS.iter().enumerate().any(|(index, reader)| index != own && (reader.is_result)(line))
+    };
+    text.lines().position(is_foreign).map(|index| index + 1)
+}
+
 /// The maximum size of a JSON summary in bytes. A larger file is not a summary, and parsing it would take thirty times
 /// its size in memory.
 const MAX_SUMMARY_BYTES: usize = 64 << 20;
 
-/// Parses a file that consists of one JSON object, such as the summary that a tool writes at the end of a run.
-fn parse_summary(text: &str) -> Option<Value> {
-    let may_be_one = text.len() <= MAX_SUMMARY_BYTES && text.trim_start().starts_with('{');
-    may_be_one.then(|| serde_json::from_str(text).ok())?
+/// Parses a file of JSON objects, such as the summary that a tool writes at the end of each run. `rows` returns the rows
+/// of one, or `None` if it is of another tool. Returns `None` if all of them are.
+fn parse_summaries(
+    text: &str,
+    rows: fn(&Value) -> Option<Vec<Row>>,
+) -> Option<Result<Vec<Vec<Row>>, String>> {
+    if text.len() > MAX_SUMMARY_BYTES || !text.trim_start().starts_with('{') {
+        return None;
+    }
+    let summaries = serde_json::Deserializer::from_str(text).into_iter::<Value>();
+    let runs: Vec<Option<Vec<Row>>> =
+        summaries.map(|summary| Some(rows(&summary.ok()?))).collect::<Option<_>>()?;
+    let own = |(index, rows): (usize, Option<Vec<Row>>)| {
+        rows.ok_or_else(|| {
+            format!("JSON value {} is not a summary of this tool: put it into a file of its own", index + 1)
+        })
+    };
+    runs.iter().any(Option::is_some).then(|| runs.into_iter().enumerate().map(own).collect())
 }
 
 /// Returns a JSON value as a number. Strings are parsed too, because some programs write numbers that way.

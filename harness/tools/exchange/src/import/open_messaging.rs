@@ -3,7 +3,8 @@
 
 use serde_json::Value;
 
-use super::{Options, ParsedFile, Row, json_number, parse_summary};
+use super::runs::{Run, concat_runs};
+use super::{Options, ParsedFile, Row, json_number, parse_summaries};
 
 const NS_PER_MS: f64 = 1e6;
 const NS_PER_US: f64 = 1e3;
@@ -18,9 +19,15 @@ const PERCENTILES: [(f64, &str); 5] =
     [(50.0, "50pct"), (95.0, "95pct"), (99.0, "99pct"), (99.9, "999pct"), (100.0, "Max")];
 
 pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>> {
-    let results = parse_summary(text)?;
-    results.get("aggregatedPublishLatency50pct")?;
-    Some(Ok(Vec::from_iter(LATENCIES.iter().filter_map(|timed| row(&results, timed))).into()))
+    let runs = parse_summaries(text, |results| {
+        results.get("aggregatedPublishLatency50pct")?;
+        Some(LATENCIES.iter().filter_map(|timed| row(results, timed)).collect())
+    })?;
+    Some(runs.map(|runs| concat_runs(runs.into_iter().map(Run::from)).into()))
+}
+
+pub(super) fn is_result(line: &str) -> bool {
+    line.contains("\"aggregatedPublishLatency")
 }
 
 fn row(results: &Value, &(requests, key, ns_per_unit): &(&str, &str, f64)) -> Option<Row> {
@@ -40,7 +47,7 @@ fn row(results: &Value, &(requests, key, ns_per_unit): &(&str, &str, f64)) -> Op
     if ns.iter().all(|(_, ns)| *ns == 0.0) {
         ns.clear();
     }
-    (!ns.is_empty() || failed.is_some_and(|failed| failed > 0.0)).then(|| Row {
+    (!ns.is_empty() || per_s.is_some() || failed.is_some_and(|failed| failed > 0.0)).then(|| Row {
         requests: requests.into(),
         with_waiting: Some(false),
         per_s,

@@ -60,8 +60,12 @@ pub fn safety(imported: &Imported) -> String {
             counted(verdict.keys as usize, &verdict.checked)
         ),
         ([], undecided) => format!("safety was not checked for {}", join_first_few(undecided)),
-        (violations, _) => {
-            format!("SAFETY VIOLATION, so numbers are withheld: {}", join_first_few(violations))
+        (violations, undecided) => {
+            let more = match undecided {
+                [] => String::new(),
+                _ => format!(". Safety was not checked for {}", join_first_few(undecided)),
+            };
+            format!("SAFETY VIOLATION, so numbers are withheld: {}{more}", join_first_few(violations))
         }
     }
 }

@@ -37,6 +37,16 @@ enum Interned {
     Map(Box<[ValueId]>),
 }
 
+/// The type of a value. Numbers that are not 64-bit integers count as text.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ValueType {
+    Nil,
+    Integer,
+    Text,
+    List,
+    Map,
+}
+
 #[derive(Debug)]
 pub(super) struct Values(IndexSet<Interned>);
 
@@ -92,9 +102,19 @@ impl Values {
         }
     }
 
+    pub(super) fn type_of(&self, value: ValueId) -> ValueType {
+        match self.0[value.0 as usize] {
+            Interned::Nil => ValueType::Nil,
+            Interned::Integer(_) => ValueType::Integer,
+            Interned::Text(_) => ValueType::Text,
+            Interned::List(_) => ValueType::List,
+            Interned::Map(_) => ValueType::Map,
+        }
+    }
+
     /// Returns whether the value is a list or a map.
     pub(super) fn is_collection(&self, value: ValueId) -> bool {
-        matches!(&self.0[value.0 as usize], Interned::List(_) | Interned::Map(_))
+        matches!(self.type_of(value), ValueType::List | ValueType::Map)
     }
 
     /// Returns the value of the map's first field that has one of these names.

@@ -1,11 +1,23 @@
 //! The results that YCSB writes at the end of a run, as text or JSON.
 
+use indexmap::IndexMap;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Options, ParsedFile, Row, concat_results, json_number};
+use super::runs::{Run, concat_runs};
+use super::{Options, ParsedFile, Row, json_number};
 
 const NS_PER_US: f64 = 1e3;
+const OVERALL: &str = "OVERALL";
+const OVERALL_IN_JSON: &str = "\"OVERALL\"";
+/// The progress of the status after 0 seconds. Unlike the earlier steps, a status may be repeated.
+const FIRST_STATUS: u64 = 2;
+
+enum Line<'a> {
+    /// A line that the client prints before its results, with a number that grows during a run.
+    Progress(u64),
+    Result(ResultLine<'a>),
+}
 
 /// One result line: its section, the name of the measurement, and the value.
 struct ResultLine<'a> {
@@ -18,15 +30,21 @@ pub(super) fn read(text: &str, _: &Options) -> Option<Result<ParsedFile, String>
     if let Some(measured) = parse_json_records(text) {
         let lines = measured.iter().map(|one| {
             let value = json_number(&one.value).ok_or(format!("`{}` is not a number", one.value))?;
-            Ok(ResultLine { section: &one.metric, what: &one.measurement, value })
+            Ok(Line::Result(ResultLine { section: &one.metric, what: &one.measurement, value }))
         });
         return Some(rows(lines));
     }
-    let begins = |line: &str| line.get(..9).is_some_and(|begins| begins.eq_ignore_ascii_case("[overall]"));
-    let is_one = text.lines().any(|line| begins(line.trim_matches(['"', ' '])));
-    is_one.then(|| {
+    text.lines().any(begins_with_overall).then(|| {
         rows(text.lines().enumerate().filter_map(|(index, text)| parse_line(index + 1, text).transpose()))
     })
+}
+
+fn begins_with_overall(line: &str) -> bool {
+    line.trim_matches(['"', ' ']).get(..9).is_some_and(|begins| begins.eq_ignore_ascii_case("[overall]"))
+}
+
+pub(super) fn is_result(line: &str) -> bool {
+    begins_with_overall(line) || line.contains(OVERALL_IN_JSON)
 }
 
 /// A record of YCSB's JSON exporters, which write records consecutively or in a list.
@@ -38,25 +56,45 @@ struct JsonRecord {
 }
 
 fn parse_json_records(text: &str) -> Option<Vec<JsonRecord>> {
-    let all = if text.trim_start().starts_with('[') {
-        serde_json::from_str(text)
+    let values = serde_json::Deserializer::from_str(text);
+    let all: Result<Vec<JsonRecord>, _> = if text.trim_start().starts_with('[') {
+        let lists: Result<Vec<Vec<JsonRecord>>, _> = values.into_iter().collect();
+        lists.map(|lists| lists.into_iter().flatten().collect())
     } else {
-        serde_json::Deserializer::from_str(text).into_iter::<JsonRecord>().collect()
+        values.into_iter().collect()
     };
     all.ok().filter(|all: &Vec<JsonRecord>| !all.is_empty())
 }
 
-/// Parses a line. Returns `Ok(None)` if it is not one of YCSB's result lines.
-fn parse_line(number: usize, text: &str) -> Result<Option<ResultLine<'_>>, String> {
+/// Returns how far a run has come, if the line is its command, its start or a status such as `10 sec: 500 operations;`.
+fn parse_progress(line: &str) -> Option<u64> {
+    let step = ["Command line:", "Starting test."].iter().position(|begins| line.starts_with(begins));
+    step.map(|step| step as u64).or_else(|| {
+        let (before, _) = line.split_once(" sec: ").filter(|(_, after)| after.contains(" operations;"))?;
+        Some(before.rsplit(' ').next()?.parse::<u64>().ok()?.saturating_add(FIRST_STATUS))
+    })
+}
+
+/// Parses a line. Returns `Ok(None)` if it shows neither progress nor a result.
+fn parse_line(number: usize, text: &str) -> Result<Option<Line<'_>>, String> {
+    if let Some(progress) = parse_progress(text.trim()) {
+        return Ok(Some(Line::Progress(progress)));
+    }
+    if text.contains(OVERALL_IN_JSON) {
+        return Err(format!("line {number} has results in JSON: put them into a file of their own"));
+    }
     // A spreadsheet may quote fields, use another separator and add empty fields. If the separator is a semicolon,
     // numbers may have a decimal comma.
     let separator = ['\t', ';'].into_iter().find(|separator| text.contains(*separator)).unwrap_or(',');
     let is_around = |c: char| c == '"' || c.is_whitespace();
     let fields = text.trim().split(separator).map(|field| field.trim_matches(is_around));
     let fields: Vec<&str> = fields.filter(|field| !field.is_empty()).collect();
-    let [section, what, value, ref remarks @ ..] = fields[..] else { return Ok(None) };
-    let Some(section) = section.strip_prefix('[').and_then(|name| name.strip_suffix(']')) else {
+    let Some(section) = fields.first().and_then(|name| name.strip_prefix('[')?.strip_suffix(']')) else {
         return Ok(None);
+    };
+    let [_, what, value, ref remarks @ ..] = fields[..] else {
+        let is_cut = separator != '\t' && text.contains(separator) && !section.contains(' ');
+        return if is_cut { Err(format!("line {number} is damaged or truncated")) } else { Ok(None) };
     };
     let is_digits = |remark: &&&str| remark.bytes().all(|byte| byte.is_ascii_digit());
     if let Some(rest) = remarks.first().filter(is_digits).filter(|_| separator == ',') {
@@ -67,7 +105,7 @@ fn parse_line(number: usize, text: &str) -> Result<Option<ResultLine<'_>>, Strin
     }
     let value =
         value.replace(',', ".").parse().map_err(|_| format!("line {number}: `{value}` is not a number"))?;
-    Ok(Some(ResultLine { section, what, value }))
+    Ok(Some(Line::Result(ResultLine { section, what, value })))
 }
 
 /// The request counts of a row.
@@ -82,45 +120,74 @@ struct Counts {
 /// run phase.
 #[derive(Default)]
 struct YcsbRun {
-    has_begun: bool,
-    length_s: Option<f64>,
-    rows: Vec<(Row, Counts)>,
+    /// The numbers of the `OVERALL` section, by name.
+    overall: IndexMap<String, f64>,
+    /// The number of rows before that section. A sorted file has some, and so has one whose beginning is missing.
+    rows_before_overall: usize,
+    rows: IndexMap<String, (Row, Counts)>,
 }
 
-fn rows<'a>(lines: impl Iterator<Item = Result<ResultLine<'a>, String>>) -> Result<ParsedFile, String> {
-    let mut runs = vec![YcsbRun::default()];
+fn rows<'a>(lines: impl Iterator<Item = Result<Line<'a>, String>>) -> Result<ParsedFile, String> {
+    let (mut runs, mut run) = (Vec::new(), YcsbRun::default());
+    // The progress of a run that has not printed its results yet.
+    let mut progress: Option<u64> = None;
     for line in lines {
-        let ResultLine { section, what, value } = line?;
-        let (upper, what) = (section.to_ascii_uppercase(), what.to_ascii_lowercase());
-        let mut run = runs.pop().unwrap_or_default();
-        match upper.as_str() {
-            "OVERALL" => {
-                if run.has_begun && !run.rows.is_empty() {
-                    runs.push(std::mem::take(&mut run));
+        let ResultLine { section, what, value } = match line? {
+            Line::Result(line) => line,
+            Line::Progress(now) => {
+                if progress
+                    .replace(now)
+                    .is_some_and(|before| now < before || now == before && now < FIRST_STATUS)
+                {
+                    runs.extend(std::mem::take(&mut run).finish().into_iter().chain([Run::aborted()]));
                 }
-                run.has_begun = true;
-                run.length_s = (what == "runtime(ms)").then_some(value / 1e3).or(run.length_s);
+                continue;
             }
+        };
+        let (upper, what) = (section.to_ascii_uppercase(), what.to_ascii_lowercase());
+        progress = None;
+        match upper.as_str() {
+            OVERALL => {
+                let has_rows = !run.overall.is_empty() && run.rows.len() > run.rows_before_overall;
+                if has_rows || run.overall.contains_key(&what) {
+                    runs.extend(std::mem::take(&mut run).finish());
+                }
+                run.rows_before_overall = run.rows.len();
+                run.overall.insert(what, value);
+            }
+            // These are about the client, not about requests.
             "CLEANUP" => {}
             _ if upper.starts_with("TOTAL_GC") => {}
-            _ => run.add(section, &what, value),
+            _ => {
+                runs.extend(run.split_if_repeated(section, &what));
+                run.add(section, &what, value);
+            }
         }
-        runs.push(run);
     }
-    Ok(concat_results(runs.into_iter().map(|run| run.rows().collect())).into())
+    runs.extend(run.finish().into_iter().chain(progress.map(|_| Run::aborted())));
+    Ok(concat_runs(runs).into())
 }
 
 impl YcsbRun {
+    /// Removes and returns the rows of an earlier run if a section begins again, because that run's `OVERALL` section or
+    /// this one's is missing.
+    fn split_if_repeated(&mut self, section: &str, what: &str) -> Option<Run> {
+        let (index, _, (_, counts)) = self.rows.get_full(section)?;
+        if index >= self.rows_before_overall {
+            let is_repeated = is_count(what) && counts.operations.is_some();
+            return is_repeated.then(|| std::mem::take(self).finish()).flatten();
+        }
+        let later = self.rows.split_off(std::mem::take(&mut self.rows_before_overall));
+        YcsbRun { rows: std::mem::replace(&mut self.rows, later), ..YcsbRun::default() }.finish()
+    }
+
     fn add(&mut self, section: &str, what: &str, value: f64) {
-        let index = self.rows.iter().position(|(row, _)| row.requests == section).unwrap_or_else(|| {
+        let (row, counts) = self.rows.entry(section.into()).or_insert_with(|| {
             let with_waiting = Some(section.to_ascii_uppercase().starts_with("INTENDED-"));
-            let row = Row { requests: section.into(), with_waiting, ..Row::default() };
-            self.rows.push((row, Counts::default()));
-            self.rows.len() - 1
+            (Row { requests: section.into(), with_waiting, ..Row::default() }, Counts::default())
         });
-        let (row, counts) = &mut self.rows[index];
         match what {
-            "operations" => counts.operations = Some(value),
+            _ if is_count(what) => counts.operations = Some(value),
             _ if what.starts_with("return=") => {
                 counts.answered += value;
                 // `batched_ok` acknowledges a batched request before it is sent. Old versions print a code, with 0 for
@@ -132,22 +199,40 @@ impl YcsbRun {
         }
     }
 
-    fn rows(self) -> impl Iterator<Item = Row> {
-        let length_s = self.length_s.filter(|length_s| *length_s > 0.0);
-        self.rows.into_iter().map(move |(row, counts)| Row {
-            per_s: counts.operations.zip(length_s).map(|(operations, length_s)| operations / length_s),
-            // Failed requests are counted in the `Return=` lines, but not in `Operations`.
-            success: (counts.answered > 0.0)
-                .then(|| counts.succeeded / counts.answered.max(counts.operations.unwrap_or_default()))
-                .or(row.requests.to_ascii_uppercase().ends_with("-FAILED").then_some(0.0)),
-            ..row
-        })
+    /// Returns the run's rows, or `None` if no line of it was read.
+    fn finish(self) -> Option<Run> {
+        let length_s = self.overall.get("runtime(ms)").map(|ms| ms / 1e3).filter(|length_s| *length_s > 0.0);
+        let mut rows = Vec::from_iter(self.rows.into_values().map(|(row, counts)| {
+            Row {
+                per_s: counts.operations.zip(length_s).map(|(operations, length_s)| operations / length_s),
+                // Failed requests are counted in the `Return=` lines, but not in `Operations`.
+                success: (counts.answered > 0.0)
+                    .then(|| counts.succeeded / counts.answered.max(counts.operations.unwrap_or_default()))
+                    .or(row.requests.to_ascii_uppercase().ends_with("-FAILED").then_some(0.0)),
+                ..row
+            }
+        }));
+        // The rate of all requests adds something only if the other rows have none.
+        let per_s = self.overall.get("throughput(ops/sec)").copied();
+        if per_s.is_some() && rows.iter().all(|row| row.per_s.is_none()) {
+            rows.push(Row { requests: OVERALL.into(), per_s, ..Row::default() });
+        }
+        (!rows.is_empty() || !self.overall.is_empty()).then(|| rows.into())
     }
+}
+
+/// Returns whether a lower-cased name is that of the number of requests, with which a section begins.
+fn is_count(what: &str) -> bool {
+    matches!(what, "operations" | "total operations")
 }
 
 /// Parses a lower-cased name such as `99thPercentileLatency(us)`, `99.9PercentileLatency(us)` or `MaxLatency(us)`.
 /// Returns the percentile and the nanoseconds per unit.
 fn parse_percentile_name(what: &str) -> Option<(f64, f64)> {
+    // With `measurementtype=raw`, the names are `Max` and `p99`, and the unit is microseconds.
+    if let Some(percent) = if what == "max" { Some("100") } else { what.strip_prefix('p') } {
+        return Some((percent.parse().ok().filter(|percent| (0.0..=100.0).contains(percent))?, NS_PER_US));
+    }
     let (name, unit) = what.strip_suffix(')')?.split_once('(')?;
     let ns = match unit {
         "us" => NS_PER_US,

@@ -154,7 +154,10 @@ fn initial_register_value_is_inferred_or_given() {
 #[test]
 fn a_lock_may_be_held_at_first() {
     let entries = "0 :invoke :release nil\n0 :ok :release nil\n1 :invoke :acquire nil\n1 :ok :acquire nil\n";
-    assert_verdict(entries, Safe("safe (linearizable, assuming that initially the lock was held)"));
+    assert_verdict(
+        entries,
+        Safe("safe (linearizable, assuming that initially the lock was held; any process may release it)"),
+    );
     assert_verdict(
         &format!("{entries}{entries}{entries}").replacen("0 :", "2 :", 2),
         Safe("the lock was held"),
@@ -206,7 +209,10 @@ fn version_prefixes_are_stripped_from_values() {
         )
     };
     for (key, end, name) in [("", "", "the register"), ("[7 ", "]", "register 7")] {
-        assert_verdict(&of(key, end, 4), Safe("1 register"));
+        assert_verdict(
+            &of(key, end, 4),
+            Safe("versions are ignored): the answers to 3 operations on 1 register"),
+        );
         assert_verdict(&of(key, end, 3), Unsafe(name));
     }
     assert_verdict(

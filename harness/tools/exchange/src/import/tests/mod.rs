@@ -1,4 +1,7 @@
 mod histories;
+mod model;
+mod queues;
+mod runs;
 mod sets_and_counters;
 mod tools;
 mod violations;
@@ -92,7 +95,7 @@ fn open_messaging_results_include_the_publish_delay() {
         "aggregatedEndToEndLatency50pct": 0.0, "aggregatedEndToEndLatency99pct": 0.0}"#;
     let imported = import_text(text).unwrap();
     let names: Vec<&str> = imported.rows.iter().map(|row| row.requests.as_str()).collect();
-    assert_eq!(names, ["publish", "wait before publishing"]);
+    assert_eq!(names, ["publish", "wait before publishing", "end to end"]);
     assert_eq!((imported.rows[0].per_s, imported.rows[0].success), (Some(100.0), Some(1.0)));
     assert_eq!((ns(&imported.rows[0], 99.0), ns(&imported.rows[1], 99.0)), (9e6, 40e3));
 }

@@ -6,11 +6,12 @@ use super::*;
 
 /// Builds a sequential history. Each operation is `process operation value`, optionally preceded by `final`, `info` or
 /// `fail`.
-fn sequence(operations: &[&str]) -> String {
+pub(super) fn sequence(operations: &[&str]) -> String {
     let entries = |operation: &&str| {
         let (mark, rest) = operation.split_at(operation.find(|c: char| c.is_ascii_digit()).unwrap());
         let [process, what, value] = Vec::from_iter(rest.splitn(3, ' '))[..] else { panic!("{operation}") };
-        let (asked, is_final) = (if what == "add" { value } else { "nil" }, mark == "final ");
+        let (asked, is_final) =
+            (if matches!(what, "add" | "enqueue") { value } else { "nil" }, mark == "final ");
         let kind = if mark.is_empty() || is_final { "ok" } else { mark };
         format!(
             "{{:process {process} :type :invoke :f :{what} :value {asked} :final? {is_final}}}\n\
@@ -23,7 +24,12 @@ fn sequence(operations: &[&str]) -> String {
 #[test]
 fn any_read_of_a_set_can_invent_an_element() {
     let with = |read| sequence(&["0 add 1", "fail 0 add 3", read, "0 add 2", "1 read [1 2]"]);
-    assert_verdict(&with("1 read [1]"), Safe("safe (nothing was lost or invented):"));
+    assert_verdict(
+        &with("1 read [1]"),
+        Safe(
+            "safe (no element was lost, invented or read before its addition; this is weaker than linearizability):",
+        ),
+    );
     assert_verdict(&with("1 read [1 99]"), Unsafe("that were never added, in the read in line 5: 99"));
     assert_verdict(&with("1 read [1 3]"), Unsafe("that were never added, in the read in line 5: 3 (line 3)"));
     assert_verdict(
@@ -34,6 +40,10 @@ fn any_read_of_a_set_can_invent_an_element() {
         &with("1 read [1 1]"),
         Unsafe("more often than they were added, in the read in line 5: 1 (line 1)"),
     );
+    assert_verdict(
+        &sequence(&["0 add 1", "1 read [1 1]", "0 add 1"]),
+        Unsafe("more often than they were added"),
+    );
     assert_verdict(&with("1 read busy"), Unchecked(""));
     assert_verdict(&sequence(&["fail 0 add 3", "1 read [3]"]), Unsafe("never added"));
 }
@@ -43,7 +53,7 @@ fn a_read_that_misses_an_element_is_stale_or_shows_a_loss() {
     let with = |first, second| sequence(&["0 add 1", "0 add 2", first, second]);
     assert_verdict(
         &with("1 read [1]", "1 read [1 2]"),
-        Safe("invented, but the read invoked in line 5 was stale"),
+        Safe("addition, but the read invoked in line 5 was stale"),
     );
     assert_verdict(
         &with("1 read [1]", "2 read [1 2]"),
@@ -94,10 +104,18 @@ fn a_counter_with_final_reads_may_lag_before_them() {
 #[test]
 fn additions_that_no_read_follows_are_not_called_safe() {
     let with = |more: &[&str]| sequence(&[&["0 add 1", "1 read [1]", "0 add 2"], more].concat());
-    assert_verdict(&with(&[]), Safe("leaving out 1 addition after the last read"));
+    assert_verdict(&with(&[]), Safe("leaving out 1 addition too late for the last read"));
     assert_verdict(&with(&["0 add 3"]), Unchecked("2 of 3 acknowledged additions came after the last read"));
     let failed = with(&[]) + "{:process 1 :type :invoke :f :read :final? true}";
     assert_verdict(&failed, Unchecked("the final read in line 7 did not succeed"));
+    let overlapping =
+        sequence(&["0 add 1"]) + "{:process 1 :type :invoke :f :read}" + &sequence(&["0 add 2"]);
+    assert_verdict(
+        &(overlapping + "{:process 1 :type :ok :f :read :value [1]}"),
+        Safe("leaving out 1 addition"),
+    );
+    let lagging = sequence(&["0 add 5", "1 read 0"]) + "{:process 1 :type :invoke :f :read :final? true}";
+    assert_verdict(&lagging, Unchecked("the final read in line 5 did not succeed"));
     assert_verdict(&sequence(&["1 read 0", "0 add 1"]), Unchecked("1 of 1 acknowledged additions"));
     assert_verdict(&sequence(&["0 add 1", "1 read [99]"]), Unsafe("never added"));
 }

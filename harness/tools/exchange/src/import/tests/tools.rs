@@ -146,7 +146,7 @@ fn files_with_equal_names_get_a_folder_prefix() {
 }
 
 /// Returns the name, the rate and the success ratio of each row.
-fn outline(text: &str) -> Vec<String> {
+pub(super) fn outline(text: &str) -> Vec<String> {
     let row = |row: &Row| format!("{} {:?} {:?}", row.requests, row.per_s, row.success).replace("Some", "");
     import_text(text).unwrap().rows.iter().map(row).collect()
 }
@@ -160,7 +160,7 @@ fn old_versions_of_ycsb_answer_with_a_code() {
 #[test]
 fn runs_of_go_ycsb_stay_apart() {
     let line = |name: &str, count: u32| {
-        format!("{name} - Takes(s): 1.0, Count: {count}, OPS: {count}.0, Avg(us): 5\n")
+        format!("{name} - Takes(s): {count}.0, Count: {count}, OPS: {count}.0, Avg(us): 5\n")
     };
     let end = "Run finished, takes 1s\n".to_string();
     let text = [
@@ -195,13 +195,16 @@ fn k6_shows_dropped_iterations_and_failed_checks() {
         "iterations": {"count": 10, "rate": 1.0}, "dropped_iterations": {"count": 90, "rate": 9.0}}}"#;
     assert_eq!(
         outline(summary)[1..],
-        ["iterations (1.0) (0.1)", "dropped_iterations (9.0) (0.0)", "checks None (0.5)"]
+        ["checks None (0.5)", "dropped_iterations (9.0) (0.0)", "iterations (1.0) (0.1)"]
     );
     let point = |metric: &str, value: u32| {
         format!(r#"{{"metric":"{metric}","type":"Point","data":{{"value":{value}}}}}"#)
     };
     let points = [point("iterations", 1), point("dropped_iterations", 3), point("checks", 1)].join("\n");
-    assert_eq!(outline(&points), ["iterations None (0.25)", "dropped_iterations None (0.0)"]);
+    assert_eq!(
+        outline(&points),
+        ["checks None (1.0)", "dropped_iterations None (0.0)", "iterations None (0.25)"]
+    );
 }
 
 #[test]
@@ -231,7 +234,10 @@ fn messages_that_all_failed_are_shown() {
 fn interrupted_runs_and_other_tools_results_are_not_ignored() {
     let line = |name: &str| format!("{name} - Takes(s): 1.0, Count: 5, OPS: 5.0\n");
     let text = line("INSERT_ERROR") + "***** properties *****\nRun finished\n" + &line("READ");
-    assert_eq!(outline(&text), ["INSERT_ERROR, result 1 (5.0) (0.0)", "READ, result 2 (5.0) (1.0)"]);
+    assert_eq!(
+        outline(&text),
+        ["INSERT_ERROR, result 1 (unfinished) (5.0) (0.0)", "READ, result 2 (5.0) (1.0)"]
+    );
     assert!(
         import_text(&(text + "Summary:\nStddev: 1 secs.")).unwrap_err().contains("results of another tool")
     );

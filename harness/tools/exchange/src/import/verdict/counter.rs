@@ -1,32 +1,47 @@
 //! Checks that each read of a counter lies between the minimum and the maximum that the additions allow.
 //!
-//! A read must include every addition that was acknowledged before the read began, and may include any other that began
-//! before its response. If a history marks some reads as final, the counter converges only eventually, so the other
-//! reads may also miss acknowledged additions.
+//! A read takes effect at one moment between its invocation and its response. It includes every addition that was
+//! acknowledged before that moment, and may include any other that had begun. If a history marks some reads as final,
+//! the counter converges only eventually, so the other reads may also miss acknowledged additions.
 
-use super::{Action, Checker, NIL, Operation, Outcome, Violation};
+use super::{Action, Checker, NIL, Operation, Outcome, Violation, count_additions_after};
 
 /// The maximum number of additions that a finding shows before its read.
 const MAX_CONTEXT_ADDITIONS: usize = 8;
 
-/// The sums of the negative and of the positive additions up to each moment.
-struct PrefixSums(Vec<(usize, [i128; 2])>);
+/// An addition with its amount, or a read with its result.
+type Numbered<'a> = (&'a Operation, i64);
 
-impl PrefixSums {
-    fn new(additions: impl Iterator<Item = (usize, i64)>) -> PrefixSums {
-        let mut additions = Vec::from_iter(additions);
-        additions.sort_unstable();
-        let mut sums = [0; 2];
-        let add = |(moment, amount): (usize, i64)| {
-            sums[usize::from(amount > 0)] += i128::from(amount);
-            (moment, sums)
+/// Returns the least and the greatest sum that each read may see. `reads` must be ordered by their ends.
+fn bounds(adds: &[Numbered], reads: &[Numbered], may_lag: bool) -> Vec<(i128, i128)> {
+    let [least, negated] = [1, -1].map(|sign| {
+        // The sum is least if it falls as early as possible, and rises as late as possible.
+        let change = |(add, amount): &Numbered| {
+            let amount = sign * i128::from(*amount);
+            Some((if amount < 0 { add.began } else { add.ended.filter(|_| !may_lag)? }, amount))
         };
-        PrefixSums(additions.into_iter().map(add).collect())
-    }
+        least_sums(adds.iter().filter_map(change).collect(), reads)
+    });
+    least.into_iter().zip(negated).map(|(least, negated)| (least, -negated)).collect()
+}
 
-    fn before(&self, moment: usize) -> [i128; 2] {
-        self.0[..self.0.partition_point(|(at, _)| *at < moment)].last().map_or([0; 2], |(_, sums)| *sums)
-    }
+/// Returns the least value of a sum during each read. `changes` has the moments and amounts by which the sum changes.
+fn least_sums(mut changes: Vec<(usize, i128)>, reads: &[Numbered]) -> Vec<i128> {
+    changes.sort_unstable();
+    let mut changes = changes.into_iter().peekable();
+    let mut sum = 0;
+    // The past sums that are less than all later ones, each with the moment until which it held.
+    let mut lows: Vec<(usize, i128)> = Vec::new();
+    let least = |(read, _): &Numbered| {
+        while let Some((moment, amount)) = changes.next_if(|(moment, _)| Some(*moment) < read.ended) {
+            lows.truncate(lows.partition_point(|(_, low)| *low < sum));
+            lows.push((moment, sum));
+            sum += amount;
+        }
+        let first = lows.partition_point(|(until, _)| *until < read.began);
+        lows.get(first).map_or(sum, |(_, low)| sum.min(*low))
+    };
+    reads.iter().map(least).collect()
 }
 
 pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation]) {
@@ -42,7 +57,7 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
         .iter()
         .filter(counts)
         .map(|one| number(one).map(|number| (one, number)).ok_or(one.location));
-    let (adds, reads): (Vec<_>, Vec<_>) = match numbers.collect::<Result<Vec<_>, _>>() {
+    let (adds, mut reads): (Vec<Numbered>, Vec<Numbered>) = match numbers.collect::<Result<Vec<_>, _>>() {
         Ok(numbers) => numbers.into_iter().partition(|(one, _)| one.action == Action::Add),
         Err(location) => {
             return checker.mark_unchecked(format!(
@@ -53,25 +68,23 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
     let Some(initial) = whole(checker.initial.unwrap_or(NIL)).map(i128::from) else {
         return checker.mark_unchecked(format!("{name}: its initial value is not a whole number"));
     };
-    let attempted = PrefixSums::new(adds.iter().map(|(add, amount)| (add.began, *amount)));
-    let acknowledged = PrefixSums::new(adds.iter().filter_map(|(add, amount)| Some((add.ended?, *amount))));
-    let converges_later = reads.iter().any(|(read, _)| read.is_final);
+    reads.sort_by_key(|(read, _)| read.ended);
+    let converges_later = operations.iter().any(|one| one.action == Action::Read && one.is_final);
     checker.has_compared |= !reads.is_empty();
-    checker.note_unread(name, operations);
-    let mut wrong = Vec::new();
-    for (read, value) in reads {
-        let [may_fall, may_rise] = attempted.before(read.ended.unwrap_or(usize::MAX));
-        let [fell, rose] = acknowledged.before(read.began);
-        let (sum, least, most) = (i128::from(value) - initial, may_fall + rose, fell + may_rise);
-        if (least..=most).contains(&sum) {
-            continue;
-        }
-        if converges_later && !read.is_final && (may_fall..=may_rise).contains(&sum) {
-            checker.stale.push(read.location);
-        } else {
+    let (mut wrong, mut last) = (Vec::new(), None);
+    let allowed = bounds(&adds, &reads, false).into_iter().zip(bounds(&adds, &reads, true));
+    for (&(read, value), ((least, most), (may_fall, may_rise))) in reads.iter().zip(allowed) {
+        let sum = i128::from(value) - initial;
+        if !(least..=most).contains(&sum) {
+            if converges_later && !read.is_final && (may_fall..=may_rise).contains(&sum) {
+                checker.remarks.stale.push(read.location);
+                continue;
+            }
             wrong.push((read, value, initial + least, initial + most));
         }
+        last = Some(read);
     }
+    checker.note_unread(name, operations, count_additions_after(operations, last), last);
     let Some(&(read, value, least, most)) = wrong.first() else { return };
     let allowed = if least == most { format!("only {least}") } else { format!("only {least} to {most}") };
     let others = match wrong.len() {

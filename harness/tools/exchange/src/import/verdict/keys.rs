@@ -4,41 +4,60 @@ use std::collections::BTreeMap;
 
 use super::{Action, NIL, Operation, Outcome, ValueId, Values};
 
+/// The operations of each object.
+pub(super) struct Grouped {
+    pub(super) keys: BTreeMap<Option<ValueId>, Vec<Operation>>,
+    /// Whether versions were stripped from any values.
+    pub(super) has_versions: bool,
+}
+
 /// Groups the operations by key. If they have no `key` field, the key may precede the value, as in Jepsen's
-/// `[key value]`.
-pub(super) fn group_by_key(
-    operations: Vec<Operation>,
-    values: &mut Values,
-) -> BTreeMap<Option<ValueId>, Vec<Operation>> {
+/// `[key value]`. Fails if a result is for another key than its invocation.
+pub(super) fn group_by_key(operations: Vec<Operation>, values: &mut Values) -> Result<Grouped, String> {
     let mut has_keys_in_front =
         |operation: &Operation| operation.key.is_none() && split_operation(operation, values).is_some();
     let in_front = operations.iter().all(&mut has_keys_in_front);
     let mut keys: BTreeMap<Option<ValueId>, Vec<Operation>> = BTreeMap::new();
+    let mut has_versions = false;
     for mut operation in operations {
         if let Some((key, argument, outcome)) = split_operation(&operation, values).filter(|_| in_front) {
+            let answer = operation.answer().filter(|_| operation.action.returns_content());
+            let answered = answer.and_then(|answer| values.as_list(answer)?.first().copied());
+            if let Some(other) = answered.filter(|other| key != NIL && *other != key) {
+                let (location, key, other) = (operation.location, values.format(key), values.format(other));
+                return Err(format!(
+                    "the operation in {location} asks for key {key}, but returns key {other}"
+                ));
+            }
+            // `nil` is not a key, but the place of a version.
+            has_versions |= key == NIL;
             operation.key = Some(key).filter(|key| *key != NIL);
             (operation.argument, operation.outcome) = (Some(argument), outcome);
         }
         keys.entry(operation.key).or_default().push(operation);
     }
-    keys.values_mut().for_each(|operations| strip_versions(operations, values));
-    keys
+    for operations in keys.values_mut() {
+        has_versions |= strip_versions(operations, values);
+    }
+    Ok(Grouped { keys, has_versions })
 }
 
-/// Strips versions from the values. Jepsen's etcd tests put a register's version before its value, with `nil` as the
-/// version in invocations. The order of versions is not checked.
-fn strip_versions(operations: &mut [Operation], values: &mut Values) {
+/// Strips versions from the values, and returns whether there were any. Jepsen's etcd tests put a register's version
+/// before its value, with `nil` as the version in invocations. The order of versions is not checked.
+fn strip_versions(operations: &mut [Operation], values: &mut Values) -> bool {
     let mut has_place_for_one = |operation: &Operation| {
         let argument = operation.argument.and_then(|argument| values.as_list(argument)?.first().copied());
         argument == Some(NIL) && split_operation(operation, values).is_some()
     };
-    if operations.iter().all(&mut has_place_for_one) {
-        for operation in operations {
-            if let Some((_, argument, outcome)) = split_operation(operation, values) {
-                (operation.argument, operation.outcome) = (Some(argument), outcome);
-            }
+    if !operations.iter().all(&mut has_place_for_one) {
+        return false;
+    }
+    for operation in operations {
+        if let Some((_, argument, outcome)) = split_operation(operation, values) {
+            (operation.argument, operation.outcome) = (Some(argument), outcome);
         }
     }
+    true
 }
 
 /// Splits an operation into its key, its argument and its outcome, if the key precedes both the argument and the

@@ -5,15 +5,16 @@ mod elements;
 mod keys;
 mod queue;
 mod register;
+mod remarks;
 mod set;
 mod timeline;
 mod transactions;
 
 use std::collections::BTreeSet;
 
-use consensus_bench_table::quantity::counted;
 use serde::{Deserialize, Serialize};
 
+use self::remarks::Remarks;
 use super::Options;
 use super::finding::{OperationView, ViolationReport};
 use super::notation::Entries;
@@ -42,41 +43,55 @@ pub struct Verdict {
 /// A kind of object that operations act on, with its checker.
 struct ObjectKind {
     name: &'static str,
+    /// The statement that the checker proves.
     promise: &'static str,
-    /// The actions that modify the object. Reads are allowed on every object.
+    /// The limit of that statement, if its name could suggest more.
+    limit: Option<&'static str>,
+    /// The actions that modify the object.
     changes: &'static [Action],
+    /// Whether the checker examines reads.
+    has_reads: bool,
     check: fn(&mut Checker, &str, &[Operation]),
 }
 
-const NOTHING_LOST: &str = "nothing was lost or invented";
-const OBJECT_KINDS: [ObjectKind; 4] = [
-    ObjectKind {
-        name: "register",
-        promise: "linearizable",
-        changes: &[Action::Write, Action::Compare],
-        check: register::check_register,
-    },
-    ObjectKind {
-        name: "lock",
-        promise: "linearizable",
-        changes: &[Action::Acquire, Action::Release],
-        check: register::check_lock,
-    },
-    ObjectKind { name: "set", promise: NOTHING_LOST, changes: &[Action::Add], check: set::check },
-    ObjectKind {
-        name: "queue",
-        promise: NOTHING_LOST,
-        changes: &[Action::Enqueue, Action::Dequeue, Action::Drain],
-        check: queue::check,
-    },
-];
-
+const REGISTER: ObjectKind = ObjectKind {
+    name: "register",
+    promise: "linearizable",
+    limit: None,
+    changes: &[Action::Write, Action::Compare],
+    has_reads: true,
+    check: register::check_register,
+};
+const LOCK: ObjectKind = ObjectKind {
+    name: "lock",
+    promise: "linearizable",
+    limit: Some("any process may release it"),
+    changes: &[Action::Acquire, Action::Release],
+    has_reads: false,
+    check: register::check_lock,
+};
+const SET: ObjectKind = ObjectKind {
+    name: "set",
+    promise: "no element was lost, invented or read before its addition",
+    limit: Some("this is weaker than linearizability"),
+    changes: &[Action::Add],
+    has_reads: true,
+    check: set::check,
+};
 /// A counter has the same operations as a set, but its reads return numbers.
 const COUNTER: ObjectKind = ObjectKind {
     name: "counter",
-    promise: "within the bounds of the acknowledged and the attempted additions",
-    changes: &[Action::Add],
+    promise: "each read lies between the least and the most that the additions allow",
     check: counter::check,
+    ..SET
+};
+const QUEUE: ObjectKind = ObjectKind {
+    name: "queue",
+    promise: "no element was lost, invented or returned before its enqueue",
+    limit: Some("any order and any empty answer is accepted"),
+    changes: &[Action::Enqueue, Action::Dequeue, Action::Drain],
+    has_reads: false,
+    check: queue::check,
 };
 
 /// A result that no order of the operations explains.
@@ -99,23 +114,17 @@ struct Checker {
     values: Values,
     /// The initial value of the objects, if the user gave one.
     initial: Option<ValueId>,
-    /// The initial values that had to be assumed to explain the responses.
-    assumptions: Vec<String>,
     /// Whether any response was actually checked against other operations.
     has_compared: bool,
-    /// Reads that missed an acknowledged addition without showing a loss.
-    stale: Vec<Location>,
-    /// The number of acknowledged additions that began after the last read.
-    unread: usize,
+    /// The name of the operation that returns all content of an object.
+    read_name: &'static str,
+    remarks: Remarks,
     verdict: Verdict,
     findings: Vec<ViolationReport>,
 }
 
 /// The reason given for skipping a check when the values read have nothing in common with the values written.
 const NOTATION_MISMATCH: &str = "reads and writes use different notations for their values";
-
-/// The maximum number of assumed initial values that a verdict lists.
-const MAX_LISTED_ASSUMPTIONS: usize = 3;
 
 /// Checks the operations, if they fit a known kind of object. Also returns `values`, for reuse in another check.
 pub(super) fn check_history(
@@ -132,10 +141,9 @@ pub(super) fn check_history(
     let mut checker = Checker {
         values,
         initial,
-        assumptions: Vec::new(),
         has_compared: false,
-        stale: Vec::new(),
-        unread: 0,
+        read_name: "read",
+        remarks: Remarks::default(),
         verdict,
         findings: Vec::new(),
     };
@@ -172,34 +180,35 @@ impl Checker {
         self.verdict.violations.push(reason);
     }
 
-    /// Records the additions to a set or counter that began after the last read. A workload may end with a few of them,
-    /// but the object counts as unchecked if they are the majority or if a final read after them failed.
-    fn note_unread(&mut self, name: &str, operations: &[Operation]) {
-        let of = |action| operations.iter().filter(move |one| one.action == action);
-        let last = of(Action::Read).filter(|read| read.is_done()).filter_map(|read| read.ended).max();
-        let added = || of(Action::Add).filter(|add| add.is_done());
-        let (unread, all) = (added().filter(|add| Some(add.began) > last).count(), added().count());
-        let failed = of(Action::Read).find(|read| read.is_final && Some(read.began) > last);
+    /// Records the `unread` additions that `last`, the last read or drain, could not confirm. A workload may end with a
+    /// few of them, but the object counts as unchecked if most additions began after `last`, or if a later final read
+    /// or drain failed.
+    fn note_unread(&mut self, name: &str, operations: &[Operation], unread: usize, last: Option<&Operation>) {
+        let all = count_additions_after(operations, None);
+        let late = unread.min(count_additions_after(operations, last));
+        let is_final =
+            |one: &Operation| one.action == Action::Drain || one.action == Action::Read && one.is_final;
+        let is_later = |one: &Operation| last.is_none_or(|last| one.began > last.began);
+        let failed = operations.iter().find(|one| is_final(one) && !one.is_done() && is_later(one));
+        let read = self.read_name;
         match failed.filter(|_| unread > 0) {
-            Some(read) => self.mark_unchecked(format!(
-                "{name}: the final read in {} did not succeed, so {unread} of {all} acknowledged additions were never read",
-                read.location
+            Some(Operation { location, .. }) => self.mark_unchecked(format!(
+                "{name}: the final {read} in {location} did not succeed, so {unread} of {all} acknowledged additions were never read"
             )),
-            None if 2 * unread > all => {
-                self.mark_unchecked(format!("{name}: {unread} of {all} acknowledged additions came after the last read"));
-            }
-            None => self.unread += unread,
+            None if 2 * late > all => self.mark_unchecked(format!(
+                "{name}: {late} of {all} acknowledged additions came after the last {read}"
+            )),
+            None => self.remarks.unread += unread,
         }
     }
 
     fn check_objects(&mut self, operations: Vec<Operation>) {
         let actions: BTreeSet<Action> = operations.iter().map(|operation| operation.action).collect();
-        let changes = |object: &&ObjectKind| actions.iter().any(|action| object.changes.contains(action));
         let fits = |object: &&ObjectKind| {
-            changes(object)
+            actions.iter().any(|action| object.changes.contains(action))
                 && actions.iter().all(|action| *action == Action::Read || object.changes.contains(action))
         };
-        let Some(object) = OBJECT_KINDS.iter().find(fits) else {
+        let Some(object) = [&REGISTER, &LOCK, &SET, &QUEUE].into_iter().find(fits) else {
             let names: BTreeSet<String> =
                 operations.iter().map(|operation| self.values.format(operation.what)).collect();
             return self.mark_unchecked(format!(
@@ -208,15 +217,32 @@ impl Checker {
             ));
         };
         let reason_to_skip = reason_to_skip(&operations);
-        let keys = keys::group_by_key(operations, &mut self.values);
+        let first_read = operations.iter().find(|one| one.action == Action::Read && one.is_done());
+        if let Some(Operation { location, .. }) = first_read.filter(|_| !object.has_reads) {
+            let name = object.name;
+            self.mark_unchecked(format!(
+                "the reads of the {name}, the first in {location}: their meaning is unknown"
+            ));
+        }
+        let keys::Grouped { keys, has_versions } = match keys::group_by_key(operations, &mut self.values) {
+            Ok(grouped) => grouped,
+            Err(reason) => return self.mark_unchecked(format!("the {}: {reason}", object.name)),
+        };
         let mut answers =
             keys.values().flatten().filter(|one| one.action == Action::Read).filter_map(Operation::answer);
-        let counts = object.changes == COUNTER.changes
+        let counts = object.name == SET.name
             && answers.find(|answer| *answer != NIL).is_some_and(|answer| !self.values.is_collection(answer));
         let object = if counts { &COUNTER } else { object };
         (self.verdict.checked, self.verdict.promise) = (object.name.into(), object.promise.into());
+        let is_list = |initial: ValueId| initial == NIL || self.values.as_list(initial).is_some();
+        let lacks_list = [SET.name, QUEUE.name].contains(&object.name) && !self.initial.is_none_or(is_list);
+        let reason_to_skip =
+            reason_to_skip.or(lacks_list.then(|| "its initial value is not a list, such as [1 2]".into()));
         if let Some(reason) = reason_to_skip {
             return self.mark_unchecked(format!("the {}: {reason}", object.name));
+        }
+        if object.name == QUEUE.name {
+            self.read_name = "drain";
         }
         self.verdict.keys = keys.len() as u64;
         for (key, operations) in &keys {
@@ -232,24 +258,19 @@ impl Checker {
                 object.name
             ));
         }
-        if self.unread > 0 {
-            self.verdict.promise +=
-                &format!(", leaving out {} after the last read", counted(self.unread, "addition"));
+        for clause in self.remarks.clauses(self.read_name) {
+            self.verdict.promise += &format!(", {clause}");
         }
-        if let Some(first) = self.stale.iter().min() {
-            self.verdict.promise += &match self.stale.len() {
-                1 => format!(", but the read invoked in {first} was stale"),
-                count => format!(", but {count} reads were stale, the first in {first}"),
-            };
-        }
-        if !self.assumptions.is_empty() {
-            let more = self.assumptions.len().saturating_sub(MAX_LISTED_ASSUMPTIONS);
-            self.assumptions.truncate(MAX_LISTED_ASSUMPTIONS);
-            self.assumptions
-                .extend((more > 0).then(|| format!("{more} more held the values that were read")));
-            self.verdict.promise += &format!(", assuming that initially {}", self.assumptions.join(", "));
+        for limit in object.limit.into_iter().chain(has_versions.then_some("versions are ignored")) {
+            self.verdict.promise += &format!("; {limit}");
         }
     }
+}
+
+/// Returns the number of acknowledged additions that began after `read` ended, or of all of them if it is `None`.
+fn count_additions_after(operations: &[Operation], read: Option<&Operation>) -> usize {
+    let added = operations.iter().filter(|one| matches!(one.action, Action::Add | Action::Enqueue));
+    added.filter(|add| add.is_done() && Some(add.began) > read.and_then(|read| read.ended)).count()
 }
 
 /// Returns the reason why the operations cannot be checked, if they lack the necessary values or reads.
@@ -262,7 +283,11 @@ fn reason_to_skip(operations: &[Operation]) -> Option<String> {
             "no response has a `value` with the result of the read (invoked in {location})"
         ));
     }
-    let without = |operation: &&Operation| operation.action.has_arguments() && operation.argument.is_none();
+    let without = |operation: &&Operation| match operation.action {
+        // `nil` can be written to a register, but it is not an element.
+        Action::Add | Action::Enqueue => operation.argument.is_none_or(|argument| argument == NIL),
+        action => action.has_arguments() && operation.argument.is_none(),
+    };
     if let Some(Operation { location, .. }) = operations.iter().find(without) {
         return Some(format!("{location} has no `value` to write"));
     }

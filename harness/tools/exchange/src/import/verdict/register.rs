@@ -7,6 +7,9 @@ use consensus_bench_run::safety::search::Effect;
 use super::timeline::{Access, RefusedWrites, SearchOutcome, Timeline};
 use super::{Action, Checker, NIL, NOTATION_MISMATCH, Operation, Outcome, ValueId, Values, Violation};
 
+/// The maximum number of initial values that are tried. Each takes a pass over the history.
+const MAX_INITIAL_VALUES: usize = 128;
+
 impl Checker {
     fn record_outcome(&mut self, name: &str, order: SearchOutcome, operations: &[Operation]) {
         self.has_compared = true;
@@ -36,8 +39,10 @@ pub(super) fn check_register(checker: &mut Checker, name: &str, operations: &[Op
     if has_notation_mismatch(&accesses, &checker.values) {
         return checker.mark_unchecked(format!("{name}: {NOTATION_MISMATCH}"));
     }
+    // The first write of a value is inserted last, so it is the one that is kept.
     let refused: RefusedWrites = operations
         .iter()
+        .rev()
         .filter(|operation| operation.outcome == Outcome::Refused && operation.action == Action::Write)
         .filter_map(|operation| Some((operation.argument?, operation)))
         .collect();
@@ -49,7 +54,7 @@ pub(super) fn check_register(checker: &mut Checker, name: &str, operations: &[Op
         accesses.iter().find(|(operation, _)| !is_told(operation)).map(|(operation, _)| operation.location);
     if let (SearchOutcome::Violated(_), Some(location)) = (&order, untold) {
         accesses.retain(|(operation, _)| is_told(operation));
-        if matches!(linearize(accesses).0, SearchOutcome::Linearizable) {
+        if !matches!(linearize(accesses).0, SearchOutcome::Violated(_)) {
             return checker.mark_unchecked(format!(
                 "{name}: the read in {location} returned no `value`, which is a violation if it means an empty register"
             ));
@@ -57,7 +62,7 @@ pub(super) fn check_register(checker: &mut Checker, name: &str, operations: &[Op
     }
     if checker.initial.is_none() && initial != NIL && matches!(order, SearchOutcome::Linearizable) {
         let assumption = format!("{name} held {}", checker.values.format(initial));
-        checker.assumptions.push(assumption);
+        checker.remarks.initial.push(assumption);
     }
     checker.record_outcome(name, order, operations);
 }
@@ -73,7 +78,7 @@ fn has_notation_mismatch(accesses: &[(&Operation, Access)], values: &Values) -> 
 }
 
 /// Searches for a valid order, and returns the result with the register's initial value. If the user gave no initial
-/// value, any value that explains the responses is accepted.
+/// value, each of the `initial_value_candidates` is tried.
 fn linearize(
     accesses: Vec<(&Operation, Access)>,
     initial: Option<ValueId>,
@@ -85,13 +90,21 @@ fn linearize(
         None => initial_value_candidates(&accesses, refused),
     };
     let timeline = Timeline::new(accesses);
-    let order = timeline.linearize(first, refused, values);
-    let explains =
-        |other: &ValueId| matches!(timeline.linearize(*other, refused, values), SearchOutcome::Linearizable);
-    match others.into_iter().find(|other| !matches!(order, SearchOutcome::Linearizable) && explains(other)) {
-        Some(other) => (SearchOutcome::Linearizable, other),
-        None => (order, first),
+    let mut order = timeline.linearize(first, refused, values);
+    if matches!(order, SearchOutcome::Linearizable) {
+        return (order, first);
     }
+    for (index, other) in others.into_iter().enumerate() {
+        if index == MAX_INITIAL_VALUES {
+            return (SearchOutcome::Undecided, first);
+        }
+        match timeline.linearize(other, refused, values) {
+            SearchOutcome::Linearizable => return (SearchOutcome::Linearizable, other),
+            SearchOutcome::Undecided => order = SearchOutcome::Undecided,
+            SearchOutcome::Violated(_) => {}
+        }
+    }
+    (order, first)
 }
 
 /// Returns an operation's access to the register, or `None` for a failed operation or a read with an unknown outcome.
@@ -122,38 +135,36 @@ fn access(operation: &Operation, values: &Values) -> Result<Option<Access>, Stri
 
 /// Returns the candidates for the register's initial value: the most likely one, and others to try if it does not
 /// explain the responses.
+///
+/// A value is not a candidate if a failed write of it began before it was first seen, because that write is the more
+/// likely source.
 fn initial_value_candidates(
     accesses: &[(&Operation, Access)],
     refused: &RefusedWrites,
 ) -> (ValueId, Vec<ValueId>) {
-    // For each value, the moment of the first attempt to write it.
-    let mut tried: BTreeMap<ValueId, usize> = BTreeMap::new();
-    let written =
-        accesses.iter().filter_map(|(operation, access)| Some((access.value_written()?, operation.began)));
-    for (value, began) in written.chain(refused.iter().map(|(value, operation)| (*value, operation.began))) {
-        let first = tried.entry(value).or_insert(began);
-        *first = (*first).min(began);
+    // For each value, the first response that shows it, and the first invocation that may have written it.
+    let (mut seen, mut tried) = (BTreeMap::new(), BTreeMap::new());
+    let note = |moments: &mut BTreeMap<ValueId, usize>, value: Option<ValueId>, moment: usize| {
+        if let Some(value) = value {
+            moments.entry(value).and_modify(|first| *first = moment.min(*first)).or_insert(moment);
+        }
+    };
+    for (operation, access) in accesses {
+        note(&mut seen, access.value_read(), operation.ended.unwrap_or(usize::MAX));
+        note(&mut tried, access.value_written(), operation.began);
     }
-    let mut seen: Vec<(usize, usize, ValueId)> = accesses
-        .iter()
-        .filter_map(|(operation, access)| Some((operation.ended?, operation.began, access.value_read()?)))
-        .collect();
-    seen.sort_unstable();
-    // Once a write has completed, the initial value can no longer be read.
-    let replaced = accesses.iter().filter(|(_, access)| access.value_written().is_some());
-    let replaced = replaced.filter_map(|(operation, _)| operation.ended).min().unwrap_or(usize::MAX);
-    seen.retain(|(_, began, _)| *began < replaced);
-    let is_first =
-        |(ended, _, value): &&(usize, usize, ValueId)| tried.get(value).is_none_or(|began| began > ended);
-    if let Some((.., value)) = seen.iter().find(is_first) {
-        return (*value, Vec::new());
+    // The operation that takes effect first began before any other ended.
+    let first_end = accesses.iter().filter_map(|(operation, _)| operation.ended).min().unwrap_or(usize::MAX);
+    let early = accesses.iter().filter(|(operation, _)| operation.began < first_end);
+    let is_possible =
+        |value: &ValueId| *value == NIL || refused.get(value).is_none_or(|write| write.began > seen[value]);
+    let candidates =
+        BTreeSet::from_iter(early.filter_map(|(_, access)| access.value_read()).filter(is_possible));
+    let is_unwritten = |value: &&ValueId| seen[*value] < tried.get(*value).copied().unwrap_or(usize::MAX);
+    match candidates.iter().filter(is_unwritten).min_by_key(|value| seen[*value]) {
+        Some(value) => (*value, Vec::new()),
+        None => (NIL, candidates.into_iter().filter(|value| *value != NIL).collect()),
     }
-    let others = seen.into_iter().map(|(.., value)| value);
-    let mut others: Vec<ValueId> =
-        others.filter(|value| *value != NIL && !refused.contains_key(value)).collect();
-    others.sort_unstable();
-    others.dedup();
-    (NIL, others)
 }
 
 /// Checks a lock as a register with one value for "free" and another for "held". It does not check that the process
@@ -176,9 +187,15 @@ pub(super) fn check_lock(checker: &mut Checker, name: &str, operations: &[Operat
         timeline.search(&effects, &checker.values)
     };
     let mut order = search(0, 1);
-    if matches!(order, SearchOutcome::Violated(_)) && matches!(search(1, 0), SearchOutcome::Linearizable) {
-        order = SearchOutcome::Linearizable;
-        checker.assumptions.push(format!("{name} was held"));
+    if matches!(order, SearchOutcome::Violated(_)) {
+        match search(1, 0) {
+            SearchOutcome::Linearizable => {
+                order = SearchOutcome::Linearizable;
+                checker.remarks.initial.push(format!("{name} was held"));
+            }
+            SearchOutcome::Undecided => order = SearchOutcome::Undecided,
+            SearchOutcome::Violated(_) => {}
+        }
     }
     checker.record_outcome(name, order, operations);
 }

@@ -5,11 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Action, Checker, Location, NIL, NOTATION_MISMATCH, Operation, Outcome, ValueId, Violation};
-
-/// The moment from which an element is known to be present, and the addition or read that shows it. `None` means from
-/// the start.
-type PresentSince = Option<(usize, Location)>;
+use super::elements::{Additions, Since, is_before};
+use super::{Action, Checker, Location, NIL, NOTATION_MISMATCH, Operation, ValueId, Violation};
 
 pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation]) {
     let mut reads =
@@ -28,20 +25,21 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
         });
     }
     let set = SetHistory::new(checker, operations, &reads);
-    let mut all_read = reads.iter().flat_map(|read| elements_of(checker, read)).peekable();
-    let has_read = all_read.peek().is_some();
-    if has_read
-        && all_read.all(|element| !set.tried.contains_key(element))
-        && !set.uses_same_notation(checker, &reads)
-    {
+    let all_read = || reads.iter().flat_map(|read| elements_of(checker, read)).copied();
+    if set.tried.differ_in_notation(all_read(), &checker.values) {
         return checker.mark_unchecked(format!("{name}: {NOTATION_MISMATCH}"));
     }
-    checker.has_compared |= has_read || reads.last().is_some_and(|last| set.count_known_before(last) > 0);
+    let Some(&last) = reads.last() else { return };
+    let has_read = all_read().next().is_some();
+    checker.has_compared |= has_read || set.count_known_before(last) > 0;
 
-    checker.note_unread(name, operations);
+    let adds = || operations.iter().filter(|one| one.action == Action::Add);
+    let at_last = BTreeSet::from_iter(elements_of(checker, last).iter().copied());
+    let late = adds().filter(|add| add.is_done() && !add.is_done_before(last.began));
+    let unread = late.filter_map(|add| add.argument).filter(|element| !at_last.contains(element)).count();
+    checker.note_unread(name, operations, unread, Some(last));
 
-    let adds = operations.iter().filter(|one| one.action == Action::Add);
-    let settled = adds.filter_map(|add| add.ended).max().unwrap_or(0);
+    let settled = adds().filter_map(|add| add.ended).max().unwrap_or(0);
     let last_of_process = BTreeMap::from_iter(reads.iter().map(|read| (read.process, read.location)));
     let (mut invention, mut losses, mut doubt) = (None, Vec::new(), None);
     for (index, read) in reads.iter().enumerate() {
@@ -56,7 +54,7 @@ pub(super) fn check(checker: &mut Checker, name: &str, operations: &[Operation])
         } else if read.began > settled && last_of_process[&read.process] == read.location {
             doubt = doubt.or(Some((missing, read.location)));
         } else {
-            checker.stale.push(read.location);
+            checker.remarks.stale.push(read.location);
         }
     }
     losses.into_iter().chain(invention).for_each(|violation| checker.record_violation(violation, operations));
@@ -74,56 +72,35 @@ fn elements_of<'a>(checker: &'a Checker, read: &Operation) -> &'a [ValueId] {
 }
 
 struct SetHistory {
-    /// The elements that may be present, each with the start of its first addition and its number of additions.
-    tried: BTreeMap<ValueId, (PresentSince, usize)>,
-    refused: BTreeMap<ValueId, Location>,
-    known: BTreeMap<ValueId, PresentSince>,
+    tried: Additions,
+    /// The moment from which each element is known to be present, with the addition or read that shows it.
+    known: BTreeMap<ValueId, Since>,
     /// The entries of `known`, earliest first.
-    by_time: Vec<(PresentSince, ValueId)>,
+    by_time: Vec<(Since, ValueId)>,
 }
 
 impl SetHistory {
     fn new(checker: &Checker, operations: &[Operation], reads: &[&Operation]) -> SetHistory {
-        let at_first = || checker.initial_elements().iter().copied();
-        let mut tried = BTreeMap::from_iter(at_first().map(|element| (element, (None, 1))));
-        let mut known = BTreeMap::from_iter(at_first().map(|element| (element, None)));
-        let mut refused = BTreeMap::new();
+        let adds = || operations.iter().filter(|one| one.action == Action::Add);
+        let tried = Additions::new(checker, adds());
+        let mut known =
+            BTreeMap::from_iter(checker.initial_elements().iter().map(|element| (*element, None)));
         let mut note = |element: ValueId, by: &Operation| {
             let since = by.ended.map(|ended| (ended, by.location));
-            known
-                .entry(element)
-                .and_modify(|known: &mut PresentSince| *known = since.min(*known))
-                .or_insert(since);
+            known.entry(element).and_modify(|known: &mut Since| *known = since.min(*known)).or_insert(since);
         };
-        for add in operations.iter().filter(|one| one.action == Action::Add) {
-            let Some(element) = add.argument else { continue };
-            if add.outcome == Outcome::Refused {
-                refused.insert(element, add.location);
-                continue;
-            }
-            let began = Some((add.began, add.location));
-            let (first, count) = tried.entry(element).or_insert((began, 0));
-            (*first, *count) = (began.min(*first), *count + 1);
-            if add.is_done() {
-                note(element, add);
-            }
+        for add in adds().filter(|add| add.is_done()) {
+            add.argument.into_iter().for_each(|element| note(element, add));
         }
         for read in reads {
-            let elements = elements_of(checker, read).iter().filter(|element| tried.contains_key(element));
-            elements.for_each(|element| note(*element, read));
+            let elements = elements_of(checker, read).iter();
+            elements
+                .filter(|element| tried.began.contains_key(element))
+                .for_each(|element| note(*element, read));
         }
         let mut by_time = Vec::from_iter(known.iter().map(|(element, since)| (*since, *element)));
         by_time.sort_unstable();
-        SetHistory { tried, refused, known, by_time }
-    }
-
-    /// Returns whether reads and additions use the same notation, although no added element was read. This is assumed
-    /// if all elements are integers, or if a read returned an element whose addition was refused.
-    fn uses_same_notation(&self, checker: &Checker, reads: &[&Operation]) -> bool {
-        let is_number = |element: &ValueId| checker.values.as_integer(*element).is_some();
-        let read = || reads.iter().flat_map(|read| elements_of(checker, read));
-        read().chain(self.tried.keys()).all(is_number)
-            || read().any(|element| self.refused.contains_key(element))
+        SetHistory { tried, known, by_time }
     }
 
     fn count_known_before(&self, read: &Operation) -> usize {
@@ -146,22 +123,19 @@ impl SetHistory {
     }
 
     /// Returns a violation if a read contains an element before any addition of it began, or more often than it was
-    /// added.
+    /// added by then.
     fn find_invented_elements(&self, checker: &Checker, name: &str, read: &Operation) -> Option<Violation> {
         let mut copies: BTreeMap<ValueId, usize> = BTreeMap::new();
         elements_of(checker, read).iter().for_each(|element| *copies.entry(*element).or_default() += 1);
         let (mut unknown, mut early, mut repeated) = (Vec::new(), Vec::new(), Vec::new());
         for (element, copies) in copies {
-            match self.tried.get(&element) {
-                None => unknown.push((element, self.refused.get(&element).copied())),
-                Some((Some((began, add)), _)) if Some(*began) > read.ended => {
-                    early.push((element, Some(*add)))
-                }
-                Some((first, count)) if copies > *count => {
-                    repeated.push((element, first.map(|(_, add)| add)))
-                }
-                Some(_) => {}
-            }
+            let wrong = match self.tried.count_during(element, read) {
+                added if copies <= added => continue,
+                0 if self.tried.began.contains_key(&element) => &mut early,
+                0 => &mut unknown,
+                _ => &mut repeated,
+            };
+            wrong.push(self.tried.cite(element));
         }
         let kinds = [
             ("that were never added", unknown),
@@ -173,8 +147,4 @@ impl SetHistory {
         let reason = format!("{name} contains elements {what}, in the read in {}: {named}", read.location);
         Some(Violation::new(reason, locations.into_iter().chain([read.location])))
     }
-}
-
-fn is_before(since: PresentSince, moment: usize) -> bool {
-    since.is_none_or(|(known, _)| known < moment)
 }
