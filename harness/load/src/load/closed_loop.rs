@@ -54,6 +54,8 @@ struct Clients {
 #[derive(Default)]
 struct Round {
     next_id: u64,
+    /// The lowest id whose answer counts for the current round. Commands of a round that was given up have lower ids.
+    first_id: u64,
     /// The numbers of commands that this round still has to send and to get acknowledged.
     to_send: u64,
     to_acknowledge: u64,
@@ -83,11 +85,20 @@ struct Latencies {
 
 impl Latencies {
     fn record_acknowledgement(&mut self, id: CommandId) {
-        // Commands left over from an earlier round are ignored.
         let index = id.0.checked_sub(self.first).and_then(|index| usize::try_from(index).ok());
         if let Some(sent) = index.and_then(|index| self.sent.get(index)) {
             self.took.push(sent.elapsed());
         }
+    }
+}
+
+/// A guard that ends a round, also if it times out or is cancelled. Later answers then start no new command.
+struct EndOfRound<'a>(&'a Clients);
+
+impl Drop for EndOfRound<'_> {
+    fn drop(&mut self) {
+        let mut round = self.0.round();
+        round.first_id = round.next_id;
     }
 }
 
@@ -181,16 +192,21 @@ impl ClosedLoop {
             round.to_acknowledge = commands;
             (0..first_wave).map(|_| round.next_command(&shared.workload)).collect()
         };
+        let _end = EndOfRound(shared);
         let started = Instant::now();
         first_wave.into_iter().for_each(|command| shared.submit(command));
-        let over = tokio::time::timeout(timeout, shared.round_over.notified()).await;
+        let all_acknowledged = async {
+            // A round that completed just after its timeout has left a notification behind.
+            while shared.round().to_acknowledge > 0 {
+                shared.round_over.notified().await;
+            }
+        };
+        let over = tokio::time::timeout(timeout, all_acknowledged).await;
         let took = started.elapsed();
         if over.is_ok() {
             return Ok(took);
         }
-        let mut round = shared.round();
-        // Answers that come later must not start a new command.
-        round.to_send = 0;
+        let round = shared.round();
         Err(ClosedLoopError::TimedOut {
             acknowledged: commands - round.to_acknowledge,
             wanted: commands,
@@ -261,15 +277,15 @@ impl Clients {
         self.cluster.submit(Request::new(command, sent, sent + self.deadline, reply));
     }
 
-    /// Submits the next command from a new task after a pause. A direct call would recurse if the cluster refuses
-    /// immediately.
-    fn submit_after_pause(&self) {
+    /// Replaces a failed command from a new task after a pause, unless its round is over by then. A direct call would
+    /// recurse if the cluster refuses immediately.
+    fn submit_after_pause(&self, failed: CommandId) {
         let Some(again) = self.me.upgrade() else { return };
         self.runtime.spawn(async move {
             tokio::time::sleep(PAUSE_AFTER_FAILURE).await;
             let next = {
                 let mut round = again.round();
-                (round.to_acknowledge > 0).then(|| round.next_command(&again.workload))
+                (failed.0 >= round.first_id).then(|| round.next_command(&again.workload))
             };
             if let Some(next) = next {
                 again.submit(next);
@@ -286,9 +302,12 @@ impl Answers for Clients {
             if let Err(error) = outcome {
                 round.last_error = Some(error);
                 drop(round);
-                return self.submit_after_pause();
+                return self.submit_after_pause(id);
             }
             round.acknowledged.insert(id);
+            if id.0 < round.first_id {
+                return;
+            }
             round.burn();
             if let Some(timed) = &mut round.timed {
                 timed.record_acknowledgement(id);
@@ -330,4 +349,61 @@ pub fn burn_ns() -> f64 {
         spent.unwrap_or(started.elapsed().as_nanos() as f64) / ITERATIONS as f64
     };
     (0..5).map(timed).fold(f64::INFINITY, f64::min)
+}
+
+#[cfg(test)]
+mod tests {
+    use async_trait::async_trait;
+    use protocol_core::{AppliedLog, Fault, FaultError, Observation, Phases, ReplicaId, Slot};
+
+    use super::*;
+
+    /// A cluster that keeps its requests until the test answers them.
+    #[derive(Default)]
+    struct Holding(Mutex<Vec<Request>>);
+
+    #[async_trait]
+    impl Cluster for Holding {
+        fn submit(&self, request: Request) {
+            locked(&self.0).push(request);
+        }
+
+        async fn inject(&self, _: Fault) -> Result<(), FaultError> {
+            Ok(())
+        }
+
+        fn observe(&self) -> Observation {
+            Observation::default()
+        }
+
+        fn audit(&self) -> Vec<(ReplicaId, AppliedLog)> {
+            Vec::new()
+        }
+
+        async fn stop(&self) {}
+    }
+
+    #[test]
+    fn answers_after_a_timeout_start_no_command_and_complete_no_other_round() {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build().unwrap();
+        let cluster = Arc::new(Holding::default());
+        let clients =
+            ClosedLoop::new(cluster.clone(), runtime.handle().clone(), 8, Duration::from_secs(60), None);
+        let held = || locked(&cluster.0).remove(0).reply;
+        runtime.block_on(async {
+            assert!(clients.round(2, 5, Duration::ZERO).await.is_err());
+            held().answer(Err(SubmitError::Unavailable));
+            tokio::task::yield_now().await;
+            tokio::time::sleep(5 * PAUSE_AFTER_FAILURE).await;
+            tokio::task::yield_now().await;
+            assert_eq!(clients.submitted(), 2);
+
+            let late = held();
+            runtime.spawn(async {
+                late.answer(Ok(Committed { slot: Slot(0), output: 0, phases: Phases::default() }))
+            });
+            let next = clients.round(1, 1, 5 * PAUSE_AFTER_FAILURE).await;
+            assert!(matches!(next, Err(ClosedLoopError::TimedOut { acknowledged: 0, .. })), "{next:?}");
+        });
+    }
 }
