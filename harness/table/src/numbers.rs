@@ -28,6 +28,11 @@ pub fn legend<'a>(numbers: impl IntoIterator<Item = &'a Number>) -> Vec<String> 
             _ => NOTHING,
         };
         lines.extend(number.reason.map(|reason| format!("{sign} {reason}")));
+        if number.bounds_text().is_some_and(|bounds| bounds.contains('∞')) {
+            lines.push(
+                "∞ the upper end is not known, because the fault or the observation ended first".into(),
+            );
+        }
         if !number.follows.is_empty() {
             lines.push(format!("{FOLLOWS_MARK} it changed when a benchmark parameter was doubled"));
         }
@@ -131,5 +136,24 @@ pub(super) fn with_cycle_count(text: String, number: &Number, fault: &FaultResul
         text
     } else {
         format!("{text} ({reached}/{all})")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use consensus_bench_data::results::Metric;
+
+    use super::*;
+
+    #[test]
+    fn open_end_of_a_range_is_explained() {
+        let explains = |upper| {
+            let metric =
+                Metric { lower: Some(3e8), upper, ..Metric::measured("unavailability_ns", 4e8, None, 3) };
+            let fault =
+                FaultResult { metrics: vec![metric], ..FaultResult::empty("cut_leader".into(), true) };
+            legend(&fault.number("unavailability_ns")).iter().any(|line| line.starts_with("∞ the upper end"))
+        };
+        assert!(explains(None) && !explains(Some(5e8)));
     }
 }

@@ -49,7 +49,12 @@ impl SourceCache {
                 .map_or_else(|_| Vec::new(), |text| text.lines().map(String::from).collect())
         });
         let is_closure = name.starts_with('{');
-        let before = source.get(..line as usize)?.iter().enumerate().rev();
+        let mut end = line as usize;
+        // The body of a function with a macro such as `#[instrument]` has the line of that attribute.
+        if is_closure && source.get(end.checked_sub(1)?)?.trim_start().starts_with("#[") {
+            end += source[end..].iter().position(|text| declared_function(text).is_some())? + 1;
+        }
+        let before = source.get(..end)?.iter().enumerate().rev();
         let mut functions =
             before.filter_map(|(index, text)| Some((declared_function(text)?, index as u32 + 1)));
         let (found, at) = functions.find(|(found, _)| is_closure || *found == name)?;
@@ -88,6 +93,8 @@ mod tests {
         let file = source.path().to_str().unwrap();
         assert_eq!([name("{async_fn#0}<a::B>", file), name("send", file)], ["replicate", "send"]);
         assert_eq!(name("{async_fn#0}", "/nowhere.rs"), "{async_fn#0}");
+        std::fs::write(source.path(), "fn other() {}\n\n#[instrument]\nasync fn vote() {}\n").unwrap();
+        assert_eq!(name("{async_fn#0}", file), "vote");
     }
 
     const SOURCE: &str = "impl Keys {\n    /// Not fn decode (this).\n    pub(crate) async fn decode<T>(&self) {\n        \

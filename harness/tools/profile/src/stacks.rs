@@ -49,8 +49,8 @@ impl Folded {
     pub fn of(stacks: &[Stack]) -> Folded {
         let mut folded = BTreeMap::new();
         for stack in stacks {
-            let frames = stack.frames.iter().rev().map(|frame| frame.function.as_str());
-            let names = std::iter::once(stack.thread.as_str()).chain(frames).map(sanitize_name);
+            let frames = stack.frames.iter().rev().map(frame_name);
+            let names = std::iter::once(sanitize_name(&stack.thread)).chain(frames);
             *folded.entry(names.collect::<Vec<_>>().join(";")).or_default() += stack.samples;
         }
         Folded(folded)
@@ -94,6 +94,20 @@ impl Folded {
     }
 }
 
+/// Returns the name of a frame in a graph. An inlined async body whose function could not be found in the source has
+/// only a number, such as `{async_fn#0}`, so it is named after its file.
+fn frame_name(frame: &Frame) -> String {
+    let Some((kind, _)) = frame.function.strip_prefix("{async_").and_then(|rest| rest.split_once('#')) else {
+        return sanitize_name(&frame.function);
+    };
+    // The folder tells one `mod.rs` from another.
+    let start = frame.file.rmatch_indices('/').nth(1).map_or(0, |(at, _)| at + 1);
+    match &frame.file[start..] {
+        "" => format!("async {kind}"),
+        file => sanitize_name(&format!("async {kind} in {file}")),
+    }
+}
+
 /// Makes a name safe for use as a frame. A type such as `[u8; 32]` contains the `;` that separates frames.
 fn sanitize_name(name: &str) -> String {
     if name.is_empty() {
@@ -134,6 +148,13 @@ mod tests {
         assert_eq!(folded.text(), "cluster;caller;leaf 5\nload;[unknown];<[u8, 32] as Hash>::hash 1\n");
         assert_eq!(folded.samples(), 6);
         assert_eq!(folded.scaled(0.4).text(), "cluster;caller;leaf 2\n");
+    }
+
+    #[test]
+    fn async_body_without_a_name_is_named_after_its_file() {
+        let mut unnamed = stack("cluster", &["{async_fn#0}<a::B>", "{async_block#1}"], 1);
+        unnamed.frames[0].file = "/registry/openraft/src/core/raft_core.rs".into();
+        assert_eq!(Folded::of(&[unnamed]).text(), "cluster;async block;async fn in core/raft_core.rs 1\n");
     }
 
     #[test]

@@ -68,7 +68,8 @@ fn facts(fault: &FaultResult) -> Facts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::results::{FaultCycle, Metric};
+    use crate::results::{FaultCycle, FaultTimeline, Metric};
+    use crate::row::{CycleRecord, EpisodeRecord, Strike};
 
     /// Returns a row with one fault, in the scenario's list named `list`.
     fn with(list: &str, kind: &str, target: &str, metrics: &[(&str, f64)]) -> Row {
@@ -108,6 +109,47 @@ mod tests {
             assert!(of("leader", 1.9e9, 1.0).is_none() && of("leader", 5e6, 0.0).is_none());
             assert!(of("majority", 2e9, 0.0).is_none());
         }
+    }
+
+    #[test]
+    fn stalled_leader_is_found_on_a_timeline_if_the_outage_is_its_own() {
+        // The leader's disk stalls from 3 s to 5 s, and a follower is paused for 1 s.
+        let found = |pause_s: u64, outage: std::ops::Range<usize>| {
+            let mut row = crate::task::tests::row(&format!(
+                "event = [{{ kind = 'pause', target = 'follower', at_s = {pause_s}, for_s = 1 }}, \
+                 {{ kind = 'disk_stall', replica = 'leader', at_s = 3, for_s = 2 }}]"
+            ));
+            let episode = row.episodes().remove(0);
+            let strike = |&event: &Event| {
+                let (span, hit_leader) = (episode.span_ns(&event), event.target.is_none());
+                let (began_ns, ended_ns, replicas) = (span.start, span.end, vec![u32::from(!hit_leader)]);
+                Strike {
+                    event,
+                    replicas,
+                    hit_leader,
+                    began_ns,
+                    held_ns: began_ns,
+                    lifted_ns: ended_ns,
+                    ended_ns,
+                    met_no_flush: false,
+                }
+            };
+            let mut strikes = Vec::from_iter(episode.events.iter().map(strike));
+            strikes.sort_by_key(|strike| strike.began_ns);
+            let from_s = -(strikes[0].began_ns as f64) / 1e9;
+            let cycles = vec![CycleRecord { strikes, ..CycleRecord::default() }];
+            row.record.episodes = vec![EpisodeRecord { name: episode.name.clone(), cycles }];
+            let metrics = [("unavailability_ns", 2e9), ("replaced_share", 0.0)];
+            let mut fault = with("event", "disk_stall", "leader", &metrics).faults.remove(0);
+            let commits = (0..80).map(|bin| u64::from(!outage.contains(&bin))).collect();
+            fault.cycles[0].timeline = Some(FaultTimeline { from_s, bin_s: 0.1, commits });
+            fault.cycles[0].unavailability_ns = 2_000_000_000;
+            row.faults = vec![FaultResult { fault: episode.name, ..fault }];
+            stalled_leader(&row).is_some()
+        };
+        assert!(found(0, 31..50) && found(6, 31..50));
+        assert!(!found(0, 1..20), "the outage came before the stall");
+        assert!(!found(4, 31..50), "the pause had a part in the outage");
     }
 
     #[test]
