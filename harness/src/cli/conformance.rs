@@ -1,4 +1,4 @@
-//! `consensus-bench conformance`: runs the conformance checks for a protocol that has a manifest instead of Rust tests.
+//! `consensus-bench conformance`: runs the conformance checks for a program or a server, which have no Rust tests.
 
 use std::sync::{Arc, Mutex};
 
@@ -7,14 +7,16 @@ use clap::Args;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION, EXIT_UNCHECKED};
 use consensus_bench_data::named_manifests::{self, NamedManifest};
 use consensus_bench_data::output::{printable, say, with_own_command};
+use consensus_bench_load::quantity::in_unit;
 use consensus_bench_run::manifests::read;
 use consensus_bench_run::suite::Suite;
 use protocol_conformance::conformance::listed::{Verdict, of_crash_tolerant_log};
 use protocol_core::{
-    Change, Cluster, ClusterSpec, Descriptor, LaunchError, LaunchSpec, Operation, Protocol, Replicas,
+    Change, Cluster, ClusterSpec, Descriptor, LaunchError, LaunchSpec, Operation, Order, Protocol, Replicas,
     Settings, Timing, Tunable, locked,
 };
-use protocol_live::acknowledgement::{Examined, examine};
+use protocol_live::Server;
+use protocol_live::acknowledgement::{Examined, examine_timed};
 use protocol_live::direct::COMMANDS;
 use protocol_program::Program;
 
@@ -27,7 +29,7 @@ const CONCURRENT_CHECKS: usize = 4;
 
 #[derive(Args)]
 pub(super) struct Conformance {
-    /// The path of the manifest
+    /// The path of a manifest, or the name of a built-in server
     pub(super) manifest: String,
     /// Runs only the checks whose names contain this text
     #[arg(long, value_name = "TEXT")]
@@ -39,21 +41,41 @@ pub(super) struct Conformance {
 
 impl Conformance {
     pub(super) fn run(&self, suite: &Suite) -> Result<u8, Failure> {
-        let Some(named) = named_manifests::all().into_iter().find(|one| one.name == self.manifest) else {
-            return Err(Failure::usage(format!(
-                "`{}` is not the path of a manifest; Rust adapters run these checks with `cargo test`",
-                self.manifest
-            )));
+        let named = named_manifests::all().into_iter().find(|one| one.name == self.manifest);
+        let protocol = match &named {
+            Some(named) => &*suite.get(&named.name)?.protocol,
+            None => self.built_in_server(suite)?,
         };
-        let protocol = &*suite.get(&named.name)?.protocol;
-        match (Program::behind(protocol), &self.check) {
-            (Some(program), _) => self.check_program(program, &named),
+        match (Program::behind(protocol).zip(named.as_ref()), &self.check) {
+            (Some((program, named)), _) => self.check_program(program, named),
             (None, _) if !self.settings.is_empty() => {
                 Err(Failure::usage("a server is checked with its defaults: leave out `--set`"))
             }
-            (None, None) => check_server(protocol),
+            (None, None) => check_server(protocol, named.is_some()),
             (None, Some(_)) => Err(Failure::usage("a server has only one check: leave out `--check`")),
         }
+    }
+
+    /// Returns the server that the argument names, if the experiments can run on it.
+    fn built_in_server<'a>(&self, suite: &'a Suite) -> Result<&'a dyn Protocol, Failure> {
+        let name = &self.manifest;
+        let Ok(known) = suite.get(name) else {
+            return Err(Failure::usage(format!(
+                "`{name}` is not the path of a manifest, nor a server of this program; `cargo consensus-bench-servers \
+                 conformance NAME` checks a built-in server that is installed"
+            )));
+        };
+        let why = match Server::behind(&*known.protocol) {
+            None => "is not the path of a manifest; Rust adapters run these checks with `cargo test`",
+            Some(server) if server.runs_already() => {
+                "is a running cluster, whose nodes can't be paused: leave out `--endpoints`"
+            }
+            Some(server) if server.descriptor().order != Order::Total => {
+                "keeps no log of commands; name a server that does"
+            }
+            Some(_) => return Ok(&*known.protocol),
+        };
+        Err(Failure::usage(format!("`{name}` {why}")))
     }
 
     fn check_program(&self, program: &Program, named: &NamedManifest) -> Result<u8, Failure> {
@@ -71,14 +93,15 @@ impl Conformance {
         let next = || locked(&left).next().filter(|_| program.failure().is_none());
         let work = || {
             while let Some(check) = next() {
-                let verdict = check.run(&with_settings);
+                let (verdict, waited) = check.run_timed(&with_settings);
+                let waited = waited.map(|time| format!(" (waited {time})")).unwrap_or_default();
                 match &verdict {
                     // The program's failure is reported below.
                     _ if program.failure().is_some() => {}
-                    Verdict::Passed => say!("ok       {}", check.name),
+                    Verdict::Passed => say!("ok       {}{waited}", check.name),
                     Verdict::Skipped(why) => say!("skipped  {}: {why}", check.name),
                     Verdict::Failed(why) => {
-                        say!("FAILED   {}: {}", check.name, printable(&why.replace('\n', " ")))
+                        say!("FAILED   {}: {}{waited}", check.name, printable(&why.replace('\n', " ")))
                     }
                 }
                 locked(&ended).push((check.name, verdict));
@@ -164,14 +187,20 @@ impl Protocol for WithSettings<'_> {
     }
 }
 
-/// Measures how a command is stored when the server acknowledges it, and compares that with the manifest's claim.
-fn check_server(server: &dyn Protocol) -> Result<u8, Failure> {
+/// Measures how a command is stored when the server acknowledges it, and compares that with its guarantee.
+fn check_server(server: &dyn Protocol, has_manifest: bool) -> Result<u8, Failure> {
     let descriptor = server.descriptor();
-    let Examined { seen, with_held_disks, doubt } = examine(server, COMMANDS).map_err(Failure::tool)?;
+    let (Examined { seen, with_held_disks, doubt }, waited) =
+        examine_timed(server, COMMANDS).map_err(Failure::tool)?;
     let flushes = Vec::from_iter(seen.flushes.iter().map(|flushes| format!("{flushes:.2}")));
     say!("{}, {COMMANDS} commands, one at a time", descriptor.implementation);
-    say!("flushes and synchronous writes per command on each node: {}", flushes.join(", "));
-    say!("with all other nodes paused, the leader {}", if seen.alone { "acknowledges" } else { "waits" });
+    say!(
+        "flushes and synchronous writes per command on each node: {} (until {} ms after the last answer)",
+        flushes.join(", "),
+        waited.for_flushes.as_millis()
+    );
+    let alone = if seen.alone { "acknowledges after" } else { "waits, and acknowledges nothing in" };
+    say!("with all other nodes paused, the leader {alone} {}", in_unit(waited.alone.as_nanos() as f64, "ns"));
     with_held_disks.iter().for_each(|seen| say!("{seen}"));
     if let Some(doubt) = doubt {
         say!(
@@ -184,8 +213,12 @@ fn check_server(server: &dyn Protocol) -> Result<u8, Failure> {
     if seen.worth.promise().unwrap_or(descriptor.promise()) == server.promise() {
         return Ok(EXIT_OK);
     }
-    say!(
-        "FAILED: this contradicts `acknowledged` in the manifest; correct that key, because it decides which servers are ranked together"
-    );
+    if has_manifest {
+        say!(
+            "FAILED: this contradicts `acknowledged` in the manifest; correct that key, because it decides which servers are ranked together"
+        );
+    } else {
+        say!("FAILED: this contradicts the guarantee under which it is ranked: {}", server.promise());
+    }
     Ok(EXIT_REGRESSION)
 }

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::Duration;
 
-use protocol_core::{Command, CommandId, Committed, Operation, Phases, Request, Settings, Slot, SubmitError};
+use protocol_core::{
+    Command, CommandId, Committed, Operation, Phases, ReplicaId, Request, Settings, Slot, SubmitError,
+};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -63,21 +65,25 @@ impl Serving {
         let answered =
             tokio::time::timeout_at(deadline.into(), self.submit_with_retries(command, &mut last_error))
                 .await;
-        let answered = answered.unwrap_or(Err(SubmitError::TimedOut));
-        match answered {
-            Ok(_) => self.refusals.record_served(),
-            Err(_) => self.refusals.record_failure(last_error.as_deref()),
+        match answered.unwrap_or(Err(SubmitError::TimedOut)) {
+            Ok((node, output)) => {
+                self.refusals.record_served();
+                reply.acknowledge(node, Committed { slot: Slot(0), output, phases: Phases::default() });
+            }
+            Err(error) => {
+                self.refusals.record_failure(last_error.as_deref());
+                reply.answer(Err(error));
+            }
         }
-        reply.answer(answered);
     }
 
-    /// Tries one node after another until one accepts the command. A command that may have taken effect is not retried.
-    /// `last_error` is set to the latest error message.
+    /// Tries one node after another until one accepts the command, and returns that node with the output. A command
+    /// that may have taken effect is not retried. `last_error` is set to the latest error message.
     async fn submit_with_retries(
         &self,
         command: Command,
         last_error: &mut Option<String>,
-    ) -> Result<Committed, SubmitError> {
+    ) -> Result<(ReplicaId, u64), SubmitError> {
         let operation = (self.operation)(command.id(), &self.settings);
         let command = match self.settings.get(&Operation::SIZES) == 0.0 {
             true => command,
@@ -88,9 +94,7 @@ impl Serving {
         while is_admitted && self.refusals.end().is_none() {
             if let Some((node, client)) = self.members.client(command.id().0) {
                 match client.call(operation, command.clone()).await {
-                    Ok(output) => {
-                        return Ok(Committed { slot: Slot(0), output, phases: Phases::default() });
-                    }
+                    Ok(output) => return Ok((ReplicaId(node as u32), output)),
                     Err(Failure::Refused(why)) => {
                         self.members.skip_node(node);
                         let ends = is_permanent(&why) && !self.refusals.had_disk_fault();

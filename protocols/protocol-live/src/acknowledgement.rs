@@ -6,21 +6,33 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
-use protocol_core::{Cluster, Command, CommandId, DiskFault, Fault, Protocol, ReplicaId, submit_and_wait};
+use protocol_core::{
+    Answers, Cluster, Command, CommandId, Committed, DiskFault, Fault, Protocol, ReplicaId, Reply, Request,
+    SubmitError, submit_and_wait,
+};
 use protocol_data_plane::durability::Worth;
 use protocol_data_plane::tunables::COUNT_FLUSHES;
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::direct::{NODES, PAYLOAD, launch};
 use crate::supervisor::family_of;
 use crate::synchronous::{DurableWrites, open_sync_files};
 use crate::traced_disks::TracedDisks;
+use crate::watch::until_exit;
 
-/// The timeout for a command while the followers are paused. It is longer than any system needs for a command, and
-/// shorter than the time to replace a leader.
-const LEADER_ALONE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time for which the followers stay paused. It is long enough to see a leader that gives up on them after a few
+/// seconds and acknowledges anyway.
+const LEADER_ALONE_TIME: Duration = Duration::from_secs(10);
+/// The interval between commands in that time. A leader may fail the first command and then go on alone.
+const LEADER_ALONE_INTERVAL: Duration = Duration::from_millis(500);
+/// The longest latency that the time of a hold is derived from.
+const MAX_LATENCY: Duration = Duration::from_secs(2);
+/// The time for which flushes are still counted after the last answer, because a follower may lag behind.
+const LATE_FLUSH_TIME: Duration = Duration::from_millis(150);
 /// A flush is held for this long, or for `HOLD_LATENCY_FACTOR` times the latency of the fastest command if that is
 /// longer.
 const MIN_HOLD: Duration = Duration::from_millis(150);
@@ -55,6 +67,17 @@ pub struct Examined {
     pub doubt: Option<String>,
 }
 
+/// The times for which the experiments waited.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug)]
+#[non_exhaustive]
+pub struct Waited {
+    /// The time after the last answer in which flushes were still counted.
+    pub for_flushes: Duration,
+    /// The time with all other nodes paused, until the leader acknowledged or the experiment ended.
+    pub alone: Duration,
+}
+
 /// Runs a cluster with its data on disk, and determines its durability. Fails if the experiments are inconclusive.
 pub fn observe(protocol: &dyn Protocol, commands: u64) -> Result<Seen, String> {
     let Examined { seen, doubt, .. } = examine(protocol, commands)?;
@@ -64,6 +87,12 @@ pub fn observe(protocol: &dyn Protocol, commands: u64) -> Result<Seen, String> {
 /// Runs a cluster with its data on disk, and returns its durability with the details of the experiments.
 #[doc(hidden)]
 pub fn examine(protocol: &dyn Protocol, commands: u64) -> Result<Examined, String> {
+    examine_timed(protocol, commands).map(|(examined, _)| examined)
+}
+
+/// Examines a cluster as [`examine`] does, and also returns how long the experiments waited.
+#[doc(hidden)]
+pub fn examine_timed(protocol: &dyn Protocol, commands: u64) -> Result<(Examined, Waited), String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let folder = tempfile::tempdir().map_err(|error| error.to_string())?;
     runtime.map_err(|error| error.to_string())?.block_on(async {
@@ -73,7 +102,7 @@ pub fn examine(protocol: &dyn Protocol, commands: u64) -> Result<Examined, Strin
             .map_err(|error| error.to_string())?;
         let mut experiment =
             Experiment { cluster: &*cluster, folder: folder.path(), disks: TracedDisks::default(), sent: 0 };
-        let examined = experiment.examine(commands).await;
+        let examined = until_exit(&*cluster, experiment.examine(commands)).await;
         drop(experiment);
         cluster.stop().await;
         examined.map_err(|error| error.to_string())
@@ -89,7 +118,7 @@ struct Experiment<'a> {
 }
 
 impl Experiment<'_> {
-    async fn examine(&mut self, commands: u64) -> io::Result<Examined> {
+    async fn examine(&mut self, commands: u64) -> io::Result<(Examined, Waited)> {
         // The first command waits for a leader to be elected.
         self.submit().await?;
         let before = self.cluster.observe();
@@ -119,8 +148,8 @@ impl Experiment<'_> {
             }
         }
         self.submit().await?;
-        let cluster = self.cluster;
-        let alone = acknowledges_alone(cluster, self.submit()).await?;
+        let alone_after = self.acknowledgement_of_leader_alone().await?;
+        let alone = alone_after.is_some();
 
         let held = format!("held for {} ms", hold.as_millis());
         let (worth, with_held_disks) = match early {
@@ -143,13 +172,43 @@ impl Experiment<'_> {
             "the server keeps opening new files for synchronous writes, which can't be delayed".into()
         }));
         let doubt = doubt.filter(|_| worth == Worth::MemoryOfMajority);
-        Ok(Examined { seen: Seen { flushes, bytes, alone, worth }, with_held_disks, doubt })
+        let waited = Waited { for_flushes: LATE_FLUSH_TIME, alone: alone_after.unwrap_or(LEADER_ALONE_TIME) };
+        Ok((Examined { seen: Seen { flushes, bytes, alone, worth }, with_held_disks, doubt }, waited))
+    }
+
+    /// Pauses all nodes except the leader, and returns the time until a command is acknowledged, if one is.
+    async fn acknowledgement_of_leader_alone(&mut self) -> io::Result<Option<Duration>> {
+        let leader = self.cluster.observe().leader.unwrap_or(ReplicaId(0));
+        let others = Vec::from_iter(ReplicaId::all(NODES).filter(|&id| id != leader));
+        for &other in &others {
+            self.cluster.inject(Fault::Pause(other)).await.map_err(io::Error::other)?;
+        }
+        let (sender, mut times) = unbounded_channel();
+        let (answers, began) = (Arc::new(AcknowledgementTimes(sender)), Instant::now());
+        let (deadline, mut acknowledged) = (began + LEADER_ALONE_TIME, None);
+        while acknowledged.is_none() && Instant::now() < deadline {
+            let command = self.next_command();
+            let reply = Reply::new(command.id(), answers.clone());
+            self.cluster.submit(Request::new(command, Instant::now().into(), deadline.into(), reply));
+            acknowledged = timeout(LEADER_ALONE_INTERVAL, times.recv()).await.ok().flatten();
+        }
+        // Resuming fails if a node was not silent, and the experiment then shows nothing.
+        let mut resumed = Ok(());
+        for &other in &others {
+            resumed = resumed.and(self.cluster.inject(Fault::Resume(other)).await);
+        }
+        resumed.map_err(io::Error::other)?;
+        Ok(acknowledged.map(|at| at - began))
+    }
+
+    fn next_command(&mut self) -> Command {
+        self.sent += 1;
+        Command::new(CommandId(self.sent - 1), &PAYLOAD)
     }
 
     /// Sends one command, and returns the time until its acknowledgement.
     async fn submit(&mut self) -> io::Result<Duration> {
-        let (command, began) = (Command::new(CommandId(self.sent), &PAYLOAD), Instant::now());
-        self.sent += 1;
+        let (command, began) = (self.next_command(), Instant::now());
         submit_and_wait(self.cluster, command).await.map_err(|error| io::Error::other(error.to_string()))?;
         Ok(began.elapsed())
     }
@@ -172,12 +231,11 @@ impl Experiment<'_> {
                 watched.push((id, log, open_sync_files(&processes)));
             }
         }
-        let mut fastest = LEADER_ALONE_TIMEOUT;
+        let mut fastest = MAX_LATENCY;
         for _ in 0..commands {
             fastest = fastest.min(self.submit().await?);
         }
-        // A follower may lag behind.
-        sleep(MIN_HOLD).await;
+        sleep(LATE_FLUSH_TIME).await;
         let mut traced = Vec::new();
         for (id, log, open) in watched {
             self.disks.detach(id)?;
@@ -249,18 +307,13 @@ impl Experiment<'_> {
     }
 }
 
-/// Returns whether a command is acknowledged while all nodes except the leader are paused.
-async fn acknowledges_alone(
-    cluster: &dyn Cluster,
-    submitted: impl Future<Output = io::Result<Duration>>,
-) -> io::Result<bool> {
-    let leader = cluster.observe().leader.unwrap_or(ReplicaId(0));
-    for other in ReplicaId::all(NODES).filter(|&id| id != leader) {
-        cluster.inject(Fault::Pause(other)).await.map_err(io::Error::other)?;
+/// Passes on the time of every acknowledgement.
+struct AcknowledgementTimes(UnboundedSender<Instant>);
+
+impl Answers for AcknowledgementTimes {
+    fn answer(&self, _: CommandId, outcome: Result<Committed, SubmitError>) {
+        if outcome.is_ok() {
+            self.0.send(Instant::now()).ok();
+        }
     }
-    let answer = timeout(LEADER_ALONE_TIMEOUT, submitted).await;
-    for other in ReplicaId::all(NODES).filter(|&id| id != leader) {
-        cluster.inject(Fault::Resume(other)).await.ok();
-    }
-    Ok(matches!(answer, Ok(Ok(_))))
 }

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 const DURABLE_FLUSH_CALLS: [&str; 4] = ["fsync", "fdatasync", "syncfs", "sync"];
-const WRITE_CALLS: [&str; 5] = ["write", "pwrite64", "writev", "pwritev", "pwritev2"];
+pub(crate) const WRITE_CALLS: [&str; 5] = ["write", "pwrite64", "writev", "pwritev", "pwritev2"];
 /// The calls after which the kernel writes and flushes asynchronously, so that no tracer can hold the flush.
 const ASYNC_CALLS: [(&str, &str); 2] = [("io_uring_enter", "io_uring"), ("io_submit", "asynchronous I/O")];
 /// The bit that `O_SYNC` and `O_DSYNC` share, on all processors that Rust's Linux targets usually have.
@@ -122,12 +122,17 @@ impl DurableWrites {
         };
         let flushes = of(Vec::from_iter(self.calls.iter().copied().chain(DURABLE_FLUSH_CALLS)));
         let mut writes = of(WRITE_CALLS.into());
-        writes.extend(self.files.iter().map(|path| format!("--trace-path={}", hex_unescape(path))));
+        writes.extend(self.path_options());
         match (self.calls.is_empty(), self.files.is_empty()) {
             (_, true) => vec![flushes],
             (true, false) => vec![writes],
             (false, false) => vec![flushes, writes],
         }
+    }
+
+    /// Returns the tracer options that select the files with synchronous writes.
+    pub(crate) fn path_options(&self) -> impl Iterator<Item = String> {
+        self.files.iter().map(|path| format!("--trace-path={}", hex_unescape(path)))
     }
 
     /// Returns the kind of asynchronous I/O that the node used, if any. Such calls cannot be held.

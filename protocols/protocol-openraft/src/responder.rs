@@ -280,7 +280,7 @@ impl PendingTicket {
         let milestones = self.waiting.milestones(&waiter, written.log_id, committed, applied);
         let (slot, phases) = (Slot(written.log_id.index), milestones.phases());
         let output = self.waiting.application.log().output(waiter.request.command.id());
-        waiter.request.reply.answer(Ok(Committed { slot, output, phases }));
+        waiter.request.reply.acknowledge(self.waiting.id, Committed { slot, output, phases });
     }
 
     fn answer_read(&mut self) {
@@ -297,7 +297,8 @@ impl PendingTicket {
             committed: now,
             applied: now,
         };
-        waiter.request.reply.answer(Ok(Committed { slot, output, phases: milestones.phases() }));
+        let phases = milestones.phases();
+        waiter.request.reply.acknowledge(self.waiting.id, Committed { slot, output, phases });
     }
 
     fn claim(&mut self) -> Option<Waiter> {

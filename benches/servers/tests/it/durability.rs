@@ -38,7 +38,16 @@ fn every_way_to_write_synchronously_is_durable() {
     check("fsync", 0, "per command on each node: 2.00, ");
     check("dsync", 0, "every answer waits");
     check("segments", 0, "every answer waits");
-    check("flag", 0, "every answer waits");
+}
+
+#[test]
+fn write_with_a_sync_flag_is_durable_and_the_wait_is_stated() {
+    check("flag", 0, "the leader waits, and acknowledges nothing in 10.0 s");
+}
+
+#[test]
+fn leader_that_gives_up_after_seconds_is_seen() {
+    check("gives-up", 3, "with all other nodes paused, the leader acknowledges after ");
 }
 
 #[test]

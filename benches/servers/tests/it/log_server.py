@@ -9,6 +9,8 @@ import sys
 
 MODE, ID, FOLDER, CLIENTS, LISTEN, PEERS = sys.argv[1:]
 FILE = os.open(f"{FOLDER}/lóg", os.O_WRONLY | os.O_CREAT | os.O_APPEND | (os.O_DSYNC if MODE == "dsync" else 0))
+# The time after which the leader acknowledges without a follower, in the modes that do so.
+PATIENCE_S = {"alone": 0, "gives-up": 3}
 commands: list[bytes] = []
 followers: list[asyncio.StreamWriter] = []
 copied: dict[int, asyncio.Event] = {}
@@ -67,6 +69,8 @@ async def answer(request: list[bytes], writer: asyncio.StreamWriter) -> None:
         done = copied[len(commands)] = asyncio.Event()
         for follower in followers:
             follower.write(request[2] + b"\n")
+        if MODE in PATIENCE_S:
+            asyncio.get_running_loop().call_later(PATIENCE_S[MODE], done.set)
         await done.wait()
     writer.write(b"%s %s\n" % (number, reply))
 

@@ -6,11 +6,11 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use hdrhistogram::Histogram;
-use protocol_core::{Answers, CommandId, Committed, IdSet, SubmitError, locked};
+use protocol_core::{Answers, CommandId, Committed, IdSet, ReplicaId, SubmitError, locked};
 
 use super::outside_stalls::{OutsideStalls, Response, StallWindows};
 use super::share::Share;
-use super::trace::{Ended, Trace};
+use super::trace::{Ended, SentRequest, Trace};
 use crate::machine::CpuTimes;
 use crate::machine::stalls::{Stalls, stalled_ns};
 use crate::recorder::{Recorder, new_histogram};
@@ -70,6 +70,8 @@ struct BookState {
     acknowledged: IdSet,
     writes_acknowledged: u64,
     trace: Option<Trace>,
+    /// The requests, indexed by sequence number. The list is empty unless tracing is on.
+    sent: Vec<SentRequest>,
     registers: Option<Registers>,
     outside_stalls: Option<StallWindows>,
     reads: ReadTimes,
@@ -135,6 +137,7 @@ impl Book {
             acknowledged: IdSet::default(),
             writes_acknowledged: 0,
             trace: None,
+            sent: Vec::new(),
             registers: None,
             outside_stalls: None,
             reads: ReadTimes::default(),
@@ -203,6 +206,11 @@ impl Book {
     /// Converts this generator's sequence number of a request to its global id.
     fn global_id(&self, sequence: CommandId) -> CommandId {
         self.share.map_or(sequence, |share| share.id(sequence.0))
+    }
+
+    /// Converts the global id of a request to this generator's sequence number.
+    fn sequence(&self, id: CommandId) -> CommandId {
+        self.share.map_or(id, |share| CommandId(share.sequence_of(id)))
     }
 
     /// Makes the book keep the end of every request, for [`take_trace`](Book::take_trace).
@@ -274,6 +282,12 @@ impl Book {
         self.state().trace.as_mut().map(std::mem::take).unwrap_or_default()
     }
 
+    /// Takes all requests with their acknowledgements, once the load is over. The list is empty unless tracing is on.
+    #[doc(hidden)]
+    pub fn take_sent(&self) -> Vec<SentRequest> {
+        std::mem::take(&mut self.state().sent)
+    }
+
     /// Records a request that is sent now and returns its id. If too many requests are in flight, counts it as failed
     /// and returns `None`. Times are in nanoseconds since the epoch.
     pub fn send(&self, intended: u64, now: u64) -> Option<CommandId> {
@@ -301,6 +315,9 @@ impl Book {
         let id = self.global_id(sequence);
         if let Some(registers) = &mut state.registers {
             registers.invoke(id, now);
+        }
+        if state.trace.is_some() {
+            state.sent.push(SentRequest::new(now, state.is_read(id)));
         }
         Some(id)
     }
@@ -387,10 +404,9 @@ impl Book {
     fn state(&self) -> MutexGuard<'_, BookState> {
         locked(&self.state)
     }
-}
 
-impl Answers for Book {
-    fn answer(&self, id: CommandId, outcome: Result<Committed, SubmitError>) {
+    /// Records an outcome, with the replica that acknowledged if that is known.
+    fn record_answer(&self, id: CommandId, by: Option<ReplicaId>, outcome: Result<Committed, SubmitError>) {
         let now = self.now_ns();
         let mut state = self.state();
         if outcome.is_ok() && state.acknowledged.insert(id) && !state.is_read(id) {
@@ -399,7 +415,10 @@ impl Answers for Book {
         if let Some(registers) = &mut state.registers {
             registers.answer(id, now, outcome.as_ref().ok().map(|committed| committed.output));
         }
-        let sequence = self.share.map_or(id, |share| CommandId(share.sequence_of(id)));
+        let sequence = self.sequence(id);
+        if let Some(sent) = state.sent.get_mut(sequence.0 as usize).filter(|_| outcome.is_ok()) {
+            (sent.acknowledged_ns, sent.route.acknowledged_by) = (Some(now), by);
+        }
         let Some((intended, sent)) = state.window.take(sequence) else {
             state.recorder.late += 1;
             return;
@@ -431,6 +450,22 @@ impl Answers for Book {
                 let counts_as = if was_asked { response } else { response + self.timeout_ns() };
                 state.record_failure(Some(id), intended, now, counts_as);
             }
+        }
+    }
+}
+
+impl Answers for Book {
+    fn answer(&self, id: CommandId, outcome: Result<Committed, SubmitError>) {
+        self.record_answer(id, None, outcome);
+    }
+
+    fn acknowledge(&self, id: CommandId, by: ReplicaId, committed: Committed) {
+        self.record_answer(id, Some(by), Ok(committed));
+    }
+
+    fn note_resubmission(&self, id: CommandId) {
+        if let Some(sent) = self.state().sent.get_mut(self.sequence(id).0 as usize) {
+            sent.route.was_resubmitted = true;
         }
     }
 }
@@ -481,6 +516,19 @@ mod tests {
         book.answer(old, COMMITTED);
         let recorder = book.turn(Recorder::new(Duration::from_secs(1)));
         assert_eq!((recorder.timed_out, recorder.late, book.open()), (1, 1, 1));
+    }
+
+    #[test]
+    fn traced_book_keeps_the_route_of_a_late_acknowledgement() {
+        let book = Book::new(Instant::now() - Duration::from_secs(5), Duration::from_secs(1), 10).traced();
+        let [late, refused] = [7, 8].map(|sent| book.send(0, sent).unwrap());
+        book.give_up_overdue();
+        book.note_resubmission(late);
+        book.acknowledge(late, ReplicaId(2), COMMITTED.unwrap());
+        book.answer(refused, Err(SubmitError::Unavailable));
+        let [late, refused] = book.take_sent()[..] else { panic!() };
+        assert!(late.sent_ns == 7 && late.acknowledged_ns.is_some() && late.route.was_resubmitted);
+        assert_eq!((late.route.acknowledged_by, refused), (Some(ReplicaId(2)), SentRequest::new(8, false)));
     }
 
     #[test]

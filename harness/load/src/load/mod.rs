@@ -23,4 +23,4 @@ pub use open_loop::{IntervalRecord, OpenLoop, PhaseRecord, run_phase};
 pub use open_loop::{Turns, drain, run_phase_in_turns, run_phase_with_others};
 pub use outside_stalls::OutsideStalls;
 pub use share::{Others, PartOfPhase, Share};
-pub use trace::{Ended, Trace};
+pub use trace::{Ended, SentRequest, Trace};

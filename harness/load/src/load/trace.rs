@@ -1,5 +1,27 @@
 //! The end of every single request. It is recorded around faults, where histograms are not detailed enough.
 
+use protocol_core::simulation::Route;
+
+/// A request with its acknowledgement, which is binding even after the timeout. Times are in nanoseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SentRequest {
+    /// The time before which no replica had the request.
+    pub sent_ns: u64,
+    /// Whether the request is a read.
+    pub is_read: bool,
+    /// The time at which the client got the acknowledgement, or `None` if there has been none.
+    pub acknowledged_ns: Option<u64>,
+    /// The way that the request took.
+    pub route: Route,
+}
+
+impl SentRequest {
+    /// Creates a request that has not been answered.
+    pub fn new(sent_ns: u64, is_read: bool) -> SentRequest {
+        SentRequest { sent_ns, is_read, acknowledged_ns: None, route: Route::default() }
+    }
+}
+
 /// The end of one request, in nanoseconds since the book's epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Ended {

@@ -27,8 +27,8 @@ pub(crate) use exact::{closed_loop_metrics, message_variant_metrics};
 pub(crate) use generators::{GeneratorRecord, names as generator_names};
 pub use latency::latency_metrics;
 pub(crate) use outage::{
-    CyclePeriods, count_acknowledged, fault_cycle_with_periods, longest_gap_before, longest_outage,
-    response_ns_p99, restart_metric,
+    CyclePeriods, fault_cycle_with_periods, longest_gap_before, longest_outage, response_ns_p99,
+    restart_metric,
 };
 pub use outage::{
     FaultMarks, Succession, fault_cycle, fault_metrics, fault_metrics_of_scenario, keep_one_timeline,

@@ -106,10 +106,7 @@ pub(crate) fn fault_cycle_with_periods(
 }
 
 /// Returns the number of requests that were both due and acknowledged within `time`.
-pub(crate) fn count_acknowledged<'a>(
-    requests: impl IntoIterator<Item = &'a Ended>,
-    time: &Range<u64>,
-) -> u64 {
+fn count_acknowledged<'a>(requests: impl IntoIterator<Item = &'a Ended>, time: &Range<u64>) -> u64 {
     let counts = |one: &&Ended| one.acknowledged && one.intended_ns >= time.start && one.ended_ns < time.end;
     requests.into_iter().filter(counts).count() as u64
 }

@@ -141,6 +141,7 @@ impl SharedClient {
             return;
         }
         self.resubmissions.fetch_add(1, Relaxed);
+        request.reply.note_resubmission();
         match hint {
             Some(leader) if leader != by => {
                 self.leader_is(leader);

@@ -342,7 +342,7 @@ impl<R: Replica> Driver<R> {
         if let Some((request, stamps)) = self.waiting.take(id).filter(|_| !self.effects.mute) {
             let sent = Time(nanos(request.sent.saturating_duration_since(self.epoch)));
             let phases = stamps.milestones(sent, committed, applied).phases();
-            request.reply.answer(Ok(Committed { slot, output, phases }));
+            request.reply.acknowledge(self.id, Committed { slot, output, phases });
         }
     }
 

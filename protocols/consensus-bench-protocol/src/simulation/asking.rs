@@ -104,12 +104,17 @@ impl Clients {
     /// Sends a replica's answer to its client, starting at the time of the decision. The client of a broadcast observes
     /// replicas directly, without the network.
     pub(super) fn send_answer<M: Clone>(
-        &self,
+        &mut self,
         by: ReplicaId,
         answer: Answered,
         cards: Option<&Cards<M>>,
         events: &mut Events<SimEvent<M>>,
     ) {
+        if self.routes.is_some()
+            && let Some(route) = self.route(answer.id)
+        {
+            route.acknowledged_by = answer.outcome.is_ok().then_some(by);
+        }
         match cards.filter(|_| self.rule != ClientRule::Broadcast) {
             Some(cards) => cards.send(answer.decided.0, Packet::Answered(by, answer), events),
             None => {

@@ -58,6 +58,16 @@ impl Pending {
     }
 }
 
+/// The way that a command took to its answer.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Route {
+    /// The replica that acknowledged the command, or `None` if no single replica is known to have done so.
+    pub acknowledged_by: Option<ReplicaId>,
+    /// Whether the command was sent more than once, so that other replicas may have had it first.
+    pub was_resubmitted: bool,
+}
+
 /// The answers of several replicas to one command.
 #[derive(Debug)]
 struct Tally {
@@ -78,6 +88,8 @@ pub struct Clients {
     /// The number of times that a command was redirected or retried.
     pub resubmissions: u64,
     tallies: BTreeMap<CommandId, Tally>,
+    /// The routes of commands, or `None` unless they are recorded.
+    pub(super) routes: Option<BTreeMap<CommandId, Route>>,
 }
 
 impl Clients {
@@ -90,6 +102,7 @@ impl Clients {
             leader: ReplicaId(0),
             resubmissions: 0,
             tallies: BTreeMap::new(),
+            routes: None,
         }
     }
 
@@ -126,6 +139,9 @@ impl Clients {
     ) -> (ReplicaId, u64) {
         self.resubmissions += 1;
         pending.redirects += 1;
+        if let Some(route) = self.route(pending.command.id()) {
+            route.was_resubmitted = true;
+        }
         let next = ReplicaId((by.0 + 1) % self.delays.len() as u32);
         match (self.rule, hint) {
             (ClientRule::Everyone { .. }, _) => (by, BACKOFF_NS),
@@ -169,6 +185,12 @@ impl Clients {
     /// Returns whether a command needs more answers.
     pub(super) fn needs_answers(&self, id: CommandId) -> bool {
         self.tallies.contains_key(&id) || !self.gathers_answers()
+    }
+
+    /// Returns the route of a command, if routes are recorded and the answer of one replica is enough.
+    pub(super) fn route(&mut self, id: CommandId) -> Option<&mut Route> {
+        let gathers_answers = self.gathers_answers();
+        self.routes.as_mut().filter(|_| !gathers_answers).map(|routes| routes.entry(id).or_default())
     }
 
     fn gathers_answers(&self) -> bool {

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use self::cores::Cores;
 use self::trace::Trace;
-use super::client::{Clients, Pending};
+use super::client::{Clients, Pending, Route};
 use super::disk::{Disk, Flushes};
 use super::events::Events;
 use super::links::Links;
@@ -459,6 +459,14 @@ impl<R: Replica> Simulation for SimulatedCluster<R> {
 
     fn take_answers(&mut self) -> Vec<Answered> {
         self.answers.drain(..).collect()
+    }
+
+    fn record_routes(&mut self) {
+        self.clients.routes.get_or_insert_default();
+    }
+
+    fn take_route(&mut self, id: CommandId) -> Route {
+        self.clients.routes.as_mut().and_then(|routes| routes.remove(&id)).unwrap_or_default()
     }
 
     fn events(&self) -> u64 {

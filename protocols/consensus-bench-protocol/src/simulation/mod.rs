@@ -29,7 +29,7 @@ mod witness;
 
 use std::time::Duration;
 
-pub use client::{Clients, Pending};
+pub use client::{Clients, Pending, Route};
 pub use cluster::SimulatedCluster;
 pub use cluster::cores::{SharedCores, USUAL_SLEEP_NS, waking_ns};
 pub use cluster::trace::Trace;
@@ -263,6 +263,16 @@ pub trait Simulation: Send {
 
     /// Returns the outcomes of the commands that have finished since the last call, in order of time.
     fn take_answers(&mut self) -> Vec<Answered>;
+
+    /// Starts recording the [`Route`] of every command.
+    #[doc(hidden)]
+    fn record_routes(&mut self) {}
+
+    /// Removes and returns the route of an answered command. It is empty unless routes are recorded.
+    #[doc(hidden)]
+    fn take_route(&mut self, _id: CommandId) -> Route {
+        Route::default()
+    }
 
     /// Returns the number of events handled so far.
     fn events(&self) -> u64;

@@ -12,7 +12,7 @@ use protocol_core::{
 use tempfile::TempDir;
 
 use super::deduplicates;
-use super::failure::brief;
+use super::failure::{Clock, brief, record_wait};
 
 /// The interval at which the cluster is polled. A check gives up after `MAX_IDLE_POLLS` polls without any delivery, or after
 /// `MAX_POLLS` polls if replicas keep delivering but the condition never holds.
@@ -171,7 +171,9 @@ impl Bench {
 
     /// Waits for longer than any election takes.
     pub async fn outlast_elections(&self) {
-        tokio::time::sleep(2 * self.spec.timing.election_max).await;
+        let time = 2 * self.spec.timing.election_max;
+        tokio::time::sleep(time).await;
+        record_wait(time, Clock::Real);
     }
 
     /// Injects a fault, and panics if that fails.

@@ -35,6 +35,15 @@ struct RunningCheck {
     caught: Option<String>,
     /// The reason why the check, or a part of it, was skipped.
     not_tried: Option<String>,
+    /// The shortest time for which the check waited for something that must not happen.
+    waited: Option<(Duration, Clock)>,
+}
+
+/// The clock on which a check waits.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Clock {
+    Real,
+    Virtual,
 }
 
 /// Runs a check, which receives the protocol and fails by panicking.
@@ -71,17 +80,25 @@ pub enum Verdict {
     Failed(String),
 }
 
-/// Runs a check, and returns its outcome instead of printing it.
+/// Runs a check, and returns its outcome instead of printing it. The text says how long the check waited for something
+/// that must not happen, if it did.
 pub(super) fn run_for_verdict(
     protocol: &dyn Protocol,
     check: &str,
     run: impl FnOnce(&dyn Protocol),
-) -> Verdict {
+) -> (Verdict, Option<String>) {
     let _guard = begin_check(protocol, check);
     RUNNING.with_borrow_mut(|running| running.iter_mut().for_each(|one| one.caught = Some(String::new())));
     let ended = catch_unwind(AssertUnwindSafe(|| run(&LaunchRecorder(protocol))));
-    let RunningCheck { caught, cluster, not_tried, .. } = RUNNING.take().unwrap_or_default();
-    match ended {
+    let RunningCheck { caught, cluster, not_tried, waited, .. } = RUNNING.take().unwrap_or_default();
+    let waited = waited.map(|(time, clock)| {
+        format!(
+            "{:.1} s{}",
+            time.as_secs_f64(),
+            if clock == Clock::Virtual { " of virtual time" } else { "" }
+        )
+    });
+    let verdict = match ended {
         Ok(()) => not_tried.filter(|_| cluster.is_empty()).map_or(Verdict::Passed, Verdict::Skipped),
         Err(panic) => {
             let cause =
@@ -92,7 +109,17 @@ pub(super) fn run_for_verdict(
                 cluster.trim_start_matches(", ")
             ))
         }
-    }
+    };
+    (verdict, waited)
+}
+
+/// Stores how long this thread's check waited for something that must not happen. It says nothing about later times.
+pub(super) fn record_wait(time: Duration, clock: Clock) {
+    RUNNING.with_borrow_mut(|running| {
+        if let Some(check) = running {
+            check.waited = check.waited.into_iter().chain([(time, clock)]).min();
+        }
+    });
 }
 
 /// Stores the reason for a skip for the caller of [`run_for_verdict`]. Returns `false` if there is no such caller.
@@ -132,6 +159,7 @@ fn begin_check(protocol: &dyn Protocol, check: &str) -> ClearOnDrop {
         cluster: String::new(),
         caught: None,
         not_tried: None,
+        waited: None,
     };
     RUNNING.set(Some(running));
     ClearOnDrop

@@ -22,6 +22,12 @@ impl<'a> Check<'a> {
 
     /// Runs the check, if it applies to the protocol.
     pub fn run(&self, protocol: &dyn Protocol) -> Verdict {
+        self.run_timed(protocol).0
+    }
+
+    /// Runs the check, and also says how long it waited for something that must not happen, if it did.
+    #[doc(hidden)]
+    pub fn run_timed(&self, protocol: &dyn Protocol) -> (Verdict, Option<String>) {
         failure::run_for_verdict(protocol, self.name, |protocol| {
             if is_tried(protocol, self.file, self.name) {
                 (self.run)(protocol);

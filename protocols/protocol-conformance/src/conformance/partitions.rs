@@ -1,8 +1,11 @@
 //! Checks with full and partial network partitions.
 
+use std::time::Instant;
+
 use protocol_core::{Fault, LaunchSpec, Protocol, ReplicaId};
 
 use super::bench::Bench;
+use super::failure::{Clock, record_wait};
 use super::{keeps_its_leader, size, spec};
 
 pub async fn a_leader_that_is_cut_off_is_replaced_and_rejoins(protocol: &dyn Protocol) {
@@ -25,6 +28,7 @@ async fn cut_off_the_leader(protocol: &dyn Protocol, steps_down: bool) {
         bench.inject(Fault::Cut { from: leader, to: peer }).await;
         bench.inject(Fault::Cut { from: peer, to: leader }).await;
     }
+    let cut = Instant::now();
     if steps_down {
         // These reach the old leader, which can't commit them and gives them back.
         bench.commit(200).await;
@@ -32,6 +36,7 @@ async fn cut_off_the_leader(protocol: &dyn Protocol, steps_down: bool) {
         bench.progress("commits without the old leader", 200).await;
     }
     assert!(!keeps_its_leader(protocol) || bench.leader().await != leader, "replica {leader} still leads");
+    record_wait(cut.elapsed(), Clock::Real);
     assert_eq!(delivered(), before, "commands that the leader delivered, by the end of its isolation");
     heal_and_agree(bench, size(protocol)).await;
 }

@@ -9,6 +9,7 @@ use protocol_core::{
 };
 
 use super::failure::brief;
+use super::failure::{Clock, record_wait};
 use super::virtual_time::{NEVER, command, one_by_one, run_for, submit};
 use super::{not_tried, size};
 
@@ -105,6 +106,7 @@ impl RegisterCluster {
             );
             run_for(&mut *self.simulation, POLL_INTERVAL);
         }
+        record_wait(STEP_DOWN_TIMEOUT, Clock::Virtual);
         self.simulation.take_answers()
     }
 }

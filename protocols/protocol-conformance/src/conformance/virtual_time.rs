@@ -15,7 +15,7 @@ use protocol_core::{
     SimulationSpec, Time,
 };
 
-use super::failure::brief;
+use super::failure::{Clock, brief, record_wait};
 
 /// A deadline that is never reached.
 pub const NEVER: Time = Time(u64::MAX);
@@ -66,6 +66,13 @@ pub fn closed_loop(simulation: &mut dyn Simulation, ids: Range<u64>) -> Vec<u64>
 pub fn run_for(simulation: &mut dyn Simulation, time: Duration) {
     let until = simulation.now() + time;
     simulation.run_until(until);
+}
+
+/// Advances the simulation for so long that a replica which gives up on its quorum after a few seconds has done so.
+pub(super) fn outlast_patience(simulation: &mut dyn Simulation) {
+    const PATIENCE: Duration = Duration::from_secs(10);
+    run_for(simulation, PATIENCE);
+    record_wait(PATIENCE, Clock::Virtual);
 }
 
 /// Runs until these commands are answered, and asserts that each is committed once and that no other command is

@@ -20,7 +20,7 @@ use super::strikes::InjectedFault;
 use super::timeline::Timeline;
 use super::tolerance::Tolerance;
 use crate::measure::{CyclePeriods, DiskCycle, FaultMarks, ProcedureCosts, Succession};
-use crate::safety::conflicts;
+use crate::safety::{conflicts, stopped};
 
 /// The minimum period in which requests count as due during a procedure. Most procedures end before the next request.
 const MIN_PROCEDURE_WINDOW_NS: u64 = 100_000_000;
@@ -70,7 +70,7 @@ impl CycleSpec {
         let mut seen = self.watch(&mut timeline);
         // A procedure may hang because replicas have diverged.
         if matches!(seen, Err(EventError::Run(_)))
-            && let Err(conflicts @ EventError::Conflicts(_)) = compare_logs(&timeline)
+            && let Err(conflicts @ EventError::Violations(_)) = compare_logs(&timeline)
         {
             seen = Err(conflicts);
         }
@@ -199,7 +199,7 @@ fn compare_logs(timeline: &Timeline) -> Result<(), EventError> {
         return Ok(());
     }
     let found = conflicts(&timeline.cluster.audit()?);
-    if found.is_empty() { Ok(()) } else { Err(EventError::Conflicts(found)) }
+    if found.is_empty() { Ok(()) } else { Err(EventError::Violations(found)) }
 }
 
 /// Waits out the undisturbed period, and returns whether leadership rotates. Rotation is checked only where a successor
@@ -298,7 +298,15 @@ fn wait_or_restart(
             timeline.inject(Fault::Restart(id))?;
         }
     }
-    wait(timeline, poll_interval, config.limit, state)
+    // From here on, only a replica that has survived a failed flush is restarted if it stops.
+    let may_restart = !config.is_real
+        || timeline.tolerance.episode.is_timeline() && timeline.faults.with_failed_flush().next().is_some();
+    let stop = |now: &Observation| stopped(now).filter(|_| !may_restart);
+    let ended = wait(timeline, poll_interval, config.limit, |cluster, now| {
+        let (is_done, progress) = state(cluster, now);
+        (is_done || stop(now).is_some(), progress)
+    })?;
+    ended.as_ref().and_then(stop).map_or(Ok(ended), |why| Err(RunError::ReplicaStopped(why).into()))
 }
 
 /// Continues under load until `state` reports that it is done. Returns `None` if its progress count does not rise for

@@ -17,15 +17,25 @@ pub(super) enum EventError {
          server flush before it responds"
     )]
     NoFlushAffected,
-    /// Logs that the final check would not see conflict with each other.
-    #[error("the logs of replicas conflict")]
-    Conflicts(Vec<String>),
+    /// Violations were found although the cluster's final check did not run.
+    #[error("{}", .0.join("; "))]
+    Violations(Vec<String>),
     /// The cluster failed.
     #[error(transparent)]
     Run(#[from] RunError),
 }
 
 impl EventError {
+    /// Returns the violations that were found before this error, or this error if there are none. A failure must not
+    /// hide a violation, which may be its cause.
+    pub(super) fn or_violations(self, found: &[String]) -> EventError {
+        match self {
+            EventError::Violations(more) => EventError::Violations([found, &more[..]].concat()),
+            _ if found.is_empty() => self,
+            _ => EventError::Violations(found.to_vec()),
+        }
+    }
+
     /// Adds the seed that reproduces a failure to its message.
     pub(super) fn with_seed(self, seed: u64) -> EventError {
         if let EventError::Run(error) = self { failed(format!("seed {seed}: {error}")) } else { self }

@@ -1,11 +1,8 @@
 //! Computes an episode's cycles and metrics from the observations of its clusters.
 
-use std::ops::Range;
-
 use consensus_bench_data::metric::{Key, Kind};
-use consensus_bench_data::plan::{Clock, EventKind, ExclusiveFault};
+use consensus_bench_data::plan::{Clock, EventKind};
 use consensus_bench_data::results::{FaultCycle, Metric, Safety};
-use consensus_bench_data::row::Demand;
 use consensus_bench_data::scenario::FaultKind;
 use consensus_bench_load::load::{Ended, Trace};
 use protocol_core::{Counters, Traffic};
@@ -16,9 +13,9 @@ use super::cycle::ObservedCycle;
 use super::tolerance::Tolerance;
 use crate::measure::response_ns_p99;
 use crate::measure::{
-    FaultMarks, count_acknowledged, disk_metrics, fault_cycle_with_periods, fault_metrics,
-    longest_gap_before, longest_outage, procedure_metrics, read_metrics, restart_metric, succession_metrics,
-    transfer_floor, virtual_disk_metrics, virtual_fault_metrics,
+    FaultMarks, disk_metrics, fault_cycle_with_periods, fault_metrics, longest_gap_before, longest_outage,
+    procedure_metrics, read_metrics, restart_metric, succession_metrics, transfer_floor,
+    virtual_disk_metrics, virtual_fault_metrics,
 };
 
 /// The evaluated cycles of one cluster, or of all clusters of an episode.
@@ -37,8 +34,6 @@ pub(super) struct EvaluatedCycles {
     p99_after_ns: Vec<u64>,
     /// The length of each timeline outage when its fault was lifted, for outages that only this lifting ended.
     unrecovered_ns: Vec<u64>,
-    /// The number of commands that were due and acknowledged while no quorum was available, in one cluster only.
-    pub(super) false_acknowledgements: u64,
     /// The counters of each simulated cluster, from its start to the end of its cycle.
     pub(super) work: Vec<Counters>,
     /// The part of each cluster's traffic that went to replicas that were down.
@@ -68,8 +63,6 @@ impl EvaluatedCycles {
             };
             seen.iter().map(cycle).collect()
         };
-        let false_acknowledgements =
-            seen.iter().map(|one| false_acknowledgements(tolerance, one, &trace)).sum();
         let (evaluated, of_reads) = if tolerance.writes && !tolerance.leaderless && !trace.reads.is_empty() {
             (trace.writes, cycles_of(&trace.reads))
         } else {
@@ -94,7 +87,6 @@ impl EvaluatedCycles {
             availability,
             p99_after_ns,
             unrecovered_ns,
-            false_acknowledgements,
             work: Vec::new(),
             to_down: Vec::new(),
         }
@@ -190,21 +182,6 @@ impl EvaluatedCycles {
         ];
         worst.into_iter().filter_map(|(name, value)| Some(Metric::exact(name, value? as f64)))
     }
-}
-
-/// Counts the commands that were due and acknowledged while no quorum was available. Reads are excluded if there is a
-/// leader, which may answer them alone, or a disk fault, because reads need no disk.
-fn false_acknowledgements(tolerance: &Tolerance, seen: &ObservedCycle, trace: &Trace) -> u64 {
-    let lacks_disks =
-        tolerance.episode.faults().any(|event| event.exclusive_fault() == Some(ExclusiveFault::Disk));
-    let reads = if tolerance.leaderless && !lacks_disks { &trace.reads[..] } else { &[] };
-    let count = |time: Range<u64>| {
-        count_acknowledged(
-            trace.writes.iter().chain(reads),
-            &(seen.zero_ns + time.start..seen.zero_ns + time.end),
-        )
-    };
-    seen.record.stretches(Demand::MustStop).into_iter().map(count).sum()
 }
 
 /// Returns the 99th percentile of the requests that began and ended before the first event. Requests still in flight

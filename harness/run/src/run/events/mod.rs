@@ -8,10 +8,12 @@ mod cycle;
 mod error;
 mod failover;
 mod feasible;
+mod journal;
 mod judged;
 mod links;
 mod moments;
 mod operator;
+mod quorum;
 mod reach;
 mod real_load;
 mod real_time;
@@ -114,14 +116,14 @@ pub(super) fn run(
             found.cycles = evaluated.cycles;
             keep_one_timeline(&mut found.cycles);
             match ended {
-                // An interrupted episode has not failed.
-                _ if interrupt::requested() && (ended.is_err() || found.cycles.is_empty()) => break,
-                Ok(()) => {}
-                Err(EventError::Conflicts(violations)) => {
+                Err(EventError::Violations(violations)) => {
                     let mut safety = Safety { checked: true, violations, ..Safety::default() };
                     found.note_check(&mut safety);
                     result.safety.include(safety);
                 }
+                // An interrupted episode has not failed.
+                _ if interrupt::requested() && (ended.is_err() || found.cycles.is_empty()) => break,
+                Ok(()) => {}
                 // An unsupported event is only reported, but a cluster that fails makes the pair fail.
                 Err(error) => {
                     failed.extend(
@@ -217,6 +219,7 @@ impl EpisodeRun<'_> {
                     self.evaluated.include(evaluated);
                     cluster_traces.push(cluster_trace);
                 }
+                Err(error @ EventError::Violations(_)) => return Err(error),
                 // Earlier clusters keep their numbers.
                 Err(_) if interrupt::requested() => break,
                 // Occasionally a fault meets no flush, and the cycle is skipped. If that happens in the first cycle,
@@ -241,10 +244,6 @@ impl EpisodeRun<'_> {
     /// Records a cluster's safety check immediately, so that a later failing cycle cannot hide this cluster's
     /// violations.
     fn check(&mut self, ClusterRun { evaluated, mut safety }: ClusterRun) -> EvaluatedCycles {
-        let (name, count) = (&self.found.fault, evaluated.false_acknowledgements);
-        safety.violations.extend((count > 0).then(|| {
-            format!("{name}: {count} commands were acknowledged while a majority could not take part")
-        }));
         self.is_safe &= safety.violations.is_empty();
         self.found.note_check(&mut safety);
         self.result.safety.include(safety);

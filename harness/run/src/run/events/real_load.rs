@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::scenario::{Phase, PhaseKind};
 use consensus_bench_load::interrupt;
-use consensus_bench_load::load::{Book, Pacer, Trace};
+use consensus_bench_load::load::{Book, Pacer, SentRequest, Trace};
 use consensus_bench_load::progress::Progress;
 use protocol_core::Cluster;
 
@@ -60,6 +60,7 @@ struct FaultLoad {
 pub(super) struct FaultLoadRecord {
     pub(super) claims: Claims,
     pub(super) trace: Trace,
+    pub(super) sent: Vec<SentRequest>,
     pub(super) registers: Option<Registers>,
 }
 
@@ -83,6 +84,7 @@ impl FaultLoad {
         }
         let book = clients.finish();
         let claims = Claims { submitted: book.submitted(), acknowledged: book.acknowledged() };
-        Ok(FaultLoadRecord { claims, trace: book.take_trace_apart(), registers: book.take_registers() })
+        let (trace, sent) = (book.take_trace_apart(), book.take_sent());
+        Ok(FaultLoadRecord { claims, trace, sent, registers: book.take_registers() })
     }
 }

@@ -7,13 +7,15 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 use consensus_bench_data::files::{file_name, write_atomically};
+use consensus_bench_data::plan::Episode;
 use consensus_bench_data::results::{FsyncCalibration, Safety, allows_loss, is_only_loss};
 use consensus_bench_data::scenario::{DiskTrouble, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{Book, Ended};
 use consensus_bench_load::progress::Progress;
 use protocol_core::{
-    Action, AppliedLog, Change, ChangeError, DiskSeen, Fault, Observation, ReplicaId, Standing, patient,
+    Action, ActionError, AppliedLog, Change, ChangeError, DiskSeen, Fault, FaultError, Observation,
+    ReplicaId, Standing, patient,
 };
 
 use super::super::observed::{has_live_leader, max_delivered};
@@ -21,9 +23,11 @@ use super::super::{Pair, RunError, Stage};
 use super::cycle::{CycleSpec, ObservedCycle};
 use super::error::{EventError, failed};
 use super::failover::{Failover, StateHistory};
+use super::journal::Journal;
 use super::judged::{ClusterRun, EvaluatedCycles};
 use super::links::HealMode;
 use super::operator::state_transfer_time;
+use super::quorum::false_acknowledgements;
 use super::real_load::under_load;
 use super::scene::{LoadedCluster, ReadProbe, WatchConfig};
 use super::tolerance::Tolerance;
@@ -34,6 +38,8 @@ use crate::safety::{self, Claims, is_settled};
 
 /// The interval at which a sleep checks for an interrupt.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The interval at which a long sleep checks whether a node has exited.
+const EXIT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Replicas whose progress is unchanged for this long without load are assumed to deliver nothing more.
 const QUIET_PERIOD: Duration = Duration::from_secs(1);
 
@@ -78,30 +84,28 @@ pub(super) fn run(
     let states = StateHistory::default();
     let planned = (episode.load.rate_per_s, episode.cycle_s() * cycles.len() as f64);
     let before = CoreUse::of(&**stage.cluster());
+    let mut journal = Journal::new(episode.replicas(), !is_server);
     let (seen, load) = under_load(pair, planned, &stage, progress, |epoch, book| {
-        let mut cluster = RealTimeCluster { stage: &stage, epoch, book, states: &states, config, is_server };
+        let (stage, states, journal) = (&stage, &states, &mut journal);
+        let mut cluster = RealTimeCluster { stage, epoch, book, states, journal, config, is_server };
         cluster.cycles(tolerance, cycles, bandwidth, progress)
     })?;
-    let (seen, waited_share) = (seen?, CoreUse::of(&**stage.cluster()).share_waited_since(&before));
-    let may_lose = episode.events.iter().any(|event| allows_loss(pair.protocol.promise(), &event.name()));
-    let check = |claims: Claims| {
-        if may_lose { check_allowing_loss(&stage, claims) } else { stage.check_load(claims, 0) }
-    };
-    let mut safety = if seen.is_empty() { Safety::default() } else { check(load.claims.clone())? };
-    // An interrupt left no complete cycle, or no time for the check.
-    if !safety.checked {
-        return Err(failed("interrupted"));
-    }
-    let may_forget = episode.faults().any(|event| event.disk_trouble().is_some_and(DiskTrouble::forgets));
-    if may_forget && safety.violations.is_empty() && !interrupt::requested() {
-        progress.step(&format!("{}, restart of all", episode.name));
-        restart_all(&stage, config)?;
-        // Check the same commands again. Any that are missing now were only in memory.
-        safety = check(load.claims)?;
-    }
+    let waited_share = CoreUse::of(&**stage.cluster()).share_waited_since(&before);
+    // The clients' record shows these violations, whatever fails later.
+    let completed = seen.as_deref().unwrap_or_default();
+    let violations = false_acknowledgements(tolerance, &journal, completed, &load.sent, None);
+    let mut of_clients = Safety { violations, ..Safety::default() };
     if let Some(registers) = load.registers {
-        registers.judge(&mut safety);
+        registers.judge(&mut of_clients);
     }
+    let seen = seen.map_err(|error| error.or_violations(&of_clients.violations))?;
+    let of_logs = match seen.is_empty() {
+        true => Err(failed("interrupted")),
+        false => check_logs(pair, episode, &stage, load.claims, config, progress),
+    };
+    let mut safety = of_logs.map_err(|error| error.or_violations(&of_clients.violations))?;
+    safety.registers = of_clients.registers;
+    safety.violations.splice(..0, of_clients.violations);
     let cluster_trace =
         ClusterTrace { cycles: seen.len(), states, requests: load.trace.clone().together(), waited_share };
     let evaluated = EvaluatedCycles::new(tolerance, seen, load.trace, None);
@@ -109,6 +113,34 @@ pub(super) fn run(
         stage.replica_stopped().map_or(Ok(()), Err)?;
     }
     Ok((ClusterRun { evaluated, safety }, cluster_trace))
+}
+
+/// Checks that the replicas have applied what was acknowledged.
+fn check_logs(
+    pair: &Pair,
+    episode: &Episode,
+    stage: &Stage,
+    claims: Claims,
+    config: WatchConfig,
+    progress: &Progress,
+) -> Result<Safety, EventError> {
+    let may_lose = episode.events.iter().any(|event| allows_loss(pair.protocol.promise(), &event.name()));
+    let check = |claims: Claims| {
+        if may_lose { check_allowing_loss(stage, claims) } else { stage.check_load(claims, 0) }
+    };
+    let safety = check(claims.clone())?;
+    // An interrupt left no time for the check.
+    if !safety.checked {
+        return Err(failed("interrupted"));
+    }
+    let may_forget = episode.faults().any(|event| event.disk_trouble().is_some_and(DiskTrouble::forgets));
+    if !may_forget || !safety.violations.is_empty() || interrupt::requested() {
+        return Ok(safety);
+    }
+    progress.step(&format!("{}, restart of all", episode.name));
+    restart_all(stage, config)?;
+    // Check the same commands again. Any that are missing now were only in memory.
+    Ok(check(claims)?)
 }
 
 /// Checks a system whose documentation says that a fault can lose acknowledged writes. Such a loss is counted but is
@@ -155,12 +187,15 @@ fn restart_all(stage: &Stage, config: WatchConfig) -> Result<(), EventError> {
     let running: Vec<ReplicaId> =
         ReplicaId::all(now.replicas.len()).filter(|id| now.replicas[id.index()].live).collect();
     for fault in [Fault::Crash, Fault::Restart] {
-        running.iter().try_for_each(|&id| act(stage, Action::Fault(fault(id))))?;
+        running.iter().try_for_each(|&id| perform(stage, vec![Action::Fault(fault(id))]))?;
     }
     let began = Instant::now();
     let are_back =
         |now: &Observation| has_live_leader(now) && running.iter().all(|id| now.replicas[id.index()].live);
     while !are_back(&stage.observe()?) && began.elapsed() < config.limit {
+        if let Some(why) = safety::stopped(&stage.observe()?) {
+            return Err(RunError::ReplicaStopped(why).into());
+        }
         sleep(config.next_poll_delay(began.elapsed()))?;
     }
     Ok(())
@@ -205,6 +240,7 @@ struct RealTimeCluster<'a> {
     /// The clients' record of their requests.
     book: Arc<Book>,
     states: &'a StateHistory,
+    journal: &'a mut Journal,
     config: WatchConfig,
     is_server: bool,
 }
@@ -225,6 +261,12 @@ impl RealTimeCluster<'_> {
                 _ if interrupt::requested() => break,
                 // Earlier cycles have shown that the system does flush.
                 Err(EventError::NoFlushAffected) if !seen.is_empty() => {}
+                Err(EventError::Run(error)) => return Err(self.stage.cause_of(error).into()),
+                // A fault is refused if its node has just exited.
+                Err(error @ EventError::Refused(_)) => {
+                    fail_if_refused(self.stage)?;
+                    return Err(error);
+                }
                 cycle => seen.push(cycle?),
             }
         }
@@ -242,17 +284,29 @@ impl LoadedCluster for RealTimeCluster<'_> {
     }
 
     fn pass(&mut self, time: Duration) -> Result<(), RunError> {
-        sleep(time)
+        let start = Instant::now();
+        while time.saturating_sub(start.elapsed()) > 2 * EXIT_CHECK_INTERVAL {
+            sleep(EXIT_CHECK_INTERVAL)?;
+            fail_if_refused(self.stage)?;
+        }
+        sleep(time.saturating_sub(start.elapsed()))
     }
 
     fn observe(&self) -> Result<Observation, RunError> {
         let now = self.stage.observe()?;
         self.states.record(self.now_ns(), &now);
+        if safety::stopped(&now).is_some() {
+            fail_if_refused(self.stage)?;
+        }
         Ok(now)
     }
 
-    fn act(&mut self, action: Action) -> Result<(), EventError> {
-        act(self.stage, action)
+    fn perform(&mut self, actions: &[Action]) -> Result<(), EventError> {
+        perform(self.stage, actions.to_vec())
+    }
+
+    fn journal(&mut self) -> &mut Journal {
+        self.journal
     }
 
     fn change(&mut self, at: ReplicaId, change: Change) -> Result<Result<(), ChangeError>, RunError> {
@@ -280,21 +334,6 @@ impl LoadedCluster for RealTimeCluster<'_> {
         self.book.writes_acknowledged()
     }
 
-    // One task injects all faults, so replicas that share the cluster's thread cannot run in between.
-    fn inject_all(&mut self, faults: Vec<Fault>) -> Result<(), EventError> {
-        if faults.is_empty() {
-            return Ok(());
-        }
-        let cluster = self.stage.cluster().clone();
-        let all = async move {
-            for fault in faults {
-                Action::Fault(fault).on(&*cluster).await?;
-            }
-            Ok(())
-        };
-        self.stage.call("inject", self.stage.limits().grace, all)?.map_err(EventError::Refused)
-    }
-
     fn probe_reads(&self, id: ReplicaId) -> Option<ReadProbe> {
         let (cluster, (sender, answer)) = (self.stage.cluster().clone(), channel());
         let asking = async move { sender.send(cluster.answers_reads(id).await).ok() };
@@ -308,9 +347,25 @@ impl LoadedCluster for RealTimeCluster<'_> {
     }
 }
 
-fn act(stage: &Stage, action: Action) -> Result<(), EventError> {
+/// Carries out actions in one task, so that replicas that share the cluster's thread cannot run in between.
+fn perform(stage: &Stage, actions: Vec<Action>) -> Result<(), EventError> {
     let cluster = stage.cluster().clone();
-    Ok(stage.call("inject", stage.limits().grace, async move { action.on(&*cluster).await })??)
+    let all = async move {
+        for action in actions {
+            action.on(&*cluster).await?;
+        }
+        Ok(())
+    };
+    stage.call("inject", stage.limits().grace, all)?.map_err(|error| match error {
+        // A fault that had no effect fails the row. One that the cluster does not support is only reported.
+        ActionError::Fault(FaultError::NotApplicable { why, .. }) => failed(why),
+        other => EventError::Refused(other),
+    })
+}
+
+/// Fails if the cluster accepts no more commands, for example because a node has exited without a fault of its disk.
+fn fail_if_refused(stage: &Stage) -> Result<(), RunError> {
+    stage.cluster().refuses().map_or(Ok(()), |why| Err(RunError::Failed(why)))
 }
 
 /// Sleeps for `time`, or fails on an interrupt.

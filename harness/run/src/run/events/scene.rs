@@ -10,6 +10,7 @@ use tokio::task::AbortHandle;
 
 use super::super::RunError;
 use super::error::EventError;
+use super::journal::Journal;
 use super::links::HealMode;
 
 /// The polling intervals and time limits for watching a cluster. Every poll disturbs a real-time cluster, but polls are
@@ -78,7 +79,10 @@ pub(super) trait LoadedCluster {
     /// Lets time pass under load.
     fn pass(&mut self, time: Duration) -> Result<(), RunError>;
     fn observe(&self) -> Result<Observation, RunError>;
-    fn act(&mut self, action: Action) -> Result<(), EventError>;
+    /// Carries out actions as close together as possible, and returns the first error. The runner calls `act` or
+    /// `inject_all` instead, which keep the journal.
+    fn perform(&mut self, actions: &[Action]) -> Result<(), EventError>;
+    fn journal(&mut self) -> &mut Journal;
     fn change(&mut self, at: ReplicaId, change: Change) -> Result<Result<(), ChangeError>, RunError>;
     fn standing(&self, id: ReplicaId) -> Result<Standing, RunError>;
     fn disk_seen(&self, id: ReplicaId) -> Result<DiskSeen, RunError>;
@@ -89,9 +93,16 @@ pub(super) trait LoadedCluster {
     /// Returns a counter that rises whenever a write is served.
     fn writes_served(&self, now: &Observation) -> u64;
 
+    fn act(&mut self, action: Action) -> Result<(), EventError> {
+        perform_and_record(self, &[action])
+    }
+
     /// Injects link faults as close together as possible, and returns the first error.
     fn inject_all(&mut self, faults: Vec<Fault>) -> Result<(), EventError> {
-        faults.into_iter().try_for_each(|fault| self.act(Action::Fault(fault)))
+        if faults.is_empty() {
+            return Ok(());
+        }
+        perform_and_record(self, &Vec::from_iter(faults.into_iter().map(Action::Fault)))
     }
 
     /// Starts a read from one replica, or returns `None` if clients cannot query it.
@@ -103,4 +114,17 @@ pub(super) trait LoadedCluster {
     fn cpu_ns(&self, _id: ReplicaId) -> Option<u64> {
         None
     }
+}
+
+fn perform_and_record(
+    cluster: &mut (impl LoadedCluster + ?Sized),
+    actions: &[Action],
+) -> Result<(), EventError> {
+    let began_ns = cluster.now_ns();
+    let performed = cluster.perform(actions);
+    let time = began_ns..cluster.now_ns();
+    let journal = cluster.journal();
+    journal.record(time, actions);
+    journal.is_reliable &= performed.is_ok();
+    performed
 }

@@ -135,12 +135,12 @@ impl FaultTracker {
         self.in_force.push(injected);
         let injected = &self.in_force[index];
         let running = injected.hit.iter().filter(|id| injected.during.replicas[id.index()].live);
-        let jumps = running
+        let mut jumps = running
             .filter(|_| injected.event.kind == EventKind::ClockJump)
             .filter_map(|&id| injected.event.on_replica(id));
-        let mut actions = self.links().begin(&injected.links).into_iter().map(Action::Fault).chain(jumps);
-        let acted = actions.try_for_each(|action| cluster.act(action));
-        drop(actions);
+        let acted = cluster.inject_all(self.links().begin(&injected.links));
+        let acted = acted.and_then(|()| jumps.try_for_each(|action| cluster.act(action)));
+        drop(jumps);
         let acted = acted.and_then(|()| self.update_replicas(cluster, index));
         let injected = &mut self.in_force[index];
         injected.held_ns = cluster.now_ns();

@@ -88,6 +88,7 @@ impl<'a> Timeline<'a> {
         self.numbered = self.members.iter().copied().collect();
         self.roles = leader.into_iter().chain(self.followers(leader, |_| true)).collect();
         let (episode, zero_ns) = (self.tolerance.episode, self.cluster.now_ns());
+        self.cluster.journal().begin_cycle(self.cycle, zero_ns);
         let pending = |&event: &Event| {
             let due_ns = zero_ns + episode.span_ns(&event).start;
             PendingFault { event, due_ns, next_ns: due_ns }
@@ -155,6 +156,8 @@ impl<'a> Timeline<'a> {
 
     /// Records that the wanted members are about to be requested.
     pub(super) fn begin_member_change(&mut self) {
+        let now_ns = self.cluster.now_ns();
+        self.cluster.journal().request_members(now_ns, &self.members);
         self.roster.next.clone_from(&self.members);
         self.record_roster();
     }

@@ -3,7 +3,7 @@
 
 use consensus_bench_data::plan::{Clock, Episode, Event, EventKind};
 use consensus_bench_data::scenario::{FaultKind, FaultTarget};
-use protocol_core::{Descriptor, FaultModel, Order, Settings};
+use protocol_core::{Descriptor, FaultModel, Order, Quorums, Settings};
 
 use crate::reading::{is_read_only, writes_nothing};
 
@@ -83,10 +83,26 @@ impl<'a> Tolerance<'a> {
             return false;
         }
         let quorums = (self.protocol.quorums)(members, &self.settings).unwrap_or_default();
-        let serving = ["commit", "write", "read"].iter().filter_map(|step| quorums.get(step)).min().copied();
-        let serving = serving.unwrap_or(members.saturating_sub(self.tolerates(members)));
+        let serving = self.smallest_quorum(members, &quorums);
         let electing = quorums.values().copied().max().filter(|_| needs_leader).unwrap_or(0);
         serving > 1 && left < serving.max(electing)
+    }
+
+    /// Returns how many of `members` members a write or a read needs, or `None` if the protocol promises no quorum for
+    /// it. A leader may answer reads alone under a lease.
+    pub(super) fn quorum(&self, members: usize, is_read: bool) -> Option<usize> {
+        if self.protocol.order == Order::Set || is_read && !self.leaderless {
+            return None;
+        }
+        let quorums = (self.protocol.quorums)(members, &self.settings).ok()?;
+        let own = quorums.get(if is_read { "read" } else { "write" }).copied();
+        Some(own.unwrap_or_else(|| self.smallest_quorum(members, &quorums)))
+    }
+
+    /// Returns the fewest members that can serve any request.
+    fn smallest_quorum(&self, members: usize, quorums: &Quorums) -> usize {
+        let declared = ["commit", "write", "read"].iter().filter_map(|step| quorums.get(step)).min().copied();
+        declared.unwrap_or(members.saturating_sub(self.tolerates(members)))
     }
 
     /// Returns the reason why the episode is meaningless for the protocol, if it is.
@@ -125,7 +141,7 @@ impl<'a> Tolerance<'a> {
 #[cfg(test)]
 pub(super) mod tests {
     use consensus_bench_data::plan::Plans;
-    use protocol_core::{Family, LaunchError, Operation, Quorums};
+    use protocol_core::{Family, LaunchError, Operation};
 
     use super::*;
 

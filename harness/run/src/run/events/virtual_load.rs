@@ -3,21 +3,14 @@
 
 use consensus_bench_data::results::Safety;
 use consensus_bench_data::scenario::Scenario;
-use consensus_bench_load::load::{Ended, Trace};
+use consensus_bench_load::load::{Ended, SentRequest, Trace};
 use protocol_core::{Protocol, SimulationSpec, Time};
 use rand::Rng;
 
 use super::super::RunError;
+use super::journal::Journal;
 use crate::run::virtual_time::VirtualClients;
 use crate::run::virtual_time::simulated::SECOND_NS;
-
-/// The record of one request, in nanoseconds of virtual time.
-struct SentRequest {
-    due_ns: u64,
-    is_read: bool,
-    /// The time of the acknowledgement, or `None` if there has been none.
-    acknowledged_ns: Option<u64>,
-}
 
 /// A load on one cluster.
 pub(super) struct VirtualLoad {
@@ -27,7 +20,8 @@ pub(super) struct VirtualLoad {
     period_ns: u64,
     timeout_ns: u64,
     /// The requests, indexed by command id.
-    sent: Vec<SentRequest>,
+    pub(super) sent: Vec<SentRequest>,
+    pub(super) journal: Journal,
     acknowledged: u64,
 }
 
@@ -41,12 +35,15 @@ impl VirtualLoad {
         random: &mut impl Rng,
     ) -> Result<Self, RunError> {
         let period_ns = ((clients as f64 / rate_per_s * SECOND_NS as f64).round() as u64).max(1);
+        let mut virtual_clients = VirtualClients::start(protocol, spec, scenario.payload_bytes)?;
+        virtual_clients.simulation.record_routes();
         Ok(VirtualLoad {
-            clients: VirtualClients::start(protocol, spec, scenario.payload_bytes)?,
+            clients: virtual_clients,
             next_ns: (0..clients).map(|_| random.random_range(0..period_ns)).collect(),
             period_ns,
             timeout_ns: scenario.timeout().as_nanos() as u64,
             sent: Vec::new(),
+            journal: Journal::new(spec.replicas, false),
             acknowledged: 0,
         })
     }
@@ -77,11 +74,7 @@ impl VirtualLoad {
                 return;
             }
             *next += self.period_ns;
-            self.sent.push(SentRequest {
-                due_ns,
-                is_read: self.clients.next_is_read(),
-                acknowledged_ns: None,
-            });
+            self.sent.push(SentRequest::new(due_ns, self.clients.next_is_read()));
             self.clients.send(Time(due_ns), Time(due_ns.saturating_add(self.timeout_ns)));
         }
     }
@@ -90,9 +83,10 @@ impl VirtualLoad {
     /// more.
     fn take_answers(&mut self) {
         for answered in self.clients.take_answers() {
+            let route = self.clients.simulation.take_route(answered.id);
             let sent = self.sent.get_mut(answered.id.0 as usize);
             if let (Some(sent), Ok(_)) = (sent, answered.outcome) {
-                sent.acknowledged_ns = Some(answered.answered.0);
+                (sent.acknowledged_ns, sent.route) = (Some(answered.answered.0), route);
                 self.acknowledged += 1;
             }
         }
@@ -110,10 +104,10 @@ impl VirtualLoad {
     /// timeout.
     pub(super) fn trace(&self) -> Trace {
         let ended = |sent: &SentRequest| {
-            let limit = sent.due_ns.saturating_add(self.timeout_ns);
+            let limit = sent.sent_ns.saturating_add(self.timeout_ns);
             let in_time = sent.acknowledged_ns.filter(|&at| at <= limit);
             Ended {
-                intended_ns: sent.due_ns,
+                intended_ns: sent.sent_ns,
                 ended_ns: in_time.unwrap_or(limit),
                 acknowledged: in_time.is_some(),
             }

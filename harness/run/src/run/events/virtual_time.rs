@@ -15,8 +15,10 @@ use super::super::observed::max_delivered;
 use super::super::{Pair, RunError};
 use super::cycle::CycleSpec;
 use super::error::EventError;
+use super::journal::Journal;
 use super::judged::{ClusterRun, EvaluatedCycles};
 use super::links::HealMode;
+use super::quorum::false_acknowledgements;
 use super::scene::{LoadedCluster, WatchConfig};
 use super::tolerance::Tolerance;
 use super::virtual_load::VirtualLoad;
@@ -102,11 +104,14 @@ impl<'a> SimulatedEpisode<'a> {
         if !is_loaded {
             load.stop_sending();
         }
-        let seen =
-            CycleSpec { index, offset, bandwidth: self.min_bandwidth }.run(&mut load, self.tolerance)?;
+        let seen = CycleSpec { index, offset, bandwidth: self.min_bandwidth }.run(&mut load, self.tolerance);
+        let cycles = seen.as_ref().map_or(&[][..], std::slice::from_ref);
+        let found = false_acknowledgements(self.tolerance, &load.journal, cycles, &load.sent, Some(seed));
+        let seen = seen.map_err(|error| error.or_violations(&found))?;
         let work = load.clients.simulation.observe().total();
         let to_down = load.clients.simulation.sent().to_down();
-        let safety = load.end()?;
+        let mut safety = load.end().map_err(|error| EventError::from(error).or_violations(&found))?;
+        safety.violations.splice(..0, found);
         self.events += load.clients.simulation.events();
         let mut evaluated = EvaluatedCycles::new(self.tolerance, vec![seen], load.trace(), Some(seed));
         evaluated.work.push(work);
@@ -167,8 +172,12 @@ impl LoadedCluster for VirtualLoad {
         Ok(self.clients.simulation.observe())
     }
 
-    fn act(&mut self, action: Action) -> Result<(), EventError> {
-        Ok(self.clients.simulation.act(action)?)
+    fn perform(&mut self, actions: &[Action]) -> Result<(), EventError> {
+        Ok(actions.iter().try_for_each(|&action| self.clients.simulation.act(action))?)
+    }
+
+    fn journal(&mut self) -> &mut Journal {
+        &mut self.journal
     }
 
     fn change(&mut self, at: ReplicaId, change: Change) -> Result<Result<(), ChangeError>, RunError> {

@@ -1,0 +1,111 @@
+//! Tests that a replica which acknowledges without its quorum is found, in either clock and as a server.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use consensus_bench::results::Outcome;
+use consensus_bench::run::Limits;
+use consensus_bench::suite::Suite;
+use consensus_bench_data::plan::Plans;
+use consensus_bench_run::suite::job_of;
+use protocol_core::{
+    Cluster, Descriptor, LaunchError, LaunchSpec, Protocol, Quorums, Settings, Simulation, SimulationSpec,
+    Timing,
+};
+
+use crate::languages::has_python;
+use crate::place::{Place, text};
+
+const VIRTUAL: &str = "'virtual_fault_tolerance', seeds";
+const REAL: &str = "'fault_tolerance', cycles";
+
+const SERVER: &str = r#"format = 1
+name = "log"
+family = "raft"
+[server]
+command = ["python3", "server.py", "MODE", "{id}", "{folder}", "{host}:{client_port}", "{host}:{peer_port}", "{peers}"]
+client = "lines"
+acknowledged = "PROMISE"
+heartbeat_ms = 100
+election_ms = 2000
+"#;
+
+/// A protocol that commits with a majority, but promises to wait for all replicas.
+struct PromisesAll(Arc<dyn Protocol>);
+
+#[async_trait]
+impl Protocol for PromisesAll {
+    fn descriptor(&self) -> Descriptor {
+        Descriptor { quorums: |replicas, _| Ok(Quorums::from([("commit", replicas)])), ..self.0.descriptor() }
+    }
+
+    fn timing(&self, scenario: Timing, settings: &Settings) -> Timing {
+        self.0.timing(scenario, settings)
+    }
+
+    async fn launch(&self, spec: LaunchSpec) -> Result<Arc<dyn Cluster>, LaunchError> {
+        self.0.launch(spec).await
+    }
+
+    fn simulate(&self, spec: &SimulationSpec) -> Result<Box<dyn Simulation>, LaunchError> {
+        self.0.simulate(spec)
+    }
+}
+
+fn scenario(clock: &str, kind: &str, replica: &str) -> String {
+    format!(
+        "[[scenario]]\nname = 's'\nstorage = 'wal'\ntimeout_ms = 10000\n\
+         measure = {{ kind = {clock} = 1, rate_per_s = 100, before_s = 0.2, after_s = 0.1, event = [\
+         {{ kind = '{kind}', replica = '{replica}', for_s = 1.5 }}] }}"
+    )
+}
+
+#[test]
+fn library_is_held_to_its_own_quorum_in_either_clock() {
+    for (name, clock, kind, reason) in [
+        ("raft-rs", VIRTUAL, "cut", "was cut off from it)"),
+        ("raft-rs", VIRTUAL, "cut_incoming", "could not receive from it)"),
+        ("raft-rs", VIRTUAL, "cut_outgoing", "could not answer it)"),
+        ("openraft", VIRTUAL, "crash", "was down)"),
+        ("abd", VIRTUAL, "pause", "was paused)"),
+        ("raft-rs", REAL, "pause", "was paused)"),
+        ("openraft", REAL, "crash", "was down)"),
+    ] {
+        let protocol = consensus_bench_suite::suite().get(name).unwrap().protocol.clone();
+        let suite = Suite::of([Arc::new(PromisesAll(protocol)) as Arc<_>]).unwrap();
+        let plan = Plans::parse("s.toml", &scenario(clock, kind, "follower_1")).unwrap().all.remove(0);
+        let row =
+            job_of(&suite.all()[0], &plan, Limits::default()).run(Place::new().path(), &Default::default());
+        let said = row.safety.violations.join("\n");
+        assert_eq!(row.outcome, Outcome::Unsafe, "{name}, {clock}, {kind}");
+        assert!(
+            said.contains("only 2 of the 3 replicas") && said.contains(reason),
+            "{name}, {clock}: {said}"
+        );
+    }
+}
+
+#[test]
+fn server_that_acknowledges_while_cut_off_breaks_only_a_promise_of_a_majority() {
+    if !has_python() {
+        return;
+    }
+    for (mode, promise, code) in
+        [("alone", "disks-of-majority", 6), ("alone", "one-node", 0), ("late", "disks-of-majority", 0)]
+    {
+        let place = Place::with("server.py", include_str!("../../servers/tests/it/log_server.py"));
+        let manifest = SERVER.replace("MODE", mode).replace("PROMISE", promise);
+        std::fs::write(place.path().join("protocol.toml"), manifest).unwrap();
+        std::fs::write(place.path().join("s.toml"), scenario(REAL, "cut", "leader")).unwrap();
+        let output = place.run("run --file s.toml --protocol ./protocol.toml --no-history");
+        let said = text(&output.stdout) + &text(&output.stderr);
+        assert_eq!(output.status.code(), Some(code), "{mode}, {promise}: {said}");
+        assert_eq!(said.contains("replica 0 acknowledged "), code == 6, "{said}");
+    }
+}
+
+#[test]
+fn conformance_of_a_built_in_server_names_the_program_that_has_it() {
+    let said = Place::new().refuses("conformance etcd", 2);
+    assert!(said.contains("consensus-bench-servers conformance") && !said.contains("cargo test"), "{said}");
+}
