@@ -5,8 +5,10 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use consensus_bench::bench::{BenchArgs, criterion};
+use consensus_bench::bench::{BenchArgs, with_criterion};
+use consensus_bench::exit::{EXIT_OK, final_code};
 use consensus_bench::load::{Book, Pacer, Recorder, Schedule};
+use consensus_bench::output::say;
 use consensus_bench::scenario::Arrivals;
 use criterion::Criterion;
 use protocol_core::{Answers, Committed, Phases, Slot};
@@ -17,23 +19,23 @@ const NO_TIMEOUT: Duration = Duration::from_secs(86_400);
 const PACED_RATES: [f64; 3] = [1_000.0, 10_000.0, 100_000.0];
 
 fn main() -> ExitCode {
-    let mut criterion = criterion();
+    with_criterion(|criterion| {
+        record(criterion);
+        answer(criterion);
+    });
     let args = BenchArgs::from_env();
-    record(&mut criterion);
-    answer(&mut criterion);
-    criterion.final_summary();
     for rate in PACED_RATES {
         let id = format!("generator/pacer/rate={rate}");
         if args.profile || !args.wants(&id) {
             continue;
         }
         if args.list {
-            println!("{id}: benchmark");
+            say!("{id}: benchmark");
         } else {
             pace(&id, rate, if args.test { 0.1 } else { 2.0 });
         }
     }
-    ExitCode::SUCCESS
+    final_code(EXIT_OK).into()
 }
 
 /// The phase breakdown of every sample.
@@ -84,7 +86,7 @@ fn pace(id: &str, rate: f64, seconds: f64) {
     });
     let Ok(lateness) = thread.join() else { return eprintln!("{id}: the pacer panicked") };
     let micros = |quantile| lateness.value_at_quantile(quantile) as f64 / 1e3;
-    println!(
+    say!(
         "{id}: send delay p50 {:.0} µs, p99 {:.0} µs, p99.9 {:.0} µs, worst {:.0} µs",
         micros(0.5),
         micros(0.99),

@@ -1,9 +1,11 @@
 //! Measures the simulator's events per second, for each protocol that supports virtual time.
 
+use std::process::ExitCode;
 use std::time::Duration;
 
-use consensus_bench::bench::criterion;
-use criterion::{BenchmarkId, Throughput};
+use consensus_bench::bench::with_criterion;
+use consensus_bench::exit::{EXIT_OK, final_code};
+use criterion::{BenchmarkId, Criterion, Throughput};
 use protocol_core::{Command, CommandId, Simulation, SimulationSpec, Time};
 
 const NEVER: Time = Time(u64::MAX);
@@ -35,8 +37,12 @@ impl ClosedLoop {
     }
 }
 
-fn main() {
-    let mut criterion = criterion();
+fn main() -> ExitCode {
+    with_criterion(time_events);
+    final_code(EXIT_OK).into()
+}
+
+fn time_events(criterion: &mut Criterion) {
     let suite = consensus_bench_suite::suite();
     let mut group = criterion.benchmark_group("simulator");
     group.throughput(Throughput::Elements(1));
@@ -59,5 +65,4 @@ fn main() {
         }
     }
     group.finish();
-    criterion.final_summary();
 }

@@ -33,7 +33,8 @@ use consensus_bench_command::{
     Format, Source, admit, age, budget, failure, lists, overrides, settings, step_line, store,
 };
 use consensus_bench_data::child;
-use consensus_bench_data::output::{printable, with_own_command};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_USAGE, final_code, with_final_code};
+use consensus_bench_data::output::{check_stdout, note, printable, with_own_command};
 use consensus_bench_data::scenario;
 use consensus_bench_exchange::command::{export, import, mcp, receipt};
 use consensus_bench_explore::command as explore;
@@ -222,16 +223,20 @@ enum Subcommands {
 
 /// Runs the command line of a suite of protocols.
 pub fn main(suite: &Suite) -> ExitCode {
-    let run = || {
-        if std::env::var_os(child::VARIABLE).is_some() {
-            return Ok(answer::take_over(&manifests::extend_suite(suite)?).unwrap_or(ExitCode::FAILURE));
-        }
-        let definition =
-            definition(has_server_preset() || suite.all().iter().any(|one| is_server(&*one.protocol)));
-        let command = parse(definition.clone().get_matches())?;
-        run_command(suite, command, definition)
-    };
-    run().unwrap_or_else(report_failure)
+    if std::env::var_os(child::VARIABLE).is_some() {
+        return match manifests::extend_suite(suite) {
+            Ok(suite) => answer::take_over(&suite).unwrap_or(ExitCode::FAILURE),
+            Err(failure) => report_failure(failure).into(),
+        };
+    }
+    let definition =
+        definition(has_server_preset() || suite.all().iter().any(|one| is_server(&*one.protocol)));
+    let matches = definition.clone().try_get_matches().unwrap_or_else(exit_with_message);
+    with_final_code(|| {
+        parse(matches)
+            .and_then(|command| run_command(suite, command, definition))
+            .unwrap_or_else(report_failure)
+    })
 }
 
 /// Runs the command line of a suite that has its own flags. These flags are accepted before and after every subcommand,
@@ -244,18 +249,28 @@ pub fn main_with_flags<Flags: clap::Args>(
 ) -> ExitCode {
     if std::env::var_os(child::VARIABLE).is_some() {
         return suite(Vec::new())
-            .map_or_else(|error| report_failure(Failure::usage(error)), |suite| main(&suite));
+            .map_or_else(|error| report_failure(Failure::usage(error)).into(), |suite| main(&suite));
     }
     let definition = with_flags::<Flags>(definition(has_server_preset()));
-    let matches = definition.clone().get_matches();
+    let matches = definition.clone().try_get_matches().unwrap_or_else(exit_with_message);
     let levels = std::iter::successors(Some(&matches), |level| Some(level.subcommand()?.1));
     let flags =
-        levels.map(|level| Flags::from_arg_matches(level).unwrap_or_else(|error| error.exit())).collect();
+        levels.map(|level| Flags::from_arg_matches(level).unwrap_or_else(exit_with_message)).collect();
     let run = || {
         let command = parse(matches)?;
         run_command(&suite(flags).map_err(|error| Failure::usage(printable(&error)))?, command, definition)
     };
-    run().unwrap_or_else(report_failure)
+    with_final_code(|| run().unwrap_or_else(report_failure))
+}
+
+/// Prints the help, the version or a usage error, and exits. Clap's own `exit` ignores a failed write.
+fn exit_with_message<T>(message: clap::Error) -> T {
+    let written = message.print();
+    if message.use_stderr() {
+        std::process::exit(EXIT_USAGE.into());
+    }
+    check_stdout(written);
+    std::process::exit(final_code(EXIT_OK).into())
 }
 
 /// Returns the commands and flags that every suite has.
@@ -278,17 +293,12 @@ fn with_flags<Flags: clap::Args>(command: clap::Command) -> clap::Command {
 
 /// Parses the subcommand, and replaces paths of manifests with the names of their protocols.
 fn parse(mut matches: clap::ArgMatches) -> Result<Subcommands, Failure> {
-    let mut command =
-        Arguments::from_arg_matches_mut(&mut matches).unwrap_or_else(|error| error.exit()).command;
+    let mut command = Arguments::from_arg_matches_mut(&mut matches).unwrap_or_else(exit_with_message).command;
     manifests::resolve_paths(names::protocol_arguments(&mut command))?;
     Ok(command)
 }
 
-fn run_command(
-    suite: &Suite,
-    mut command: Subcommands,
-    definition: clap::Command,
-) -> Result<ExitCode, Failure> {
+fn run_command(suite: &Suite, mut command: Subcommands, definition: clap::Command) -> Result<u8, Failure> {
     fit_terminal();
     child::enable_child_requests();
     let suite = &manifests::extend_suite(suite)?;
@@ -328,9 +338,9 @@ fn run_command(
         Subcommands::Block(block) => block.run(suite),
     };
     match catch_unwind(AssertUnwindSafe(|| stoppable(None, run))) {
-        Ok(Ok(outcome)) => outcome.map(ExitCode::from),
+        Ok(Ok(outcome)) => outcome,
         // A simulation that Ctrl-C interrupted has no results to report.
-        Ok(Err(_)) => Ok(ExitCode::from(EXIT_INTERRUPTED)),
+        Ok(Err(_)) => Ok(EXIT_INTERRUPTED),
         // In virtual time, a replica program reports its failure by panicking with a `LaunchError`.
         Err(panic) => {
             Err((*panic.downcast::<LaunchError>().unwrap_or_else(|panic| resume_unwind(panic))).into())
@@ -338,12 +348,13 @@ fn run_command(
     }
 }
 
-fn report_failure(failure: Failure) -> ExitCode {
+/// Prints a failure, and returns its exit code.
+fn report_failure(failure: Failure) -> u8 {
     // An error may quote file names and file contents, so make it safe to print.
     let text = with_own_command(failure.message);
     let lines: Vec<String> = text.lines().map(printable).collect();
-    eprintln!("error: {}", lines.join("\n"));
-    ExitCode::from(failure.code)
+    note!("error: {}", lines.join("\n"));
+    failure.code
 }
 
 /// Rewrites the examples in the help texts to use this suite's command.

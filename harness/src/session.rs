@@ -5,6 +5,7 @@ mod baseline;
 mod compared;
 mod doubled;
 mod ending;
+mod extra_error;
 mod overview;
 mod pace;
 mod profiles;
@@ -15,9 +16,11 @@ use std::path::Path;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use consensus_bench_data::analysis::analysis_of;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations};
+use consensus_bench_data::exit::{
+    EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE, print_violations, unless_interrupted,
+};
 use consensus_bench_data::machine;
-use consensus_bench_data::output::{printable, say, write_error};
+use consensus_bench_data::output::{has_failed, note, printable, say};
 use consensus_bench_data::plan::{Plan, PlannedRun, RecordedRows, RunPlans};
 use consensus_bench_data::results::{Knob, Manifest, Outcome, RunResults, SCHEMA_VERSION};
 use consensus_bench_data::row::Row;
@@ -136,7 +139,7 @@ impl Session {
             None => None,
             Some(Ok(recorded)) => Some(recorded),
             Some(Err(error @ StoreError::UnknownBaseline { .. })) if baselines.lenient => {
-                eprintln!("nothing is compared: {error}");
+                note!("nothing is compared: {error}");
                 None
             }
             Some(Err(error)) => return Err(SessionError::Baseline(error)),
@@ -213,7 +216,7 @@ impl Session {
     /// Prints and records the refused jobs. A job that is too large for this machine fails the run, because its numbers
     /// are missing.
     fn record_refusals(&mut self, admission: &Admission) {
-        admission.refusals().iter().for_each(|line| eprintln!("{}", printable(line)));
+        admission.refusals().iter().for_each(|line| note!("{}", printable(line)));
         self.plans.refused.extend(admission.refused.iter().cloned());
         if admission.exceeds_machine {
             self.exit_code = self.exit_code.max(EXIT_USAGE);
@@ -316,7 +319,7 @@ impl Session {
 
     /// Prints a failure and records it in the exit code.
     pub fn failed(&mut self, id: &str, reason: &str) {
-        eprintln!("FAILED {id}: {reason}");
+        note!("FAILED {id}: {reason}");
         self.exit_code = self.exit_code.max(EXIT_TOOL);
     }
 
@@ -351,13 +354,7 @@ impl Session {
         if !self.only_compares() {
             self.print_summary(reported);
         }
-        if let Some(why) = write_error() {
-            self.failed("standard output", why);
-        }
-        if interrupt::requested() {
-            return self.exit_code.max(interrupt::EXIT_INTERRUPTED);
-        }
-        self.exit_code
+        unless_interrupted(if has_failed() { self.exit_code.max(EXIT_TOOL) } else { self.exit_code })
     }
 
     fn folder(&mut self) -> Result<RunFolder, StoreError> {

@@ -3,6 +3,8 @@
 use std::process::ExitCode;
 
 use consensus_bench::bench::BenchArgs;
+use consensus_bench::exit::{EXIT_OK, EXIT_TOOL, final_code};
+use consensus_bench::output::say;
 use consensus_bench::suite::{Registration, Suite};
 use protocol_core::{Command, CommandId, Order};
 pub use protocol_live::acknowledgement::{Seen, observe};
@@ -17,21 +19,21 @@ pub fn acknowledgement(suite: &Suite) -> ExitCode {
     };
     let systems: Vec<&Registration> = suite.all().iter().filter(asked).collect();
     if args.list {
-        systems.iter().for_each(|one| println!("acknowledgement/{}: benchmark", one.name));
-        return ExitCode::SUCCESS;
+        systems.iter().for_each(|one| say!("acknowledgement/{}: benchmark", one.name));
+        return final_code(EXIT_OK).into();
     }
     let commands = if args.test { COMMANDS_OF_TRIAL } else { COMMANDS };
-    println!("Durability of acknowledged commands: {NODES} nodes, {commands} commands, one at a time");
-    println!("Bytes between nodes per command, compared with the minimum needed to reach all nodes\n");
-    println!("{:<12}{:<24}{:<20}{:<18}durability", "", "flushes/command", "bytes", "others paused");
+    say!("Durability of acknowledged commands: {NODES} nodes, {commands} commands, one at a time");
+    say!("Bytes between nodes per command, compared with the minimum needed to reach all nodes\n");
+    say!("{:<12}{:<24}{:<20}{:<18}durability", "", "flushes/command", "bytes", "others paused");
     let mut as_said = true;
     for one in systems {
         match observe(&*one.protocol, commands) {
             Ok(seen) => {
-                println!("{:<12}{}", one.name, format_line(&seen));
+                say!("{:<12}{}", one.name, format_line(&seen));
                 let promised = seen.worth.promise().unwrap_or(one.protocol.descriptor().promise());
                 if promised != one.protocol.promise() {
-                    println!(
+                    say!(
                         "{:<12}this server is ranked under a different guarantee: {}",
                         "",
                         one.protocol.promise()
@@ -39,10 +41,10 @@ pub fn acknowledgement(suite: &Suite) -> ExitCode {
                     as_said = false;
                 }
             }
-            Err(why) => println!("{:<12}not measured: {why}", one.name),
+            Err(why) => say!("{:<12}not measured: {why}", one.name),
         }
     }
-    if as_said { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    final_code(if as_said { EXIT_OK } else { EXIT_TOOL }).into()
 }
 
 fn format_line(seen: &Seen) -> String {

@@ -4,6 +4,8 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use consensus_bench::bench::BenchArgs;
+use consensus_bench::exit::{EXIT_OK, final_code};
+use consensus_bench::output::say;
 use consensus_bench::stats::median;
 use consensus_bench::suite::Suite;
 use protocol_core::{Command, CommandId, LaunchError, Protocol, submit_and_wait};
@@ -17,20 +19,20 @@ pub fn proxy_cost(suite: &Suite) -> ExitCode {
     let has_one = suite.all().iter().filter(|one| has(&*one.protocol, &PROXY));
     let asked: Vec<_> = has_one.filter(|one| args.wants(&format!("proxy/{}", one.name))).collect();
     if args.list {
-        asked.iter().for_each(|one| println!("proxy/{}: benchmark", one.name));
-        return ExitCode::SUCCESS;
+        asked.iter().for_each(|one| say!("proxy/{}: benchmark", one.name));
+        return final_code(EXIT_OK).into();
     }
     let commands = if args.test { COMMANDS_OF_TRIAL } else { COMMANDS };
-    println!(
+    say!(
         "Response time with the proxy between the nodes ÷ response time without: medians of {commands} commands\n"
     );
     for one in asked {
         match cost_of_proxy(&*one.protocol, commands) {
-            Ok(ratio) => println!("{:<24}{ratio:.2}", one.name),
-            Err(why) => println!("{:<24}not measured: {why}", one.name),
+            Ok(ratio) => say!("{:<24}{ratio:.2}", one.name),
+            Err(why) => say!("{:<24}not measured: {why}", one.name),
         }
     }
-    ExitCode::SUCCESS
+    final_code(EXIT_OK).into()
 }
 
 /// Returns the ratio of the median latency with the proxy to that without it, from two interleaved clusters.

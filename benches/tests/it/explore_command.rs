@@ -110,7 +110,8 @@ fn an_interrupt_keeps_what_was_found() {
     // Two seconds of CPU time cover many schedules, however busy the machine is.
     let ended = Place::new().interrupted(arguments, 200);
     let said = text(&ended.stdout);
-    assert_eq!(ended.status.code(), Some(130), "{said}");
+    assert_eq!(ended.status.code(), Some(6), "{said}");
+    assert!(said.contains("seed 251, not shrunk:") && said.contains("\n> "), "{said}");
     assert!(said.contains(" of 100000000 seeds") && said.contains("seed 251\n  linearizability: "), "{said}");
 }
 

@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use consensus_bench_data::machine;
+use consensus_bench_data::output::note;
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::scenario::{self, ScenarioError};
 use consensus_bench_data::store::Store;
@@ -82,7 +83,7 @@ pub fn logged_step_line() -> ProgressBar {
             for minutes in 1.. {
                 std::thread::sleep(LOG_INTERVAL);
                 let Some(line) = shown.upgrade().filter(|line| !line.is_finished()) else { return };
-                eprintln!("after {minutes} min: {}", line.message());
+                note!("after {minutes} min: {}", line.message());
             }
         });
     }

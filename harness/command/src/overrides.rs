@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use consensus_bench_data::output::note;
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_data::scenario::{PhaseKind, StorageConfig, TransportKind};
 use consensus_bench_run::run::Pair;
@@ -65,7 +66,7 @@ impl Overrides {
         match self.size.map(|size| plan.resized(size)) {
             Some(Some(sized)) => *plan = sized,
             Some(None) => {
-                eprintln!(
+                note!(
                     "{}: this scenario has no state size or groups, so --size changes nothing",
                     plan.scenario.name
                 )
@@ -87,7 +88,7 @@ impl Overrides {
         scenario.replicas = self.replicas.unwrap_or(scenario.replicas);
         scenario.seed = self.seed.unwrap_or(scenario.seed);
         if self.speed.is_some() && scenario.phases.is_empty() {
-            eprintln!("{}: it has no phases, so --speed changes nothing", scenario.name);
+            note!("{}: it has no phases, so --speed changes nothing", scenario.name);
         }
         let speed = self.speed.unwrap_or(1.0);
         for phase in &mut scenario.phases {
@@ -112,7 +113,7 @@ impl Overrides {
         match idle.first() {
             Some(first) if idle.len() == pairs.len() => Err(Failure::usage(first)),
             _ => {
-                idle.iter().collect::<BTreeSet<_>>().iter().for_each(|line| eprintln!("{line}"));
+                idle.iter().collect::<BTreeSet<_>>().iter().for_each(|line| note!("{line}"));
                 Ok(())
             }
         }
@@ -174,7 +175,7 @@ fn set_rate(plan: &mut Plan, rate_per_s: f64) {
     let name = plan.scenario.name.clone();
     plan.change_work(|work| match work {
         Work::Events { load, .. } => load.rate_per_s = rate_per_s,
-        _ if own.is_none() => eprintln!("{name}: it has no fixed rate, so --rate changes nothing"),
+        _ if own.is_none() => note!("{name}: it has no fixed rate, so --rate changes nothing"),
         _ => {}
     });
 }
@@ -187,7 +188,7 @@ fn set_cycles(plan: &mut Plan, cycles: usize) {
             load.repeats = cycles;
             faults.iter_mut().for_each(|event| event.cycles = None);
         }
-        _ => eprintln!("{name}: it has no faults, so --cycles changes nothing"),
+        _ => note!("{name}: it has no faults, so --cycles changes nothing"),
     });
 }
 

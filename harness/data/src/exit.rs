@@ -1,8 +1,48 @@
 //! Exit codes, which are the same for all entry points.
 
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::process::ExitCode;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
+
 pub use crate::codes::*;
 use crate::files::FileError;
+use crate::output::{self, note};
 use crate::store::StoreError;
+
+static HAS_VIOLATION: AtomicBool = AtomicBool::new(false);
+
+/// Makes this process exit with `EXIT_UNSAFE`, whatever fails later. If standard output can't be written, its text goes
+/// to standard error, so that the violation is still described.
+pub fn record_violation() {
+    HAS_VIOLATION.store(true, Relaxed);
+    interrupt::set_exit_code(EXIT_UNSAFE);
+    output::divert_unwritten();
+}
+
+/// Returns the code with which the process exits after work that ended with `code`. A violation takes precedence over
+/// everything else, and output that could not be written turns success into `EXIT_TOOL`.
+pub fn final_code(code: u8) -> u8 {
+    if code == EXIT_UNSAFE || HAS_VIOLATION.load(Relaxed) {
+        record_violation();
+        return EXIT_UNSAFE;
+    }
+    if code == EXIT_OK && output::has_failed() { EXIT_TOOL } else { code }
+}
+
+/// Runs all the work of a command or bench target, and returns its [`final_code`]. A panic after a violation does not
+/// change the code.
+pub fn with_final_code(work: impl FnOnce() -> u8) -> ExitCode {
+    let code = catch_unwind(AssertUnwindSafe(work))
+        .unwrap_or_else(|panic| if HAS_VIOLATION.load(Relaxed) { EXIT_UNSAFE } else { resume_unwind(panic) });
+    final_code(code).into()
+}
+
+/// Returns `EXIT_INTERRUPTED` after an interrupt, unless `code` reports a violation. Otherwise returns `code`.
+pub fn unless_interrupted(code: u8) -> u8 {
+    if interrupt::requested() && code != EXIT_UNSAFE { EXIT_INTERRUPTED } else { code }
+}
 
 /// Returns the exit code for an error with a file to compare with: `EXIT_TOOL` if the operating system failed, and
 /// `EXIT_BASELINE` if the content is missing or unusable.
@@ -29,8 +69,9 @@ pub fn exit_code_of(error: &StoreError) -> u8 {
     }
 }
 
-/// Prints the violations that a safety check found.
+/// Prints the violations that a safety check found. The process then exits with `EXIT_UNSAFE`.
 pub fn print_violations(what: &str, violations: &[String]) {
-    eprintln!("SAFETY VIOLATION in {what}: numbers are withheld");
-    violations.iter().for_each(|violation| eprintln!("  {violation}"));
+    record_violation();
+    note!("SAFETY VIOLATION in {what}: numbers are withheld");
+    violations.iter().for_each(|violation| note!("  {violation}"));
 }

@@ -1,44 +1,17 @@
 //! Output for users. Writes to standard output tolerate a closed pipe, so that `consensus-bench list | head` does not
 //! end a run. Text from files is sanitised for one-line error messages.
 
-use std::fmt::Arguments;
-use std::io::{Stdout, Write};
+mod streams;
+
 use std::path::Path;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 use serde::{Deserialize, Deserializer};
 
 use crate::named_manifests;
 
-/// Whether a command was asked to write a file to standard output.
-static STDOUT_RESERVED: AtomicBool = AtomicBool::new(false);
-
-/// Writes a line to standard output, or to standard error if standard output is used for a file. The line is dropped if
-/// the reader has closed the pipe.
-pub fn line(text: Arguments<'_>) {
-    let write = |output: &mut dyn Write| output.write_fmt(text).and_then(|()| output.write_all(b"\n"));
-    let written = match STDOUT_RESERVED.load(Relaxed) {
-        true => write(&mut std::io::stderr().lock()),
-        false => write(&mut std::io::stdout().lock()),
-    };
-    if let Some(error) = written.err().filter(|error| error.kind() != std::io::ErrorKind::BrokenPipe) {
-        WRITE_ERROR.get_or_init(|| error.to_string());
-    }
-}
-
-static WRITE_ERROR: OnceLock<String> = OnceLock::new();
-
-/// Returns the reason why a line could not be written although it had a reader, such as a full disk.
-pub fn write_error() -> Option<&'static str> {
-    WRITE_ERROR.get().map(String::as_str)
-}
-
-/// Reserves standard output for a file, so that all later messages go to standard error.
-pub(crate) fn reserve_stdout() -> Stdout {
-    STDOUT_RESERVED.store(true, Relaxed);
-    std::io::stdout()
-}
+pub use streams::{check_stdout, has_failed, line, report_error, write_stderr, write_stdout};
+pub(crate) use streams::{divert_unwritten, reserve_stdout};
 
 /// The command that starts this suite, if it differs from the default.
 static COMMAND: OnceLock<&str> = OnceLock::new();
@@ -148,7 +121,13 @@ macro_rules! say {
     ($($text:tt)*) => { $crate::output::line(format_args!($($text)*)) };
 }
 
-pub use crate::say;
+/// Prints like `eprintln!`, but does not panic if standard error is closed or full.
+#[macro_export]
+macro_rules! note {
+    ($($text:tt)*) => { $crate::output::write_stderr((format!($($text)*) + "\n").as_bytes()) };
+}
+
+pub use crate::{note, say};
 
 #[cfg(test)]
 mod tests {

@@ -1,7 +1,8 @@
 //! Handles Ctrl-C and termination signals. After the first signal, a run stops as soon as it can and keeps its results.
 
+use std::io::Write;
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU8, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
@@ -10,6 +11,8 @@ pub const EXIT_INTERRUPTED: u8 = 130;
 
 static REQUESTED: AtomicBool = AtomicBool::new(false);
 static REQUESTED_AT: OnceLock<Instant> = OnceLock::new();
+/// The code with which a second signal ends the process.
+static EXIT_CODE: AtomicU8 = AtomicU8::new(EXIT_INTERRUPTED);
 /// The interval at which a wait checks for an interrupt.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -18,11 +21,21 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub fn listen() -> Result<(), ctrlc::Error> {
     dispositions::listen(|| {
         if requested() {
-            std::process::exit(i32::from(EXIT_INTERRUPTED));
+            std::process::exit(i32::from(EXIT_CODE.load(Relaxed)));
         }
         request();
-        eprintln!("interrupted: keeping what was measured; press Ctrl-C again to stop at once");
+        // Ctrl-C also ends a program that reads standard error, and `eprintln!` would then panic.
+        writeln!(
+            std::io::stderr(),
+            "interrupted: keeping what was measured; press Ctrl-C again to stop at once"
+        )
+        .ok();
     })
+}
+
+/// Sets the code with which a second signal ends the process.
+pub fn set_exit_code(code: u8) {
+    EXIT_CODE.store(code, Relaxed);
 }
 
 /// Installs the handler without printing anything, for a child process whose parent reports the interrupt.

@@ -3,7 +3,7 @@
 //! The generator thread only stores its numbers here. A separate thread draws them, so that a slow terminal delays no
 //! request.
 
-use std::io::IsTerminal;
+use std::io::{IsTerminal, Write};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::thread::JoinHandle;
@@ -184,7 +184,8 @@ impl Line {
         let thread = match verbosity {
             Verbosity::Quiet => None,
             Verbosity::Normal if !live => {
-                eprintln!("{id}: running");
+                // Progress that can't be shown must not end the run.
+                writeln!(std::io::stderr(), "{id}: running").ok();
                 None
             }
             Verbosity::Normal => {

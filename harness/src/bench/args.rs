@@ -2,6 +2,7 @@
 //! that also apply to the harness.
 
 use consensus_bench_data::exit::EXIT_USAGE;
+use consensus_bench_data::output::note;
 use regex::Regex;
 
 use crate::session::Baselines;
@@ -59,7 +60,7 @@ impl BenchArgs {
     pub fn from_env() -> Self {
         let hidden = std::env::var(BASELINE_VARIABLE).ok();
         Self::parse(std::env::args().skip(1).chain(hidden)).unwrap_or_else(|error| {
-            eprintln!("error: {}", describe_filter_error(&error));
+            note!("error: {}", describe_filter_error(&error));
             std::process::exit(i32::from(EXIT_USAGE))
         })
     }
@@ -155,7 +156,7 @@ pub(super) fn hide_baseline_from_criterion() {
         let Some((hidden, others)) = split_baseline_flag(std::env::args().skip(1)) else { return };
         let Ok(program) = std::env::current_exe() else { return };
         let error = std::process::Command::new(program).args(others).env(BASELINE_VARIABLE, hidden).exec();
-        eprintln!("--baseline can't be combined with --save-baseline, because the restart failed: {error}");
+        note!("--baseline can't be combined with --save-baseline, because the restart failed: {error}");
     }
 }
 

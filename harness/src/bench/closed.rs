@@ -5,9 +5,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::process::exit;
 use std::time::{Duration, SystemTime};
 
-use consensus_bench_data::exit::{EXIT_UNSAFE, print_violations};
+use consensus_bench_data::exit::{EXIT_UNSAFE, final_code, print_violations};
 use consensus_bench_data::machine::file_system::log_folder;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{say, write_stderr};
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::block::CoreUse;
@@ -35,13 +35,23 @@ pub fn criterion() -> Criterion {
     configured_criterion(|criterion| criterion)
 }
 
+/// Runs `benchmarks` with [`criterion()`], and writes Criterion's index page. Criterion panics if it can't print, so its
+/// output is passed on by the harness. Pass the target's exit code through `exit::final_code` afterwards.
+pub fn with_criterion(benchmarks: impl FnOnce(&mut Criterion)) {
+    let mut criterion = criterion();
+    run_captured(true, || {
+        benchmarks(&mut criterion);
+        criterion.final_summary();
+    });
+}
+
 /// Returns the usual Criterion instance with `defaults` applied. The command line overrides them.
 pub(super) fn configured_criterion(defaults: impl FnOnce(Criterion) -> Criterion) -> Criterion {
     // Validate the flags first, because Criterion panics if the filter is not a regular expression.
     BenchArgs::from_env();
     hide_baseline_from_criterion();
     // Criterion warns that gnuplot is missing before a plotting backend can be chosen.
-    let capture = OutputCapture::begin_all().ok();
+    let capture = OutputCapture::hide_all().ok();
     let criterion = Criterion::default();
     drop(capture);
     let criterion = criterion
@@ -130,7 +140,7 @@ impl ClosedLoops<'_> {
                 CoreUse::disturbance(&waited, scenario).map(|why| format!("* {}: {why}", protocol.name)),
             );
         }
-        run_quietly(shows_output, || group.finish());
+        run_captured(shows_output, || group.finish());
         let table = times_table(&scenario.name, &times, self.samples.shown_baseline.as_deref());
         // Criterion's own output already has these numbers.
         if !table.is_empty() && !shows_output {
@@ -149,7 +159,7 @@ impl ClosedLoops<'_> {
 
     /// Writes Criterion's index page, which links to the pages of all benchmarks.
     pub(super) fn finish(&self) {
-        run_quietly(shows_output(self.args, &self.criterion_flags), || self.criterion.final_summary());
+        run_captured(shows_output(self.args, &self.criterion_flags), || self.criterion.final_summary());
     }
 }
 
@@ -165,8 +175,8 @@ pub(super) fn shows_output(args: &BenchArgs, criterion_flags: &CriterionFlags) -
 }
 
 /// Runs `work`, and hides Criterion's output unless `shows_output` is set.
-pub(super) fn run_quietly(shows_output: bool, work: impl FnOnce()) {
-    let capture = if shows_output { None } else { OutputCapture::begin().ok() };
+pub(super) fn run_captured(shows_output: bool, work: impl FnOnce()) {
+    let capture = OutputCapture::begin(shows_output).ok();
     work();
     drop(capture);
 }
@@ -238,7 +248,7 @@ pub(super) fn time_rounds(
     shows_output: bool,
     mut round: impl FnMut(u64) -> Result<Duration, String>,
 ) -> Result<(), String> {
-    let capture = if shows_output { None } else { OutputCapture::begin().ok() };
+    let capture = OutputCapture::begin(shows_output).ok();
     let mut failure = None;
     // Criterion has no way for a benchmark to fail, so a failure unwinds through it.
     let run = catch_unwind(AssertUnwindSafe(|| {
@@ -253,7 +263,7 @@ pub(super) fn time_rounds(
                 };
                 let mut work = || {
                     if interrupt::requested() {
-                        exit(i32::from(interrupt::EXIT_INTERRUPTED));
+                        exit(final_code(interrupt::EXIT_INTERRUPTED).into());
                     }
                     Ok(round(sent)?.mul_f64(commands as f64 / sent as f64))
                 };
@@ -272,7 +282,7 @@ pub(super) fn time_rounds(
     match (run, failure) {
         (_, Some(failure)) => Err(failure),
         (Err(_), None) => {
-            eprint!("{captured}");
+            write_stderr(&captured);
             Err("the benchmark panicked; its message is above".into())
         }
         (Ok(()), None) => Ok(()),

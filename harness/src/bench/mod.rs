@@ -20,7 +20,9 @@ use std::process::ExitCode;
 
 pub use crate::call::Call;
 pub use args::BenchArgs;
-pub use closed::criterion;
+pub use closed::{criterion, with_criterion};
+use consensus_bench_data::exit::with_final_code;
+use consensus_bench_data::output::note;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_gate::answer::take_over;
@@ -105,8 +107,8 @@ pub fn comprehensive(suite: &Suite) -> ExitCode {
 
 /// Runs a target, unless this process was started to measure a part of another run.
 fn run(suite: &Suite, target: impl FnOnce() -> Result<BenchTarget, SetupError>) -> ExitCode {
-    take_over(suite)
-        .unwrap_or_else(|| target().map_or_else(|error| usage_error(&error), |target| target.run(suite)))
+    let measure = || target().map_or_else(|error| usage_error(&error), |target| target.run(suite));
+    take_over(suite).unwrap_or_else(|| with_final_code(measure))
 }
 
 fn scenarios_target(names: &[&str], suite: &Suite) -> Result<BenchTarget, SetupError> {
@@ -128,7 +130,7 @@ fn select_protocols(target: &str, protocols: &[&str], suite: &Suite) -> Result<S
         // Cargo sets this variable for the programs that it starts.
         let package =
             std::env::var("CARGO_PKG_NAME").map_or_else(|_| String::new(), |name| format!(" -p {name}"));
-        eprintln!(
+        note!(
             "{target}: {}; run {others} more protocols with `cargo bench{package} --bench {target} -- NAME` or \
              {PROTOCOLS_VARIABLE}=all",
             asked.join(", ")

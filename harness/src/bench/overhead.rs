@@ -8,7 +8,7 @@
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_TOOL};
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_TOOL, with_final_code};
 use consensus_bench_data::machine::file_system::log_folder;
 use consensus_bench_data::output::say;
 use consensus_bench_data::scenario::Scenario;
@@ -23,7 +23,7 @@ use criterion::{BenchmarkGroup, SamplingMode, Throughput};
 use super::args::{BenchArgs, CriterionFlags};
 use super::closed::configured_criterion;
 use super::closed::{
-    SAMPLE_TIMEOUT, checked_round, clients_parameter, is_measuring, launch_checked, run_quietly,
+    SAMPLE_TIMEOUT, checked_round, clients_parameter, is_measuring, launch_checked, run_captured,
     shows_output, time_rounds,
 };
 use super::piece::commit_scenario;
@@ -53,6 +53,10 @@ pub struct Bare<'a> {
 /// Runs the target `overhead`, which times each bare program and its adapter with `clients` clients and prints their
 /// ratio.
 pub fn overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> ExitCode {
+    with_final_code(|| measure_overhead(suite, clients, bare))
+}
+
+fn measure_overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> u8 {
     const GROUP: &str = "overhead";
     let criterion = configured_criterion(|criterion| {
         criterion.sample_size(BLOCKS).measurement_time(MEASUREMENT_TIME).warm_up_time(WARM_UP_TIME)
@@ -71,7 +75,7 @@ pub fn overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> ExitCode {
     let mut group = criterion.benchmark_group(GROUP);
     // All blocks have the same length, so that their ratios have equal weight.
     group.throughput(Throughput::Elements(1)).sampling_mode(SamplingMode::Flat);
-    let (mut rows, mut code) = (Vec::new(), ExitCode::SUCCESS);
+    let (mut rows, mut code) = (Vec::new(), EXIT_OK);
     for bare in bare {
         let row = suite.get(bare.protocol).map_err(|error| error.to_string()).and_then(|protocol| {
             OverheadBench { protocol, clients, bare, scenario: &scenario, args: &args }.run(
@@ -87,8 +91,8 @@ pub fn overhead(suite: &Suite, clients: usize, bare: &[Bare]) -> ExitCode {
             Err(reason) => code = report_error(&format!("{GROUP}/{}: {reason}", bare.protocol), EXIT_TOOL),
         }
     }
-    run_quietly(shows_output, || group.finish());
-    run_quietly(shows_output, || criterion.final_summary());
+    run_captured(shows_output, || group.finish());
+    run_captured(shows_output, || criterion.final_summary());
     if !rows.is_empty() {
         say!("\n{}", format_table(&rows, clients));
     }
@@ -133,9 +137,10 @@ impl OverheadBench<'_> {
             let started = SystemTime::now();
             let sides = [in_turns || side == 0, in_turns || side == 1].map(|runs| runs && wanted[side]);
             pairs.extend(self.benchmark(group, (&pair, &names[side]), side, sides, shows_output)?);
-            let Some(time) = samples.measured_time(*id, started).filter(|_| is_measuring(self.args)) else {
+            if !(wanted[side] && is_measuring(self.args)) {
                 continue;
-            };
+            }
+            let time = samples.measured_time(*id, started).ok_or_else(|| samples.no_result_reason())?;
             samples.save(*id)?;
             let stored = samples.shown_baseline.as_ref().and_then(|name| samples.stored_time(*id, name));
             times[side] =

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 use consensus_bench_data::machine;
+use consensus_bench_data::output::{note, report_error, say};
 use consensus_bench_data::store::git_commit;
 use consensus_bench_profile::{
     Authors, Bounded, MeasuredLoad, Places, ProfileError, ProfileFiles, Profiled, ProfiledLoad, Sampling,
@@ -30,7 +31,7 @@ impl Profiler for PprofProfiler {
     fn start_profiling(&mut self, id: &str, _folder: &Path) {
         match Sampling::start() {
             Ok(sampling) => self.running = Some((sampling, COMMITTED.load(Relaxed))),
-            Err(error) => eprintln!("{id}: {error}"),
+            Err(error) => note!("{id}: {error}"),
         }
     }
 
@@ -38,8 +39,11 @@ impl Profiler for PprofProfiler {
         let Some((sampling, before)) = self.running.take() else { return };
         let commits = COMMITTED.load(Relaxed).saturating_sub(before);
         match write_profile(id, sampling, (commits > 0).then_some(commits), folder) {
-            Ok(files) => println!("{id}: profile in {}", files.folder.display()),
-            Err(error) => eprintln!("{id}: {error}"),
+            Ok(files) => say!("{id}: profile in {}", files.folder.display()),
+            Err(error @ (ProfileError::File(_) | ProfileError::Folder { .. })) => {
+                report_error(format_args!("{id}: {error}"));
+            }
+            Err(error) => note!("{id}: {error}"),
         }
     }
 }

@@ -1,10 +1,9 @@
 //! Runs the pieces of a target in one session.
 
 use std::io::IsTerminal;
-use std::process::ExitCode;
 
 use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_USAGE, exit_code_of};
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::store::check_name;
 use consensus_bench_history::{HistoryError, Retention};
 use consensus_bench_load::interrupt;
@@ -36,7 +35,8 @@ impl BenchTarget {
         BenchTarget { label: label.into(), pieces, summarised: None }
     }
 
-    pub(super) fn run(self, suite: &Suite) -> ExitCode {
+    /// Runs the target and returns its exit code.
+    pub(super) fn run(self, suite: &Suite) -> u8 {
         // This comes first, because it exits with an error message if a flag is invalid.
         let criterion = criterion();
         fit_terminal();
@@ -46,11 +46,11 @@ impl BenchTarget {
             return report_error(&error, exit_code_of(&error));
         }
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will lose results: {error}");
+            note!("Ctrl-C will lose results: {error}");
         }
         let (mut pieces, is_served) = match matching::match_filter(self.pieces, suite, &args) {
             Ok(matched) => matched,
-            Err(Unmatched::AlreadyRun) => return ExitCode::from(EXIT_OK),
+            Err(Unmatched::AlreadyRun) => return EXIT_OK,
             Err(Unmatched::NoBenchmark(why)) => return report_error(&why, EXIT_BASELINE),
         };
         let has_rows = pieces.iter().any(Piece::has_rows);
@@ -105,7 +105,7 @@ impl BenchTarget {
                 &"every requested benchmark is refused, so nothing ran; choose other protocols",
                 EXIT_BASELINE,
             ),
-            code => ExitCode::from(code),
+            code => code,
         }
     }
 }
@@ -152,13 +152,13 @@ fn measure(session: &mut Session, args: &BenchArgs, Piece { plan, suite, .. }: &
     }
 }
 
-pub(super) fn usage_error(error: &dyn std::fmt::Display) -> ExitCode {
+pub(super) fn usage_error(error: &dyn std::fmt::Display) -> u8 {
     report_error(error, EXIT_USAGE)
 }
 
-pub(super) fn report_error(error: &dyn std::fmt::Display, code: u8) -> ExitCode {
-    eprintln!("error: {error}");
-    ExitCode::from(code)
+pub(super) fn report_error(error: &dyn std::fmt::Display, code: u8) -> u8 {
+    note!("error: {error}");
+    code
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ mod counts;
 use clap::Subcommand;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::EXIT_OK;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, report_error, say};
 use consensus_bench_data::plan::PlannedRun;
 use consensus_bench_gate::gate::instructions::{InstructionsError, measure, measure_suite};
 use consensus_bench_gate::gate::source::workspace;
@@ -13,6 +13,7 @@ use consensus_bench_gate::gate::{GateError, head_target};
 use consensus_bench_load::quantity::counted;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_table::full_tables;
+use std::path::PathBuf;
 
 use super::failure::Failure;
 use super::lists::Trimmed;
@@ -92,11 +93,13 @@ pub(super) fn baseline(suite: &Suite, command: BaselineCommand) -> Result<u8, Fa
                     store.save_planned_baseline(&name, &PlannedRun { run: results, plans: &plans })?;
                 print_saved(&name, &saved);
                 let Some(first) = results.results.first() else { continue };
-                let kept = store
-                    .program_of(&run, results, first)
-                    .and_then(|program| store.keep_program(&name, results, &saved, &program));
-                if let Err(error) = kept {
-                    eprintln!("baseline `{name}`: the numbers are saved, but not the program: {error}");
+                let lacks_program =
+                    |why| format!("baseline `{name}`: the numbers are saved, but not the program: {why}");
+                let keep = |program: PathBuf| store.keep_program(&name, results, &saved, &program);
+                match store.program_of(&run, results, first).map(keep) {
+                    Ok(Ok(_)) => {}
+                    Ok(Err(unwritten)) => report_error(lacks_program(unwritten)),
+                    Err(missing) => note!("{}", lacks_program(missing)),
                 }
             }
         }

@@ -7,7 +7,7 @@ use clap::builder::StringValueParser;
 use clap::{Args, Subcommand};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine::{self, run_delay_ns};
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::store::Store;
 use consensus_bench_data::threshold::RUN_DELAY_AT_MOST;
 use consensus_bench_model::calibration::{
@@ -234,7 +234,7 @@ fn costs_to_keep(path: &Path, here: &str, is_own: bool) -> Result<Vec<ProtocolCo
     };
     let names: Vec<&str> = left.iter().map(|costs| costs.protocol.as_str()).collect();
     let stays = if names.is_empty() { "no entry".into() } else { names.join(", ") };
-    eprintln!("{}: {reason}: the file is replaced, and {stays} is kept", path.display());
+    note!("{}: {reason}: the file is replaced, and {stays} is kept", path.display());
     Ok(left)
 }
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use clap::{Arg, Args};
 use consensus_bench_compare::{ExactChange, compare_rows_exact, other_settings, row_of};
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION};
-use consensus_bench_data::output::say;
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_REGRESSION, unless_interrupted};
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::plan::{Plans, RowOfRun};
 use consensus_bench_data::results::Better;
 use consensus_bench_data::row::Row;
@@ -193,7 +193,7 @@ impl Compare {
         }
         let (a, b) = (store.rows(&self.a)?.0, store.rows(&self.b)?.0);
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will lose what was measured: {error}");
+            note!("Ctrl-C will lose what was measured: {error}");
         }
         let line = step_line();
         let known = |name: &str| Some(suite.get(name).ok()?.protocol.descriptor());
@@ -201,26 +201,25 @@ impl Compare {
         let sides = [(&a, &self.a), (&b, &self.b)]
             .map(|(recorded, name)| SideRows { recorded, reference: Some(name) });
         let mut answer =
-            answer(sides, &[], &how, |text| eprintln!("{text}"), |step| line.set_message(step.to_string()))?;
+            answer(sides, &[], &how, |text| note!("{text}"), |step| line.set_message(step.to_string()))?;
         line.finish_and_clear();
         match self.format() {
             Format::Text => {
                 answer.notes.extend((!self.all).then(|| "`--all` adds the stored numbers.".into()))
             }
-            Format::Json => answer.notes.iter().for_each(|note| eprintln!("{note}")),
+            Format::Json => answer.notes.iter().for_each(|note| note!("{note}")),
         }
         let judged = &answer.judged;
         match self.format() {
             Format::Text => say!("{}", answer.shown(self.all)),
             Format::Json => say!("{}", serde_json::to_string_pretty(judged)?),
         }
-        if interrupt::requested() {
-            return Ok(interrupt::EXIT_INTERRUPTED);
+        if let Some(line) =
+            judged.not_compared().filter(|_| self.fail_on_regression && !interrupt::requested())
+        {
+            note!("{line}");
         }
-        if let Some(line) = judged.not_compared().filter(|_| self.fail_on_regression) {
-            eprintln!("{line}");
-        }
-        Ok(answer.exit_code(self.fail_on_regression))
+        Ok(unless_interrupted(answer.exit_code(self.fail_on_regression)))
     }
 
     fn budget(&self) -> Result<Duration, Failure> {

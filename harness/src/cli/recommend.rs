@@ -7,9 +7,10 @@ use clap::builder::StringValueParser;
 use clap::{Args, ValueEnum};
 use consensus_bench_advise::advice::advise_rows;
 use consensus_bench_advise::trial::{Plan, pair_for_row, try_out};
-use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_command::ExitCode;
+use consensus_bench_data::exit::{EXIT_OK, EXIT_UNSAFE};
 use consensus_bench_data::machine;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::results::{Advice, Outcome};
 use consensus_bench_data::row::Row;
@@ -64,7 +65,7 @@ impl Recommend {
         if self.verify.is_some()
             && let Err(error) = interrupt::listen()
         {
-            eprintln!("Ctrl-C will lose the current trial, and print nothing: {error}");
+            note!("Ctrl-C will lose the current trial, and print nothing: {error}");
         }
         let store = store();
         let mut all = Advice::default();
@@ -145,12 +146,13 @@ impl Recommend {
             let plan = Plan::of(&pair);
             let mut one = one.clone();
             let was_tried = try_out(&mut one, pair, &plan, None);
-            if interrupt::requested() {
+            if interrupt::requested()
+                && !was_tried.as_ref().is_err_and(|error| error.exit_code() == EXIT_UNSAFE)
+            {
                 // The trial's last block was cut short, so its result is discarded.
                 break;
             }
-            let failed = |error| Failure::tool(format!("verifying: {error}"));
-            if was_tried.map_err(failed)? {
+            if was_tried.map_err(|error| Failure::of("verifying", error))? {
                 advice.recommendations[index] = one;
                 keep(advice)?;
                 left -= 1;

@@ -7,7 +7,7 @@ use std::time::Instant;
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_data::output::{note, say, with_own_command};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_stats::zipf_exponent;
@@ -48,12 +48,12 @@ impl RecordCommand {
         // Check before recording that the output can be written.
         consensus_bench_model::calibration::make_room(&self.output)?;
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will lose what was recorded: {error}");
+            note!("Ctrl-C will lose what was recorded: {error}");
         }
         let started = Instant::now();
         let ready = |address| {
             let until = if lasts.is_some() { "" } else { "; press Ctrl-C to stop" };
-            eprintln!("listening: point clients of {} to {address}{until}", self.server);
+            note!("listening: point clients of {} to {address}{until}", self.server);
         };
         let is_over = || interrupt::requested() || lasts.is_some_and(|lasts| started.elapsed() >= lasts);
         let (all, unknown) = overhear_all(&*registration.protocol, (self.port, &self.server), ready, is_over)

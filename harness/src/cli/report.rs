@@ -7,7 +7,7 @@ use clap::{Args, ValueEnum};
 use consensus_bench_compare::compare_rows;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::{is_standard_output, write_atomically};
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::store::{Recorded, Store};
 use consensus_bench_exchange::export::{ToolFormat, export};
 use consensus_bench_report::report::material::Material;
@@ -154,7 +154,7 @@ impl ReportCommand {
     fn print_notice(&self, text: std::fmt::Arguments<'_>) {
         match self.format {
             ReportFormat::Html => say!("{text}"),
-            ReportFormat::Text | ReportFormat::Json | ReportFormat::OpenMetrics => eprintln!("{text}"),
+            ReportFormat::Text | ReportFormat::Json | ReportFormat::OpenMetrics => note!("{text}"),
         }
     }
 

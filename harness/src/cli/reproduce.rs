@@ -9,7 +9,7 @@ use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::{EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::output::{printable, quoted, say};
+use consensus_bench_data::output::{note, printable, quoted, say};
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::plan::StoredWork;
 use consensus_bench_data::store::lock_file_of;
@@ -57,9 +57,9 @@ impl Reproduce {
         // Older receipts have rows for jobs that did not run.
         let is_admitted = |row: &ReceiptRow| admission.admitted.iter().any(|(id, _)| *id == row.id());
         claimed.rows.retain(|row| row.safety.submitted > 0 || is_admitted(row));
-        eprintln!("{}", estimate(&admission));
+        note!("{}", estimate(&admission));
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will lose results: {error}");
+            note!("Ctrl-C will lose results: {error}");
         }
         let mut session = Session::start("reproduce", SessionOptions::default())?;
         session.run_admitted(&admission);

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use clap::builder::StringValueParser;
+use consensus_bench_data::output::note;
 use consensus_bench_data::plan::{Plan, Where};
 use consensus_bench_data::results::Knob;
 use consensus_bench_history::Retention;
@@ -103,14 +104,14 @@ impl Run {
         check_costs(&pairs)?;
         let options = self.session_options()?;
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will lose results: {error}");
+            note!("Ctrl-C will lose results: {error}");
         }
         if let Some(port) = self.live {
             let address = live::serve(port).map_err(|error| {
                 Failure::usage(format!("`--live {port}`: {error}; port 0 picks a free port"))
             })?;
             if !self.quiet {
-                eprintln!("live: http://{address}/metrics");
+                note!("live: http://{address}/metrics");
             }
         }
         let session = Session::start("run", options)?.with_details(self.verbose);
@@ -121,13 +122,13 @@ impl Run {
         for plan in
             plans.iter().filter(|plan| plan.placement.generators.is_some() && plan.scenario.phases.is_empty())
         {
-            eprintln!(
+            note!(
                 "{}: it has no phases, so its load is sent by this process instead of by generators",
                 plan.scenario.name
             );
         }
         if !self.quiet {
-            eprintln!("{}", estimate(&admission));
+            note!("{}", estimate(&admission));
         }
         session.run_admitted(&admission);
         Ok(session.finish())
@@ -141,7 +142,7 @@ impl Run {
                 let sizes = suite.all().iter().map(|one| check_size(&one.protocol.descriptor(), *replicas));
                 sizes.collect::<Result<(), _>>().map_err(SuiteError::from)?;
             }
-            suite.sizes_left_out_of(plan).iter().for_each(|which| eprintln!("{which}"));
+            suite.sizes_left_out_of(plan).iter().for_each(|which| note!("{which}"));
         }
         let mut jobs = Vec::new();
         for plan in plans {

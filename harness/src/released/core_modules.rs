@@ -20,7 +20,7 @@ pub mod behaviour {
 pub mod exit {
     pub use consensus_bench_data::exit::{
         EXIT_BASELINE, EXIT_INCONCLUSIVE, EXIT_OK, EXIT_REGRESSION, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE,
-        EXIT_USAGE, exit_code_of, exit_code_of_file, print_violations,
+        EXIT_USAGE, exit_code_of, exit_code_of_file, final_code, print_violations,
     };
 }
 

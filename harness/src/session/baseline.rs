@@ -4,9 +4,9 @@
 use consensus_bench_command::step_line;
 use consensus_bench_compare::answer::Answer;
 use consensus_bench_compare::{Verdict, compare_rows};
-use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
+use consensus_bench_data::exit::{EXIT_BASELINE, EXIT_OK, EXIT_UNSAFE, EXIT_USAGE, record_violation};
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::plan::{RecordedRows, RunRows};
 use consensus_bench_data::row::Row;
 use consensus_bench_gate::baseline::{
@@ -55,7 +55,7 @@ impl Session {
                 .any(|(_, job)| job.pair.scenario.name == row.scenario.name && job.pair.name == row.protocol)
         };
         if let Some(why) = reason_unusable(&self.store, baseline, is_run) {
-            eprintln!("baseline `{}`: timings will get no verdict: {why}", baseline.name);
+            note!("baseline `{}`: timings will get no verdict: {why}", baseline.name);
         }
         let all = jobs.iter().map(|(_, job)| (&job.pair.scenario, &job.work));
         let mut unjudged: Vec<_> =
@@ -63,11 +63,11 @@ impl Session {
         unjudged.dedup();
         for (name, why) in unjudged {
             if self.fails_on_regression && self.options.call.is_none() {
-                eprintln!("error: {name}: `--fail-on-regression` can't judge it: {why}");
+                note!("error: {name}: `--fail-on-regression` can't judge it: {why}");
                 self.exit_code = self.exit_code.max(EXIT_USAGE);
                 return false;
             }
-            eprintln!("{name}: this row will get no verdict: {why}");
+            note!("{name}: this row will get no verdict: {why}");
         }
         true
     }
@@ -91,11 +91,11 @@ impl Session {
         // The overview reports rows that the baseline lacks in its answer instead.
         let needs_a_row = !(self.options.baselines.lenient || self.is_overview());
         if needs_a_row && compare_rows(baseline, &now).rows.is_empty() {
-            eprintln!("baseline `{}`: it has no row that this run can be compared with", baseline.name);
+            note!("baseline `{}`: it has no row that this run can be compared with", baseline.name);
             self.set_exit_code(EXIT_BASELINE);
         }
         if self.is_over() {
-            return eprintln!("baseline `{}`: not compared, because the run was stopped", baseline.name);
+            return note!("baseline `{}`: not compared, because the run was stopped", baseline.name);
         }
         let known = |name: &str| self.descriptors.get(name).cloned();
         let budget = if deferred.is_empty() { USUAL_BUDGET } else { OVERVIEW_BUDGET };
@@ -105,13 +105,8 @@ impl Session {
             SideRows { recorded: &now, reference: None },
         ];
         let line = step_line();
-        let found = answer(
-            sides,
-            &deferred,
-            &how,
-            |text| eprintln!("{text}"),
-            |step| line.set_message(step.to_string()),
-        );
+        let found =
+            answer(sides, &deferred, &how, |text| note!("{text}"), |step| line.set_message(step.to_string()));
         line.finish_and_clear();
         match found {
             Ok(answer) => self.print_answer(&answer),
@@ -122,10 +117,10 @@ impl Session {
     fn print_answer(&mut self, answer: &Answer) {
         match self.options.report {
             Report::Tables => say!("\n{}", answer.shown(self.details)),
-            Report::Json => eprintln!("{}", answer.shown(self.details)),
+            Report::Json => note!("{}", answer.shown(self.details)),
         }
         if let Some(line) = answer.judged.not_compared().filter(|_| self.fails_on_regression) {
-            eprintln!("{line}");
+            note!("{line}");
         }
         // An incomplete comparison fails the overview, even if regressions do not.
         let has_none =
@@ -147,6 +142,9 @@ impl Session {
     /// Sets the exit code unless an earlier failure has set it, since that failure may have caused this one. A safety
     /// violation always takes precedence.
     fn set_exit_code(&mut self, code: u8) {
+        if code == EXIT_UNSAFE {
+            record_violation();
+        }
         if self.exit_code == EXIT_OK || code == EXIT_UNSAFE {
             self.exit_code = code;
         }
@@ -160,7 +158,7 @@ impl Session {
         match self.options.report {
             Report::Tables => print_saved(name, &report),
             Report::Json => report.not_saved.iter().for_each(|row| {
-                eprintln!("baseline `{name}`: {} not saved: {}", row.row, row.reason);
+                note!("baseline `{name}`: {} not saved: {}", row.row, row.reason);
             }),
         }
         let kept = std::env::current_exe().map_err(|error| error.to_string()).and_then(|program| {

@@ -19,6 +19,7 @@ use consensus_bench_run::suite::Suite;
 use protocol_core::Order;
 
 use super::Session;
+use super::extra_error::ExtraError;
 use crate::advice::{self, on_code, rank};
 
 const PROFILE_TIME: Duration = Duration::from_millis(1_300);
@@ -34,7 +35,7 @@ impl Session {
                 continue;
             };
             if let Err(error) = self.profile_one(suite, material, run, result) {
-                eprintln!("{}: no profile: {error}", result.protocol);
+                error.report(&result.protocol, "profile");
             }
         }
     }
@@ -45,7 +46,7 @@ impl Session {
         material: &Material,
         run: &RunResults,
         result: &ScenarioResult,
-    ) -> Result<(), Box<dyn std::error::Error>> {
+    ) -> Result<(), ExtraError> {
         let pair = pair_of(result, None, suite, Limits::default());
         let Some(pair) = pair.filter(|pair| !is_server(&*pair.protocol)) else { return Ok(()) };
         let Some(folder) = self.store.folder_of(run) else { return Ok(()) };

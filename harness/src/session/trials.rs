@@ -13,6 +13,7 @@ use consensus_bench_run::place::is_server;
 use consensus_bench_run::suite::Suite;
 
 use super::Session;
+use super::extra_error::ExtraError;
 use crate::advice::{self, rank};
 
 /// The plan of a trial, with the fewest rounds that give a confidence interval. Disturbed rounds are repeated.
@@ -28,7 +29,7 @@ impl Session {
                 break;
             }
             if let Err(error) = self.try_one(suite, one, (run, result), until) {
-                eprintln!("{}: no trial: {error}", one.protocol);
+                error.report(&one.protocol, "trial");
             }
         }
     }
@@ -39,7 +40,7 @@ impl Session {
         one: &Recommendation,
         (run, result): (&RunResults, &Row),
         until: Instant,
-    ) -> Result<(), Box<dyn std::error::Error>> {
+    ) -> Result<(), ExtraError> {
         let pair = pair_for_row(result, one.cell.as_ref(), suite);
         // Skip servers, which would take seconds to start for every block.
         let Some(pair) = pair.filter(|pair| !is_server(&*pair.protocol)) else { return Ok(()) };

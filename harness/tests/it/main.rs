@@ -7,6 +7,7 @@ mod browser;
 mod explore;
 mod heap;
 mod history;
+mod large_files;
 mod parsers;
 #[path = "../../../protocols/protocol-conformance/tests/toy/mod.rs"]
 mod primary_backup;

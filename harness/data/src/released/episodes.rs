@@ -1,6 +1,8 @@
 //! Reconstructs the work of a result that has no plan. A scenario can't represent every event or number of groups, but
 //! the result names those that ran.
 
+use std::collections::BTreeMap;
+
 use crate::results::ScenarioResult;
 use crate::results::topic::groups_in;
 use crate::scenario::FaultTarget;
@@ -17,7 +19,9 @@ pub(super) fn reconstruct_work(result: &ScenarioResult) -> Work {
         Work::Resources if result.metric(LIFE_COMMANDS).is_some() => Work::LongLife(Default::default()),
         Work::Resources if result.scenario.phases.is_empty() => Work::Groups { counts: groups_in(result) },
         Work::Events { load, faults: listed, .. } => {
-            let find = |name: &str| listed.iter().copied().find(|event| event.name() == name);
+            // Among events with the same name, the first one is kept.
+            let by_name = BTreeMap::from_iter(listed.iter().rev().map(|event| (event.name(), *event)));
+            let find = |name: &str| by_name.get(name).copied();
             if result.faults.iter().all(|fault| find(&fault.fault).is_some()) {
                 return Work::apart(load, listed);
             }

@@ -1,13 +1,17 @@
 //! Range checks for every value of a scenario. Each error is one line with the file, the key and the range.
 
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
 use super::plan::{Clock, EventLoad, Work};
+use super::topologies::Topologies;
 use super::{
     CostsConfig, ExactPlan, Hooks, KneeSearch, NetworkConfig, Phase, Scenario, ScenarioError, Sweep, Target,
     TimingConfig,
 };
 
 use crate::output::{escape_value, printable};
-use crate::topology::{self, Topology};
+use crate::topology::Topology;
 
 /// The maximum number of intervals in one phase.
 const MAX_INTERVALS: f64 = 500.0;
@@ -24,6 +28,7 @@ pub(super) struct Checker<'a> {
     /// The name of the scenario's source in error messages.
     pub(super) file: &'a str,
     pub(super) scenario: &'a str,
+    pub(super) topologies: &'a Topologies,
 }
 
 impl Checker<'_> {
@@ -177,12 +182,12 @@ impl Checker<'_> {
         self.check_costs(plan)?;
         self.require(!plan.topologies.is_empty(), "measure.topologies", "[]", "at least one topology")?;
         let largest = plan.replicas.last().copied().unwrap_or(1);
-        let mut names = Vec::new();
+        let mut names = BTreeSet::new();
         for reference in &plan.topologies {
-            let name = self.check_topology("measure.topologies", reference, largest)?.name;
+            let name = self.check_topology("measure.topologies", reference, largest)?.name.clone();
             let allowed = "topologies with different names: metrics are named after them";
             self.require(!names.contains(&name), "measure.topologies", format!("`{name}` twice"), allowed)?;
-            names.push(name);
+            names.insert(name);
         }
         Ok(())
     }
@@ -214,8 +219,10 @@ impl Checker<'_> {
         key: &'static str,
         reference: &str,
         replicas: usize,
-    ) -> Result<Topology, ScenarioError> {
-        let found = topology::resolve(reference)
+    ) -> Result<Rc<Topology>, ScenarioError> {
+        let found = self
+            .topologies
+            .resolve(reference)
             .and_then(|topology| topology.check_size(replicas).map(|()| topology));
         found.map_err(|error| ScenarioError::Topology {
             file: self.file.into(),

@@ -6,11 +6,11 @@ use toml::Spanned;
 use toml::de::{DeTable, DeValue, Error, ValueDeserializer};
 
 use super::plan::{Event, Line, Plan, Work};
-use crate::text::line_at;
+use crate::text::Lines;
 
 /// The lists `fault` and `event` of all scenarios of a file.
 pub(super) struct EventLines<'a> {
-    text: &'a str,
+    lines: Lines,
     scenarios: Vec<Spanned<DeValue<'a>>>,
 }
 
@@ -19,7 +19,7 @@ impl<'a> EventLines<'a> {
     pub(super) fn parse(text: &'a str) -> Self {
         let file = DeTable::parse(text).map(Spanned::into_inner).unwrap_or_default();
         let scenarios = file.get("scenario").and_then(|all| all.get_ref().as_array());
-        EventLines { text, scenarios: scenarios.into_iter().flatten().cloned().collect() }
+        EventLines { lines: Lines::of(text), scenarios: scenarios.into_iter().flatten().cloned().collect() }
     }
 
     /// Returns the parse error of the first invalid event, with its position in the text.
@@ -34,11 +34,11 @@ impl<'a> EventLines<'a> {
         if let (Some(deployment), Some(table)) = (&mut plan.deployment, self.scenarios.get(scenario)) {
             let regions =
                 table.get_ref().get("deployment").and_then(|one| one.get_ref().get("client_regions"));
-            deployment.line = Line(regions.map(|written| line_at(self.text, written.span().start)));
+            deployment.line = Line(regions.map(|written| self.lines.number_at(written.span().start)));
         }
         let Work::Events { timeline, .. } = &mut plan.work else { return };
         for (event, written) in timeline.iter_mut().zip(self.list(scenario, "event")) {
-            event.line = Line(Some(line_at(self.text, written.span().start)));
+            event.line = Line(Some(self.lines.number_at(written.span().start)));
         }
     }
 
@@ -79,6 +79,9 @@ mod tests {
             (second("kind = 'cut'\nlink = [0, 3]"), "line 9: event 2 (cut_link_0_3): link = 3 with 3 replicas", "`follower_1`"),
             (second("kind = 'cut'\nreplica = 'follower_3'"), "line 9: ", "`follower_1`"),
             (second("kind = 'cut'\nreplica = 'follower_0'"), "line 11 ", "`follower_2` and so on"),
+            (second("kind = 'cut'\ntarget = 'follower_2'"), "line 11 ", "write `replica = \"follower_2\"` instead, in a `[[scenario.measure.event]]`"),
+            (second("kind = 'cut'\ntarget = 1"), "line 11 ", "write `replica = 1` instead, in a `[[scenario.measure.event]]`"),
+            (second("kind = 'cut'\ntarget = 'followers'"), "line 11 ", "write `follower` instead"),
             (second("kind = 'cut'\nreplica = -1"), "line 11 ", "`follower_2` and so on"),
             (second("kind = 'cut'\nlink = [0, 1, 2]"), "line 11 ", "write one event for each link"),
             (second("kind = 'cut'\nlink = [1, 1]"), "line 9: ", "two different replicas"),

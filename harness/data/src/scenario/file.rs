@@ -10,8 +10,9 @@ use serde::Deserialize;
 use super::event_lines::EventLines;
 use super::plan::{Plan, Where};
 use super::tables::ScenarioTable;
+use super::topologies::Topologies;
 use super::{Place, Scenario, ScenarioError};
-use crate::output::printable;
+use crate::output::{note, printable};
 use crate::scenario::released::work::scenario_of;
 use crate::{text, topology};
 
@@ -97,7 +98,7 @@ impl Plans {
     }
 
     fn print_hint(&self, (name, hint): &(String, String)) {
-        eprintln!("{}: scenario `{name}` {hint}", printable(&self.source));
+        note!("{}: scenario `{name}` {hint}", printable(&self.source));
     }
 
     /// Converts the plans to scenarios, and fails if a `Scenario` cannot represent a plan. Plans that were added to the
@@ -125,7 +126,7 @@ pub fn profile(name: &str) -> Result<Vec<Scenario>, ScenarioError> {
 pub fn read(path: &Path) -> Result<Vec<Scenario>, ScenarioError> {
     let (scenarios, at) = read_with_place(path)?;
     if at != Where::default() {
-        eprintln!("{}: `place`, `hosts` and `generators` apply only to `run --file`", path.display());
+        note!("{}: `place`, `hosts` and `generators` apply only to `run --file`", path.display());
     }
     Ok(scenarios)
 }
@@ -177,6 +178,7 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
     let placement = Where { place, hosts, generators };
     let (mut plans, mut names) =
         (Plans { source: file.into(), all: Vec::new(), hints: Vec::new() }, BTreeSet::new());
+    let topologies = Topologies::default();
     for (index, table) in tables.into_iter().enumerate() {
         let (mut plan, hint) = table.into_plan(placement.clone()).map_err(refused)?;
         if let Some(folder) = folder {
@@ -184,7 +186,7 @@ fn parse_in(folder: Option<&Path>, file: &str, text: &str) -> Result<Plans, Scen
             plan.change_work(|work| work.topologies_mut().into_iter().for_each(beside));
         }
         lines.assign_lines(index, &mut plan);
-        plan.check(file)?;
+        plan.check_with(file, &topologies)?;
         let name = plan.scenario.name.clone();
         // Results, logs and baselines are keyed by name, so one of two scenarios with the same name would be lost.
         if !names.insert(name.clone()) {

@@ -13,6 +13,7 @@ mod procedure;
 mod ranges;
 pub(crate) mod released;
 mod tables;
+mod topologies;
 
 use std::net::IpAddr;
 use std::path::PathBuf;

@@ -1,10 +1,12 @@
 //! Range checks for the values that a plan adds to its scenario: events, groups, reads and the deployment.
 
+use std::collections::BTreeSet;
+
 use super::check::Checker;
 use super::plan::{Clock, Deployment, Episode, Event, EventKind, EventLoad, Named, Plan, Work};
+use super::topologies::Topologies;
 use super::{FaultKind, FaultTarget, Procedure, Scenario, ScenarioError, StorageConfig};
 use crate::output::escape_value;
-use crate::topology;
 
 /// The maximum number of requests in one real-time episode. The completion of each request is stored in 24 bytes.
 const MAX_TRACED_REQUESTS: f64 = 2e8;
@@ -16,8 +18,13 @@ type CheckResult = Result<(), ScenarioError>;
 impl Plan {
     /// Checks every value against its range. `source` is the name of the plan's origin in error messages.
     pub fn check(&self, source: &str) -> Result<(), ScenarioError> {
+        self.check_with(source, &Topologies::default())
+    }
+
+    /// Checks the plan like [`Plan::check`], with the topologies that earlier plans have read.
+    pub(super) fn check_with(&self, source: &str, topologies: &Topologies) -> CheckResult {
         let (scenario, name) = (&self.scenario, escape_value(&self.scenario.name));
-        let checker = Checker { file: source, scenario: &name };
+        let checker = Checker { file: source, scenario: &name, topologies };
         checker.check(scenario, &self.work)?;
         checker.check_range("read_percent", self.read_percent.unwrap_or(0.0), 0.0, 100.0, "0 to 100")?;
         self.deployment.iter().try_for_each(|machines| check_deployment(&checker, machines, &self.work))?;
@@ -52,25 +59,27 @@ fn check_deployment(checker: &Checker, deployment: &Deployment, work: &Work) -> 
         let allowed = "no value with `join` or `return`, whose time-outs depend on the topology's `bandwidth_bytes_per_s`";
         checker.require(!moves_state, key, card.outgoing, allowed)?;
     }
-    let (key, topologies) = ("deployment.client_regions", work.topologies());
-    for region in &deployment.client_regions {
-        let allowed = "one topology for a scenario that names regions";
-        checker.require(topologies.len() == 1, &deployment.line.before(key.into()), region, allowed)?;
-        // A topology that can't be read is reported by its own check.
-        let Ok(topology) = topology::resolve(topologies[0]) else { continue };
-        if !topology.regions.contains(region) {
-            let (region, name, known) = (escape_value(region), &topology.name, topology.regions.join(", "));
-            return Err(ScenarioError::Topology {
-                file: checker.file.into(),
-                scenario: checker.scenario.into(),
-                key,
-                reason: deployment
-                    .line
-                    .before(format!("`{name}` has no region `{region}`; available: {known}")),
-            });
-        }
-    }
-    Ok(())
+    check_client_regions(checker, deployment, &work.topologies())
+}
+
+fn check_client_regions(checker: &Checker, deployment: &Deployment, topologies: &[&str]) -> CheckResult {
+    let key = "deployment.client_regions";
+    let Some(first) = deployment.client_regions.first() else { return Ok(()) };
+    let allowed = "one topology for a scenario that names regions";
+    checker.require(topologies.len() == 1, &deployment.line.before(key.into()), first, allowed)?;
+    // A topology that can't be read is reported by its own check.
+    let Ok(topology) = checker.topologies.resolve(topologies[0]) else { return Ok(()) };
+    let regions = BTreeSet::from_iter(&topology.regions);
+    let Some(region) = deployment.client_regions.iter().find(|region| !regions.contains(region)) else {
+        return Ok(());
+    };
+    let (region, name, known) = (escape_value(region), &topology.name, topology.regions.join(", "));
+    Err(ScenarioError::Topology {
+        file: checker.file.into(),
+        scenario: checker.scenario.into(),
+        key,
+        reason: deployment.line.before(format!("`{name}` has no region `{region}`; available: {known}")),
+    })
 }
 
 fn check_groups(checker: &Checker, counts: &[u64]) -> CheckResult {
@@ -97,12 +106,11 @@ impl EventChecker<'_> {
             count,
             "1 to 1000 events in each list",
         )?;
-        let names: Vec<String> = faults.iter().map(Event::name).collect();
+        let mut names = BTreeSet::new();
         for (index, event) in faults.iter().enumerate() {
-            let key = |name: &str| format!("fault {} ({}): {name}", index + 1, names[index]);
-            let again = names[..index].contains(&names[index]);
+            let key = |name: &str| format!("fault {} ({}): {name}", index + 1, event.name());
             checker.require(
-                !again,
+                names.insert(event.name()),
                 &key("kind"),
                 event.kind.name(),
                 "each combination of kind and target only once",

@@ -2,23 +2,34 @@
 //! endings. Files that look the same on screen must decode to the same text.
 
 use std::borrow::Cow;
-use std::io::{Error, ErrorKind};
+use std::fs::File;
+use std::io::{Error, ErrorKind, Read};
 use std::path::Path;
 use std::time::Duration;
 
+mod lines;
 mod toml_file;
 
+pub use lines::Lines;
+pub(crate) use toml_file::explain_error;
 pub use toml_file::{at_key, one_line, parse, remedy};
-pub(crate) use toml_file::{explain_error, line_at};
+
+/// The size limit of a file that users write, enough for a million lines.
+const MAX_FILE_BYTES: u64 = 32 << 20;
 
 /// The byte order mark that some editors write first.
 pub const UTF_8_BOM: &[u8] = &[0xEF, 0xBB, 0xBF];
 const UTF_16_LE_BOM: &[u8] = &[0xFF, 0xFE];
 const UTF_16_BE_BOM: &[u8] = &[0xFE, 0xFF];
 
-/// Reads a text file written by a user, and normalises its line endings to `\n`.
+/// Reads a text file written by a user, and normalises its line endings to `\n`. A file of more than 32 MiB is refused.
 pub fn read(path: &Path) -> std::io::Result<String> {
-    decode(std::fs::read(path)?).map_err(|reason| Error::new(ErrorKind::InvalidData, reason))
+    let mut bytes = Vec::new();
+    if File::open(path)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES {
+        let reason = format!("it is larger than the limit of {} MiB", MAX_FILE_BYTES >> 20);
+        return Err(Error::new(ErrorKind::FileTooLarge, reason));
+    }
+    decode(bytes).map_err(|reason| Error::new(ErrorKind::InvalidData, reason))
 }
 
 /// Decodes the content of such a file. Some files are large, so the text is copied only if it has to change.

@@ -8,10 +8,13 @@ use serde_json::Value;
 use toml::Spanned;
 use toml::de::{DeTable, DeValue, Error};
 
+use super::Lines;
 use crate::output::printable;
 
 /// The maximum number of characters of a file's line that an error message shows.
 const MAX_LINE_CHARACTERS: usize = 60;
+/// The keys of a table with a longer name are not located, because each of them holds a copy of the name.
+const MAX_TABLE_NAME_BYTES: usize = 100;
 
 /// Parses the text of a file. An error is one line without the file's name.
 pub fn parse<T: DeserializeOwned + JsonSchema>(text: &str) -> Result<T, String> {
@@ -23,9 +26,8 @@ pub(crate) fn explain_error<T: JsonSchema>(error: &Error, text: &str) -> String 
     one_line(error, text) + &remedy::<T>(error, text)
 }
 
-/// Returns the number of the line that contains the byte at `offset`, counted from 1.
-pub(crate) fn line_at(text: &str, offset: usize) -> usize {
-    text.as_bytes()[..offset.min(text.len())].iter().filter(|byte| **byte == b'\n').count() + 1
+fn line_at(text: &str, offset: usize) -> usize {
+    Lines::of(text).number_at(offset)
 }
 
 /// Formats the parser's message with the line's number and text, but without the parser's multi-line excerpt.
@@ -209,7 +211,9 @@ impl FileKey {
         node.get_ref().as_array().into_iter().flatten().for_each(|item| FileKey::collect(item, path, keys));
         for (key, value) in node.get_ref().as_table().into_iter().flatten() {
             let (name, first) = (key.get_ref().to_string(), value.get_ref().get(0).unwrap_or(value));
-            FileKey::collect(value, &[path, std::slice::from_ref(&name)].concat(), keys);
+            if name.len() <= MAX_TABLE_NAME_BYTES {
+                FileKey::collect(value, &[path, std::slice::from_ref(&name)].concat(), keys);
+            }
             keys.push(FileKey {
                 name,
                 offset: key.span().start,

@@ -1,5 +1,7 @@
 //! Checks the shapes and ranges of a topology. Each error is one line with the file, the key and the remedy.
 
+use std::collections::BTreeSet;
+
 use super::{PerLink, Topology, TopologyError};
 use crate::output::escape_value;
 
@@ -8,12 +10,15 @@ const NAME_CHARACTERS: &str = "letters, digits, `_` and `-`";
 
 /// Checks a topology. `file` is its name in error messages.
 pub(super) fn check(file: &str, topology: &Topology) -> Result<(), TopologyError> {
-    TopologyChecker { file, regions: &topology.regions }.check(topology)
+    let regions = &topology.regions;
+    TopologyChecker { file, regions, names: regions.iter().map(String::as_str).collect() }.check(topology)
 }
 
 struct TopologyChecker<'a> {
     file: &'a str,
     regions: &'a [String],
+    /// The regions, for look-ups.
+    names: BTreeSet<&'a str>,
 }
 
 impl TopologyChecker<'_> {
@@ -40,6 +45,7 @@ impl TopologyChecker<'_> {
 
     fn check_regions(&self) -> Result<(), TopologyError> {
         self.require(!self.regions.is_empty(), "regions", "[]", "at least one region")?;
+        let mut seen = BTreeSet::new();
         for (index, region) in self.regions.iter().enumerate() {
             self.require(
                 is_valid_name(region),
@@ -47,7 +53,7 @@ impl TopologyChecker<'_> {
                 &escape_value(region),
                 NAME_CHARACTERS,
             )?;
-            if self.regions[..index].contains(region) {
+            if !seen.insert(region) {
                 return Err(TopologyError::RepeatedRegion { file: self.file.into(), region: region.clone() });
             }
         }
@@ -77,7 +83,9 @@ impl TopologyChecker<'_> {
         self.check_length(key, matrix.len(), "rows")?;
         for (from, row) in self.regions.iter().zip(matrix) {
             self.check_length(&format!("{key} from `{from}`"), row.len(), "values")?;
-            for (to, value) in self.regions.iter().zip(row) {
+            let outside =
+                self.regions.iter().zip(row).find(|(_, value)| !(range.0..=range.1).contains(*value));
+            if let Some((to, value)) = outside {
                 self.check_range(&format!("{key} from `{from}` to `{to}`"), *value, range, allowed)?;
             }
         }
@@ -93,7 +101,7 @@ impl TopologyChecker<'_> {
     }
 
     fn check_region_exists(&self, key: &str, region: &str) -> Result<(), TopologyError> {
-        if self.regions.iter().any(|known| known == region) {
+        if self.names.contains(region) {
             return Ok(());
         }
         let known = self.regions.join(", ");

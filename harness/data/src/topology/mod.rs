@@ -170,7 +170,7 @@ fn line_of(text: &str, key: &str) -> Option<usize> {
     let table = DeTable::parse(text).ok()?.into_inner();
     let value = table.get(name)?;
     let entry = index.parse::<usize>().ok().and_then(|index| value.get_ref().as_array()?.get(index));
-    Some(text::line_at(text, entry.unwrap_or(value).span().start))
+    Some(text::Lines::of(text).number_at(entry.unwrap_or(value).span().start))
 }
 
 /// Returns the names of the built-in topologies.

@@ -140,9 +140,14 @@ impl ProtocolCosts {
 }
 
 fn check(path: &Path, mut found: Calibration) -> Result<Calibration, CalibrationError> {
-    upgrade_schema(&mut found);
+    /// The upgrade of a file compares each of its disturbances with each protocol.
+    const MAX_PROTOCOLS: usize = 1_000;
     let broken =
         |reason: String| COSTS.wrong(path, reason + "; remove it and run `cargo consensus-bench calibrate`");
+    if found.protocols.len() > MAX_PROTOCOLS {
+        return Err(broken(format!("it has more than {MAX_PROTOCOLS} protocols")).into());
+    }
+    upgrade_schema(&mut found);
     found.protocols.iter().try_for_each(ProtocolCosts::check).map_err(broken)?;
     for (name, spread) in found.machine_times.spreads() {
         if !spread.is_valid() {
@@ -176,15 +181,10 @@ fn correct_message_counts(costs: &mut ProtocolCosts) {
 fn distribute_disturbances(found: &mut Calibration) {
     let prefixes: Vec<String> = found.protocols.iter().map(|costs| format!("{}: ", costs.protocol)).collect();
     let about = |reason: &str| prefixes.iter().position(|prefix| reason.starts_with(prefix));
-    for (index, costs) in found.protocols.iter_mut().enumerate() {
-        for reason in &found.disturbed {
-            match about(reason) {
-                Some(named) if named == index => {
-                    costs.disturbed.push(reason[prefixes[index].len()..].into());
-                }
-                Some(_) => {}
-                None => costs.disturbed.push(reason.clone()),
-            }
+    for reason in &found.disturbed {
+        match about(reason) {
+            Some(index) => found.protocols[index].disturbed.push(reason[prefixes[index].len()..].into()),
+            None => found.protocols.iter_mut().for_each(|costs| costs.disturbed.push(reason.clone())),
         }
     }
     found.disturbed.retain(|reason| about(reason).is_none());

@@ -29,7 +29,7 @@ pub(crate) use real_time::open;
 pub use real_time::{ClosedStage, GeneratorPart, Load, Stage, await_first_commit};
 pub use virtual_time::{
     COUNTED_FUNCTION, CountedCommits, CountedHeap, Stopped, VirtualCluster, VirtualOpenLoop, VirtualRecord,
-    count_commits, isolated, simulate, simulation_spec, stoppable, time_limit,
+    count_commits, isolated, simulate, simulation_spec, stoppable, time_limit, uninterrupted,
 };
 pub(crate) use virtual_time::{flushes, try_launch};
 

@@ -4,9 +4,9 @@
 use std::path::Path;
 
 use consensus_bench_compare::{ExactValues, row_of};
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations};
+use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, print_violations, unless_interrupted};
 use consensus_bench_data::files::FileError;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::results::Outcome;
 use consensus_bench_data::store::{Store, StoreError};
 use consensus_bench_gate::gate::{Counted, Counts, counted_plans, reason_not_countable};
@@ -30,7 +30,7 @@ pub(super) fn write_counts(suite: &Suite, store: &Store, protocols: &[String]) -
     let before = read_committed(store, protocols.is_empty())?;
     let (policy, _) = workspace_policy(store, None)?;
     let plans = counted_plans(&policy)?;
-    plans.iter().flat_map(|plan| suite.sizes_left_out_of(plan)).for_each(|which| eprintln!("{which}"));
+    plans.iter().flat_map(|plan| suite.sizes_left_out_of(plan)).for_each(|which| note!("{which}"));
     let line = step_line();
     let (steady, refused) = partition_countable(&suite.select(protocols)?);
     let counts = match steady.is_empty() {
@@ -39,11 +39,14 @@ pub(super) fn write_counts(suite: &Suite, store: &Store, protocols: &[String]) -
         false => Counts::all(&suite.select(&steady)?, &policy, |what| line.set_message(what.to_string()))?,
     };
     line.finish_and_clear();
-    if interrupt::requested() {
-        eprintln!("interrupted: the committed counts are unchanged");
-        return Ok(interrupt::EXIT_INTERRUPTED);
-    }
     let counted = &counts.counted;
+    if interrupt::requested() {
+        let broken =
+            Vec::from_iter(counted.results.iter().filter(|one| one.outcome == Outcome::Unsafe).cloned());
+        let code = report_uncounted(&Counted { results: broken }, &Vec::new());
+        note!("interrupted: the committed counts are unchanged");
+        return Ok(unless_interrupted(code));
+    }
     let code = report_uncounted(counted, &refused);
     // Counting all protocols drops the rows of removed protocols. A protocol that failed keeps its old row.
     let keeps = |row: &str| !protocols.is_empty() || has_failed(row, counted, &refused);
@@ -99,7 +102,7 @@ fn partition_countable(suite: &Suite) -> (Vec<String>, Refusals) {
 fn report_uncounted(counted: &Counted, refused: &Refusals) -> u8 {
     let mut code = EXIT_OK;
     for (name, why) in refused {
-        eprintln!("{name} is not counted: {why}");
+        note!("{name} is not counted: {why}");
         code = EXIT_TOOL;
     }
     for result in &counted.results {
@@ -112,10 +115,10 @@ fn report_uncounted(counted: &Counted, refused: &Refusals) -> u8 {
                 code = EXIT_UNSAFE;
             }
             Outcome::Failed { reason } => {
-                eprintln!("{row} is not counted: it failed: {reason}");
+                note!("{row} is not counted: it failed: {reason}");
                 code = code.max(EXIT_TOOL);
             }
-            Outcome::Interrupted => eprintln!("{row} is not counted: it was interrupted"),
+            Outcome::Interrupted => note!("{row} is not counted: it was interrupted"),
         }
     }
     counted.not_simulated().iter().for_each(|why| say!("not counted: {why}"));

@@ -25,8 +25,6 @@ use super::watch::{MAX_ENTRIES, Watch};
 pub const EXTENSION: &str = "schedule";
 /// The folder for findings inside the store's home.
 pub const FINDINGS: &str = "findings";
-/// The size limit of a schedule file, enough for a million lines.
-const MAX_FILE_BYTES: u64 = 32 << 20;
 
 /// A schedule with its protocol and settings, which fully describe one run.
 #[derive(Clone, Debug, PartialEq)]
@@ -79,10 +77,7 @@ impl Case {
 
     /// Reads a schedule file. An error is a single line that names the file.
     pub fn read(path: &Path) -> Result<Case, String> {
-        let read = || match path.metadata().is_ok_and(|file| file.len() > MAX_FILE_BYTES) {
-            true => Err(format!("it is larger than the limit of {} MiB", MAX_FILE_BYTES >> 20)),
-            false => Case::parse(&text::read(path).map_err(|error| error.to_string())?),
-        };
+        let read = || Case::parse(&text::read(path).map_err(|error| error.to_string())?);
         read().map_err(|why| printable(&format!("{}: {why}", path.display())))
     }
 

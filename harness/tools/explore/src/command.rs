@@ -5,6 +5,7 @@ mod findings;
 use std::collections::BTreeMap;
 use std::io::IsTerminal;
 use std::path::PathBuf;
+use std::sync::Mutex;
 
 use crate::memory::MEMORY_GROWTH_PREFIX;
 use crate::repeat::REPEATED_SCHEDULES;
@@ -12,14 +13,16 @@ use crate::{ExploreError, Plan, Promise, Search, Series, Survey, SweepReport, Vi
 use crate::{StackOf, with_watchdog};
 use clap::Args;
 use clap::builder::StringValueParser;
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE};
-use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_data::exit::{
+    EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE, print_violations, record_violation, unless_interrupted,
+};
+use consensus_bench_data::output::{note, report_error, say, with_own_command};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
 use consensus_bench_run::run::stoppable;
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::quantity;
 use indicatif::{ProgressBar, ProgressStyle};
-use protocol_core::{Descriptor, FaultModel, LaunchError, Settings};
+use protocol_core::{Descriptor, FaultModel, LaunchError, Settings, locked};
 use serde::Serialize;
 
 use consensus_bench_command::failure::{Failure, NOT_SIMULATED};
@@ -30,6 +33,10 @@ use self::findings::FindingFiles;
 
 /// The number of further failing seeds that are listed without details.
 const MAX_LISTED_SEEDS: usize = 10;
+
+/// The first violation of each protocol, with the command that repeats it. A hang ends the process during a sweep, and
+/// would otherwise hide them.
+type FirstViolations = Mutex<BTreeMap<String, [String; 2]>>;
 
 /// The arguments of `explore`.
 #[derive(Args)]
@@ -114,13 +121,18 @@ struct ProtocolReport {
 impl Explore {
     /// Runs the command and returns its exit code.
     pub fn run(&self, suite: &Suite, stack_of: StackOf) -> Result<u8, Failure> {
-        let report = |hang| findings::report_hang(&hang, self.replay.as_deref(), self.format);
-        with_watchdog(stack_of, report, || self.run_schedules(suite))
+        let violated = FirstViolations::default();
+        let report = |hang| {
+            let code = findings::report_hang(&hang, self.replay.as_deref(), self.format);
+            locked(&violated).iter().for_each(|(name, what)| print_violations(name, what));
+            code
+        };
+        with_watchdog(stack_of, report, || self.run_schedules(suite, &violated))
     }
 
-    fn run_schedules(&self, suite: &Suite) -> Result<u8, Failure> {
+    fn run_schedules(&self, suite: &Suite, violated: &FirstViolations) -> Result<u8, Failure> {
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will lose the findings: {error}");
+            note!("Ctrl-C will lose the findings: {error}");
         }
         let settings = settings::parse(&self.settings)?;
         if let Some(path) = &self.replay {
@@ -129,10 +141,18 @@ impl Explore {
         let suite = suite.select(&self.protocol)?.with_settings(&settings)?;
         let mut all = Vec::new();
         for registration in suite.all().iter().take_while(|_| !interrupt::requested()) {
-            all.push(self.explore(registration)?);
+            match self.explore(registration, violated) {
+                Ok(explored) => all.push(explored),
+                Err(failure) if locked(violated).is_empty() => return Err(failure),
+                Err(failure) => report_error(failure),
+            }
         }
         if self.format == Format::Json {
             say!("{}", serde_json::to_string_pretty(&all)?);
+        }
+        let findings = all.iter().flat_map(|explored| &explored.report).flat_map(|report| &report.findings);
+        if let Some(code) = exit_code_of(findings.flat_map(|finding| &finding.violations)) {
+            return Ok(unless_interrupted(code));
         }
         if interrupt::requested() {
             return Ok(EXIT_INTERRUPTED);
@@ -140,17 +160,17 @@ impl Explore {
         if all.iter().all(|explored| explored.report.is_none()) {
             return Err(Failure::usage(NOT_SIMULATED));
         }
-        let findings = all.iter().flat_map(|explored| &explored.report).flat_map(|report| &report.findings);
-        if let Some(code) = exit_code_of(findings.flat_map(|finding| &finding.violations)) {
-            return Ok(code);
-        }
         if all.iter().any(|explored| explored.not_deterministic.is_some()) {
             return Ok(EXIT_TOOL);
         }
         Ok(if all.iter().all(|explored| explored.undecided.is_empty()) { EXIT_OK } else { EXIT_UNCHECKED })
     }
 
-    fn explore(&self, registration: &Registration) -> Result<ProtocolReport, Failure> {
+    fn explore(
+        &self,
+        registration: &Registration,
+        violated: &FirstViolations,
+    ) -> Result<ProtocolReport, Failure> {
         let name = registration.name.clone();
         let failed = |error| Failure::of(&registration.name, error);
         let protocol = &*registration.protocol;
@@ -164,7 +184,15 @@ impl Explore {
         };
         let search = Search { name: &name, protocol, settings: &settings, plan, series };
         let bar = progress_bar(&name, self.seeds);
-        let swept = search.run(self.seeds, &|| bar.inc(1));
+        let swept = search.run_observed(self.seeds, &|seed, violations| {
+            bar.inc(1);
+            if let Some(violation) = violations.iter().find(|one| one.promise.is_guarantee()) {
+                let describe = || {
+                    [violation.to_string(), format!("replay: {}", self.replay_command(&name, &plan, seed))]
+                };
+                locked(violated).entry(name.clone()).or_insert_with(describe);
+            }
+        });
         bar.finish_and_clear();
         let mut survey = match swept {
             // Without `--protocol`, a protocol that cannot be simulated is reported and skipped.
@@ -180,11 +208,15 @@ impl Explore {
             }
             swept => swept.map_err(failed)?,
         };
+        let has_violation = locked(violated).contains_key(&name);
         // The findings must survive Ctrl-C and a failed repetition. A replay checks determinism by itself.
         let repeated =
             stoppable(None, || find_nondeterminism(&search, registration, &survey)).unwrap_or(Ok(None));
         let is_repeatable = matches!(repeated, Ok(None));
         self.print_text(&self.summary(&name, &survey, is_repeatable));
+        if has_violation {
+            record_violation();
+        }
         let has_passed = is_repeatable && survey.report.seeds > 0 && survey.report.findings.is_empty();
         let not_covered = if has_passed { search.not_covered(survey.report.seeds) } else { Vec::new() };
         if !not_covered.is_empty() {
@@ -195,9 +227,18 @@ impl Explore {
                 self.print_text(what);
                 BTreeMap::new()
             }
-            _ => findings::explain(&search, registration, &mut survey, &|text| self.print_text(text))?,
+            _ => {
+                let rerun = |seed| self.replay_command(&name, &plan, seed);
+                findings::explain(&search, registration, &mut survey, &rerun, &|text| self.print_text(text))
+            }
         };
-        let not_deterministic = repeated.map_err(failed)?;
+        let not_deterministic = match repeated.map_err(failed) {
+            Err(failure) if has_violation => {
+                report_error(failure);
+                None
+            }
+            repeated => repeated?,
+        };
         let Survey { report, undecided, shrunk_varied, .. } = survey;
         let repeatable = report.findings.iter().filter(|found| {
             not_deterministic.is_none()
@@ -355,8 +396,7 @@ fn format_verdict(survey: &Survey, is_repeatable: bool) -> String {
 /// Returns the exit code for the violations, or `None` if there are none. A crash counts as a failure of the system
 /// under test, not as a violated guarantee.
 fn exit_code_of<'a>(violations: impl IntoIterator<Item = &'a Violation>) -> Option<u8> {
-    let code =
-        |violation: &Violation| if violation.promise == Promise::Health { EXIT_TOOL } else { EXIT_UNSAFE };
+    let code = |violation: &Violation| if violation.promise.is_guarantee() { EXIT_UNSAFE } else { EXIT_TOOL };
     violations.into_iter().map(code).max()
 }
 

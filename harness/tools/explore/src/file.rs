@@ -3,7 +3,7 @@
 //!
 //! The parser recognises a sentence by its text with the numbers removed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use consensus_bench_data::behaviour;
@@ -104,7 +104,7 @@ pub(super) fn extract_numbers(text: &str) -> (String, Vec<f64>) {
 struct Parser {
     case: Case,
     /// The sentences read so far that may appear only once.
-    seen_sentences: Vec<String>,
+    seen_sentences: BTreeSet<String>,
 }
 
 impl Parser {
@@ -130,15 +130,14 @@ impl Parser {
                 timeline,
                 situations: Vec::new(),
             },
-            seen_sentences: Vec::new(),
+            seen_sentences: BTreeSet::new(),
         }
     }
 
     fn mark_seen(&mut self, what: &str) -> Result<(), String> {
-        if self.seen_sentences.iter().any(|said| said == what) {
+        if !self.seen_sentences.insert(what.into()) {
             return Err("this line repeats an earlier statement: remove one of them".into());
         }
-        self.seen_sentences.push(what.into());
         Ok(())
     }
 
@@ -159,7 +158,7 @@ impl Parser {
                     .and_then(|(name, value)| Some((name.trim(), value.trim().parse().ok()?)));
                 let (name, value) = value.ok_or("write a setting as in `setting heartbeat_ms=30`")?;
                 self.case.settings.insert(name.into(), value);
-                self.mark_seen(name)
+                self.mark_seen(&format!("setting {name}"))
             }
             ("seed", seed) => {
                 self.case.timeline.seed =
@@ -248,9 +247,8 @@ impl Parser {
     }
 
     fn finish(mut self) -> Result<Case, String> {
-        if let Some(missing) = Parser::REQUIRED_SENTENCES
-            .iter()
-            .find(|needed| !self.seen_sentences.iter().any(|said| said == *needed))
+        if let Some(missing) =
+            Parser::REQUIRED_SENTENCES.iter().find(|needed| !self.seen_sentences.contains(**needed))
         {
             return Err(format!("it lacks the line `{}`; {DOCS_HINT}", missing.replace('#', "N")));
         }
@@ -417,6 +415,25 @@ mod tests {
         assert_eq!((case.counts(), case.timeline.horizon_us), ((1, 1), 9_000));
         let untidy = SHORT.replace(' ', " \t\u{a0}").replace('\n', "  # why\r\n\r\n");
         assert_eq!(Case::parse(&untidy).unwrap(), case);
+    }
+
+    #[test]
+    fn a_setting_may_have_the_name_of_a_statement() {
+        let names = ["seed", "protocol", "order", "ending"];
+        let settings = String::from_iter(names.map(|name| format!("setting {name}=1\n")));
+        let (_, ending) = Ending::SENTENCES[0];
+        let text = format!("{SHORT}\nseed 1\nlinks reorder\n{ending}\n{settings}");
+        assert_eq!(Case::parse(&text).unwrap().settings.len(), names.len());
+        assert!(
+            Case::parse(&(text + "setting seed=2")).unwrap_err().contains("repeats an earlier statement")
+        );
+    }
+
+    #[test]
+    fn settings_are_not_compared_in_pairs() {
+        const SETTINGS: usize = 500_000;
+        let settings = String::from_iter((0..SETTINGS).map(|number| format!("setting s{number:06}=1\n")));
+        assert_eq!(Case::parse(&format!("{SHORT}\n{settings}")).unwrap().settings.len(), SETTINGS);
     }
 
     #[test]

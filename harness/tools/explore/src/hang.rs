@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::time::Duration;
 
+use consensus_bench_data::exit::final_code;
 use consensus_bench_data::files::FileError;
 use protocol_core::patient;
 
@@ -68,7 +69,7 @@ pub fn with_watchdog<T>(
             };
             while ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout) {
                 if let Some(stuck) = running::all().iter().find(|one| hangs(one)) {
-                    std::process::exit(report(Hang::from_running(stuck, stack_of)).into());
+                    std::process::exit(final_code(report(Hang::from_running(stuck, stack_of))).into());
                 }
             }
         });

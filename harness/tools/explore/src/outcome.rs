@@ -48,6 +48,11 @@ impl Promise {
         !matches!(self, Promise::Health | Promise::Liveness)
     }
 
+    /// Returns whether this is a guarantee of the protocol, which all promises but health are.
+    pub(crate) fn is_guarantee(self) -> bool {
+        self != Promise::Health
+    }
+
     /// Returns the name used in reports.
     pub fn name(self) -> &'static str {
         match self {

@@ -7,6 +7,7 @@ use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use consensus_bench_data::output::report_error;
 use consensus_bench_run::place::is_program;
 use consensus_bench_run::run::{stoppable, time_limit};
 use protocol_core::{Protocol, Settings, check_size, locked};
@@ -212,6 +213,15 @@ pub struct Effort {
 impl Search<'_> {
     /// Runs `seeds` seeds without shrinking. After Ctrl-C, returns the results so far.
     pub fn run(&self, seeds: u64, progress: &(dyn Fn() + Sync)) -> Result<Survey, ExploreError> {
+        self.run_observed(seeds, &|_, _| progress())
+    }
+
+    /// Runs seeds like [`Search::run`], and calls `observe` with each seed and its violations.
+    pub(crate) fn run_observed(
+        &self,
+        seeds: u64,
+        observe: &(dyn Fn(u64, &[Violation]) + Sync),
+    ) -> Result<Survey, ExploreError> {
         let size = match self.series {
             Series::Plain => Some(self.plan.replicas),
             Series::Varied(size) | Series::Wide(size) => size,
@@ -227,10 +237,10 @@ impl Search<'_> {
                 let Ok(ran) = stoppable(limit, || self.run_one(&self.draw(seed))) else {
                     return next.store(seeds, Relaxed);
                 };
+                observe(seed, ran.as_ref().map_or(&[], |ran| &ran.outcome.violations));
                 if !locked(&totals).add((index, seed), ran, started.elapsed()) {
                     next.store(seeds, Relaxed);
                 }
-                progress();
             }
         };
         let threads = std::thread::available_parallelism().map_or(1, NonZero::get);
@@ -363,8 +373,12 @@ impl Totals {
 
     fn into_survey(self, plan: Plan, elapsed: Duration) -> Result<Survey, ExploreError> {
         let Totals { seeds, events, acknowledged, mut findings, mut undecided, error, .. } = self;
-        if let Some((_, error)) = error {
-            return Err(error);
+        if let Some((index, error)) = error {
+            // A seed that can't be run must not hide the violation of another seed.
+            if !findings.iter().flat_map(|found| &found.violations).any(|one| one.promise.is_guarantee()) {
+                return Err(error);
+            }
+            report_error(format_args!("seed {}: {error}", plan.seed.wrapping_add(index)));
         }
         findings.sort_by_key(|finding| finding.seed);
         undecided.sort_unstable();

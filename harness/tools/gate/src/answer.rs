@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use consensus_bench_data::child::VARIABLE;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::scenario::Scenario;
 use consensus_bench_explore::{ExploreError, Series};
 use consensus_bench_run::block::count_flushes;
@@ -62,7 +62,7 @@ pub fn take_over(suite: &Suite) -> Option<ExitCode> {
             ExitCode::from(EXIT_OK)
         }
         Err(error) => {
-            eprintln!("{error}");
+            note!("{error}");
             ExitCode::from(error.exit_code())
         }
     })

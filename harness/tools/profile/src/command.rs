@@ -11,7 +11,7 @@ use crate::{
 use clap::{Args, Subcommand};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
-use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_data::output::{note, say, with_own_command};
 use consensus_bench_data::scenario::Place;
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load_kind::LoadKind;
@@ -128,7 +128,7 @@ impl MakeProfile {
             return Err(ProfileError::from(HeapProfileError::NotBuilt).into());
         }
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will lose the profile: {error}");
+            note!("Ctrl-C will lose the profile: {error}");
         }
         let store = store();
         let run_folder = store.create_run("profile")?.path;

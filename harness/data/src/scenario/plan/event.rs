@@ -371,7 +371,21 @@ impl<'de> Deserialize<'de> for EventKind {
 }
 
 fn named_target<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<FaultTarget>, D::Error> {
-    Option::deserialize(deserializer).map_err(|error| D::Error::custom(format!("target: {error}")))
+    let written = serde_json::Value::deserialize(deserializer)?;
+    Option::deserialize(&written).map_err(|error| {
+        // The suggestion for a misspelt role would otherwise turn `follower_2` into `follower`, which is any follower.
+        let is_numbered =
+            |name: &str| name.starts_with("follower") && name.ends_with(|last: char| last.is_ascii_digit());
+        D::Error::custom(
+            match Named::deserialize(&written).is_ok() || written.as_str().is_some_and(is_numbered) {
+                true => format!(
+                    "`target` takes a role, not a single replica: write `replica = {written}` instead, in a \
+                 `[[scenario.measure.event]]`"
+                ),
+                false => format!("target: {error}"),
+            },
+        )
+    })
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::scenario::{Phase, Scenario};
 use consensus_bench_load::interrupt;
 use consensus_bench_load::load::{
@@ -160,7 +160,7 @@ fn spawn_request_reader() -> Receiver<GeneratorRequest> {
                     // `Stop` is forwarded too, because a ramp may be waiting for its next rate.
                     sender.send(request).ok();
                 }
-                Err(error) => eprintln!("can't parse a request: {error}"),
+                Err(error) => note!("can't parse a request: {error}"),
             }
         }
         std::process::exit(0);

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use consensus_bench_data::files::file_name;
 use consensus_bench_data::findings::bottlenecks;
+use consensus_bench_data::output::note;
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{
     Metric, Outcome, PhaseResult, ResourceSample, ResourceUse, ScenarioResult,
@@ -354,7 +355,7 @@ fn report(pair: &Pair, load: LoadRecord, folder: &Path, result: &mut ScenarioRes
         match write_histograms(folder, &name, record, delays, generators) {
             Ok(histograms) => phase.histograms = histograms,
             // Keep the measurements even if their histogram file cannot be written.
-            Err(error) => eprintln!("{}: {error}", pair.id()),
+            Err(error) => note!("{}: {error}", pair.id()),
         }
         result.phases.push(phase);
         if Some(index) == measured {

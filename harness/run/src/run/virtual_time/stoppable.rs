@@ -37,6 +37,8 @@ const STANDSTILL_CHECK_EVENTS: u64 = 5_000;
 thread_local! {
     /// The deadline for this thread's simulations.
     static DEADLINE: Cell<Option<Instant>> = const { Cell::new(None) };
+    /// Whether this thread's simulations continue after an interrupt.
+    static IGNORES_INTERRUPT: Cell<bool> = const { Cell::new(false) };
 }
 
 /// The reason why a simulation was stopped.
@@ -65,6 +67,15 @@ pub fn stoppable<T>(limit: Option<Instant>, work: impl FnOnce() -> T) -> Result<
     done.map_err(|panic| Stopped::of(&*panic).unwrap_or_else(|| resume_unwind(panic)))
 }
 
+/// Runs `work`, whose simulations continue after an interrupt. This is for short work that explains a finding. A second
+/// interrupt still ends the process.
+pub fn uninterrupted<T>(work: impl FnOnce() -> T) -> T {
+    let before = IGNORES_INTERRUPT.replace(true);
+    let done = catch_unwind(AssertUnwindSafe(work));
+    IGNORES_INTERRUPT.set(before);
+    done.unwrap_or_else(|panic| resume_unwind(panic))
+}
+
 /// Returns the deadline of this thread's simulations, for passing on to threads that share its work.
 pub fn time_limit() -> Option<Instant> {
     DEADLINE.get()
@@ -77,9 +88,10 @@ pub fn isolated<T: Send>(protocol: &dyn Protocol, work: impl FnOnce() -> T + Sen
     if is_program(protocol) {
         return work();
     }
-    let limit = DEADLINE.get();
+    let (limit, ignores_interrupt) = (DEADLINE.get(), IGNORES_INTERRUPT.get());
     let done = on_fresh_thread(|| {
         DEADLINE.set(limit);
+        IGNORES_INTERRUPT.set(ignores_interrupt);
         let done = catch_unwind(AssertUnwindSafe(work));
         release_lane();
         done
@@ -156,7 +168,7 @@ impl StoppableSimulation {
     /// Calls `run` with limited budgets of events until it is done, checking in between whether to stop.
     fn run_in_chunks(&mut self, run: impl Fn(&mut dyn Simulation) -> bool) -> bool {
         loop {
-            if interrupt::requested() {
+            if interrupt::requested() && !IGNORES_INTERRUPT.get() {
                 resume_unwind(Box::new(Stopped::Interrupted));
             }
             let started = Instant::now();
@@ -266,6 +278,14 @@ impl Simulation for StoppableSimulation {
 
     fn take_answers(&mut self) -> Vec<Answered> {
         self.simulation.take_answers()
+    }
+
+    fn record_routes(&mut self) {
+        self.simulation.record_routes();
+    }
+
+    fn take_route(&mut self, id: protocol_core::CommandId) -> protocol_core::simulation::Route {
+        self.simulation.take_route(id)
     }
 
     fn events(&self) -> u64 {

@@ -6,6 +6,7 @@ pub mod tune;
 use consensus_bench_command::exit_codes;
 use consensus_bench_data::exit::{EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
 use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
+use consensus_bench_run::run::RunError;
 
 use crate::trial::{TargetError, TrialError};
 use crate::tune::TuneError;
@@ -14,7 +15,7 @@ exit_codes! {
     TargetError { _ => EXIT_USAGE }
     TrialError {
         TrialError::Base(_) | TrialError::Unsuitable(_) => EXIT_USAGE,
-        TrialError::UnsafeBase(_) => EXIT_UNSAFE,
+        TrialError::UnsafeBase(_) | TrialError::Run(RunError::Unsafe(_)) => EXIT_UNSAFE,
         TrialError::Interrupted => EXIT_INTERRUPTED,
         _ => EXIT_TOOL,
     }

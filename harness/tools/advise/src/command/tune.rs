@@ -10,7 +10,7 @@ use crate::tune::{
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, report_error, say};
 use consensus_bench_data::plan::{Plan, Work};
 use consensus_bench_history::{History, HistoryError};
 use consensus_bench_load::interrupt::{self, EXIT_INTERRUPTED};
@@ -103,7 +103,7 @@ impl Tune {
         self.output.as_deref().map(settings::kept).transpose()?;
         let calibration = load_calibration()?;
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will lose the search: {error}");
+            note!("Ctrl-C will lose the search: {error}");
         }
         let fingerprint = machine::describe().fingerprint;
         let arena = simulated(&trial, &options, calibration.as_ref());
@@ -127,7 +127,7 @@ impl Tune {
         line.finish_and_clear();
         let tuning = tuning?;
         if let Some(error) = unwritten {
-            eprintln!("these trials were not saved for later tunings: {error}");
+            report_error(format_args!("these trials were not saved for later tunings: {error}"));
         }
         self.print_and_save(&tuning)?;
         Ok(EXIT_OK)
@@ -188,7 +188,7 @@ impl Tune {
             interval_s: self.interval_ms as f64 / 1e3,
         };
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will lose the run: {error}");
+            note!("Ctrl-C will lose the run: {error}");
         }
         let run = live(trial, &options)?;
         match self.format {

@@ -8,7 +8,7 @@ use crate::export::{ToolFormat, export};
 use clap::Args;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_USAGE};
 use consensus_bench_data::files::{file_name, is_written_into, write_atomically};
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use serde_json::json;
 
 use super::mcp;
@@ -96,10 +96,10 @@ impl Export {
             say!("{}: {} numbers", path.display(), file.numbers);
         }
         for left in &exported.left_out {
-            eprintln!("left out: {}: {}", left.name, left.reason);
+            note!("left out: {}: {}", left.name, left.reason);
         }
         for row in &exported.disturbed {
-            eprintln!("unreliable: {}: disturbed: {}", row.name, row.reason);
+            note!("unreliable: {}: disturbed: {}", row.name, row.reason);
         }
         Ok(EXIT_OK)
     }

@@ -6,6 +6,7 @@ use crate::receipt::{Receipt, digest};
 use clap::Args;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::file_name;
+use consensus_bench_data::output::note;
 use consensus_bench_data::plan::RunRows;
 use consensus_bench_data::results::ScenarioResult;
 use consensus_bench_data::store::lock_file_of;
@@ -47,11 +48,11 @@ impl WriteReceipt {
         for (row, result) in receipt.rows.iter_mut().zip(&run.results) {
             row.histogram = histogram(result, folder.as_deref());
             if !result.scenario.hooks.is_empty() {
-                eprintln!("{}: its hooks are left out", row.id());
+                note!("{}: its hooks are left out", row.id());
             }
         }
         if receipt.lock_file.is_none() {
-            eprintln!(
+            note!(
                 "the run was not built from a clean commit of this repository, so others can't build the same program"
             );
         }
@@ -60,7 +61,7 @@ impl WriteReceipt {
             .clone()
             .unwrap_or_else(|| file_name(&format!("{}.receipt", run.run_id), "json").into());
         receipt.write(&path)?;
-        eprintln!("receipt: {}", path.display());
+        note!("receipt: {}", path.display());
         Ok(EXIT_OK)
     }
 }
@@ -69,5 +70,5 @@ impl WriteReceipt {
 fn histogram(result: &ScenarioResult, folder: Option<&Path>) -> Option<String> {
     let file = result.phases.get(result.scenario.measured_phase()?)?.histograms.get(TAGS[0])?;
     let read = read_encoded(&folder.unwrap_or(Path::new("")).join(file), TAGS[0]);
-    read.inspect_err(|error| eprintln!("a histogram is left out: {error}")).ok()?
+    read.inspect_err(|error| note!("a histogram is left out: {error}")).ok()?
 }

@@ -5,24 +5,26 @@ use std::path::{Path, PathBuf};
 
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::{Format, step_line, store};
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED};
-use consensus_bench_data::output::{as_typed, printable, say, with_own_command};
-use consensus_bench_load::interrupt::EXIT_INTERRUPTED;
-use consensus_bench_run::run::stoppable;
+use consensus_bench_data::exit::{
+    EXIT_OK, EXIT_TOOL, EXIT_UNCHECKED, EXIT_UNSAFE, record_violation, unless_interrupted,
+};
+use consensus_bench_data::output::{as_typed, note, printable, report_error, say, with_own_command};
+use consensus_bench_run::run::{stoppable, uninterrupted};
 use consensus_bench_run::suite::{Registration, Suite};
 use consensus_bench_table::quantity::counted;
 use serde::Serialize;
 
 use super::exit_code_of;
 use crate::repeat::NOT_DETERMINISTIC_PREFIX;
-use crate::{Case, EXTENSION, Effort, Explained, ExploreError, FINDINGS, Hang, Search, Survey, Violation};
+use crate::{Case, EXTENSION, Effort, Explained, FINDINGS, Hang, Search, Survey, Violation};
 
 const SHRINK_EFFORT: Effort = Effort { runs: 1_500, events: 20_000_000 };
 
 /// The files and the story that explain a finding.
 #[derive(Serialize)]
 pub(super) struct FindingFiles {
-    schedule: PathBuf,
+    /// The schedule file, or `None` if it could not be written.
+    schedule: Option<PathBuf>,
     /// The cluster size of the schedule.
     replicas: usize,
     settings: BTreeMap<String, f64>,
@@ -44,67 +46,87 @@ struct ReplayReport<'a> {
 }
 
 /// Explains the first finding of each kind. All schedules are written before shrinking starts, so that Ctrl-C loses
-/// none.
+/// none. A story is printed even if its schedule can't be shrunk or written. `rerun` returns the command that repeats a
+/// seed without a file.
 pub(super) fn explain(
     search: &Search<'_>,
     registration: &Registration,
     survey: &mut Survey,
+    rerun: &dyn Fn(u64) -> String,
     print_text: &dyn Fn(&str),
-) -> Result<BTreeMap<u64, FindingFiles>, Failure> {
-    let (firsts, mut all) = (survey.first_of_each_kind(), BTreeMap::new());
-    for finding in firsts.iter().map(|&index| &survey.report.findings[index]) {
-        let Ok(case) = stoppable(None, || search.case(finding.seed)) else { continue };
-        let schedule = case.path_in(&store().home.join(FINDINGS));
-        case.write(&schedule, &finding.violations)?;
-        all.insert(finding.seed, FindingFiles::schedule_only(&case, schedule));
+) -> BTreeMap<u64, FindingFiles> {
+    let (mut whole, mut all) = (Vec::new(), BTreeMap::new());
+    for index in survey.first_of_each_kind() {
+        let finding = &survey.report.findings[index];
+        let case = uninterrupted(|| search.case(finding.seed));
+        let path = case.path_in(&store().home.join(FINDINGS));
+        let schedule = case.write(&path, &finding.violations).map_err(report_error).ok().map(|()| path);
+        whole.push((index, finding.seed, FindingFiles::schedule_only(&case, schedule), case));
     }
-    for index in firsts {
-        let seed = survey.report.findings[index].seed;
-        let Some(files) = all.get_mut(&seed) else { continue };
-        let line = step_line();
-        let progress =
-            |size| line.set_message(format!("shrinking seed {seed}: {size} faults and commands are left"));
-        let work = || {
-            let Some(case) = search.shrink((&mut *survey, index), SHRINK_EFFORT, progress)? else {
-                return Ok(None);
-            };
-            case.run(registration).map(|explained| Some((case.with_situations_of(&explained), explained)))
-        };
-        let shrunk = stoppable(None, work).unwrap_or(Ok(None));
-        line.finish_and_clear();
-        match shrunk.map_err(|error| Failure::of(search.name, error))? {
+    for (index, seed, mut files, whole) in whole {
+        let shrunk = shrink(search, registration, (survey, index));
+        let violations = &survey.report.findings[index].violations;
+        let last = violations.last().map(Violation::to_string).unwrap_or_default();
+        match shrunk {
             Some((_, explained)) if explained.violations.is_empty() => print_text(&format!(
                 "\nseed {seed}, not shrunk: the smaller schedule passes in a new process, so the program keeps state between its \
                  replicas or has damaged its memory. The file has the whole schedule, which may pass for the same reason"
             )),
             Some((case, explained)) => {
-                case.write(&files.schedule, &explained.violations)?;
-                *files = FindingFiles::write(&case, &explained, &files.schedule, &files.schedule)?;
+                files = files.replace(&case, &explained);
                 let (faults, commands) = case.counts();
-                print_text(&format!(
-                    "\nseed {seed}, shrunk to {} and {}:",
-                    counted(faults, "fault"),
-                    counted(commands, "command")
-                ));
+                let (faults, commands) = (counted(faults, "fault"), counted(commands, "command"));
+                print_text(&format!("\nseed {seed}, shrunk to {faults} and {commands}:"));
                 print_text(&files.describe(&explained));
             }
+            None if violations.last().is_some_and(|last| last.what.starts_with(NOT_DETERMINISTIC_PREFIX)) => {
+                print_text(&format!("\nseed {seed}, not shrunk: {last}"));
+                all.insert(seed, files);
+                continue;
+            }
             None => {
-                let last = survey.report.findings[index].violations.last();
-                print_text(&format!(
-                    "\nseed {seed}, not shrunk: {}",
-                    last.map(Violation::to_string).unwrap_or_default()
-                ));
-                if last.is_some_and(|last| last.what.starts_with(NOT_DETERMINISTIC_PREFIX)) {
-                    continue;
+                // A crash may be a program that takes seconds to time out, or that the interrupt has ended.
+                let has_story = violations.first().is_some_and(|first| first.promise.is_guarantee());
+                let ran = has_story.then(|| uninterrupted(|| whole.run(registration)).ok()).flatten();
+                match ran.filter(|explained| explained.violations.first() == violations.first()) {
+                    Some(explained) => {
+                        files = files.replace(&whole, &explained);
+                        print_text(&format!("\nseed {seed}, not shrunk:\n{}", files.describe(&explained)));
+                    }
+                    None => print_text(&format!("\nseed {seed}, not shrunk: {last}")),
                 }
             }
         }
-        let (name, path) = (search.name, as_typed(&files.schedule.to_string_lossy()));
-        print_text(&with_own_command(format!(
-            "replay: cargo consensus-bench explore --protocol {name} --replay {path}"
-        )));
+        let command =
+            files.schedule.as_ref().map_or_else(|| rerun(seed), |path| replay_command(search.name, path));
+        print_text(&format!("replay: {command}"));
+        all.insert(seed, files);
     }
-    Ok(all)
+    all
+}
+
+/// Shrinks a finding and runs the smaller schedule. Returns `None` after an interrupt, after an error, which is
+/// reported, or if the runs are not deterministic.
+fn shrink(
+    search: &Search<'_>,
+    registration: &Registration,
+    (survey, index): (&mut Survey, usize),
+) -> Option<(Case, Explained)> {
+    let (seed, line) = (survey.report.findings[index].seed, step_line());
+    let progress =
+        |size| line.set_message(format!("shrinking seed {seed}: {size} faults and commands are left"));
+    let work = || {
+        let Some(case) = search.shrink((survey, index), SHRINK_EFFORT, progress)? else { return Ok(None) };
+        case.run(registration).map(|explained| Some((case.with_situations_of(&explained), explained)))
+    };
+    let shrunk = stoppable(None, work).unwrap_or(Ok(None));
+    line.finish_and_clear();
+    shrunk.map_err(|error| report_error(Failure::of(search.name, error))).ok()?
+}
+
+fn replay_command(protocol: &str, schedule: &Path) -> String {
+    let path = as_typed(&schedule.to_string_lossy());
+    with_own_command(format!("cargo consensus-bench explore --protocol {protocol} --replay {path}"))
 }
 
 /// Prints a hang with the command that replays it, and returns the exit code. `replayed` is the schedule file that was
@@ -113,15 +135,12 @@ pub(super) fn report_hang(hang: &Hang, replayed: Option<&Path>, format: Format) 
     let (name, violation) = (&hang.case.protocol, &hang.violation);
     let path = replayed.map_or_else(|| hang.write(&store().home.join(FINDINGS)), |path| Ok(path.into()));
     let replay = match path {
-        Ok(path) => with_own_command(format!(
-            "replay: cargo consensus-bench explore --protocol {name} --replay {}",
-            as_typed(&path.to_string_lossy())
-        )),
+        Ok(path) => format!("replay: {}", replay_command(name, &path)),
         Err(error) => format!("its schedule, {}, was not written: {error}", hang.case.seed_label()),
     };
     let text = format!("{name}: {violation}\nNo further schedules were run.\n{replay}");
     if format == Format::Json {
-        eprintln!("{text}")
+        note!("{text}")
     } else {
         say!("{text}")
     }
@@ -139,69 +158,102 @@ pub(super) fn replay(
     let case = Case::read(path).map_err(Failure::usage)?;
     let own = [case.protocol.clone()];
     let suite = suite.select(if protocols.is_empty() { &own } else { protocols })?.with_settings(settings)?;
-    let mut all = Vec::new();
+    let mut all: Vec<ReplayReport<'_>> = Vec::new();
+    let code_of = |all: &[ReplayReport<'_>]| exit_code_of(all.iter().flat_map(|one| &one.violations));
     for registration in suite.all() {
-        let name = &registration.name;
-        let run = || Ok::<_, ExploreError>((case.run(registration)?, case.first_difference(registration)?));
-        let Ok(ran) = stoppable(None, run) else { return Ok(EXIT_INTERRUPTED) };
-        let (explained, difference) = ran.map_err(|error| Failure::of(name, error))?;
-        if let Some(what) = difference {
-            return Err(Failure::tool(format!("{name}: the replay has no verdict, because {what}")));
+        match stoppable(None, || replay_on(registration, (&case, path), format)) {
+            Ok(Ok(report)) => all.push(report),
+            Ok(Err(failure)) if code_of(&all) == Some(EXIT_UNSAFE) => report_error(failure),
+            Ok(Err(failure)) => return Err(failure),
+            Err(_) => break,
         }
-        // The output is named after the file, so that an edited copy does not overwrite the output of the original.
-        let mut stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
-        if *name != case.protocol {
-            stem += &format!("-on-{}", name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"));
+        if code_of(&all) == Some(EXIT_UNSAFE) {
+            record_violation();
         }
-        let beside = store().home.join(FINDINGS).join(format!("{stem}.{EXTENSION}"));
-        let files =
-            FindingFiles::write(&Case { protocol: name.clone(), ..case.clone() }, &explained, path, &beside)?;
-        match (format, explained.violations.is_empty(), explained.is_cut_off) {
-            (Format::Json, ..) => {}
-            (_, true, false) => match &explained.other_situation {
-                None => say!("{name}: no violations"),
-                Some(difference) => say!(
-                    "{name}: no violations, but the schedule no longer reaches its situation: {difference}.\n\
-                     Reintroduce the bug. If the schedule still finds it, replace the file's situations with those \
-                     below; otherwise let `explore` find a new schedule.\n{}",
-                    explained.situation_lines(&case).join("\n")
-                ),
-            },
-            (_, true, true) => say!("{name}: no verdict: {}", Survey::why_undecided()),
-            (_, false, _) => say!("{name}:\n{}", files.describe(&explained)),
-        }
-        let undecided = explained.is_cut_off && explained.violations.is_empty();
-        let Explained { violations, other_situation, .. } = explained;
-        all.push(ReplayReport { protocol: name, violations, undecided, other_situation, files });
     }
     if format == Format::Json {
         say!("{}", serde_json::to_string_pretty(&all)?);
     }
     let undecided = all.iter().any(|one| one.undecided).then_some(EXIT_UNCHECKED);
-    Ok(exit_code_of(all.iter().flat_map(|one| &one.violations)).or(undecided).unwrap_or(EXIT_OK))
+    Ok(unless_interrupted(code_of(&all).or(undecided).unwrap_or(EXIT_OK)))
+}
+
+/// Runs the schedule from the file at `path` on one protocol, and prints the result unless the format is JSON.
+fn replay_on<'a>(
+    registration: &'a Registration,
+    (case, path): (&Case, &Path),
+    format: Format,
+) -> Result<ReplayReport<'a>, Failure> {
+    let name = &registration.name;
+    let explained = case.run(registration).map_err(|error| Failure::of(name, error))?;
+    let repeat = || case.first_difference(registration).map_err(|error| Failure::of(name, error));
+    // A violation is reported even if the repetition fails or is interrupted.
+    let difference = match exit_code_of(&explained.violations) {
+        Some(EXIT_UNSAFE) => {
+            stoppable(None, repeat).unwrap_or(Ok(None)).map_err(report_error).unwrap_or_default()
+        }
+        _ => repeat()?,
+    };
+    if let Some(what) = difference {
+        return Err(Failure::tool(format!("{name}: the replay has no verdict, because {what}")));
+    }
+    // The output is named after the file, so that an edited copy does not overwrite the output of the original.
+    let mut stem = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+    if *name != case.protocol {
+        stem += &format!("-on-{}", name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-"));
+    }
+    let beside = store().home.join(FINDINGS).join(format!("{stem}.{EXTENSION}"));
+    let renamed = Case { protocol: name.clone(), ..case.clone() };
+    let files = FindingFiles::write(&renamed, &explained, Some(path.into()), Some(&beside));
+    match (format, explained.violations.is_empty(), explained.is_cut_off) {
+        (Format::Json, ..) => {}
+        (_, true, false) => match &explained.other_situation {
+            None => say!("{name}: no violations"),
+            Some(difference) => say!(
+                "{name}: no violations, but the schedule no longer reaches its situation: {difference}.\n\
+                 Reintroduce the bug. If the schedule still finds it, replace the file's situations with those \
+                 below; otherwise let `explore` find a new schedule.\n{}",
+                explained.situation_lines(case).join("\n")
+            ),
+        },
+        (_, true, true) => say!("{name}: no verdict: {}", Survey::why_undecided()),
+        (_, false, _) => say!("{name}:\n{}", files.describe(&explained)),
+    }
+    let undecided = explained.is_cut_off && explained.violations.is_empty();
+    let Explained { violations, other_situation, .. } = explained;
+    Ok(ReplayReport { protocol: name, violations, undecided, other_situation, files })
 }
 
 impl FindingFiles {
-    fn schedule_only(case: &Case, schedule: PathBuf) -> FindingFiles {
+    fn schedule_only(case: &Case, schedule: Option<PathBuf>) -> FindingFiles {
         let (replicas, settings) = case.size_and_settings();
         FindingFiles { schedule, replicas, settings, diagram: None, trace: None, story: Vec::new() }
     }
 
-    /// Writes the diagram and the trace under the name `beside`, which is independent of the path `schedule`.
+    /// Replaces the schedule file with `case`, and writes its diagram and trace beside it. After a failed write, no
+    /// further file is tried.
+    fn replace(self, case: &Case, explained: &Explained) -> FindingFiles {
+        let write = |path: &PathBuf| case.write(path, &explained.violations).map_err(report_error).is_ok();
+        let schedule = self.schedule.filter(write);
+        FindingFiles::write(case, explained, schedule.clone(), schedule.as_deref())
+    }
+
+    /// Writes the diagram and the trace under the name `beside`, which is independent of the path `schedule`. A failure
+    /// is reported, and leaves only the story.
     fn write(
         case: &Case,
         explained: &Explained,
-        schedule: &Path,
-        beside: &Path,
-    ) -> Result<FindingFiles, Failure> {
-        let written = explained.write(case, beside)?;
+        schedule: Option<PathBuf>,
+        beside: Option<&Path>,
+    ) -> FindingFiles {
+        let written = beside.and_then(|beside| explained.write(case, beside).map_err(report_error).ok()?);
         let (diagram, trace) = written.map(|written| (written.diagram, written.trace)).unzip();
-        Ok(FindingFiles {
+        FindingFiles {
             diagram,
             trace,
             story: explained.story(),
-            ..FindingFiles::schedule_only(case, schedule.into())
-        })
+            ..FindingFiles::schedule_only(case, schedule)
+        }
     }
 
     fn describe(&self, explained: &Explained) -> String {

@@ -16,7 +16,7 @@ use clap::builder::StringValueParser;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::write_atomically;
 use consensus_bench_data::machine;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
@@ -94,7 +94,7 @@ impl CalibrateGate {
         // Check the output paths before minutes of measuring.
         [Some(&path), self.blocks.as_ref()].into_iter().flatten().try_for_each(|path| make_room(path))?;
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will not work between blocks: {error}");
+            note!("Ctrl-C will not work between blocks: {error}");
         }
         let line = step_line();
         let mut recorded: BTreeMap<String, Vec<Round>> = BTreeMap::new();
@@ -180,7 +180,7 @@ impl CalibrateGate {
     fn arms(&self, registration: &Registration, policy: &Policy) -> Result<(Arms, BlockSpec), Failure> {
         let (protocol, is_apart) = (registration.name.as_str(), is_program(&*registration.protocol));
         if is_apart && self.effects.iter().any(|&effect| effect > 0.0) {
-            eprintln!(
+            note!(
                 "{protocol}: only false alarms are counted, because a replica program can't be slowed down from outside"
             );
         }
@@ -253,7 +253,7 @@ fn read_reusable_noise(path: &Path, here: &str, policy: &PairedPolicy) -> Result
             None => return Err(error.into()),
         },
     };
-    eprintln!(
+    note!(
         "{}: {reason}: the file is replaced; `cargo consensus-bench calibrate noise` measures all protocols",
         path.display()
     );

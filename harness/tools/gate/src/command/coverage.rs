@@ -7,7 +7,7 @@ use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{logged_step_line, store};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::named_manifests;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 
@@ -37,7 +37,7 @@ impl Coverage {
         let (registration, store) = (suite.get(&self.protocol)?, store());
         let (policy, _) = workspace_policy(&store, None)?;
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will leave temporary files behind: {error}");
+            note!("Ctrl-C will leave temporary files behind: {error}");
         }
         let line = logged_step_line();
         let report = measure_coverage(registration, &self.library, (&store, &policy), |what| {

@@ -5,12 +5,12 @@ use std::str::FromStr;
 
 use crate::gate::output::{OutputFormat, render, render_details, write};
 use crate::gate::policy::PolicyError;
-use crate::gate::report::{GateReport, Tier};
+use crate::gate::report::{GateReport, GateVerdict, Tier};
 use crate::gate::{GateError, GateOptions, Programs, as_typed, run_gate, run_named_pair, run_pair};
 use clap::builder::{EnumValueParser, StringValueParser};
 use clap::{Args, ValueEnum};
 use consensus_bench_data::machine;
-use consensus_bench_data::output::{say, with_own_command};
+use consensus_bench_data::output::{note, report_error, say, with_own_command};
 use consensus_bench_data::plan::Plans;
 use consensus_bench_data::scenario::{self, Scenario, ScenarioError};
 use consensus_bench_data::store::Store;
@@ -22,7 +22,7 @@ use crate::policy::{Shard, workspace_policy};
 use consensus_bench_command::failure::Failure;
 use consensus_bench_command::lists::Trimmed;
 use consensus_bench_command::{help, logged_step_line};
-use consensus_bench_data::exit::EXIT_UNSAFE;
+use consensus_bench_data::exit::record_violation;
 use consensus_bench_data::scenario::{StorageConfig, TransportKind};
 use consensus_bench_explore::with_watchdog;
 use consensus_bench_profile::stack_of_thread;
@@ -171,12 +171,7 @@ impl Gate {
             policy_path,
             reproduce: reproduce_command(),
         };
-        let report_hang = |hang| {
-            let shown = self.judging.show(&hang_report(&hang, &store, &options));
-            shown
-                .inspect_err(|_| eprintln!("the report was not written; {}", hang.violation))
-                .unwrap_or(EXIT_UNSAFE)
-        };
+        let report_hang = |hang| self.judging.show(&hang_report(&hang, &store, &options));
         self.judging.judge_and_show(|progress| {
             let report =
                 with_watchdog(stack_of_thread, report_hang, || run_gate(suite, &store, &options, progress))?;
@@ -277,27 +272,36 @@ impl Judging {
     ) -> Result<u8, Failure> {
         prepare_outputs(&self.write)?;
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will leave worktrees behind: {error}");
+            note!("Ctrl-C will leave worktrees behind: {error}");
         }
         let line = logged_step_line();
         let report = judge(&|what| line.set_message(what.to_string()));
         line.finish_and_clear();
         // Ctrl-C also ends the running block, which must not count as a failure of its program.
-        let report = if interrupt::requested() { Err(GateError::Interrupted) } else { report }?;
-        self.show(&report)
+        let is_unsafe = report.as_ref().is_ok_and(|report| report.verdict == GateVerdict::Unsafe);
+        let report = if interrupt::requested() && !is_unsafe { Err(GateError::Interrupted) } else { report }?;
+        Ok(self.show(&report))
     }
 
-    /// Writes and prints a report, and returns its exit code.
-    fn show(&self, report: &GateReport) -> Result<u8, Failure> {
+    /// Writes and prints a report, and returns its exit code. A report that can't be written does not prevent the others.
+    fn show(&self, report: &GateReport) -> u8 {
+        if report.verdict == GateVerdict::Unsafe {
+            record_violation();
+        }
         for output in &self.write {
-            write(report, output.format, &output.path)?;
+            write(report, output.format, &output.path).unwrap_or_else(report_error);
         }
         // A report of the paired tier alone always shows its values.
         let is_whole = self.details || matches!(&report.tiers[..], [only] if only.tier == Tier::Paired);
         let is_detailed = is_whole && self.format == OutputFormat::Text;
-        let text = if is_detailed { render_details(report) } else { render(report, self.format)? };
-        say!("{}", text.trim_end());
-        Ok(report.verdict.exit_code(self.strict))
+        match if is_detailed { Ok(render_details(report)) } else { render(report, self.format) } {
+            Ok(text) => say!("{}", text.trim_end()),
+            Err(error) => {
+                report_error(error);
+                note!("{}", render_details(report).trim_end());
+            }
+        }
+        report.verdict.exit_code(self.strict)
     }
 }
 

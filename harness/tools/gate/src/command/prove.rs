@@ -3,11 +3,12 @@
 use std::path::PathBuf;
 
 use crate::gate::output::{ProofFormat, render_proof, write_proof};
-use crate::gate::{Patch, ProveOptions, SCHEDULES, prove};
+use crate::gate::{Patch, ProofVerdict, ProveOptions, SCHEDULES, prove};
 use clap::Args;
 use clap::builder::StringValueParser;
+use consensus_bench_data::exit::record_violation;
 use consensus_bench_data::named_manifests;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, report_error, say};
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
 
@@ -63,14 +64,17 @@ impl Prove {
             policy_path,
         };
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will leave worktrees behind: {error}");
+            note!("Ctrl-C will leave worktrees behind: {error}");
         }
         let line = logged_step_line();
         let proof = prove(suite, &store, &options, |what| line.set_message(what.to_string()));
         line.finish_and_clear();
         let proof = proof?;
+        if proof.verdict == ProofVerdict::Unsafe {
+            record_violation();
+        }
         for output in &self.write {
-            write_proof(&proof, output.format, &output.path)?;
+            write_proof(&proof, output.format, &output.path).unwrap_or_else(report_error);
         }
         say!("{}", render_proof(&proof, self.format)?.trim_end());
         Ok(proof.verdict.exit_code())

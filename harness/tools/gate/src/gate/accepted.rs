@@ -1,6 +1,7 @@
 //! The slow-downs and known findings that a project accepts in a committed file. Each entry excuses only the findings
 //! that it names.
 
+use std::collections::BTreeSet;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
@@ -37,7 +38,7 @@ struct Tables {
 }
 
 /// An accepted slow-down of one protocol. It applies only to the change that adds it to the file.
-#[derive(Deserialize, PartialEq)]
+#[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Slowdown {
     protocol: String,
@@ -80,11 +81,7 @@ impl Acceptances {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Acceptances::default()),
             text => text.map_err(|source| PolicyError::Unreadable { path: path.clone(), source })?,
         };
-        // Git returns the raw bytes, and only `text::read` handles every encoding, so use a temporary file.
-        let of_base = of_base.and_then(|bytes| {
-            let copy = tempfile::NamedTempFile::new().ok()?;
-            std::fs::write(&copy, bytes).and_then(|()| text::read(copy.path())).ok()
-        });
+        let of_base = of_base.and_then(|bytes| text::decode(bytes.into()).ok());
         Acceptances::parse(&text, &of_base.unwrap_or_default(), protocols)
             .map_err(|reason| PolicyError::NotUnderstood { path, reason })
     }
@@ -92,7 +89,9 @@ impl Acceptances {
     fn parse(text: &str, of_base: &str, protocols: &[&str]) -> Result<Acceptances, String> {
         let tables: Tables = toml::from_str(text).map_err(|error| text::one_line(&error, text))?;
         let spent = toml::from_str::<Tables>(of_base).unwrap_or_default().slowdown;
-        let line_of = |offset: usize| 1 + text[..offset].matches('\n').count();
+        let spent = BTreeSet::from_iter(spent.iter().map(|earlier| earlier.get_ref().content()));
+        let lines = text::Lines::of(text);
+        let line_of = |offset| lines.number_at(offset);
         let check = |line: usize, protocol: &str, reason: &str| match (
             protocols.contains(&protocol),
             reason.trim(),
@@ -109,7 +108,7 @@ impl Acceptances {
         let mut accepted = Acceptances::default();
         for table in tables.slowdown {
             let (line, one) = (line_of(table.span().start), table.into_inner());
-            if spent.iter().any(|earlier| *earlier.get_ref() == one) {
+            if spent.contains(&one.content()) {
                 accepted.notes.push(format!(
                     "{FILE}, line {line}: this slow-down was accepted for an earlier change \
                     and no longer applies; remove it"
@@ -204,6 +203,11 @@ impl Acceptances {
 }
 
 impl Slowdown {
+    /// Returns all values of the entry, in a form that can be sorted.
+    fn content(&self) -> (&str, &[String], u64, &str) {
+        (&self.protocol, &self.metrics, self.up_to_percent.to_bits(), &self.reason)
+    }
+
     /// Returns the relative worsening of a finding, if this entry covers the finding and the value got worse.
     fn worsening(&self, finding: &Finding) -> Option<f64> {
         let counted = finding.base.zip(finding.head).map(|(base, head)| head / base - 1.0);
@@ -262,6 +266,16 @@ mod tests {
         assert_eq!(verdict(SLOWER, SLOWER, &[accepted]), GateVerdict::Regression, "the base has it");
         assert_eq!(verdict(SLOWER, SLOWER, &[]), GateVerdict::Pass);
         assert_eq!(verdict(SLOWER, "", &[]), GateVerdict::ToolFailure, "it matches nothing");
+    }
+
+    #[test]
+    fn entries_are_not_compared_in_pairs() {
+        // Each comparison of two entries would read both reasons to their ends.
+        let entry = |number| SLOWER.replace("checksums", &format!("{}{number:05}", "x".repeat(400)));
+        let [text, of_base] = [0..10_000, 9_999..20_000].map(|numbers| String::from_iter(numbers.map(entry)));
+        let accepted = Acceptances::parse(&text, &of_base, &["a"]).unwrap();
+        assert_eq!((accepted.slowdowns.len(), accepted.notes.len()), (9_999, 1));
+        assert!(accepted.notes[0].contains("line 59996: "), "{:?}", accepted.notes);
     }
 
     #[test]

@@ -58,10 +58,11 @@ impl Counts {
         policy: &Policy,
         progress: impl Fn(&str) + Sync,
     ) -> Result<Counts, GateError> {
+        let files = policy.files_of_scenarios()?;
         let rows = count_rows(suite, plans, progress)?;
         let mut tasks = Vec::new();
         for of_scenario in rows.chunk_by(|a, b| a.scenario.name == b.scenario.name) {
-            if policy.file_of(&of_scenario[0].scenario.name)?.is_some() {
+            if files.contains_key(&of_scenario[0].scenario.name) {
                 let task = |row: &Row| (row_of(row), row.task_digest(|name| topology::resolve(name).ok()));
                 tasks.extend(of_scenario.iter().map(task));
             }

@@ -71,7 +71,11 @@ impl Gate<'_> {
         let counts = Counts::count_plans(&suite, &plans, policy, progress)?;
         let counted = &counts.counted;
         // A rule may name a metric that this change adds.
-        self.check_names(Tier::Exact, reference.metrics().chain(counted.values().metrics()))?;
+        let named = self.check_names(Tier::Exact, reference.metrics().chain(counted.values().metrics()));
+        // A row with a violation has no metrics, and a rule that names one must not hide the violation.
+        if counted.results.iter().all(|result| result.outcome != Outcome::Unsafe) {
+            named?;
+        }
         let was_counted = |row: &str| !left_out.iter().any(|name| is_row_of(row, name));
         let compared = |values| self.only_requested(values, counted).only(was_counted);
         let (reference, base_committed) = (compared(reference), base_committed.map(compared));

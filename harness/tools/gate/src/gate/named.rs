@@ -15,7 +15,7 @@ use super::options::{BASE, GateOptions, HEAD};
 use super::paired::{list_protocols, paired_finding};
 use super::run::{Programs, gate_report};
 use super::sides::io_error;
-use super::tiers::{empty_report, mark_not_run_if_empty, violation_report};
+use super::tiers::{empty_report, mark_not_run_if_empty, unfinished, violation_report};
 use crate::pair::{
     Match, MatchLoad, MatchPlan, MatchSide, PairError, Quantity, count_false_alarms, row, run_matches,
 };
@@ -76,7 +76,9 @@ fn run_and_report(
     progress: impl Fn(&str),
 ) -> Result<GateReport, GateError> {
     let (started, mut tier) = (Instant::now(), empty_report(Tier::Paired));
-    for (one, played) in matches.iter().zip(run_matches(matches, plan, progress)) {
+    let all_played = run_matches(matches, plan, progress);
+    let has_violation = all_played.iter().any(|played| played.exit_code == EXIT_UNSAFE);
+    for (one, played) in matches.iter().zip(all_played) {
         let protocol = &one.head.protocol;
         let finding = |quantity: &Quantity| {
             let (judged, medians) =
@@ -89,7 +91,11 @@ fn run_and_report(
                     .extend(violation_report(Tier::Paired, &row(protocol), reason, &options.policy).findings);
             }
             Some(reason) if played.exit_code == EXIT_TOOL => {
-                return Err(PairError::Failed { arm: HEAD.into(), protocol: protocol.clone(), reason }.into());
+                let error = PairError::Failed { arm: HEAD.into(), protocol: protocol.clone(), reason };
+                if !has_violation {
+                    return Err(error.into());
+                }
+                tier = unfinished(tier, error);
             }
             why_not => {
                 tier.findings.extend(one.quantities.iter().filter_map(finding));

@@ -29,7 +29,7 @@ use super::options::{BASE, GateOptions, HEAD};
 use super::paired::is_same_program;
 use super::run::check_policy;
 use super::source::{self, Repository, SourceError};
-use super::tiers::Gate;
+use super::tiers::{Gate, is_certain_violation};
 use crate::policy::Policy;
 use crate::report::{Side, Tier};
 
@@ -140,7 +140,7 @@ pub fn prove(
     let mut proof = empty_proof(registration, &gate, options)?;
     let ended = run_checks(&mut proof, &mut gate, registration, &options.patches, &progress);
     // A step that Ctrl-C interrupted must not count as a failure.
-    if interrupt::requested() {
+    if interrupt::requested() && !proof.violations().any(is_certain_violation) {
         return Err(GateError::Interrupted.into());
     }
     ended?;
@@ -226,13 +226,12 @@ fn run_checks(
     if proof.same_program {
         return Ok(());
     }
-    let counts = gate.compare_counts(progress)?;
-    if counts.judged == 0 {
-        return Err(ProveError::NothingCounted);
-    }
-    proof.counts = Some(counts);
+    let judged = proof.counts.insert(gate.compare_counts(progress)?).judged;
     if proof.has_violation() {
         return Ok(());
+    }
+    if judged == 0 {
+        return Err(ProveError::NothingCounted);
     }
     let tests = conformance::run(tests, &trees[1], &gate.sides.target(HEAD), progress)?;
     if let Some(failed) =

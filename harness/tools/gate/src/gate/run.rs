@@ -21,7 +21,7 @@ use super::options::{BASE, GateOptions, HEAD};
 use super::paired::{aged_and_durable, row};
 use super::schedule_files::hang_finding;
 use super::sides::{BuiltPrograms, io_error};
-use super::tiers::{Gate, empty_report, mark_not_run_if_empty, not_run};
+use super::tiers::{Gate, empty_report, is_certain_violation, mark_not_run_if_empty, not_run, unfinished};
 use crate::pair::PAIRED_METRICS;
 use crate::policy::{PolicyError, project_folder};
 use crate::report::{
@@ -29,7 +29,8 @@ use crate::report::{
 };
 
 /// Runs the tiers on the selected protocols of a suite, and returns the report. If one of several tiers fails, the
-/// findings of the others are kept. `progress` is called with the current step.
+/// findings of the others are kept. An interrupt is an error, unless a violation was found before it. `progress` is
+/// called with the current step.
 pub fn run_gate(
     suite: &Suite,
     store: &Store,
@@ -57,7 +58,14 @@ pub fn run_gate(
         let ended = gate.run_tier(tier, &progress);
         // A step that Ctrl-C interrupted must not be reported as a missing row or a failed build.
         if interrupt::requested() {
-            return Err(GateError::Interrupted);
+            let mut findings = ended.map(|report| report.findings).unwrap_or_default();
+            findings.retain(is_certain_violation);
+            let report = TierReport { judged: findings.len(), findings, ..empty_report(tier) };
+            tiers.push(unfinished(report, "interrupted"));
+            match GateVerdict::of(&tiers) {
+                GateVerdict::Unsafe => break,
+                _ => return Err(GateError::Interrupted),
+            }
         }
         let report = match ended {
             Err(error) if options.tiers.len() > 1 => failure_report(tier, &error),
@@ -215,9 +223,10 @@ pub(super) fn check_policy(suite: &Suite, store: &Store, options: &GateOptions) 
         // The tier itself reports an unreadable baseline, and checks the rules for a custom scenario that is not
         // committed yet.
         if let (false, Ok(committed)) = (options.counts_of_base, store.exact_baseline()) {
+            let own = policy.files_of_scenarios()?;
             let is_new = |Plan { scenario, .. }: &Plan| {
                 !committed.rows().any(|row| row.split('/').next() == Some(&scenario.name))
-                    && policy.file_of(&scenario.name).is_ok_and(|file| file.is_some())
+                    && own.contains_key(&scenario.name)
             };
             if !plans.iter().any(is_new) {
                 policy.check_names(path, Tier::Exact, committed.metrics())?;

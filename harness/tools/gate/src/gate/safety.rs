@@ -18,8 +18,8 @@ use serde::{Deserialize, Serialize};
 
 use super::accepted::Acceptances;
 use super::error::GateError;
-use super::schedule_files::{explain_finding, replay_committed, violation_finding};
-use super::tiers::{Gate, UNREACHED_REASON, empty_report, not_run};
+use super::schedule_files::{SafetyResults, explain_finding, replay_committed, violation_finding};
+use super::tiers::{Gate, UNREACHED_REASON, empty_report, is_certain_violation, not_run, unfinished};
 use crate::part::{Part, Schedules};
 use crate::policy::{SafetyPolicy, Shard};
 use crate::report::{Effect, Finding, FindingVerdict, Tier, TierReport, TierStatus};
@@ -56,39 +56,43 @@ impl Gate<'_> {
             let reason = "the policy requests no fault schedules: `[safety]` has `schedules = 0`";
             return Ok(not_run(Tier::Safety, reason.into(), false));
         }
+        let mut found = SafetyResults::default();
+        let ended = stoppable(None, || self.run_files_and_seeds(&mut found, progress));
+        let has_violation = found.findings.iter().any(is_certain_violation);
+        let report = safety_report(found.judged, found.findings, found.notes);
+        match ended {
+            Ok(Ok(None)) => Ok(report),
+            Ok(Ok(Some(status))) => Ok(TierReport { status, ..report }),
+            Ok(Err(error)) if has_violation => Ok(unfinished(report, error)),
+            Ok(Err(error)) => Err(error.into()),
+            Err(_) => Ok(unfinished(report, "interrupted")),
+        }
+    }
+
+    /// Runs the committed schedules and the seeds. Results are added to `found` at once, so that they outlast an error
+    /// or an interrupt. Returns the tier's status if it did not run to its end.
+    fn run_files_and_seeds(
+        &self,
+        found: &mut SafetyResults,
+        progress: &impl Fn(&str),
+    ) -> Result<Option<TierStatus>, ExploreError> {
+        let (policy, shard) = (&self.options.policy.safety, self.options.policy.shard);
+        let is_asked_for = |name: &str| self.is_selected(name);
+        if let Err(reason) = replay_committed(self.suite, self.store, is_asked_for, policy.effect, found) {
+            return Ok(Some(TierStatus::Failed { reason, of_baseline: false }));
+        }
+        let reached = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
+        if reached.is_empty() && found.judged == 0 {
+            return Ok(Some(TierStatus::NotRun { reason: UNREACHED_REASON.into(), forbidden: false }));
+        }
         let folder = self.store.home.join(FINDINGS);
-        let judge = || {
-            let is_asked_for = |name: &str| self.is_selected(name);
-            let replayed = match replay_committed(self.suite, self.store, is_asked_for, policy.effect) {
-                Ok(replayed) => replayed,
-                Err(reason) => {
-                    let status = TierStatus::Failed { reason, of_baseline: false };
-                    return Ok(TierReport { status, ..empty_report(Tier::Safety) });
-                }
-            };
-            let reached = Vec::from_iter(self.suite.all().iter().filter(|one| self.is_reached(&one.name)));
-            if reached.is_empty() && replayed.judged == 0 {
-                return Ok(TierReport {
-                    notes: replayed.notes,
-                    ..not_run(Tier::Safety, UNREACHED_REASON.into(), false)
-                });
-            }
-            let shard = self.options.policy.shard;
-            let seeds = SeedRunner { policy, shard, accepted: &self.accepted, folder: Some(&folder) };
-            let (judged, findings, mut notes) = seeds.judge(&reached, progress)?;
-            notes.extend(shard.map(|Shard { number, of }| {
-                format!("this is shard {number} of {of}, and covers only its part of the seeds")
-            }));
-            let findings = [replayed.findings, findings].concat();
-            let gaps = findings.is_empty().then(|| describe_coverage_gaps(&reached)).flatten();
-            Ok(safety_report(
-                replayed.judged + judged,
-                findings,
-                [replayed.notes, notes, Vec::from_iter(gaps)].concat(),
-            ))
-        };
-        // The loop over the tiers reports Ctrl-C.
-        stoppable(None, judge).unwrap_or_else(|_| Ok(empty_report(Tier::Safety)))
+        let seeds = SeedRunner { policy, shard, accepted: &self.accepted, folder: Some(&folder) };
+        seeds.judge(&reached, found, progress)?;
+        found.notes.extend(shard.map(|Shard { number, of }| {
+            format!("this is shard {number} of {of}, and covers only its part of the seeds")
+        }));
+        found.notes.extend(found.findings.is_empty().then(|| describe_coverage_gaps(&reached)).flatten());
+        Ok(None)
     }
 }
 
@@ -311,7 +315,9 @@ pub fn judge_safety(
     progress: impl Fn(&str),
 ) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
     let seeds = SeedRunner { policy, shard: None, accepted: &Acceptances::default(), folder: None };
-    seeds.judge(&Vec::from_iter(suite.all()), &progress)
+    let mut found = SafetyResults::default();
+    seeds.judge(&Vec::from_iter(suite.all()), &mut found, &progress)?;
+    Ok((found.judged, found.findings, found.notes))
 }
 
 /// The seeds of one run of the tier.
@@ -328,20 +334,20 @@ impl SeedRunner<'_> {
     fn judge(
         &self,
         protocols: &[&Registration],
+        SafetyResults { judged, findings, notes }: &mut SafetyResults,
         progress: &impl Fn(&str),
-    ) -> Result<(usize, Vec<Finding>, Vec<String>), ExploreError> {
-        let (mut judged, mut findings, mut notes) = (0, Vec::new(), Vec::new());
+    ) -> Result<(), ExploreError> {
         for registration in protocols {
             // Launch the protocol within a schedule first, so that a panic or a hang during the launch is a finding.
-            match self.run_all(registration, &mut findings, progress) {
-                Ok(schedules) => judged += schedules as usize,
+            match self.run_all(registration, findings, progress) {
+                Ok(schedules) => *judged += schedules as usize,
                 Err(error) => match registration.simulates() {
                     Err(why @ LaunchError::NotSimulated { .. }) => notes.push(format!("not explored: {why}")),
                     _ => return Err(error),
                 },
             }
         }
-        Ok((judged, findings, notes))
+        Ok(())
     }
 
     /// Runs the batches of a protocol up to the first new finding, and returns how many schedules had a verdict.

@@ -5,12 +5,14 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::caller::folder_of_caller;
-use consensus_bench_data::output::{as_typed, printable};
+use consensus_bench_data::output::{as_typed, printable, report_error};
 use consensus_bench_data::store::Store;
 use consensus_bench_explore::{Case, EXTENSION, Effort, Explained, Hang, Search, Survey, Violation};
-use consensus_bench_run::run::stoppable;
+use consensus_bench_load::interrupt;
+use consensus_bench_run::run::{stoppable, uninterrupted};
 use consensus_bench_run::suite::{Registration, Suite};
 
+use super::tiers::is_certain_violation;
 use crate::policy::project_folder;
 use crate::report::{Effect, Finding, FindingVerdict, STORY_MARKER};
 
@@ -19,26 +21,28 @@ const FOLDER: &str = "ci/schedules";
 /// The limits for shrinking in the gate. The command that reruns a finding shrinks it further.
 const SHRINK_EFFORT: Effort = Effort { runs: 600, events: 10_000_000 };
 
-/// The results of the committed schedules.
+/// The results of the safety tier so far.
 #[derive(Default)]
-pub(super) struct ReplayResults {
+pub(super) struct SafetyResults {
     pub(super) judged: usize,
     pub(super) findings: Vec<Finding>,
     pub(super) notes: Vec<String>,
 }
 
-/// Runs every committed schedule of the suite's protocols. An error names the file that can't be read or run.
+/// Runs every committed schedule of the suite's protocols, and adds the results to `replayed`. An error names the file
+/// that can't be read or run.
 pub(super) fn replay_committed(
     suite: &Suite,
     store: &Store,
     is_asked_for: impl Fn(&str) -> bool,
     effect: Effect,
-) -> Result<ReplayResults, String> {
+    replayed: &mut SafetyResults,
+) -> Result<(), String> {
     let here = folder_of_caller();
     let folder = project_folder(store).join(FOLDER);
     let mut paths = schedules_in(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
     paths.sort();
-    let (mut replayed, mut others) = (ReplayResults::default(), BTreeSet::new());
+    let mut others = BTreeSet::new();
     for path in &paths {
         let (case, shown) = (Case::read(path)?, path.strip_prefix(&here).unwrap_or(path).to_string_lossy());
         let name = &case.protocol;
@@ -68,7 +72,7 @@ pub(super) fn replay_committed(
         let others = Vec::from_iter(others).join(", ");
         replayed.notes.push(format!("the schedules in {FOLDER} for other protocols were not run: {others}"));
     }
-    Ok(replayed)
+    Ok(())
 }
 
 /// Returns the schedule files in a folder and its subfolders.
@@ -120,9 +124,15 @@ pub(super) fn explain_finding(
     on: &Registration,
     folder: &Path,
 ) -> Finding {
-    let explain = || {
+    let shrink = || {
         let mut survey = search.run(1, &|| ()).ok().filter(|survey| !survey.report.findings.is_empty())?;
-        let case = search.shrink((&mut survey, 0), SHRINK_EFFORT, |_| ()).ok()??;
+        search.shrink((&mut survey, 0), SHRINK_EFFORT, |_| ()).ok()?
+    };
+    let shrunk = stoppable(None, shrink).ok().flatten();
+    // After an interrupt, the whole schedule still gives a story.
+    let has_whole = interrupt::requested() && is_certain_violation(&finding);
+    let explain = || {
+        let case = shrunk.or_else(|| has_whole.then(|| search.case(search.plan.seed)))?;
         let (explained, path) =
             (case.run(on).ok().filter(|ran| !ran.violations.is_empty())?, case.path_in(folder));
         let case = case.with_situations_of(&explained);
@@ -131,11 +141,14 @@ pub(super) fn explain_finding(
             .and_then(|()| explained.write(&case, &path))
         {
             Ok(written) => describe_files(&path, written.as_ref().map(|written| written.diagram.as_path())),
-            Err(error) => vec![format!("its files were not written: {error}")],
+            Err(error) => {
+                report_error(&error);
+                vec![format!("its files were not written: {error}")]
+            }
         };
         Some((explained, files))
     };
-    match stoppable(None, explain) {
+    match stoppable(None, || uninterrupted(explain)) {
         Ok(Some((explained, files))) => with_story(finding, [story_lines(&explained), files].concat()),
         _ => finding,
     }

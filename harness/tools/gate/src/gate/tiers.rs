@@ -2,10 +2,12 @@
 //! in the module of its name.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::time::Instant;
 
 use consensus_bench_compare::ExactValues;
 use consensus_bench_data::store::Store;
+use consensus_bench_explore::Promise;
 use consensus_bench_run::suite::Suite;
 
 use super::accepted::Acceptances;
@@ -239,6 +241,17 @@ pub(super) fn status_after_skipping(tier: Tier, rows: &[String], policy: &Policy
             of_baseline: false,
         },
     }
+}
+
+/// Returns whether a finding is a violation that an interrupt can't have caused. Ctrl-C may end the program of a
+/// replica, which then seems to have crashed.
+pub(super) fn is_certain_violation(finding: &Finding) -> bool {
+    finding.verdict == FindingVerdict::Unsafe && finding.metric != Promise::Health.name()
+}
+
+/// Returns the report of a tier that ended early, with the findings that it had by then.
+pub(super) fn unfinished(report: TierReport, reason: impl Display) -> TierReport {
+    TierReport { status: TierStatus::Failed { reason: reason.to_string(), of_baseline: false }, ..report }
 }
 
 pub(super) fn not_run(tier: Tier, reason: String, forbidden: bool) -> TierReport {

@@ -1,5 +1,6 @@
 //! The scenarios that a policy names: those of its own files, and built-in ones.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use consensus_bench_data::plan::{Plan, Plans, Where};
@@ -37,16 +38,18 @@ impl Policy {
     /// unaffected when a later version ships a scenario of the same name.
     pub(crate) fn plans_named(&self, names: &[String]) -> Result<Vec<Plan>, ScenarioError> {
         let mut known = Plans::of_profile("quick")?;
-        let own: Vec<Plan> = self.own_plans()?.into_iter().map(|(_, own)| own).collect();
-        known.all.retain(|plan| own.iter().all(|own| own.scenario.name != plan.scenario.name));
-        known.all.splice(0..0, own);
+        let own = self.own_plans()?;
+        known.all.retain(|plan| !own.contains_key(&plan.scenario.name));
+        known.all.splice(0..0, own.values().map(|(_, plan)| plan.clone()));
         known.hints.clear();
-        names.iter().map(|name| known.take(name)).collect()
+        let named =
+            |name: &String| own.get(name).map_or_else(|| known.take(name), |(_, plan)| Ok(plan.clone()));
+        names.iter().map(named).collect()
     }
 
-    /// Returns the file of a scenario, or `None` for a built-in one.
-    pub(crate) fn file_of(&self, name: &str) -> Result<Option<PathBuf>, ScenarioError> {
-        Ok(self.own_plans()?.into_iter().find(|(_, own)| own.scenario.name == name).map(|(file, _)| file))
+    /// Returns the file of each of the policy's own scenarios, by the scenario's name.
+    pub(crate) fn files_of_scenarios(&self) -> Result<BTreeMap<String, PathBuf>, ScenarioError> {
+        Ok(self.own_plans()?.into_iter().map(|(name, (file, _))| (name, file)).collect())
     }
 
     /// Returns a note for each file with placement settings, which the gate ignores.
@@ -60,18 +63,18 @@ impl Policy {
             .collect()
     }
 
-    fn own_plans(&self) -> Result<Vec<(PathBuf, Plan)>, ScenarioError> {
-        let mut all: Vec<(PathBuf, Plan)> = Vec::new();
+    fn own_plans(&self) -> Result<BTreeMap<String, (PathBuf, Plan)>, ScenarioError> {
+        let mut all = BTreeMap::<String, (PathBuf, Plan)>::new();
         for path in self.scenarios.paths() {
             for plan in Plans::read(&path)?.all {
                 // Rows are identified by name, so only one of two scenarios with the same name would be judged.
-                let name = &plan.scenario.name;
-                if let Some((other, _)) = all.iter().find(|(_, other)| other.scenario.name == *name) {
+                let name = plan.scenario.name.clone();
+                if let Some((other, _)) = all.get(&name) {
                     let reason =
                         format!("{} has a scenario `{name}` too: rename one of them", other.display());
                     return Err(ScenarioError::Syntax { file: path.display().to_string(), reason });
                 }
-                all.push((path.clone(), Plan { placement: Where::default(), ..plan }));
+                all.insert(name, (path.clone(), Plan { placement: Where::default(), ..plan }));
             }
         }
         Ok(all)
@@ -99,8 +102,8 @@ mod tests {
         let built_in = Policy::shipped().unwrap().plans_named(&["wan", "cost"].map(String::from)).unwrap();
         assert_eq!((found[0].scenario.name.as_str(), &found[2]), ("mine", &built_in[1]));
         assert_ne!(found[1], built_in[0]);
-        let own = Some(folder.path().join("own.toml"));
-        assert_eq!((policy.file_of("wan").unwrap(), policy.file_of("cost").unwrap()), (own, None));
+        let (own, files) = (folder.path().join("own.toml"), policy.files_of_scenarios().unwrap());
+        assert_eq!((files.get("wan"), files.get("cost")), (Some(&own), None));
 
         let error = |names: &[&str]| {
             let names: Vec<String> = names.iter().map(|name| name.to_string()).collect();

@@ -4,7 +4,7 @@ use crate::accuracy::{AccuracyError, Finding, experiments, format_checks};
 use clap::Args;
 use consensus_bench_data::exit::{EXIT_OK, EXIT_REGRESSION};
 use consensus_bench_data::machine::file_system::log_folder;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_load::interrupt;
 
 use consensus_bench_command::failure::Failure;
@@ -24,7 +24,7 @@ impl Accuracy {
     pub fn run(&self) -> Result<u8, Failure> {
         let experiments = experiments(&settings::parse(&self.set)?).map_err(to_failure)?;
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will lose results: {error}");
+            note!("Ctrl-C will lose results: {error}");
         }
         let logs = log_folder()
             .map_err(|error| Failure::tool(format!("the folder for logs can't be created: {error}")))?;

@@ -11,7 +11,7 @@ use clap::Args;
 use clap::builder::StringValueParser;
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::machine;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::store::Store;
 use consensus_bench_run::suite::Suite;
 use consensus_bench_table::{Table, quantity};
@@ -64,7 +64,7 @@ impl Check {
         let chosen = suite.select(&self.protocol)?;
         let place = self.place.unwrap_or(Place::Processes);
         if self.format == Format::Text {
-            eprintln!("measuring for {} s …", self.seconds);
+            note!("measuring for {} s …", self.seconds);
         }
         let duration = Duration::from_secs(self.seconds);
         let survey = survey_hosts(suite, place, self.folder.as_deref(), duration)

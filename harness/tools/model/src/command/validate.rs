@@ -9,7 +9,7 @@ use clap::{Args, ValueEnum};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::files::Document;
 use consensus_bench_data::machine;
-use consensus_bench_data::output::say;
+use consensus_bench_data::output::{note, say};
 use consensus_bench_data::store::Store;
 use consensus_bench_load::interrupt;
 use consensus_bench_run::suite::Suite;
@@ -76,7 +76,7 @@ impl Validate {
         let path = self.costs.clone().unwrap_or_else(|| costs_path(&store));
         let costs: calibration::Calibration = read_for(&path, &fingerprint)?;
         if let Err(error) = interrupt::listen() {
-            eprintln!("Ctrl-C will lose results: {error}");
+            note!("Ctrl-C will lose results: {error}");
         }
         let folder = store.create_run("validate")?;
         let line = step_line();

@@ -1,8 +1,11 @@
 //! Compares the costs of a commit in virtual time, as counted by the programs of both sides.
 
+use std::path::Path;
+
 use consensus_bench_compare::{ExactValues, row_of};
+use consensus_bench_data::child::ChildError;
 use consensus_bench_data::metric::{Key, Part, Variant};
-use consensus_bench_data::results::{Better, Metric, Outcome};
+use consensus_bench_data::results::{Better, Metric, Outcome, ScenarioResult};
 
 use super::{ProveError, unsafe_base_error};
 use crate::gate::counting::{Counted, counted_plans, runnable_plans};
@@ -141,7 +144,7 @@ impl Gate<'_> {
                 broken.safety.violations.join("; ")
             )));
         }
-        let head = self.run_plans(&built.head, HEAD, &plans, progress)?;
+        let head = results_of_head(&built.head, self.run_plans(&built.head, HEAD, &plans, progress), &base)?;
         let metrics_of_base = |row: &str| {
             let result = base.iter().find(|result| row_of(result) == row);
             result.map(|result| result.metrics.as_slice()).unwrap_or_default()
@@ -160,6 +163,21 @@ impl Gate<'_> {
         findings.extend(below);
         Ok(TierReport { judged, findings, notes: counted.not_simulated(), ..empty_report(Tier::Exact) })
     }
+}
+
+/// Returns the results of the head's program. If it can't count what the base counted, the error names the head.
+fn results_of_head(
+    program: &Path,
+    ran: Result<Vec<ScenarioResult>, GateError>,
+    base: &[ScenarioResult],
+) -> Result<Vec<ScenarioResult>, ProveError> {
+    let reason = match ran {
+        Ok(results) if results.is_empty() && !base.is_empty() => "it lists none of the scenarios".into(),
+        Err(GateError::BaseCounts(reason)) => reason,
+        ran => return Ok(ran?),
+    };
+    Err(ChildError::Failed { program: program.into(), reason: format!("it can't produce counts: {reason}") }
+        .into())
 }
 
 /// Returns the findings for counts that the head brought below the theoretical minimum for its kind of protocol.
@@ -188,6 +206,9 @@ fn below_floors(row: &str, base: &[Metric], head: &[Metric]) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
+    use consensus_bench_data::exit::EXIT_TOOL;
+    use consensus_bench_data::files::{SAMPLE, parse_results};
+
     use super::*;
 
     fn finding(metric: &str, (base, head): (f64, f64), verdict: FindingVerdict) -> Finding {
@@ -215,6 +236,17 @@ mod tests {
         allocations, cost/a, lan replicas 3 clients 1: Some(9.0) Some(8.0), 0 more
         crash recovery ns, cost/a: Some(3.0) Some(2.0), 0 more
         ");
+    }
+
+    #[test]
+    fn a_head_that_cannot_count_is_no_failure_of_the_base() {
+        let base = parse_results(Path::new("sample"), SAMPLE).unwrap().results;
+        for ran in [Err(GateError::BaseCounts("it aborted".into())), Ok(Vec::new())] {
+            let error = results_of_head(Path::new("program"), ran, &base).unwrap_err();
+            let said = error.to_string();
+            assert!(said.starts_with("the head's program: ") && !said.contains("base"), "{said}");
+            assert_eq!(error.exit_code(), EXIT_TOOL);
+        }
     }
 
     #[test]

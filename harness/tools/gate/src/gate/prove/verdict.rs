@@ -95,7 +95,7 @@ impl Proof {
     }
 
     /// Returns the findings of violated guarantees.
-    fn violations(&self) -> impl Iterator<Item = &Finding> {
+    pub(super) fn violations(&self) -> impl Iterator<Item = &Finding> {
         let tiers = [&self.counts, &self.safety, &self.speed].into_iter().flatten();
         tiers.flat_map(|tier| &tier.findings).filter(|finding| finding.verdict == FindingVerdict::Unsafe)
     }

@@ -1,0 +1,43 @@
+//! The errors of the profiles and trials at the end of the overview. The overview does not need their results, so only a
+//! violation or a file that was not written changes its exit code.
+
+use consensus_bench_advise::trial::TrialError;
+use consensus_bench_data::exit::print_violations;
+use consensus_bench_data::files::FileError;
+use consensus_bench_data::output::{note, report_error};
+use consensus_bench_data::store::StoreError;
+use consensus_bench_profile::ProfileError;
+use consensus_bench_run::run::RunError;
+use thiserror::Error;
+
+/// The reason why a profile or a trial is missing.
+#[derive(Debug, Error)]
+pub(super) enum ExtraError {
+    #[error(transparent)]
+    Profile(#[from] ProfileError),
+    #[error(transparent)]
+    Trial(#[from] TrialError),
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+impl ExtraError {
+    /// Prints the reason why `protocol` has no profile or trial. `what` names which of the two.
+    pub(super) fn report(&self, protocol: &str, what: &str) {
+        match self {
+            Self::Profile(ProfileError::Run(RunError::Unsafe(how)))
+            | Self::Trial(TrialError::UnsafeBase(how) | TrialError::Run(RunError::Unsafe(how))) => {
+                print_violations(&format!("the {what} of {protocol}"), std::slice::from_ref(how));
+            }
+            Self::File(_)
+            | Self::Store(_)
+            | Self::Profile(ProfileError::File(_) | ProfileError::Folder { .. })
+            | Self::Trial(TrialError::Folder(_)) => {
+                report_error(format_args!("{protocol}: no {what}: {self}"))
+            }
+            Self::Profile(_) | Self::Trial(_) => note!("{protocol}: no {what}: {self}"),
+        }
+    }
+}

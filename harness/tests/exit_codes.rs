@@ -1,0 +1,267 @@
+//! Tests that output which can't be written is an error, and that a violation keeps its exit code and its story whatever
+//! else fails.
+//!
+//! The exit code belongs to a process, so this test is also a suite's program and a bench target.
+#![allow(clippy::unwrap_used)]
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::process::{ExitCode, Stdio};
+use std::sync::Arc;
+
+use consensus_bench::suite::Suite;
+use consensus_bench::{bench, cli, files, interrupt};
+
+include!("../../protocols/consensus-bench-protocol/example.rs");
+
+/// Cargo sets this variable for a test. Without it, this program is the suite's command line or bench target.
+const SET_BY_CARGO: &str = "CARGO_PKG_NAME";
+/// A device that accepts no write.
+const FULL: &str = "/dev/full";
+const NO_SPACE: &str = "error: standard output: can't be written: No space left on device";
+/// The part of a story in which a backup applies the wrong command.
+const STORY: &str = "\n> ";
+
+const SCENARIOS: &str = r#"
+[[scenario]]
+name = "cost"
+measure = { kind = "exact", replicas = [3], clients = [1], commits = 20, warm_up_commits = 0, recovery = false }
+
+[[scenario]]
+name = "hooked"
+measure = { kind = "exact", replicas = [3], clients = [1], commits = 20, warm_up_commits = 0, recovery = false }
+hooks = { post = ["false"] }
+"#;
+
+/// The example, with a flaw.
+#[derive(Clone, Copy, PartialEq)]
+enum Flawed {
+    /// Backups apply other commands than the primary.
+    Forks,
+    /// The launch fails.
+    Fails,
+    /// A request interrupts the process, as Ctrl-C does.
+    Interrupts,
+    /// A request never ends.
+    Hangs,
+}
+
+struct FlawedReplica(Flawed, Backup);
+
+impl Replica for FlawedReplica {
+    type Message = Packet;
+    type Record = Command;
+    const FIFO: bool = true;
+
+    fn step(&mut self, now: Time, mut input: Input<Packet>, effects: &mut Effects<Self>) {
+        match (self.0, &mut input) {
+            (Flawed::Forks, Input::Message { message: Packet::Accept(slot, command), .. }) => {
+                *command = Command::new(CommandId(u64::MAX / 2 + *slot), &[]);
+            }
+            (Flawed::Interrupts, Input::Requests(_)) => interrupt::request(),
+            (Flawed::Hangs, Input::Requests(_)) => loop {
+                std::thread::park();
+            },
+            _ => {}
+        }
+        self.1.step(now, input, effects);
+    }
+}
+
+impl Protocol for Flawed {
+    fn descriptor(&self) -> Descriptor {
+        let name = ["forks", "fails", "interrupts", "hangs"][*self as usize];
+        Descriptor { name, ..PrimaryBackup.descriptor() }
+    }
+
+    fn replicas(&self, _: ClusterSpec) -> Result<Replicas, LaunchError> {
+        let flaw = *self;
+        if flaw == Flawed::Fails {
+            return Err(LaunchError::Library("it never starts".into()));
+        }
+        Ok(Replicas::new(DriverOptions::of(&self.descriptor()), move |boot: Boot<Command>| {
+            Ok(FlawedReplica(
+                flaw,
+                Backup { id: boot.id, replicas: boot.replicas, open: Vec::new(), delivered: 0 },
+            ))
+        }))
+    }
+}
+
+/// The part of the surroundings that does not work.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Trouble {
+    Nothing,
+    FullOutput,
+    /// Standard output and standard error are both full.
+    FullStreams,
+    /// Standard output and standard error go to a pipe without a reader.
+    ClosedPipe,
+    /// A file has this path, where the program needs a folder.
+    FileAt(&'static str),
+    /// A folder has this path, where the program needs a file.
+    FolderAt(&'static str),
+}
+
+/// Runs the program in a new workspace, and returns its exit code and all that it printed. `--bench` selects the bench
+/// target.
+fn call(arguments: &str, trouble: Trouble) -> (Option<i32>, String) {
+    let folder = tempfile::tempdir().unwrap();
+    let path = |name: &str| folder.path().join(name);
+    let schedule = "format 1\nprotocol forks\nreplicas 3\n100 ms command\n200 ms all faults end\n";
+    let policy = "[scenarios]\nfiles = ['../s.toml']\n[exact]\nscenarios = ['cost']\nseeded_scenarios = []\n";
+    for name in ["baselines", "ci", "home"] {
+        fs::create_dir(path(name)).unwrap();
+    }
+    for (name, content) in [
+        ("Cargo.toml", &b"[workspace]\n"[..]),
+        ("ci/policy.toml", policy.as_bytes()),
+        ("s.toml", SCENARIOS.as_bytes()),
+        ("one.schedule", schedule.as_bytes()),
+        ("results.json", files::SAMPLE),
+        ("stale.edn", include_bytes!("it/imports/stale.edn")),
+    ] {
+        fs::write(path(name), content).unwrap();
+    }
+    let mut program = std::process::Command::new(std::env::current_exe().unwrap());
+    program.args(arguments.split(' ')).current_dir(&folder).env_clear();
+    program.env("CONSENSUS_BENCH_HOME", path("home")).env("CRITERION_HOME", path("criterion"));
+    program.env(bench::FILE_VARIABLE, path("s.toml")).env("PATH", std::env::var_os("PATH").unwrap());
+    let full = || File::create(FULL).unwrap();
+    let closed = || Stdio::from(std::io::pipe().unwrap().1);
+    match trouble {
+        Trouble::Nothing => {}
+        Trouble::FullOutput => _ = program.stdout(full()),
+        Trouble::FullStreams => _ = program.stdout(full()).stderr(full()),
+        Trouble::ClosedPipe => _ = program.stdout(closed()).stderr(closed()),
+        Trouble::FileAt(name) => fs::write(path(name), "").unwrap(),
+        Trouble::FolderAt(name) => fs::create_dir_all(path(name)).unwrap(),
+    }
+    let output = program.output().unwrap();
+    (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
+}
+
+fn expect(arguments: &str, trouble: Trouble, code: i32, parts: &[&str]) {
+    let (ended, printed) = call(arguments, trouble);
+    let words = Vec::from_iter(printed.split_whitespace()).join(" ");
+    let is_told = parts.iter().all(|part| printed.contains(part) || words.contains(part));
+    assert!(ended == Some(code) && is_told, "{arguments} with {trouble:?}: {ended:?}, {parts:?}:\n{printed}");
+}
+
+fn unwritten_output_is_an_error_and_a_closed_pipe_is_none() {
+    for arguments in [
+        "--help",
+        "--version",
+        "list",
+        "list --format json",
+        "completions bash",
+        "explain batch-too-small",
+        "report results.json --format text",
+        "explore --protocol primary-backup --seeds 1",
+        "run --file s.toml --scenario cost --protocol primary-backup",
+        "baseline exact --protocol primary-backup",
+        "--bench --list",
+        "--bench cost/primary-backup",
+        "--bench --test --exact commit/primary-backup/clients=1",
+    ] {
+        let (code, printed) = call(arguments, Trouble::FullOutput);
+        assert!(
+            code == Some(1) && printed.matches(NO_SPACE).count() == 1,
+            "{arguments}: {code:?}: {printed}"
+        );
+        expect(arguments, Trouble::FullStreams, 1, &[]);
+        expect(arguments, Trouble::ClosedPipe, 0, &[]);
+    }
+}
+
+fn a_violation_outlasts_unwritable_streams() {
+    for (arguments, story) in [
+        ("explore --protocol forks --seeds 1", STORY),
+        ("explore --replay one.schedule", STORY),
+        ("gate --tier safety --protocol forks", "safety violation"),
+        ("run --file s.toml --scenario cost --protocol forks", "SAFETY VIOLATION"),
+        ("baseline exact --protocol forks", "SAFETY VIOLATION"),
+        ("import stale.edn", "SAFETY VIOLATION"),
+        ("--bench cost/forks", "SAFETY VIOLATION"),
+        ("--bench --test --exact commit/forks/clients=1", "SAFETY VIOLATION"),
+    ] {
+        expect(arguments, Trouble::FullOutput, 6, &[story]);
+        expect(arguments, Trouble::FullStreams, 6, &[]);
+        expect(arguments, Trouble::ClosedPipe, 6, &[]);
+    }
+}
+
+fn a_violation_outlasts_unwritable_files() {
+    let (findings, unwritten) = (Trouble::FileAt("home/findings"), "can't be written");
+    for (arguments, trouble, parts) in [
+        ("explore --protocol forks --seeds 1", findings, &[STORY, unwritten, "--first-seed 0"][..]),
+        ("explore --protocol forks --seeds 1 --format json", findings, &["\"schedule\": null", unwritten]),
+        ("explore --replay one.schedule", findings, &[STORY, unwritten]),
+        ("gate --tier safety --protocol forks", findings, &["safety violation", unwritten]),
+        (
+            "gate --tier safety --protocol forks --write json=/dev/full",
+            Trouble::Nothing,
+            &["safety violation", unwritten],
+        ),
+        ("import stale.edn", findings, &["SAFETY VIOLATION", unwritten]),
+        (
+            "run --file s.toml --scenario cost --protocol forks",
+            Trouble::FolderAt("home/history.sqlite"),
+            &["SAFETY VIOLATION", "FAILED history"],
+        ),
+    ] {
+        expect(arguments, trouble, 6, parts);
+    }
+    expect(
+        "gate --tier safety --protocol primary-backup --write json=/dev/full",
+        Trouble::Nothing,
+        1,
+        &["pass", unwritten],
+    );
+}
+
+fn a_violation_outlasts_later_failures_and_interrupts() {
+    for (arguments, parts) in [
+        ("explore --protocol forks,fails --seeds 1", &[STORY, "it never starts"][..]),
+        ("explore --protocol forks,fails --seeds 1 --format json", &["\"story\"", "it never starts"]),
+        ("explore --protocol forks,interrupts --seeds 1", &[STORY]),
+        ("explore --protocol forks,fails --replay one.schedule", &[STORY, "it never starts"]),
+        ("explore --protocol forks,interrupts --replay one.schedule", &[STORY]),
+        ("gate --tier safety --protocol forks,fails", &["safety violation", "it never starts"]),
+        ("gate --tier safety --protocol forks,interrupts", &["safety violation", "interrupted"]),
+        ("run --file s.toml --scenario hooked --protocol forks,interrupts", &["SAFETY VIOLATION", "FAILED"]),
+        ("import stale.edn missing.edn", &["SAFETY VIOLATION", "missing.edn"]),
+    ] {
+        expect(arguments, Trouble::Nothing, 6, parts);
+    }
+    expect("explore --protocol interrupts --seeds 1", Trouble::Nothing, 130, &[]);
+}
+
+fn a_violation_outlasts_a_hang() {
+    let arguments = "explore --protocol forks,hangs --seeds 1 --format json";
+    expect(arguments, Trouble::Nothing, 6, &["SAFETY VIOLATION in forks", "hangs at"]);
+}
+
+fn main() -> ExitCode {
+    if std::env::var_os(SET_BY_CARGO).is_none() {
+        let flawed = [Flawed::Forks, Flawed::Fails, Flawed::Interrupts, Flawed::Hangs];
+        let flawed = flawed.map(|one| Arc::new(one) as Arc<dyn Protocol>);
+        let suite =
+            Suite::of([Arc::new(PrimaryBackup) as Arc<dyn Protocol>].into_iter().chain(flawed)).unwrap();
+        let is_bench = std::env::args().any(|argument| argument == "--bench");
+        return if is_bench { bench::commit(&suite) } else { cli::main(&suite) };
+    }
+    if !Path::new(FULL).exists() {
+        eprintln!("skipped: this system has no {FULL}");
+        return ExitCode::SUCCESS;
+    }
+    std::thread::scope(|scope| {
+        // The watchdog waits ten seconds for a replica that hangs.
+        scope.spawn(a_violation_outlasts_a_hang);
+        unwritten_output_is_an_error_and_a_closed_pipe_is_none();
+        a_violation_outlasts_unwritable_streams();
+        a_violation_outlasts_unwritable_files();
+        a_violation_outlasts_later_failures_and_interrupts();
+    });
+    ExitCode::SUCCESS
+}
