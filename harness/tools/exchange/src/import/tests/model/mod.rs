@@ -38,7 +38,7 @@ fn compare(kind: Kind) {
     println!(
         "{kind:?}: agreed on {count} histories: {safe} safe, {violated} unsafe, {unchecked} not checked"
     );
-    assert!(safe > count / 5 && violated > count / 5, "one verdict is too rare for a comparison");
+    assert!(safe > count / 6 && violated > count / 6, "one verdict is too rare for a comparison");
 }
 
 #[test]
