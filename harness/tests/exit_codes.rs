@@ -109,7 +109,7 @@ fn call(arguments: &str, trouble: Trouble) -> (Option<i32>, String) {
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name);
     let schedule = "format 1\nprotocol forks\nreplicas 3\n100 ms command\n200 ms all faults end\n";
-    let policy = "[scenarios]\nfiles = ['../s.toml']\n[exact]\nscenarios = ['cost']\nseeded_scenarios = []\n";
+    let policy = "[safety]\nschedules = 1\n[scenarios]\nfiles = ['../s.toml']\n[exact]\nscenarios = ['cost']\nseeded_scenarios = []\n";
     for name in ["baselines", "ci", "home"] {
         fs::create_dir(path(name)).unwrap();
     }

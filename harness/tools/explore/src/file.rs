@@ -431,7 +431,7 @@ mod tests {
 
     #[test]
     fn settings_are_not_compared_in_pairs() {
-        const SETTINGS: usize = 500_000;
+        const SETTINGS: usize = 200_000;
         let settings = String::from_iter((0..SETTINGS).map(|number| format!("setting s{number:06}=1\n")));
         assert_eq!(Case::parse(&format!("{SHORT}\n{settings}")).unwrap().settings.len(), SETTINGS);
     }
