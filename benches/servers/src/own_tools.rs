@@ -5,10 +5,12 @@ use std::process::{Command, ExitCode};
 use std::time::Duration;
 
 use consensus_bench::bench::BenchArgs;
+use consensus_bench::exit::{EXIT_OK, final_code};
 use consensus_bench::load::ClosedLoop;
+use consensus_bench::output::say;
 use consensus_bench::stats::median;
 use protocol_core::{Cluster, LaunchSpec, NetworkSpec, Protocol, StorageSpec};
-use protocol_live::{CONNECTIONS, Server};
+use protocol_live::{CONNECTIONS, Finished, Server, run_to_end};
 
 use protocol_live::direct::{COMMANDS_OF_TRIAL, NODES, PAYLOAD};
 
@@ -18,6 +20,8 @@ const MANY_CLIENTS: usize = 64;
 const ONE_CLIENT: usize = 1;
 const ROUNDS: usize = 5;
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(60);
+/// The time in which a tool must finish one round.
+const TOOL_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A load generator that comes with a server.
 struct Tool {
@@ -28,6 +32,14 @@ struct Tool {
     commands: [u64; 2],
     arguments: fn(host: &str, port: &str, clients: usize, commands: u64) -> String,
     read: fn(&str) -> Option<Speed>,
+}
+
+impl Tool {
+    fn run(&self, arguments: &str) -> std::io::Result<Finished> {
+        let mut command = Command::new(self.program);
+        command.args(arguments.split(' '));
+        run_to_end(command, TOOL_TIMEOUT, &|| false)
+    }
 }
 
 /// The result of one round.
@@ -90,22 +102,20 @@ pub(crate) fn compare(servers: &[Server]) -> ExitCode {
         })
         .collect();
     if args.list {
-        asked.iter().for_each(|(tool, _)| println!("own_tools/{}: benchmark", tool.server));
-        return ExitCode::SUCCESS;
+        asked.iter().for_each(|(tool, _)| say!("own_tools/{}: benchmark", tool.server));
+        return final_code(EXIT_OK).into();
     }
-    println!(
+    say!(
         "This benchmark and the servers' own load generators on one cluster: medians of {ROUNDS} interleaved rounds\n"
     );
-    println!(
-        "{:<8}{:<36}response time with one client",
-        "",
-        format!("throughput with {MANY_CLIENTS} clients")
-    );
+    say!("{:<8}{:<36}response time with one client", "", format!("throughput with {MANY_CLIENTS} clients"));
     for (tool, server) in asked {
-        if Command::new(tool.program).arg("--help").output().is_err() {
-            println!(
+        if tool.run("--help").is_err() {
+            say!(
                 "{:<8}there is no `{}` on PATH; install it with {}",
-                tool.server, tool.program, tool.install_hint
+                tool.server,
+                tool.program,
+                tool.install_hint
             );
             continue;
         }
@@ -115,7 +125,7 @@ pub(crate) fn compare(servers: &[Server]) -> ExitCode {
             tool.commands
         };
         match measure_interleaved(tool, server, commands) {
-            Ok([many, one]) => println!(
+            Ok([many, one]) => say!(
                 "{:<8}{:<36}{:.3} ms, {:.3} ms: × {:.2}",
                 tool.server,
                 format!(
@@ -128,10 +138,10 @@ pub(crate) fn compare(servers: &[Server]) -> ExitCode {
                 one[1].median_ms,
                 one[0].median_ms / one[1].median_ms
             ),
-            Err(why) => println!("{:<8}not measured: {why}", tool.server),
+            Err(why) => say!("{:<8}not measured: {why}", tool.server),
         }
     }
-    ExitCode::SUCCESS
+    final_code(EXIT_OK).into()
 }
 
 /// Measures interleaved rounds with many clients and with one. Each pair holds our speed and the tool's.
@@ -176,14 +186,9 @@ fn run_tool(
     let leader = cluster.observe().leader.ok_or("there is no leader")?;
     let (host, port) = addresses[leader.index()].rsplit_once(':').unwrap_or_default();
     let arguments = (tool.arguments)(host, port, clients, commands);
-    let output =
-        Command::new(tool.program).args(arguments.split(' ')).output().map_err(|error| error.to_string())?;
-    let text = String::from_utf8_lossy(&output.stdout);
-    (tool.read)(&text).ok_or_else(|| {
-        let said = String::from_utf8_lossy(&output.stderr);
-        let last = said.lines().chain(text.lines()).last().unwrap_or("nothing");
-        format!("the output of `{}` can't be parsed; it ends with: {last}", tool.program)
-    })
+    let finished = tool.run(&arguments).map_err(|error| error.to_string())?;
+    (tool.read)(&finished.output.text())
+        .ok_or_else(|| format!("`{}` printed no result: it {finished}", tool.program))
 }
 
 fn median_speed(rounds: &[Speed]) -> Speed {

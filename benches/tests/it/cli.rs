@@ -486,7 +486,10 @@ fn hooks_run_around_each_protocol_and_a_failing_one_stops_the_run() {
     assert_eq!(output.status.code(), Some(1));
     let error = text(&output.stderr);
     assert!(error.contains("FAILED brief/raft-rs: pre hook"), "{error}");
-    assert!(error.contains("exit status: 4") && error.contains("    the disk is not mounted"), "{error}");
+    assert!(
+        error.contains("exit status: 4") && error.contains("it printed: the disk is not mounted"),
+        "{error}"
+    );
     assert!(!error.contains("openraft"), "no more runs start: {error}");
     assert!(!place.path().join("never").exists());
 }

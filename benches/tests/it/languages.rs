@@ -31,7 +31,7 @@ fn has(words: &[&str], packages: &str) -> bool {
     works
 }
 
-fn has_python() -> bool {
+pub fn has_python() -> bool {
     has(&["python3", "--version"], "python3")
 }
 

@@ -4,14 +4,18 @@
 //! outside this folder.
 #![allow(clippy::unwrap_used)]
 
+mod acknowledgements;
 mod advice;
 mod calibration;
+#[cfg(target_os = "linux")]
+mod children;
 mod cli;
 mod combinations;
 mod deployments;
 mod equal_work;
 mod exact;
 mod explore_command;
+mod fault_effects;
 mod gate;
 mod history;
 mod kept_programs;

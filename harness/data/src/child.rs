@@ -4,22 +4,25 @@
 //! line of its standard output. A bench target, whose arguments belong to Criterion, can therefore answer just like the
 //! command-line program, and a program stored with a baseline can still answer years later.
 
+mod waiting;
+
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use consensus_bench_load::interrupt;
+pub use protocol_live::{Capture, die_with_parent_in_foreground};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use thiserror::Error;
 
-use crate::codes::{EXIT_OK, EXIT_UNSAFE, EXIT_USAGE};
+use self::waiting::Running;
+pub use self::waiting::{Ended, output_of, output_with_progress};
+use crate::codes::{EXIT_OK, EXIT_TOOL, EXIT_UNSAFE, EXIT_USAGE};
 use crate::machine::file_system::in_memory;
 
 /// The prefix of the environment variables that name server programs. They are passed to other hosts too.
@@ -28,8 +31,8 @@ pub const PROGRAMS: &str = "CONSENSUS_BENCH_PROGRAM_";
 pub const VARIABLE: &str = "CONSENSUS_BENCH_PART";
 /// The timeout for requests that only query a child, which it answers immediately.
 pub const QUICK: Duration = Duration::from_secs(20);
-/// The interval at which a wait checks for an interrupt.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The timeout for tools such as git, which may read a large repository or use the network.
+pub const TOOL_TIMEOUT: Duration = Duration::from_secs(600);
 
 static CAN_ANSWER: AtomicBool = AtomicBool::new(false);
 
@@ -107,20 +110,14 @@ pub fn ask_within<T: DeserializeOwned>(
         command.env("TMPDIR", beside);
     }
     let ended = run_to_end(command, &question, limit, program)?;
-    let reason = || last_line(&ended.errors).unwrap_or_else(|| "it exited without an error message".into());
+    let (program, reason) = (program.into(), ended.reason());
     match ended.status.code() {
-        Some(code) if code == i32::from(EXIT_OK) => {
-            let answer = last_line(&ended.output).unwrap_or_default();
-            serde_json::from_str(&answer).map_err(|error| {
-                let reason = format!("its response can't be parsed ({error})");
-                ChildError::NotUnderstood { program: program.into(), reason }
-            })
-        }
-        Some(code) if code == i32::from(EXIT_USAGE) => {
-            Err(ChildError::NotUnderstood { program: program.into(), reason: reason() })
-        }
-        Some(code) if code == i32::from(EXIT_UNSAFE) => Err(ChildError::Unsafe { reason: reason() }),
-        _ => Err(failed(reason())),
+        Some(code) if code == i32::from(EXIT_OK) => serde_json::from_str(&ended.answer()).map_err(|error| {
+            ChildError::NotUnderstood { program, reason: format!("its response can't be parsed ({error})") }
+        }),
+        Some(code) if code == i32::from(EXIT_USAGE) => Err(ChildError::NotUnderstood { program, reason }),
+        Some(code) if code == i32::from(EXIT_UNSAFE) => Err(ChildError::Unsafe { reason }),
+        _ => Err(ChildError::Failed { program, reason }),
     }
 }
 
@@ -134,16 +131,6 @@ pub fn needed_to_start() -> BTreeMap<OsString, OsString> {
     std::env::vars_os().filter(|(name, _)| is_needed(name)).collect()
 }
 
-/// The exit status and output of a finished child process.
-pub struct Ended {
-    /// The exit status.
-    pub status: ExitStatus,
-    /// The standard output.
-    pub output: Vec<u8>,
-    /// The standard error output.
-    pub errors: Vec<u8>,
-}
-
 /// Runs a command until it exits, an interrupt is requested, or `limit` has passed. `program` is used in error
 /// messages.
 pub fn run_to_end(
@@ -155,66 +142,32 @@ pub fn run_to_end(
     if interrupt::requested() {
         return Err(ChildError::Interrupted);
     }
-    let failed = |reason: String| ChildError::Failed { program: program.into(), reason };
-    let mut child = command
-        .stdin(Stdio::piped())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped())
-        .spawn()
+    let running = Running::start(&mut command, input)
         .map_err(|source| ChildError::NotStarted { program: program.into(), source })?;
-    // Ignore write errors: a child that exits without reading its input reports the reason itself.
-    child.stdin.take().map(|mut stdin| stdin.write_all(input).ok());
-    let output = child.stdout.take().map(read_all);
-    let errors = child.stderr.take().map(read_all);
-    let deadline = Instant::now() + limit;
-    let mut read = Vec::new();
-    for pipe in [output, errors] {
-        let Some(pipe) = pipe else { continue };
-        loop {
-            match pipe.recv_timeout(POLL_INTERVAL) {
-                Ok(bytes) => break read.push(bytes),
-                Err(RecvTimeoutError::Disconnected) => break read.push(Vec::new()),
-                Err(RecvTimeoutError::Timeout) if interrupt::requested() => {
-                    kill_and_wait(&mut child);
-                    return Err(ChildError::Interrupted);
-                }
-                Err(RecvTimeoutError::Timeout) if Instant::now() > deadline => {
-                    kill_and_wait(&mut child);
-                    return Err(failed(format!("no answer within {} s", limit.as_secs())));
-                }
-                Err(RecvTimeoutError::Timeout) => {}
-            }
-        }
-    }
-    let status = child.wait().map_err(|error| failed(error.to_string()))?;
+    let ended = running.wait(limit, &interrupt::requested, &|_| {});
     // Ctrl-C also reaches the terminal's child processes, so their exit status is then meaningless.
     if interrupt::requested() {
         return Err(ChildError::Interrupted);
     }
-    let (errors, output) = (read.pop().unwrap_or_default(), read.pop().unwrap_or_default());
-    Ok(Ended { status, output, errors })
+    ended.map_err(|error| ChildError::Failed { program: program.into(), reason: format!("it {error}") })
 }
 
-/// Reads a pipe to its end on a separate thread, because a child blocks forever on a full pipe that is not read.
-fn read_all(mut pipe: impl Read + Send + 'static) -> Receiver<Vec<u8>> {
-    let (sender, receiver) = channel();
-    std::thread::spawn(move || {
-        let mut bytes = Vec::new();
-        pipe.read_to_end(&mut bytes).ok();
-        sender.send(bytes).ok();
-    });
-    receiver
-}
+impl Ended {
+    /// Returns the answer of a suite's program, which is the last line of its standard output.
+    pub fn answer(&self) -> String {
+        let text = String::from_utf8_lossy(&self.stdout);
+        text.lines().rfind(|line| !line.trim().is_empty()).unwrap_or_default().into()
+    }
 
-fn kill_and_wait(child: &mut Child) {
-    // The child may already have exited.
-    child.kill().ok();
-    child.wait().ok();
-}
-
-/// Returns the last non-empty line, skipping the `note:` hint that ends a panic message.
-fn last_line(bytes: &[u8]) -> Option<String> {
-    let text = String::from_utf8_lossy(bytes);
-    let says = |line: &&str| !line.trim().is_empty() && !line.starts_with("note: ");
-    text.lines().rev().find(says).map(str::to_string)
+    /// Returns the reason why a suite's program failed. This is its own message if it gave up in an orderly way.
+    pub fn reason(&self) -> String {
+        let printed = self.stderr.text();
+        let lines = Vec::from_iter(printed.lines().filter(|line| !line.trim().is_empty()));
+        match (self.status.code().and_then(|code| u8::try_from(code).ok()), &lines[..]) {
+            (Some(EXIT_USAGE | EXIT_UNSAFE), [.., message]) | (Some(EXIT_TOOL), [message]) => {
+                message.to_string()
+            }
+            _ => format!("it {}", self.summary()),
+        }
+    }
 }

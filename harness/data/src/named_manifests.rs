@@ -12,6 +12,10 @@ use serde::{Deserialize, Serialize};
 /// with `CONSENSUS_BENCH_PROGRAM_`.
 pub const VARIABLE: &str = "CONSENSUS_BENCH_PROGRAM_MANIFESTS";
 
+/// The environment variable that makes a process refuse to read any manifest. The MCP server sets it for the commands of
+/// assistants.
+pub const FORBIDDEN: &str = "CONSENSUS_BENCH_NO_MANIFESTS";
+
 /// Commands that need a manifest, although their hints name no protocol.
 const ALL_PROTOCOL_COMMANDS: [&str; 3] = ["baseline exact", "calibrate noise", "recommend"];
 

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 use std::process::Stdio;
 use std::time::Duration;
 
+use consensus_bench_data::child::die_with_parent_in_foreground;
+use consensus_bench_data::named_manifests;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 
@@ -28,7 +30,8 @@ impl Program {
     }
 
     /// Runs a command. When `until` completes, the command receives SIGTERM, which stops it as Ctrl-C would. SIGINT is
-    /// not used because a background process may ignore it.
+    /// not used because a background process may ignore it. There is no time limit, because the command has its own
+    /// and the assistant can cancel it.
     pub(crate) async fn run(
         &self,
         arguments: &[String],
@@ -36,6 +39,8 @@ impl Program {
     ) -> std::io::Result<CommandOutput> {
         let mut command = Command::new(&self.path);
         command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.env(named_manifests::FORBIDDEN, "1");
+        die_with_parent_in_foreground(command.as_std_mut());
         let child = command.kill_on_drop(true).spawn()?;
         let process = child.id().and_then(|id| Pid::from_raw(id as i32));
         let ended = child.wait_with_output();

@@ -249,8 +249,8 @@ impl Command {
 impl Argument {
     fn append_to(&self, value: &Value, line: &mut Vec<String>) -> Result<(), String> {
         let wrong = |what: &str| format!("`{}`: {what}", self.name);
-        // Only a person may start the commands in a manifest, so paths are refused. Each comma-separated part is
-        // checked, because the command line splits lists at commas.
+        // The program itself refuses to read a manifest for an assistant. Paths are also refused here, because they can
+        // name other files, and because an older program lacks that refusal. The command line splits lists at commas.
         let is_name = |word: &str| {
             matches!(self.kind, ArgumentKind::TextFlag(_))
                 || word.split(',').map(str::trim).chain([word]).all(|one| Referent::of(one) == Referent::Name)

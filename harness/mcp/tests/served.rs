@@ -15,7 +15,8 @@ use tokio::process::Command;
 const PROGRAM: &str = r#"#!/bin/sh
 case "$*" in
 *endless*) trap 'echo interrupted; exit 130' TERM; while :; do sleep 0.05; done ;;
-*left*) trap 'sleep 0.3; echo kept > "$0.kept"; exit 130' TERM; echo runs > "$0.runs"; while :; do sleep 0.05; done ;;
+*left*) trap 'sleep 0.3; echo kept > "$0.kept"; exit 130' TERM; echo $$ > "$0.id"; mv "$0.id" "$0.runs"; while :; do sleep 0.05; done ;;
+*manifests*) echo "forbidden: $CONSENSUS_BENCH_NO_MANIFESTS" ;;
 *nobody*) echo "error: no protocol \`nobody\`" >&2; exit 2 ;;
 "history list"*) echo '[{"run_id":"2026-x","protocol":"raft-rs","scenario":"low_load"}]' ;;
 *) echo "asked: $*" ;;
@@ -58,6 +59,9 @@ async fn client_can_call_tools_and_read_resources() {
         client.call_tool(call("run", json!({ "scenarios": ["low_load"], "protocols": ["a", "b"] }))).await;
     assert_eq!(text(&ran.unwrap()), "asked: run --quiet --scenario low_load --protocol a,b");
 
+    let told = client.call_tool(call("explain", json!({ "rule": "manifests" }))).await.unwrap();
+    assert_eq!(text(&told), "forbidden: 1");
+
     let unknown =
         client.call_tool(call("run", json!({ "scenarios": ["x"], "protocols": ["nobody"] }))).await.unwrap();
     assert_eq!((unknown.is_error, text(&unknown).as_str()), (Some(true), "error: no protocol `nobody`"));
@@ -89,18 +93,17 @@ async fn client_can_call_tools_and_read_resources() {
     client.cancel().await.unwrap();
 }
 
-#[test]
-fn run_saves_results_when_assistant_disconnects() {
+/// Starts a server in `folder`, and returns it once its run `left` has begun. `suite.runs` then holds the run's process id.
+fn server_with_a_run(folder: &std::path::Path) -> std::process::Child {
     use std::io::{BufRead, BufReader, Write};
     use std::process::{Command, Stdio};
-    let folder = tempfile::tempdir().unwrap();
-    let program = folder.path().join("suite");
+    let program = folder.join("suite");
     std::fs::write(&program, PROGRAM).unwrap();
     std::fs::set_permissions(&program, std::fs::Permissions::from_mode(0o755)).unwrap();
     let mut server = Command::new(env!("CARGO_BIN_EXE_consensus-bench-mcp"));
     let mut server = server.arg(&program).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-    let mut input = server.stdin.take().unwrap();
-    let mut output = BufReader::new(server.stdout.take().unwrap());
+    let input = server.stdin.as_mut().unwrap();
+    let mut output = BufReader::new(server.stdout.as_mut().unwrap());
     let mut say = |message: Value| writeln!(input, "{message}").unwrap();
     let client = json!({ "name": "test", "version": "1" });
     let hello = json!({ "protocolVersion": "2025-06-18", "capabilities": {}, "clientInfo": client });
@@ -109,14 +112,35 @@ fn run_saves_results_when_assistant_disconnects() {
     say(json!({ "jsonrpc": "2.0", "method": "notifications/initialized" }));
     let run = json!({ "name": "run", "arguments": { "scenarios": ["left"] } });
     say(json!({ "jsonrpc": "2.0", "id": 2, "method": "tools/call", "params": run }));
-    let file = |ending: &str| std::path::PathBuf::from(format!("{}.{ending}", program.display()));
-    while !file("runs").exists() {
+    while !folder.join("suite.runs").exists() {
         assert!(server.try_wait().unwrap().is_none(), "the server ended before the run began");
         std::thread::sleep(Duration::from_millis(5));
     }
-    drop(input);
+    server
+}
+
+#[test]
+fn run_saves_results_when_assistant_disconnects() {
+    let folder = tempfile::tempdir().unwrap();
+    // Waiting closes the server's input.
+    server_with_a_run(folder.path()).wait().unwrap();
+    assert!(folder.path().join("suite.kept").exists(), "the server was gone first, and the run with it");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_run_ends_with_a_server_that_is_killed() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut server = server_with_a_run(folder.path());
+    let run = std::fs::read_to_string(folder.path().join("suite.runs")).unwrap();
+    server.kill().unwrap();
     server.wait().unwrap();
-    assert!(file("kept").exists(), "the server was gone first, and the run with it");
+    let runs = || std::fs::read(format!("/proc/{}/cmdline", run.trim())).is_ok_and(|line| !line.is_empty());
+    let began = std::time::Instant::now();
+    while runs() {
+        assert!(began.elapsed() < Duration::from_secs(120), "the run goes on");
+        std::thread::sleep(Duration::from_millis(5));
+    }
 }
 
 #[test]

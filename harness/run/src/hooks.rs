@@ -1,62 +1,53 @@
 //! Hooks: the user's commands that run before and after each protocol of a scenario.
 
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
 
+use consensus_bench_data::output::printable;
 use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_data::scenario::Hooks;
 use consensus_bench_load::interrupt;
+use protocol_live::{Ending, Supervised};
 use thiserror::Error;
 
 use crate::run::Pair;
 
-/// The interval at which a running command is polled.
-const POLL_INTERVAL: Duration = Duration::from_millis(5);
-
-/// The reason why a hook failed. The message includes the hook's output, which is not shown anywhere else.
+/// The reason why a hook failed. The message summarises the hook's output, which is not shown anywhere else.
 #[derive(Debug, Error)]
 #[allow(missing_docs)]
 pub enum HookError {
     /// The hook could not be started, or its output could not be captured.
-    #[error("{when} hook `{command}`: {source}")]
+    #[error("{when} hook `{}`: {source}", printable(command))]
     Io { when: &'static str, command: String, source: std::io::Error },
     /// The hook exited with a failure.
-    #[error("{when} hook `{command}` ended with {status}{}", format_output(output))]
+    #[error("{when} hook `{}` ended with {status}; {output}", printable(command))]
     Failed {
         when: &'static str,
         command: String,
         status: ExitStatus,
-        /// The hook's standard output and standard error.
+        /// The first error and the last lines that the hook printed, as one line of plain text.
         output: String,
     },
     /// The hook timed out and was killed.
-    #[error(
-        "{when} hook `{command}` did not end within {limit:?} (hooks.timeout_s){}",
-        format_output(output)
-    )]
+    #[error("{when} hook `{}` did not end within {limit:?} (hooks.timeout_s); {output}", printable(command))]
     TimedOut {
         when: &'static str,
         command: String,
         limit: Duration,
-        /// The hook's output until it was killed.
+        /// The first error and the last lines that the hook printed, as one line of plain text.
         output: String,
     },
     /// The run was interrupted, and the hook was killed.
-    #[error("{when} hook `{command}` was killed: the run was interrupted")]
+    #[error("{when} hook `{}` was killed: the run was interrupted", printable(command))]
     Interrupted { when: &'static str, command: String },
-}
-
-fn format_output(output: &str) -> String {
-    let lines: String = output.lines().map(|line| format!("\n    {line}")).collect();
-    if lines.is_empty() { "; it printed nothing".into() } else { format!("; it printed{lines}") }
 }
 
 /// Runs the commands before a pair, in order, until one fails.
 pub fn before(pair: &Pair, folder: &Path) -> Result<(), HookError> {
     let hooks = &pair.scenario.hooks;
     hooks.pre.iter().try_for_each(|command| {
-        run("pre", command, hooks, |process| {
+        run("pre", command, hooks, &interrupt::requested, |process| {
             set_environment(process, pair, folder);
         })
     })
@@ -71,9 +62,12 @@ pub fn after(pair: &Pair, folder: &Path, results: &Path, result: &ScenarioResult
         Outcome::Failed { .. } => "failed",
         Outcome::Unsafe => "unsafe",
     };
+    // The commands also run after an interrupt, because they may have to clean up.
+    let was_interrupted = interrupt::requested();
+    let is_interrupted = || !was_interrupted && interrupt::requested();
     let mut ended = Ok(());
     for command in &hooks.post {
-        ended = ended.and(run("post", command, hooks, |process| {
+        ended = ended.and(run("post", command, hooks, &is_interrupted, |process| {
             set_environment(process, pair, folder);
             process.env("CONSENSUS_BENCH_RESULTS", results).env("CONSENSUS_BENCH_OUTCOME", outcome);
         }));
@@ -92,68 +86,28 @@ fn run(
     when: &'static str,
     command: &str,
     hooks: &Hooks,
+    is_interrupted: &dyn Fn() -> bool,
     prepare: impl FnOnce(&mut Command),
 ) -> Result<(), HookError> {
     let io = |source| HookError::Io { when, command: command.into(), source };
-    let limit = Duration::from_secs_f64(hooks.timeout_s);
-    // Use a file, because a child process that outlives the command would keep a pipe open.
-    let printed = tempfile::NamedTempFile::new().map_err(io)?;
-    let output = || {
-        // Output that can't be read back is shown as empty; the failure itself is always reported.
-        String::from_utf8_lossy(&std::fs::read(printed.path()).unwrap_or_default()).into_owned()
-    };
-    let mut process = shell(command);
-    prepare(&mut process);
-    let sink = printed.reopen().map_err(io)?;
-    process.stdin(Stdio::null()).stdout(sink.try_clone().map_err(io)?).stderr(sink);
-    let mut child = process.spawn().map_err(io)?;
+    let mut process = Command::new("sh");
+    prepare(process.arg("-c").arg(command));
+    let mut child = Supervised::start(process).map_err(io)?;
+    let ending = child.wait(Duration::from_secs_f64(hooks.timeout_s), is_interrupted).map_err(io)?;
     let command = command.to_string();
-    match wait(&mut child, limit) {
-        Ok(Some(status)) if status.success() => Ok(()),
-        Ok(Some(status)) => Err(HookError::Failed { when, command, status, output: output() }),
-        Ok(None) => {
-            kill(&mut child);
-            if interrupt::requested() {
-                return Err(HookError::Interrupted { when, command });
-            }
-            Err(HookError::TimedOut { when, command, limit, output: output() })
+    match ending {
+        Ending::Exited(status) if status.success() => {
+            // A background process, such as a monitor that a later hook stops, runs until this process ends.
+            std::mem::forget(child);
+            Ok(())
         }
-        Err(source) => Err(HookError::Io { when, command, source }),
-    }
-}
-
-/// Kills a command and, if it has its own process group, all processes that it started.
-fn kill(child: &mut Child) {
-    #[cfg(target_os = "linux")]
-    if let Some(group) = rustix::process::Pid::from_raw(child.id() as i32) {
-        rustix::process::kill_process_group(group, rustix::process::Signal::KILL).ok();
-    }
-    // These calls fail only if the command has already exited.
-    child.kill().ok();
-    child.wait().ok();
-}
-
-fn shell(command: &str) -> Command {
-    #[cfg(windows)]
-    let (shell, flag) = ("cmd", "/C");
-    #[cfg(not(windows))]
-    let (shell, flag) = ("sh", "-c");
-    let mut process = Command::new(shell);
-    process.arg(flag).arg(command);
-    #[cfg(target_os = "linux")]
-    std::os::unix::process::CommandExt::process_group(&mut process, 0);
-    process
-}
-
-/// Waits for a command to exit. Returns `None` after the timeout, or if the run was interrupted.
-fn wait(child: &mut Child, limit: Duration) -> std::io::Result<Option<ExitStatus>> {
-    let deadline = Instant::now() + limit;
-    loop {
-        match child.try_wait()? {
-            Some(status) => return Ok(Some(status)),
-            None if Instant::now() >= deadline || interrupt::requested() => return Ok(None),
-            None => std::thread::sleep(POLL_INTERVAL),
+        Ending::Exited(status) => {
+            Err(HookError::Failed { when, command, status, output: child.end().to_string() })
         }
+        Ending::TimedOut(limit) => {
+            Err(HookError::TimedOut { when, command, limit, output: child.end().to_string() })
+        }
+        Ending::Interrupted => Err(HookError::Interrupted { when, command }),
     }
 }
 
@@ -167,18 +121,19 @@ mod tests {
     }
 
     fn message(command: &str, timeout_s: f64) -> String {
-        run("pre", command, &hooks(timeout_s), |_| {}).unwrap_err().to_string()
+        run("pre", command, &hooks(timeout_s), &|| false, |_| {}).unwrap_err().to_string()
     }
 
     #[test]
     fn failing_command_is_reported_with_its_output() {
-        assert!(run("pre", "exit 0", &hooks(60.0), |_| {}).is_ok());
+        assert!(run("pre", "exit 0", &hooks(60.0), &|| false, |_| {}).is_ok());
         let reported = message("echo to stdout; echo to stderr >&2; exit 3", 60.0);
-        for part in ["pre hook", "exit status: 3", "\n    to stdout", "\n    to stderr"] {
+        for part in ["pre hook", "exit status: 3", "last lines: to stdout | to stderr"] {
             assert!(reported.contains(part), "{reported}");
         }
         assert!(message("exit 1", 60.0).contains("it printed nothing"));
         assert!(message("no-such-command-anywhere", 60.0).contains("not found"));
+        assert!(!message("exit 1 # \u{1b}[2J", 60.0).contains(char::is_control));
     }
 
     #[test]
@@ -203,6 +158,9 @@ mod tests {
         let prepared = |process: &mut Command| {
             process.env("CONSENSUS_BENCH_SCENARIO", "mine");
         };
-        assert!(run("pre", "test \"$CONSENSUS_BENCH_SCENARIO\" = mine", &hooks(60.0), prepared).is_ok());
+        assert!(
+            run("pre", "test \"$CONSENSUS_BENCH_SCENARIO\" = mine", &hooks(60.0), &|| false, prepared)
+                .is_ok()
+        );
     }
 }

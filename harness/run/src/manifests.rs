@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use consensus_bench_data::named_manifests::NamedManifest;
+use consensus_bench_data::named_manifests::{self, NamedManifest};
 use consensus_bench_data::text;
 pub use protocol_manifest::Located;
 use protocol_manifest::{Manifest, Slip};
@@ -13,7 +13,13 @@ use crate::suite::Suite;
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
 /// Reads and validates a manifest without running anything. An error is one line without the file's name.
+///
+/// Every manifest is read here, so an assistant is refused however it has spelled the path.
 pub fn read(path: &Path) -> Result<Located, String> {
+    if std::env::var_os(named_manifests::FORBIDDEN).is_some() {
+        let why = "an assistant can't name a manifest, because that runs its commands: use the command line";
+        return Err(why.into());
+    }
     let file = path.metadata().map_err(|error| error.to_string())?;
     if !file.is_file() || file.len() > MAX_FILE_BYTES {
         return Err("a manifest must be a file of at most 1 MiB".into());

@@ -70,11 +70,12 @@ fn build_and_test(typed: &str) -> Result<String, Failure> {
     line.finish_and_clear();
     let failed = |why: String| Failure::tool(format!("{typed}: {why}"));
     built.map_err(failed)?;
-    // If the manifest yields no protocol, the error is reported later, once the suite is known.
-    if let Ok(protocol) = located.protocol(&[])
-        && let Some(program) = Program::behind(&*protocol)
-    {
-        program.try_out().map_err(|error| failed(error.to_string()))?;
+    // A server's protocol is built later, because it may need a client of the suite.
+    if located.is_replica_program() {
+        let protocol = located.protocol(&[]).map_err(|why| Failure::usage(format!("{typed}: {why}")))?;
+        Program::behind(&*protocol)
+            .map_or(Ok(()), Program::try_out)
+            .map_err(|error| failed(error.to_string()))?;
     }
     Ok(name)
 }

@@ -6,9 +6,10 @@ mod protocol;
 mod source;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use clap::Args;
+use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
 use consensus_bench_data::exit::EXIT_OK;
 use consensus_bench_data::output::say;
 
@@ -201,16 +202,15 @@ fn write_files(
 fn repository_root(folder: &Path) -> Option<PathBuf> {
     let top = folder.ancestors().find(|above| above.join(".git").exists())?;
     let mut git = Command::new("git");
-    git.current_dir(top).args(["check-ignore", "--quiet", "--"]).arg(folder).stderr(Stdio::null());
-    let is_ignored = folder != top && git.status().is_ok_and(|status| status.success());
+    git.current_dir(top).args(["check-ignore", "--quiet", "--"]).arg(folder);
+    let is_ignored =
+        folder != top && output_of(&mut git, TOOL_TIMEOUT).is_ok_and(|ended| ended.status.success());
     (!is_ignored).then(|| top.to_path_buf())
 }
 
 /// Runs a command such as a formatter in `folder`. Failures are ignored, because the tool may not be installed.
 fn run_best_effort(folder: &Path, words: &[&str]) {
-    let mut command = Command::new(words[0]);
-    command.current_dir(folder).args(&words[1..]);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null()).status().ok();
+    output_of(Command::new(words[0]).current_dir(folder).args(&words[1..]), TOOL_TIMEOUT).ok();
 }
 
 /// Returns the canonical path of a folder, which may be `.` or may not exist yet.

@@ -2,9 +2,10 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
-use protocol_core::Protocol;
-use protocol_live::{Server, Service, output_of};
+use protocol_core::{Protocol, patient};
+use protocol_live::{Ending, Server, Service, read_version, run_to_end, shortened_in_tests};
 use protocol_program::{Abilities, Description, Invocation, Program};
 
 use crate::format::{
@@ -12,8 +13,8 @@ use crate::format::{
 };
 use crate::server::ManifestService;
 
-/// The number of lines of a failed build that an error quotes.
-const MAX_QUOTED_LINES: usize = 12;
+/// The time in which a build must end on an idle machine.
+const BUILD_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 /// The names that the BOOT item contains besides the tunables.
 const RESERVED_BOOT_NAMES: [&str; 2] = ["seed", "durable"];
 
@@ -29,7 +30,13 @@ pub struct Located {
 impl Located {
     /// Runs the build command, if there is one, and then checks that the program of `command` exists.
     pub fn build(&self) -> Result<(), String> {
-        self.manifest.build.iter().try_for_each(|words| self.run_build(words))?;
+        self.build_until(&|| false)
+    }
+
+    /// Works like [`Located::build`], but kills the build as soon as `is_interrupted` returns `true`.
+    #[doc(hidden)]
+    pub fn build_until(&self, is_interrupted: &dyn Fn() -> bool) -> Result<(), String> {
+        self.manifest.build.iter().try_for_each(|words| self.run_build(words, is_interrupted))?;
         let Some(words) = self.manifest.command() else { return Ok(()) };
         let (program, path) = (self.invocation(words).program, std::env::var_os("PATH").unwrap_or_default());
         // Joined to a folder, an absolute path stays as it is.
@@ -42,23 +49,29 @@ impl Located {
         }
     }
 
-    fn run_build(&self, words: &[String]) -> Result<(), String> {
+    fn run_build(&self, words: &[String], is_interrupted: &dyn Fn() -> bool) -> Result<(), String> {
         let not_started = |error| {
             self.explain_start_failure(&words[0], format!("`{}` can't be started: {error}", words[0]))
         };
-        let (status, printed) = output_of(self.invocation(words).command()).map_err(not_started)?;
-        if status.success() {
-            return Ok(());
+        let limit = patient(shortened_in_tests(BUILD_TIMEOUT));
+        let finished =
+            run_to_end(self.invocation(words).command(), limit, is_interrupted).map_err(not_started)?;
+        match finished.ending {
+            ending if ending.is_success() => Ok(()),
+            Ending::Exited(status) => {
+                Err(self.with_remedy(format!("its build failed ({status}); {}", finished.output)))
+            }
+            Ending::TimedOut(_) => {
+                Err(format!("its build {finished}; if it needs longer, run it by hand first"))
+            }
+            Ending::Interrupted => Err(format!("its build {finished}")),
         }
-        // Compilers name the cause first, and other programs last.
-        let lines = Vec::from_iter(printed.lines());
-        let is_error = |line: &&str| {
-            line.to_lowercase().split(|c: char| !c.is_alphanumeric() && c != '-').any(|word| word == "error")
-        };
-        let last = lines.len().saturating_sub(MAX_QUOTED_LINES);
-        let first = lines.iter().position(is_error).map_or(last, |error| error.saturating_sub(1).min(last));
-        let shown = lines[first..].iter().take(MAX_QUOTED_LINES).flat_map(|line| ["\n", line]);
-        Err(self.with_remedy(format!("its build failed ({status})")) + &String::from_iter(shown))
+    }
+
+    /// Returns whether the manifest describes a replica program, and not a server.
+    #[doc(hidden)]
+    pub fn is_replica_program(&self) -> bool {
+        self.manifest.replica.is_some()
     }
 
     /// Adds a remedy to the error for a program that cannot be started.
@@ -126,8 +139,9 @@ impl Located {
 
     fn version(&self) -> Result<Option<String>, String> {
         let Some(words) = &self.manifest.version else { return Ok(None) };
-        let missing = || self.with_remedy(format!("`{}` printed no version such as 1.2.3", words.join(" ")));
-        protocol_live::version(self.invocation(words).command()).map(Some).ok_or_else(missing)
+        let failed =
+            |why| self.with_remedy(format!("`{}` {why}", words.join(" ").replace(char::is_control, " ")));
+        read_version(self.invocation(words).command()).map(Some).map_err(failed)
     }
 
     /// Builds an invocation. A program with a `/` is relative to the manifest, and other programs are found on `PATH`.

@@ -1,22 +1,22 @@
-//! The child process: its pipes, the tail of its standard error, and the thread that kills it when it hangs.
+//! The child process: its pipes, the summary of its standard error, and the thread that kills it when it hangs.
 //!
 //! A failed child is an error and not a finding, because the harness cannot distinguish the adapter's bugs from the library's.
 
-use std::io::{BufReader, BufWriter, Read, Write};
+use std::io::{BufReader, BufWriter, Write};
 use std::os::unix::process::ExitStatusExt;
 use std::path::PathBuf;
-use std::process::{self, ChildStderr, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::process::{self, ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
 use bytes::Bytes;
 use nix::time::clock_getcpuclockid;
 use nix::unistd::Pid;
-use protocol_core::{locked, patient};
-use protocol_live::{die_with_parent, end_group};
+use protocol_core::patient;
+use protocol_live::{Capture, ChildOutput, die_with_parent, end_group, shortened_in_tests};
 
 use crate::frame::{self, NoFrame, input};
 use crate::message::MessageType;
@@ -28,9 +28,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const EXIT_TIMEOUT_MS: u32 = 2_000;
 const SIGKILL: i32 = 9;
 const PIPE_BYTES: usize = 64 << 10;
-/// The number of bytes kept from standard error, and the number of characters that an error shows.
-const STDERR_TAIL_BYTES: usize = 16 << 10;
-const MAX_QUOTED_CHARS: usize = 400;
 
 /// The command line and working folder of a program.
 #[derive(Clone, Debug)]
@@ -67,20 +64,18 @@ struct WatchState {
 pub(crate) struct Child {
     pub(crate) types: Vec<MessageType>,
     input: ChildStdin,
-    output: ChildOutput,
+    output: Answers,
 }
 
 /// All parts of a child except its standard input, so that one thread can read while another writes.
-struct ChildOutput {
+struct Answers {
     pid: u32,
     frames: BufReader<ChildStdout>,
     watch: Arc<WatchState>,
     /// The watcher thread. Dropping the sender makes it kill the child. The thread returns the exit status if the child
     /// exited by itself.
     watcher: Option<(Sender<()>, JoinHandle<Option<ExitStatus>>)>,
-    errors: Arc<Mutex<Vec<u8>>>,
-    /// A channel that disconnects when standard error has been read to its end.
-    errors_read: Receiver<()>,
+    errors: Capture,
 }
 
 impl Child {
@@ -103,12 +98,9 @@ impl Child {
         let watcher = Some((stop, watcher.map_err(not_started)?));
         let pipes = pipes.recv().map_err(std::io::Error::other).flatten();
         let (pid, (input, frames, stderr)) = pipes.map_err(not_started)?;
-        let (errors, (reading, errors_read)) = (Arc::<Mutex<Vec<u8>>>::default(), channel());
-        let kept = errors.clone();
-        let reader = std::thread::Builder::new().name("program-errors".into());
-        reader.spawn(move || read_stderr_tail(stderr, &kept, reading)).map_err(not_started)?;
+        let errors = Capture::read(stderr).map_err(not_started)?;
         let frames = BufReader::with_capacity(PIPE_BYTES, frames);
-        let output = ChildOutput { pid, frames, watch, watcher, errors, errors_read };
+        let output = Answers { pid, frames, watch, watcher, errors };
         let mut child = Child { types: Vec::new(), input, output };
         let mut hello = Vec::new();
         frame::build(&mut hello, |items| frame::put(items, input::HELLO, 0, 0, &[]))?;
@@ -159,7 +151,7 @@ impl Child {
     }
 }
 
-impl ChildOutput {
+impl Answers {
     fn read_answer_after(&mut self, ask: impl FnOnce()) -> Result<Bytes, String> {
         self.watch.exchanges.fetch_add(1, Relaxed);
         ask();
@@ -184,17 +176,11 @@ impl ChildOutput {
             Some(status) => format!("ended ({status})"),
             None if self.watch.hung.load(Relaxed) => format!(
                 "did not answer a frame within {:?}: it hangs, or does not flush its standard output",
-                patient(HANG_TIMEOUT)
+                patient(shortened_in_tests(HANG_TIMEOUT))
             ),
             None => "closed its standard output".into(),
         });
-        self.errors_read.recv_timeout(5 * CHECK_INTERVAL).ok();
-        let printed = String::from_utf8_lossy(&locked(&self.errors)).into_owned();
-        let cause = find_cause(&printed).map(|cause| format!(": {cause}")).unwrap_or_default();
-        match last_output(&printed) {
-            Some(output) => format!("{why}{cause}; its last output: {output}"),
-            None => format!("{why}; it printed nothing to standard error"),
-        }
+        explain(&why, &self.errors.after_exit())
     }
 
     fn terminate(&mut self) -> Option<ExitStatus> {
@@ -204,7 +190,7 @@ impl ChildOutput {
     }
 }
 
-impl Drop for ChildOutput {
+impl Drop for Answers {
     fn drop(&mut self) {
         self.terminate();
     }
@@ -217,7 +203,8 @@ fn supervise(process: &mut process::Child, watch: &WatchState, stop: &Receiver<(
     // The time is counted in checks, so that a suspended machine is not mistaken for a hang.
     let (mut seen, mut waited) = (0, Duration::ZERO);
     // The machine's load is read only after `HANG_TIMEOUT`, because a child that is starting would count as load.
-    let is_hung = |waited| waited >= HANG_TIMEOUT && waited >= patient(HANG_TIMEOUT);
+    let limit = shortened_in_tests(HANG_TIMEOUT);
+    let is_hung = |waited| waited >= limit && waited >= patient(limit);
     while !is_hung(waited)
         && runs(process)
         && stop.recv_timeout(CHECK_INTERVAL) == Err(RecvTimeoutError::Timeout)
@@ -237,37 +224,15 @@ fn supervise(process: &mut process::Child, watch: &WatchState, stop: &Receiver<(
     ended.or_else(|| process.wait().ok().filter(|status| status.signal() != Some(SIGKILL)))
 }
 
-/// Reads standard error to its end, and keeps the last bytes.
-fn read_stderr_tail(mut errors: ChildStderr, kept: &Mutex<Vec<u8>>, _reading: Sender<()>) {
-    let mut buffer = [0; 4096];
-    while let Ok(count @ 1..) = errors.read(&mut buffer) {
-        let mut kept = locked(kept);
-        kept.extend_from_slice(&buffer[..count]);
-        let excess = kept.len().saturating_sub(STDERR_TAIL_BYTES);
-        kept.drain(..excess);
-    }
-}
-
-/// Finds the message of a panic, an exception or a failed assertion. Most languages print it before a long stack trace.
-fn find_cause(printed: &str) -> Option<String> {
-    let is_cause = |line: &&str| {
-        let first = line.split([' ', ':']).next().unwrap_or_default();
-        ["panic: ", "fatal error: ", "Exception in thread "].iter().any(|start| line.starts_with(start))
-            || first.ends_with("Error")
-            || first.ends_with("Exception")
-            || line.contains(": Assertion ")
+/// Adds a child's output to the reason for its end. The message of a crash comes before the first semicolon, because
+/// `explore` compares that clause to tell whether two runs failed alike.
+fn explain(why: &str, output: &ChildOutput) -> String {
+    let summary = output.to_string();
+    let Some(cause) = output.first_crash().or_else(|| output.first_error()) else {
+        return format!("{why}; {summary}");
     };
-    let cause = String::from_iter(printed.lines().rev().find(is_cause)?.chars().take(MAX_QUOTED_CHARS));
-    last_output(&cause.replace(';', ","))
-}
-
-/// Returns the end of a program's output, on one line.
-fn last_output(printed: &str) -> Option<String> {
-    let words = Vec::from_iter(printed.split_whitespace()).join(" ");
-    let skipped = words.chars().count().saturating_sub(MAX_QUOTED_CHARS);
-    let shown = words.chars().skip(skipped).map(|letter| if letter.is_control() { '?' } else { letter });
-    let start = (skipped > 0).then_some('…');
-    Some(String::from_iter(start.into_iter().chain(shown))).filter(|line| !line.is_empty())
+    let rest = summary.strip_prefix(&format!("first error: {cause}; ")).unwrap_or(&summary);
+    format!("{why}: {}; {rest}", cause.replace(';', ","))
 }
 
 #[cfg(test)]
@@ -275,15 +240,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_output_is_one_short_line_with_the_cause() {
-        assert_eq!(last_output(" \n"), None);
-        assert_eq!(last_output("one\n  two\x1b[2J\n").unwrap(), "one two?[2J");
+    fn the_first_clause_names_the_crash_and_no_harmless_error() {
+        let explained = |printed: &str| {
+            let mut output = ChildOutput::default();
+            output.push(printed.as_bytes());
+            explain("ended", &output)
+        };
+        assert_eq!(explained("bye\n"), "ended; it printed: bye");
         for cause in ["panic: lost", "KeyError: 'x'", "Error: lost", "a: a.c:1: f: Assertion `x' failed."] {
-            assert_eq!(find_cause(&format!("log\n{cause}\n\n    at f (Error.js:1)\n")).unwrap(), cause);
+            let dump = "goroutine 1 [running]:\n".repeat(9_000);
+            let shown = explained(&format!("log\n{cause}\n{dump}"));
+            assert!(shown.starts_with(&format!("ended: {cause}; ")), "{shown}");
         }
-        let long = last_output(&("é".repeat(5_000) + " end")).unwrap();
+        let shown = explained("ERROR no peer yet\npanic: a; b\n");
         assert!(
-            long.starts_with('…') && long.ends_with(" end") && long.chars().count() == MAX_QUOTED_CHARS + 1
+            shown.starts_with("ended: panic: a, b; first error: ERROR no peer yet; last lines: "),
+            "{shown}"
         );
     }
 }

@@ -8,7 +8,9 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 
 use super::{ProgramError, Store};
+use crate::child::{TOOL_TIMEOUT, output_of};
 use crate::files::{Document, write_atomically};
+use crate::output::report_error;
 use crate::results::RunResults;
 
 /// The name of the note's file in a run's folder.
@@ -24,17 +26,19 @@ struct ProgramNote {
     modified: SystemTime,
 }
 
-/// Records this process's executable in a run's folder. If that fails, for example on a full disk, the run is treated
-/// like one whose program no longer exists.
+/// Records this process's executable in a run's folder. If that fails, the run is treated like one whose program no
+/// longer exists. A failed write is reported.
 pub fn note_program(folder: &Path) {
     let note = || {
         let program = std::env::current_exe().ok()?;
         let there = program.metadata().ok()?;
         let (schema_version, size_bytes) = (NOTE_DOCUMENT.version, there.len());
         let note = ProgramNote { schema_version, program, size_bytes, modified: there.modified().ok()? };
-        write_atomically(&folder.join(NOTE_FILE), &serde_json::to_vec_pretty(&note).ok()?).ok()
+        serde_json::to_vec_pretty(&note).ok()
     };
-    note();
+    if let Some(Err(error)) = note().map(|bytes| write_atomically(&folder.join(NOTE_FILE), &bytes)) {
+        report_error(error);
+    }
 }
 
 impl Store {
@@ -72,7 +76,9 @@ pub fn lock_file_of(commit: &str) -> Option<String> {
     Path::new(&prefix).ancestors().find_map(id_in)
 }
 
+/// Runs git without letting it lock the index, because the lock would remain if git were killed.
 fn git(arguments: &[&str]) -> Option<String> {
-    let output = Command::new("git").args(arguments).output().ok()?;
+    let output =
+        output_of(Command::new("git").arg("--no-optional-locks").args(arguments), TOOL_TIMEOUT).ok()?;
     output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_string())
 }

@@ -3,7 +3,9 @@
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs};
 use std::process::Command;
+use std::time::Duration;
 
+use consensus_bench_data::child::output_of;
 use protocol_live::HostSpec;
 
 use super::Place;
@@ -12,6 +14,8 @@ use super::Place;
 pub const HOSTS: &str = "CONSENSUS_BENCH_HOSTS";
 /// The environment variable with this program's path on the hosts, if it differs from the local path.
 const REMOTE_PROGRAM: &str = "CONSENSUS_BENCH_REMOTE_PROGRAM";
+/// The time in which ssh, Slurm or Kubernetes must tell the name or the address of a host.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns the [`HOSTS`] variable and its value for a child process.
 pub fn hosts_for_children() -> Option<(&'static str, String)> {
@@ -110,13 +114,12 @@ fn find_value(key: &str, text: &str) -> String {
     text.lines().find_map(|line| line.trim().strip_prefix(key)).unwrap_or_default().into()
 }
 
-/// Runs a program and returns its output. If it fails, the error has the last line of its standard error.
+/// Runs a program and returns its output.
 fn command_output(program: &str, arguments: &[&str]) -> io::Result<String> {
-    let output = Command::new(program).args(arguments).output();
+    let output = output_of(Command::new(program).args(arguments), QUERY_TIMEOUT);
     let output = output.map_err(|error| io::Error::new(error.kind(), format!("{program}: {error}")))?;
     if !output.status.success() {
-        let errors = String::from_utf8_lossy(&output.stderr);
-        return Err(io::Error::other(format!("{program}: {}", errors.lines().last().unwrap_or("it failed"))));
+        return Err(io::Error::other(format!("{program}: {}", output.summary())));
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -5,14 +5,14 @@
 //! allocations therefore include nothing of the other protocols. The only remaining interference is the heartbeats of
 //! waiting clusters.
 
-use std::io::{BufRead, BufReader, Write};
+use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdin, Command, Stdio};
+use std::process::{Child, ChildStderr, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel};
 use std::time::{Duration, Instant};
 
-use consensus_bench_data::child;
-use consensus_bench_data::output::say;
+use consensus_bench_data::child::{self, Capture, die_with_parent_in_foreground};
+use consensus_bench_data::output::{say, write_stderr};
 use consensus_bench_data::plan::Work;
 use consensus_bench_data::results::{Outcome, ScenarioResult};
 use consensus_bench_data::row::Row;
@@ -35,6 +35,7 @@ const WAITING_LINE: &str = "waits for its turn";
 const CONTINUE_LINE: &str = "go";
 /// The interval at which a wait checks for an interrupt.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+const EXIT_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 /// Returns whether these pairs of one scenario can be interleaved, which needs several protocols and a load that may
 /// pause. An overload and the phases after it may not pause. A ladder of rates pauses between its probes.
@@ -93,6 +94,16 @@ struct ChildProcess {
     /// The child's standard input. Closing it asks the child to end.
     stdin: Option<ChildStdin>,
     lines: Receiver<String>,
+    errors: Capture,
+}
+
+/// A child's standard error, which is shown to the user as it is read.
+struct ShownErrors(ChildStderr);
+
+impl Read for ShownErrors {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        self.0.read(buffer).inspect(|&count| write_stderr(&buffer[..count]))
+    }
 }
 
 impl<'a> Participant<'a> {
@@ -137,17 +148,21 @@ impl<'a> Participant<'a> {
                     } else if let Ok(TurnsResponse { result, served_nothing }) = serde_json::from_str(&line) {
                         self.result = Some(Row { served_nothing, ..self.job.row(result) });
                         // The child removes its logs and exits.
-                        process.child.wait().ok();
+                        process.end(limit);
                         return self.process = None;
                     }
                 }
                 Err(RecvTimeoutError::Timeout) if Instant::now() < deadline => {}
                 Err(RecvTimeoutError::Timeout) => {
-                    self.fail(format!("no answer within {} s", limit.as_secs()));
+                    process.end(Duration::ZERO);
+                    let output = process.errors.so_far();
+                    self.fail(format!("no answer within {} s; {output}", limit.as_secs()));
                     return self.process = None;
                 }
                 Err(RecvTimeoutError::Disconnected) => {
-                    self.fail("its process ended without a result; its output is on standard error".into());
+                    let status = process.end(limit).map(|status| format!(" ({status})")).unwrap_or_default();
+                    let output = process.errors.so_far();
+                    self.fail(format!("its process ended without a result{status}; {output}"));
                     return self.process = None;
                 }
             }
@@ -173,12 +188,15 @@ impl ChildProcess {
             folder: folder.into(),
         }));
         let question = serde_json::to_string(&part).map_err(|error| error.to_string())?;
-        let mut child = Command::new(program)
+        let mut command = Command::new(program);
+        die_with_parent_in_foreground(&mut command);
+        let mut child = command
             .env(child::VARIABLE, "1")
             .env(SPIN_VARIABLE, u8::from(*may_spin && spins()).to_string())
             .envs(placement.hosts.iter().map(|hosts| (HOSTS, hosts)))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
             .spawn()
             .map_err(|error| error.to_string())?;
         let mut stdin = child.stdin.take();
@@ -196,7 +214,21 @@ impl ChildProcess {
                     .ok()
             });
         }
-        Ok(ChildProcess { child, stdin, lines })
+        let errors = child.stderr.take().ok_or("it has no standard error")?;
+        let errors = Capture::read(ShownErrors(errors)).map_err(|error| error.to_string())?;
+        Ok(ChildProcess { child, stdin, lines, errors })
+    }
+
+    /// Gives the child `limit` to exit, kills it otherwise, and reads the rest of its standard error.
+    fn end(&mut self, limit: Duration) -> Option<ExitStatus> {
+        let deadline = Instant::now() + limit;
+        while matches!(self.child.try_wait(), Ok(None)) && Instant::now() < deadline {
+            std::thread::sleep(EXIT_POLL_INTERVAL);
+        }
+        self.child.kill().ok();
+        let status = self.child.wait().ok();
+        self.errors.after_exit();
+        status
     }
 }
 
@@ -233,7 +265,7 @@ impl Turns for ChildTurns {
         say!("{WAITING_LINE}");
         let mut line = String::new();
         // Stop if the parent has exited or closed the pipe.
-        let reported = std::io::stdin().lock().read_line(&mut line).is_ok_and(|read| read > 0);
+        let reported = io::stdin().lock().read_line(&mut line).is_ok_and(|read| read > 0);
         if !reported {
             interrupt::request();
         }

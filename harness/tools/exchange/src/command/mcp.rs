@@ -1,12 +1,14 @@
 //! Support for the Model Context Protocol (MCP). A separate program implements it, so that the benchmark is built
 //! without its dependencies.
 
-use std::ffi::OsStr;
-use std::io::{self, Write};
+use std::io;
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
-use consensus_bench_data::exit::{EXIT_OK, EXIT_TOOL};
+use consensus_bench_data::child::{TOOL_TIMEOUT, output_with_progress};
+use consensus_bench_data::exit::EXIT_OK;
+use consensus_bench_data::output::{printable, say};
 
 use consensus_bench_command::failure::Failure;
 
@@ -29,21 +31,22 @@ fn to_failure(error: io::Error) -> Failure {
     Failure::tool(format!("{PROGRAM}: {error}"))
 }
 
-/// Runs an MCP server for this program until the assistant disconnects.
+/// Replaces this process with an MCP server for this program, which runs until the assistant disconnects.
 pub fn serve() -> Result<u8, Failure> {
     let itself = std::env::current_exe().map_err(to_failure)?;
-    let status = Command::new(find_program()?).arg::<&OsStr>(itself.as_ref()).status().map_err(to_failure)?;
-    Ok(if status.success() { EXIT_OK } else { EXIT_TOOL })
+    Err(to_failure(Command::new(find_program()?).arg(itself).exec()))
 }
 
 /// Runs the MCP program to call a tool of another server. `order` is JSON with the server's command, the tool and its
 /// arguments.
 pub(super) fn store(order: &str) -> Result<u8, Failure> {
-    let mut child =
-        Command::new(find_program()?).arg("--store").stdin(Stdio::piped()).spawn().map_err(to_failure)?;
-    if let Some(mut input) = child.stdin.take() {
-        // A child process that exits without reading its input reports the reason itself.
-        input.write_all(order.as_bytes()).ok();
+    let mut command = Command::new(find_program()?);
+    let show = |line: &[u8]| say!("{}", printable(String::from_utf8_lossy(line).trim_end()));
+    let ended = output_with_progress(command.arg("--store"), order.as_bytes(), TOOL_TIMEOUT, &show)
+        .map_err(to_failure)?;
+    if ended.status.success() {
+        Ok(EXIT_OK)
+    } else {
+        Err(Failure::tool(format!("{PROGRAM} {}", ended.summary())))
     }
-    Ok(if child.wait().map_err(to_failure)?.success() { EXIT_OK } else { EXIT_TOOL })
 }

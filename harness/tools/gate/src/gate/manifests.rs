@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use consensus_bench_data::named_manifests::{self, NamedManifest};
+use consensus_bench_load::interrupt;
 use consensus_bench_run::manifests::read;
 
 use super::source::{Repository, SourceError};
@@ -34,7 +35,7 @@ pub(super) fn build(
         }
         let path = std::path::absolute(top.join(place)).map_err(|error| failed(error.to_string()))?;
         if path.exists() {
-            read(&path).and_then(|located| located.build()).map_err(failed)?;
+            read(&path).and_then(|located| located.build_until(&interrupt::requested)).map_err(failed)?;
             built.push(NamedManifest { path, ..named });
         }
     }

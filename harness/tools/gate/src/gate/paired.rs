@@ -10,6 +10,7 @@ use std::path::Path;
 use std::process::Command;
 
 use consensus_bench_compare::interleave::{Design, Look, Round, Screening, Sides, Stage, screen_and_confirm};
+use consensus_bench_data::child::{QUICK, output_of};
 use consensus_bench_data::named_manifests;
 use consensus_bench_data::scenario::USUAL_SEED;
 use consensus_bench_data::store::write_stripped;
@@ -232,15 +233,16 @@ fn closed_loop_protocols(program: &Path, side: &str) -> Result<Vec<String>, Gate
 /// Returns all protocols that a program knows, each with whether it can be measured in a long closed loop.
 pub(super) fn list_protocols(program: &Path, side: &str) -> Result<Vec<(String, bool)>, GateError> {
     let no_list = |reason: String| PairError::NoBlock { arm: side.into(), reason };
-    let output = Command::new(program)
-        .args(["list", "--format", "json"])
-        .output()
+    let output = output_of(Command::new(program).args(["list", "--format", "json"]), QUICK)
         .map_err(|source| PairError::NotStarted { program: program.into(), source })?;
     if output.status.code().is_none() {
-        let reason = format!("it crashed at startup ({}): build it again", output.status);
+        let reason = format!("it crashed at startup ({}): build it again; {}", output.status, output.stderr);
         return Err(
             PairError::NotStarted { program: program.into(), source: std::io::Error::other(reason) }.into()
         );
+    }
+    if !output.status.success() {
+        return Err(no_list(output.reason()).into());
     }
     let listed: serde_json::Value =
         serde_json::from_slice(&output.stdout).map_err(|error| no_list(error.to_string()))?;

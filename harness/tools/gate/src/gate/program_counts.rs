@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use consensus_bench_compare::{ExactValues, row_of};
+use consensus_bench_data::child::{QUICK, output_of};
 use consensus_bench_data::files;
 use consensus_bench_data::plan::Plan;
 use consensus_bench_data::results::{Outcome, ScenarioResult};
@@ -13,6 +15,9 @@ use super::error::GateError;
 use super::options::BASE;
 use super::sides::io_error;
 use super::tiers::Gate;
+
+/// The time in which another commit's program must have run all scenarios.
+const RUN_TIMEOUT: Duration = Duration::from_secs(3 * 3_600);
 
 impl Gate<'_> {
     /// Returns the counts of the base's program.
@@ -41,9 +46,9 @@ impl Gate<'_> {
         progress: &impl Fn(&str),
     ) -> Result<Vec<ScenarioResult>, GateError> {
         let mut runs: BTreeMap<(Option<PathBuf>, u64), Vec<&str>> = BTreeMap::new();
+        let files = self.options.policy.files_of_scenarios()?;
         for Plan { scenario, .. } in plans {
-            let file = self.options.policy.file_of(&scenario.name)?;
-            runs.entry((file, scenario.seed)).or_default().push(&scenario.name);
+            runs.entry((files.get(&scenario.name).cloned(), scenario.seed)).or_default().push(&scenario.name);
         }
         let mut results: Vec<ScenarioResult> = Vec::new();
         // A program that lacks a selected protocol would run nothing, so it runs all its protocols instead.
@@ -91,7 +96,7 @@ fn list_names(program: &Path, file: Option<&Path>, what: &str) -> Result<Vec<Str
     if let Some(file) = file {
         command.arg("--file").arg(file);
     }
-    let output = command.output().map_err(|source| io_error(program, source))?;
+    let output = output_of(&mut command, QUICK).map_err(|source| io_error(program, source))?;
     let listed: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap_or_default();
     let all = listed[what].as_array().into_iter().flatten();
     Ok(all.filter_map(|one| Some(one["name"].as_str()?.to_string())).collect())
@@ -117,15 +122,12 @@ fn run_scenarios(
     if !protocols.is_empty() {
         command.args(["--protocol", &protocols.join(",")]);
     }
-    let output = command.output().map_err(|source| io_error(program, source))?;
+    let output = output_of(&mut command, RUN_TIMEOUT).map_err(|source| io_error(program, source))?;
     // The results record which rows failed or were unsafe, so the exit code matters only if there are none.
-    match files::parse_results(Path::new("the base's counts"), &output.stdout) {
+    match files::parse_results(Path::new("its output"), &output.stdout) {
         Ok(run) => Ok(run.results),
-        Err(error) if output.status.success() => Err(error.into()),
-        Err(_) => {
-            let printed = String::from_utf8_lossy(&output.stderr);
-            Err(GateError::BaseCounts(printed.lines().last().unwrap_or("it printed nothing").into()))
-        }
+        Err(error) if output.status.success() => Err(GateError::BaseCounts(error.to_string())),
+        Err(_) => Err(GateError::BaseCounts(output.reason())),
     }
 }
 
@@ -144,7 +146,7 @@ mod tests {
         let script = r#"printf '#!/bin/sh\ncat "$0.json"\necho FAILED >&2\nexit 1\n' >"$0" && chmod +x "$0""#;
         assert!(Command::new("sh").args(["-c", script]).arg(&program).status().unwrap().success());
         let counted = || run_scenarios(&program, None, &["cost"], 1, &[]);
-        assert!(matches!(counted(), Err(GateError::BaseCounts(why)) if why == "FAILED"));
+        assert!(matches!(counted(), Err(GateError::BaseCounts(why)) if why.ends_with("FAILED")));
         std::fs::write(results, SAMPLE).unwrap();
         assert!(!counted().unwrap().is_empty());
     }

@@ -8,8 +8,9 @@ mod submodules;
 mod times;
 
 use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::process::Command;
 
+use consensus_bench_data::child::{Ended, TOOL_TIMEOUT, output_of};
 use consensus_bench_data::store::Store;
 use thiserror::Error;
 
@@ -254,16 +255,19 @@ pub(super) fn run_build(
     build.args(["--quiet", "--message-format=json-render-diagnostics"]).args(arguments);
     let made = cargo::built_programs(build, progress)
         .map_err(|source| SourceError::Io { path: "cargo".into(), source })?;
-    let programs = made.map_err(|printed| {
-        let lines: Vec<&str> = printed.lines().collect();
-        SourceError::Build {
-            name: name.into(),
-            output: lines[lines.len().saturating_sub(MAX_ERROR_LINES)..].join("\n"),
-        }
-    })?;
+    let programs =
+        made.map_err(|printed| SourceError::Build { name: name.into(), output: excerpt(&printed) })?;
     // Use the path that cargo reports, which depends on settings such as `build.target`.
     let found = programs.into_iter().find(|path| path.ends_with(program));
     found.ok_or_else(|| SourceError::NoProgram { name: name.into(), program: program.into() })
+}
+
+/// Returns the last lines of a failed build, after its first error and that error's location if they came earlier.
+fn excerpt(printed: &str) -> String {
+    let lines = Vec::from_iter(printed.lines());
+    let (earlier, last) = lines.split_at(lines.len().saturating_sub(MAX_ERROR_LINES));
+    let first_error = earlier.iter().skip_while(|line| !line.starts_with("error")).take(2);
+    Vec::from_iter(first_error.chain(last).copied()).join("\n")
 }
 
 impl Drop for Worktree {
@@ -272,19 +276,15 @@ impl Drop for Worktree {
     }
 }
 
-fn git(folder: &Path, arguments: &[&str]) -> Result<Output, SourceError> {
-    let output = Command::new("git")
-        .current_dir(folder)
-        .args(arguments)
-        // In other locales, git's errors begin with other words.
-        .env("LC_ALL", "C")
-        .stdin(Stdio::null())
-        .output()
-        .map_err(|error| SourceError::Git(error.to_string()))?;
+fn git(folder: &Path, arguments: &[&str]) -> Result<Ended, SourceError> {
+    let mut git = Command::new("git");
+    // In other locales, git's errors begin with other words. An optional lock would remain if git were killed.
+    git.current_dir(folder).args(arguments).env("LC_ALL", "C").env("GIT_OPTIONAL_LOCKS", "0");
+    let output = output_of(&mut git, TOOL_TIMEOUT).map_err(|error| SourceError::Git(error.to_string()))?;
     if output.status.success() {
         return Ok(output);
     }
-    Err(SourceError::Git(git_error_message(&String::from_utf8_lossy(&output.stderr))))
+    Err(SourceError::Git(git_error_message(&output.stderr.text())))
 }
 
 /// Returns git's error message and any remedy after it, without the progress output before it.
@@ -298,7 +298,7 @@ fn git_error_message(printed: &str) -> String {
     }
 }
 
-fn stdout_text(output: &Output) -> String {
+fn stdout_text(output: &Ended) -> String {
     String::from_utf8_lossy(&output.stdout).trim_end().to_string()
 }
 

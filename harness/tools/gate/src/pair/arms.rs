@@ -160,17 +160,8 @@ fn run_block(arm: &Arm, spec: &BlockSpec) -> Result<Block, PairError> {
             reason: error.reason(),
         },
     })?;
-    let last_line = |bytes: &[u8]| {
-        let text = String::from_utf8_lossy(bytes);
-        // Skip the uninformative note that follows a panic message.
-        let reported = |line: &&str| !line.trim().is_empty() && !line.starts_with("note: ");
-        text.lines().rev().find(reported).unwrap_or("it printed nothing").to_string()
-    };
     if !output.status.success() {
-        let mut reason = last_line(&output.errors);
-        if output.errors.is_empty() {
-            reason += &format!(" ({})", output.status);
-        }
+        let reason = output.reason();
         let (arm, protocol) = (arm.name.clone(), spec.protocol.clone());
         // Clap exits with `EXIT_USAGE` for an unknown subcommand.
         return Err(match output.status.code() {
@@ -180,8 +171,7 @@ fn run_block(arm: &Arm, spec: &BlockSpec) -> Result<Block, PairError> {
         });
     }
     let no_block = |reason: String| PairError::NoBlock { arm: arm.name.clone(), reason };
-    let block: Block =
-        serde_json::from_str(&last_line(&output.output)).map_err(|error| no_block(error.to_string()))?;
+    let block: Block = serde_json::from_str(&output.answer()).map_err(|error| no_block(error.to_string()))?;
     if block.version != BLOCK_VERSION {
         return Err(no_block(format!("version {}, not {BLOCK_VERSION}", block.version)));
     }
@@ -222,6 +212,6 @@ mod tests {
             run_block(&arm, &spec).unwrap_err().to_string()
         };
         assert!(of("/bin/true").contains("can't measure this kind of block"), "{}", of("/bin/true"));
-        assert!(of("/bin/false").ends_with("it printed nothing (exit status: 1)"), "{}", of("/bin/false"));
+        assert!(of("/bin/false").ends_with("(exit status: 1); it printed nothing"), "{}", of("/bin/false"));
     }
 }

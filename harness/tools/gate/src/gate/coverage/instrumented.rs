@@ -2,8 +2,9 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 
+use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
 use tempfile::TempDir;
 
 use super::CoverageError;
@@ -81,12 +82,12 @@ impl Instrumented {
 }
 
 fn stdout_of(command: &mut Command) -> Result<String, CoverageError> {
-    let output = command.stdin(Stdio::null()).output();
+    let output = output_of(command, TOOL_TIMEOUT);
     let failed = |why: &str| CoverageError::Tool(format!("{}: {why}", command.get_program().display()));
     let output = output.map_err(|error| failed(&error.to_string()))?;
     match output.status.success() {
         true => Ok(String::from_utf8_lossy(&output.stdout).into_owned()),
-        false => Err(failed(String::from_utf8_lossy(&output.stderr).trim())),
+        false => Err(failed(&output.summary())),
     }
 }
 

@@ -2,8 +2,10 @@
 //! every time. Containers refuse that by default, which would prevent all counting.
 
 use std::env::consts::ARCH;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::OnceLock;
+
+use consensus_bench_data::child::{QUICK, output_of};
 
 /// The variable that lets gungraun count at random addresses.
 const ALLOW_ASLR: (&str, &str) = ("GUNGRAUN_ALLOW_ASLR", "yes");
@@ -26,10 +28,9 @@ pub(super) fn note() -> Option<String> {
 pub(super) fn can_disable_aslr() -> bool {
     static TRIED: OnceLock<bool> = OnceLock::new();
     *TRIED.get_or_init(|| {
-        let mut command = Command::new("setarch");
-        command.args([ARCH, "-R", "true"]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
+        let ended = output_of(Command::new("setarch").args([ARCH, "-R", "true"]), QUICK);
         // If `setarch` is missing, gungraun runs without it.
-        command.status().map_or(true, |status| status.success())
+        ended.map_or(true, |ended| ended.status.success())
     })
 }
 

@@ -9,14 +9,14 @@ mod program;
 mod summary;
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Instant;
 
 pub(crate) use program::count_work;
 pub use summary::{Counted, Per};
 
 use consensus_bench_compare::ExactValues;
-use consensus_bench_data::child::ChildError;
+use consensus_bench_data::child::{ChildError, QUICK, output_of};
 use consensus_bench_data::exit::EXIT_UNSAFE;
 use consensus_bench_data::metric::Key;
 use consensus_bench_data::results::Better;
@@ -31,6 +31,7 @@ use super::instructions_error::MANIFEST;
 pub use super::instructions_error::{InstructionsError, NO_VALGRIND};
 use super::options::{BASE, HEAD};
 use super::sides::io_error;
+use super::source::cargo::BUILD_TIMEOUT;
 use super::source::{ALIGN_FUNCTIONS_FLAG, workspace};
 use super::tiers::{Gate, empty_report, not_run as tier_not_run, status_after_skipping, violation_report};
 use super::values::{Known, Reference, judge_values};
@@ -224,9 +225,7 @@ pub fn judge(
 
 /// Returns whether valgrind can be started.
 pub fn has_valgrind() -> bool {
-    let found =
-        Command::new("valgrind").arg("--version").stdout(Stdio::null()).stderr(Stdio::null()).status();
-    found.is_ok_and(|status| status.success())
+    output_of(Command::new("valgrind").arg("--version"), QUICK).is_ok_and(|ended| ended.status.success())
 }
 
 /// Returns the tier's status on a machine without valgrind.
@@ -278,11 +277,11 @@ fn run_cargo(
     command.env("CARGO_TARGET_DIR", &target).env("GUNGRAUN_HOME", target.join("gungraun"));
     command.env("CARGO_BUILD_BUILD_DIR", &target).env("CARGO_TERM_COLOR", "never");
     command.envs(layout::env_var());
-    let output = command.stdin(Stdio::null()).output().map_err(not_started)?;
+    let output = output_of(&mut command, BUILD_TIMEOUT).map_err(not_started)?;
     if output.status.success() {
         return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
     }
-    let reason = first_error(&String::from_utf8_lossy(&output.stderr));
+    let reason = first_error(&output.stderr.text());
     if output.status.code() == Some(i32::from(EXIT_UNSAFE)) {
         return Err(InstructionsError::Unsafe { reason });
     }

@@ -107,9 +107,9 @@ fn cargo_test(
     command.args(["--no-fail-fast", "--tests"]).args(packages.iter().flat_map(|package| ["-p", package]));
     command.args(["--", "--exact"]).args(names);
     let ended = run_to_end(command, &[], TEST_TIMEOUT, Path::new("cargo test"))?;
-    let found = parse_test_output(&String::from_utf8_lossy(&ended.output));
+    let found = parse_test_output(&String::from_utf8_lossy(&ended.stdout));
     if !ended.status.success() && found.failed.is_empty() {
-        let error = first_error(&String::from_utf8_lossy(&ended.errors));
+        let error = first_error(&ended.stderr.text());
         return Err(ProveError::Tests { reason: format!("{error}; `cargo test` shows the full output") });
     }
     Ok(found)

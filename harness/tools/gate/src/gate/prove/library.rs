@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
 use serde::Serialize;
 use thiserror::Error;
 
@@ -204,7 +205,7 @@ impl Patch {
         // The lock file may pin an older version, although a newer one is allowed.
         let mut update = configured_command(tree);
         update.args(["update", "--quiet", &self.package, "--manifest-path"]).arg(top.join("Cargo.toml"));
-        update.output().map_err(|error| format!("cargo: {error}"))?;
+        output_of(&mut update, TOOL_TIMEOUT).map_err(|error| format!("cargo: {error}"))?;
         is_used()
     }
 

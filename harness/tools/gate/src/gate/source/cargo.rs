@@ -1,13 +1,17 @@
 //! Runs cargo to build a workspace, and to find the workspace's folder, its compiler flags and its programs.
 
-use std::io::{BufRead, BufReader, Read, Seek};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
+use std::time::Duration;
 
+use consensus_bench_data::child::{TOOL_TIMEOUT, output_of, output_with_progress};
+use consensus_bench_data::named_manifests;
 use serde::Deserialize;
 
 use super::{ALIGN_FUNCTIONS_FLAG, stdout_text};
 
+/// The time in which cargo must finish a build, which may start from nothing.
+pub(in crate::gate) const BUILD_TIMEOUT: Duration = Duration::from_secs(3 * 3_600);
 /// The separator between flags in `CARGO_ENCODED_RUSTFLAGS`.
 const FLAG_SEPARATOR: char = '\x1f';
 
@@ -15,7 +19,7 @@ const FLAG_SEPARATOR: char = '\x1f';
 pub(super) fn current_workspace() -> Option<PathBuf> {
     let mut command = Command::new("cargo");
     command.args(["locate-project", "--workspace", "--message-format", "plain"]);
-    let output = command.stdin(Stdio::null()).output().ok()?;
+    let output = output_of(&mut command, TOOL_TIMEOUT).ok()?;
     // Without a workspace cargo prints nothing, and an empty path has no parent.
     Path::new(&stdout_text(&output)).parent().map(Path::to_path_buf)
 }
@@ -31,7 +35,9 @@ pub(in crate::gate) fn checkout_root(folder: &Path) -> Option<&Path> {
 pub(in crate::gate) fn configured_command(folder: &Path) -> Command {
     let mut command = Command::new("cargo");
     // Disable colours, because cargo's errors go into reports.
-    command.stdin(Stdio::null()).env("CARGO_TERM_COLOR", "never");
+    command.env("CARGO_TERM_COLOR", "never");
+    // A project's tests may name their own manifests, even if an assistant has started the gate.
+    command.env_remove(named_manifests::FORBIDDEN);
     let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.into());
     let top = checkout_root(&folder);
     let Some((top, outside)) = top.zip(top.and_then(|top| checkout_root(top.parent()?)?.parent())) else {
@@ -60,7 +66,7 @@ fn command_with_build_dir(folder: &Path, target: &Path) -> Command {
 fn toolchain_of(folder: &Path) -> Option<String> {
     let mut command = Command::new("rustup");
     let output =
-        command.current_dir(folder).args(["show", "active-toolchain"]).stdin(Stdio::null()).output().ok()?;
+        output_of(command.current_dir(folder).args(["show", "active-toolchain"]), TOOL_TIMEOUT).ok()?;
     stdout_text(&output).split_whitespace().next().filter(|_| output.status.success()).map(String::from)
 }
 
@@ -128,7 +134,7 @@ fn configured_flags(folder: &Path) -> Option<String> {
     let mut command = command_with_build_dir(folder, &package.path().join("target"));
     command.args(["check", "--quiet", "--manifest-path"]);
     command.arg(package.path().join("Cargo.toml")).arg("--target-dir").arg(package.path().join("target"));
-    command.output().ok()?;
+    output_of(&mut command, TOOL_TIMEOUT).ok()?;
     std::fs::read_to_string(package.path().join("flags")).ok()
 }
 
@@ -146,17 +152,12 @@ pub(super) fn built_programs(
     struct ArtifactTarget {
         name: String,
     }
-    let mut errors = tempfile::tempfile()?;
-    let mut child = build.stdout(Stdio::piped()).stderr(errors.try_clone()?).spawn()?;
-    let lines = child.stdout.take().into_iter().flat_map(|output| BufReader::new(output).split(b'\n'));
-    let made = lines.map_while(Result::ok).filter_map(|line| serde_json::from_slice::<Artifact>(&line).ok());
-    let programs =
-        made.inspect(|made| progress(&made.target.name)).filter_map(|made| made.executable).collect();
-    if child.wait()?.success() {
-        return Ok(Ok(programs));
+    let artifact = |line: &[u8]| serde_json::from_slice::<Artifact>(line).ok();
+    let show = |line: &[u8]| artifact(line).iter().for_each(|made| progress(&made.target.name));
+    let ended = output_with_progress(&mut build, &[], BUILD_TIMEOUT, &show)?;
+    if !ended.status.success() {
+        let printed = Some(ended.stderr.text()).filter(|printed| !printed.trim().is_empty());
+        return Ok(Err(printed.unwrap_or_else(|| format!("cargo {}", ended.summary()))));
     }
-    let mut printed = Vec::new();
-    errors.rewind()?;
-    errors.read_to_end(&mut printed)?;
-    Ok(Err(String::from_utf8_lossy(&printed).into_owned()))
+    Ok(Ok(ended.stdout.split(|&byte| byte == b'\n').filter_map(|line| artifact(line)?.executable).collect()))
 }

@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
+use consensus_bench_data::child::{TOOL_TIMEOUT, output_of};
 use serde::Deserialize;
 
 use super::cargo::configured_command;
@@ -97,7 +99,7 @@ impl Metadata {
 
     /// Reads the metadata without the packages for other platforms, which a build has not downloaded.
     pub(in crate::gate) fn read_for_host(folder: &Path) -> Result<Metadata, String> {
-        let host = std::process::Command::new("rustc").args(["--print", "host-tuple"]).output();
+        let host = output_of(Command::new("rustc").args(["--print", "host-tuple"]), TOOL_TIMEOUT);
         let host = super::stdout_text(&host.map_err(|error| format!("rustc: {error}"))?);
         Metadata::read(folder, &["--filter-platform", &host])
     }
@@ -114,9 +116,9 @@ impl Metadata {
             .args(["metadata", "--format-version", "1", "--quiet", "--manifest-path"])
             .arg(manifest)
             .args(flags);
-        let output = command.output().map_err(|error| format!("cargo: {error}"))?;
+        let output = output_of(&mut command, TOOL_TIMEOUT).map_err(|error| format!("cargo: {error}"))?;
         if !output.status.success() {
-            return Err(String::from_utf8_lossy(&output.stderr).into_owned());
+            return Err(output.stderr.text());
         }
         serde_json::from_slice(&output.stdout).map_err(|error| format!("cargo metadata: {error}"))
     }

@@ -149,8 +149,15 @@ fn a_workspace_keeps_its_place_within_the_repository() {
 }
 
 #[test]
+fn a_failed_build_shows_its_first_error_and_its_last_lines() {
+    let shown = excerpt(&format!("warning: a\nerror: b\n --> c.rs\n{}the end", "error: later\n".repeat(99)));
+    assert!(shown.starts_with("error: b\n --> c.rs\n") && shown.ends_with("the end"), "{shown}");
+    assert_eq!(excerpt("error: b\nthe end"), "error: b\nthe end");
+}
+
+#[test]
 fn a_build_has_the_flags_and_the_target_that_the_project_configures() {
-    let host = Command::new("rustc").args(["--print", "host-tuple"]).output().unwrap();
+    let host = output_of(Command::new("rustc").args(["--print", "host-tuple"]), TOOL_TIMEOUT).unwrap();
     let host = stdout_text(&host);
     for flags in ["[build]".to_string(), format!("[target.{host}]"), "[target.'cfg(unix)']".into()] {
         let folder = tempfile::tempdir().unwrap();
