@@ -23,12 +23,15 @@ struct Totals {
     row: Row,
     count: f64,
     seconds: f64,
+    longest_us: Option<f64>,
 }
 
 impl Totals {
-    /// Returns whether these may be later totals of the same run, because counts and times never fall.
+    /// Returns whether these may be later totals of the same run, because counts, times and maxima never fall.
     fn may_follow(&self, earlier: &Totals, after_s: f64) -> bool {
-        self.count >= earlier.count && self.seconds >= earlier.seconds + after_s
+        self.count >= earlier.count
+            && self.seconds >= earlier.seconds + after_s
+            && self.longest_us >= earlier.longest_us
     }
 }
 
@@ -131,7 +134,8 @@ fn parse_totals(name: &str, values: &str) -> Option<Totals> {
         success: None,
         ns: ns.collect(),
     };
-    Some(Totals { row, count: value("Count")?, seconds: values.split(',').next()?.trim().parse().ok()? })
+    let seconds = values.split(',').next()?.trim().parse().ok()?;
+    Some(Totals { row, count: value("Count")?, seconds, longest_us: value("Max(us)") })
 }
 
 fn rows(report: &Report) -> Vec<Row> {
