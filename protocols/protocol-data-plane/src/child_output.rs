@@ -15,8 +15,9 @@ const TAIL_BYTES: usize = 64 << 10;
 /// Longer lines are searched for errors in pieces of this size.
 const MAX_LINE_BYTES: usize = 8 << 10;
 const LAST_LINES: usize = 5;
-/// The starts of the lines with which runtimes report a crash.
-const CRASH_STARTS: [&str; 3] = ["panic: ", "Exception in thread ", "terminate called "];
+/// The phrases with which runtimes report a crash. They may follow other output that has not ended its line.
+const CRASH_PHRASES: [&str; 5] =
+    ["panic: ", " panicked at ", "Exception in thread ", "terminate called ", ": Assertion "];
 
 /// The output of a child process. It is displayed as one line: `first error: …; last lines: … | …`.
 #[derive(Clone, Debug, Default)]
@@ -57,7 +58,7 @@ impl ChildOutput {
 
     /// Returns the start and the end of the output, without escape sequences. Short output is complete.
     pub fn text(&self) -> String {
-        let gap: &[u8] = if self.has_gap { b"\n" } else { b"" };
+        let gap: &[u8] = if self.has_gap { "…\n…".as_bytes() } else { b"" };
         strip_escapes(&String::from_utf8_lossy(&[&self.head, gap, &self.tail].concat()))
     }
 
@@ -116,7 +117,16 @@ impl fmt::Display for ChildOutput {
             }
             _ => {}
         }
-        for (index, error) in self.errors().iter().enumerate() {
+        let errors = self.errors();
+        // Some compilers name the cause first, and without a word such as "error".
+        if errors.is_empty()
+            && let Some(first) = self.text().lines().find(|line| !line.trim().is_empty())
+            && let first = to_single_line(&extract_message(first))
+            && !lines.contains(&first)
+        {
+            write!(f, "first line: {first}; ")?;
+        }
+        for (index, error) in errors.iter().enumerate() {
             if index == 0 {
                 write!(f, "first error: {error}; ")?;
             } else if !lines.contains(error) {
@@ -199,9 +209,7 @@ fn may_report_error(mut text: &[u8]) -> bool {
 }
 
 fn reports_crash(line: &str) -> bool {
-    CRASH_STARTS.iter().any(|start| line.starts_with(start))
-        || line.contains(" panicked at ")
-        || line.contains(": Assertion ")
+    CRASH_PHRASES.iter().any(|phrase| line.contains(phrase))
         || words(line).any(|word| matches!(word, "fatal" | "Fatal" | "FATAL" | "FTL" | "PANIC" | "CRITICAL"))
 }
 
@@ -267,6 +275,7 @@ mod tests {
             ("Exception in thread \"main\" Lost\n\tat A.b(A.java:1)", "Exception in thread \"main\" Lost"),
             ("java.io.IOException: lost\n\tat A.b(A.java:1)", "java.io.IOException: lost"),
             ("a: a.c:1: f: Assertion `x' failed.", "a: a.c:1: f: Assertion `x' failed."),
+            ("unendedpanic: lost", "unendedpanic: lost"),
             ("terminate called after throwing", "terminate called after throwing"),
             ("\u{1b}[1;31merror\u{1b}[0m[E1]: lost\nerror: aborting", "error[E1]: lost"),
             ("[7] [FTL] lost", "[7] [FTL] lost"),
@@ -310,7 +319,7 @@ mod tests {
                 "\u{1b}]0;title\u{7}\u{1b}[2J\u{1b}(Ba\u{1b}]8;;b\u{1b}\\\u{202e}c\u{9b}\u{0}d",
                 "it printed: a c  d",
             ),
-            ("1\n2\r3\n\n4\n5\n5\n6\u{1b}", "last lines: 2 | 3 | 4 | 5 | 6"),
+            ("1\n2\r3\n\n4\n5\n5\n6\u{1b}", "first line: 1; last lines: 2 | 3 | 4 | 5 | 6"),
         ] {
             assert_eq!(output_of(printed, 3).to_string(), shown);
         }

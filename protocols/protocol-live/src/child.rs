@@ -3,7 +3,7 @@
 //! Output goes through a pipe into a [`ChildOutput`], so a child that floods it fills neither memory nor a disk.
 
 use std::fmt;
-use std::io::{self, Read};
+use std::io::{self, Read, Seek};
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::{Duration, Instant};
@@ -31,6 +31,20 @@ pub fn run_to_end(
     let mut child = Supervised::start(command)?;
     let ending = child.wait(limit, is_interrupted)?;
     Ok(Finished { ending, output: child.end() })
+}
+
+/// Runs a command without a time limit, and returns its status and all its output. Processes that it leaves running
+/// are killed. Prefer [`run_to_end`], which bounds time and memory.
+pub fn output_of(mut command: Command) -> io::Result<(ExitStatus, String)> {
+    let (mut file, mut printed) = (tempfile::tempfile()?, Vec::new());
+    die_with_parent(&mut command);
+    let mut child =
+        command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file.try_clone()?).spawn()?;
+    let status = child.wait();
+    end_group(&mut child);
+    file.rewind()?;
+    file.read_to_end(&mut printed)?;
+    Ok((status?, String::from_utf8_lossy(&printed).into()))
 }
 
 /// The result of a command. It is displayed as one line that continues a sentence which begins with the command.
@@ -200,9 +214,11 @@ mod tests {
     #[test]
     #[cfg(target_os = "linux")]
     fn a_command_that_leaves_a_daemon_behind_ends_with_it() {
-        let finished = run("sleep 600 & echo $!", Duration::MAX, false);
-        assert!(finished.ending.is_success());
-        let stat = format!("/proc/{}/stat", finished.output.text().trim().parse::<u32>().unwrap());
+        let mut command = Command::new("sh");
+        command.args(["-c", "sleep 600 & echo $!"]);
+        let (status, printed) = output_of(command).unwrap();
+        assert!(status.success());
+        let stat = format!("/proc/{}/stat", printed.trim().parse::<u32>().unwrap());
         let deadline = Instant::now() + patient(Duration::from_secs(20));
         while std::fs::read_to_string(&stat).is_ok_and(|stat| !stat.contains(") Z ")) {
             assert!(Instant::now() < deadline, "the daemon still runs");

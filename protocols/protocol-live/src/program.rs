@@ -7,7 +7,7 @@ use std::time::Duration;
 use protocol_core::patient;
 use protocol_data_plane::service::Product;
 
-use crate::child::{Finished, run_to_end};
+use crate::child::{Ending, Finished, run_to_end};
 use crate::short_limits::shortened_in_tests;
 
 /// The time in which a program must print its version and exit, on an idle machine.
@@ -54,7 +54,7 @@ pub fn find_program(product: &Product, chosen: Option<&Path>) -> Result<PathBuf,
 }
 
 /// Runs a command and returns the version that it prints: the first word that begins with digits and a dot. Returns
-/// `None` if the command fails or does not end in time.
+/// `None` if the command prints none or does not end in time.
 pub fn version(command: Command) -> Option<String> {
     read_version(command).ok()
 }
@@ -68,11 +68,13 @@ pub fn read_version(command: Command) -> Result<String, String> {
 fn read_version_within(command: Command, limit: Duration) -> Result<String, String> {
     let finished =
         run_to_end(command, limit, &|| false).map_err(|error| format!("can't be started: {error}"))?;
-    if !finished.ending.is_success() {
-        return Err(finished.to_string());
+    let Finished { ending, output } = &finished;
+    // Some programs print their version and then exit with an error.
+    match parse_version(&output.text()) {
+        Some(version) if matches!(ending, Ending::Exited(_)) => Ok(version),
+        None if ending.is_success() => Err(format!("printed no version such as 1.2.3; {output}")),
+        _ => Err(finished.to_string()),
     }
-    let Finished { output, .. } = finished;
-    parse_version(&output.text()).ok_or_else(|| format!("printed no version such as 1.2.3; {output}"))
 }
 
 fn parse_version(text: &str) -> Option<String> {
@@ -125,11 +127,9 @@ mod tests {
         };
         let long = patient(Duration::from_secs(60));
         assert_eq!(read("printf 'x \\033[1m1.2\\033[0m'", long).as_deref(), Ok("1.2"));
-        assert_eq!(
-            read("echo needs 1.2; exit 3", long).unwrap_err(),
-            "ended (exit status: 3); it printed: needs 1.2"
-        );
+        assert_eq!(read("echo lost; exit 3", long).unwrap_err(), "ended (exit status: 3); it printed: lost");
         assert_eq!(read("echo x", long).unwrap_err(), "printed no version such as 1.2.3; it printed: x");
+        assert_eq!(read("echo 1.2; exit 1", long).as_deref(), Ok("1.2"));
         let hung = read("sleep 600", Duration::from_millis(50));
         assert_eq!(hung.unwrap_err(), "did not end within 50ms; it printed nothing");
     }
