@@ -238,7 +238,7 @@ impl LiveCluster {
             return Ok(());
         }
         let no_effect = |why: &str| format!("network faults have no effect: {why}; {PROXY_REMEDY}");
-        let is_replicated = self.commands().is_replicated();
+        let copies = self.commands().copies();
         let mut bytes = 0;
         for (_, host) in started.fleet.all() {
             if let HostAnswer::Bypass(Some(why)) =
@@ -252,8 +252,11 @@ impl LiveCluster {
                 bytes += seen.bytes.iter().sum::<u64>();
             }
         }
-        if is_replicated && bytes == 0 {
-            return Err(no_effect("the nodes share commands, but have sent nothing through the proxy"));
+        // No copy takes less than a byte.
+        if bytes < copies {
+            return Err(no_effect(&format!(
+                "the nodes copied at least {copies} commands, but sent only {bytes} bytes through the proxy"
+            )));
         }
         Ok(())
     }

@@ -47,9 +47,10 @@ pub(crate) struct Commands {
 }
 
 impl Commands {
-    /// Returns whether the nodes hold more commands than they could without copying them to each other.
-    pub(crate) fn is_replicated(&self) -> bool {
-        self.are_counted() && self.held.iter().sum::<u64>() > self.submitted + MARGIN * self.held.len() as u64
+    /// Returns the number of commands that the nodes have certainly copied to each other.
+    pub(crate) fn copies(&self) -> u64 {
+        let without_copies = self.submitted + MARGIN * self.held.len() as u64;
+        if self.are_counted() { self.held.iter().sum::<u64>().saturating_sub(without_copies) } else { 0 }
     }
 
     /// Returns whether the nodes' counts can be those of the submitted commands. They are not if other processes submit

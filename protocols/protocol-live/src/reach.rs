@@ -26,6 +26,8 @@ const LAUNCHER_REMEDY: &str = "let the command run the server itself, in the for
 const MAX_READINGS: usize = 3;
 /// The time in which the ports of a killed server must close. With io_uring they stay open for a moment.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
+/// The time in which a server that has detached must listen, in order to be recognised.
+const LISTEN_TIMEOUT: Duration = Duration::from_secs(1);
 /// The timeout for connecting to a port of this machine. Only a listener with a full queue lets it run out.
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(200);
 
@@ -123,22 +125,34 @@ pub(crate) fn check_closed(node: &Node, ports: &BTreeSet<u16>) -> io::Result<()>
 }
 
 /// Kills the servers that a node's command left to another process, or that detached before they were seen. Such a
-/// process is not older than the command, which started at `since`, and uses both the node's port and its folder.
-/// The processes in `supervised` are left alone.
-pub(crate) fn end_strays(node: &Node, since: u64, supervised: &[u32]) -> io::Result<()> {
-    let (folder, listeners) = (std::path::absolute(&node.folder)?, listeners_at(&tcp_sockets(), node.client));
-    let is_stray = |process: &Process| {
+/// process listens on the node's port and uses its folder. The processes in `supervised` are left alone.
+pub(crate) fn end_strays(node: &Node, supervised: &[u32]) -> io::Result<()> {
+    let folder = std::path::absolute(&node.folder)?;
+    let is_suspect = |process: &Process| {
         let arguments = std::fs::read(format!("/proc/{}/cmdline", process.id)).unwrap_or_default();
-        let names = |word: &str| has_word(&String::from_utf8_lossy(&arguments), word);
         let current = std::fs::read_link(format!("/proc/{}/cwd", process.id));
-        let mut files = open_files(process.id).into_iter().flatten().chain(current);
-        (names(&node.client.to_string()) || has_any(process.id, &listeners))
-            && (names(&folder.to_string_lossy()) || files.any(|file| file.starts_with(&folder)))
+        has_word(&String::from_utf8_lossy(&arguments), &folder.to_string_lossy())
+            || open_files(process.id)
+                .into_iter()
+                .flatten()
+                .chain(current)
+                .any(|file| file.starts_with(&folder))
     };
-    let is_new = |process: &Process| {
-        process.started >= since && process.id != std::process::id() && !supervised.contains(&process.id)
-    };
-    kill_all(|| Process::all().filter(is_new).filter(is_stray).collect(), |_| false)
+    let suspects =
+        || Process::younger().filter(|process| !supervised.contains(&process.id)).filter(is_suspect);
+    let began = Instant::now();
+    // A daemon that has just detached does not listen yet.
+    while suspects().next().is_some() && began.elapsed() < patient(LISTEN_TIMEOUT) {
+        let listeners = listeners_at(&tcp_sockets(), node.client);
+        if !listeners.is_empty() {
+            return kill_all(
+                || suspects().filter(|process| has_any(process.id, &listeners)).collect(),
+                |_| false,
+            );
+        }
+        std::thread::sleep(LISTEN_TIMEOUT / 20);
+    }
+    Ok(())
 }
 
 /// Returns whether a text contains `word` without a letter or digit next to it.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use protocol_core::{Degradation, Fault, LinkSpec, ReplicaId, locked, open_files};
@@ -19,9 +19,7 @@ use crate::folder::check_free_space;
 use crate::process::Processes;
 use crate::proxy::Proxy;
 use crate::reach::{Reached, check_closed, check_command, check_node, end_strays};
-use crate::supervisor::{
-    Process, descendants, forbid_new_privileges, reaches_other_users, remember_descendants,
-};
+use crate::supervisor::{descendants, forbid_new_privileges, reaches_other_users, remember_descendants};
 use crate::wiring::PortForward;
 
 /// The minimum interval between two searches for new descendants of the servers' commands.
@@ -97,8 +95,6 @@ pub(crate) struct Servers {
     processes: Arc<Processes>,
     /// The flush counter of each node. Empty if flushes are not counted.
     flushes: Vec<FlushCounter>,
-    /// The start time of the first process, as [`Process::started`] gives it.
-    started: OnceLock<u64>,
     /// The servers that were seen to be within reach.
     reached: BTreeMap<ReplicaId, Reached>,
     last_search: Mutex<Option<Instant>>,
@@ -134,7 +130,7 @@ impl Servers {
         let counted = if counts_flushes { &nodes[..] } else { &[] };
         let flushes = counted.iter().map(|node| FlushCounter::new(flush_log_path(node))).collect();
         let service = installed.service.clone();
-        let (started, reached, last_search) = Default::default();
+        let (reached, last_search) = Default::default();
         let servers = Servers {
             service,
             nodes,
@@ -143,7 +139,6 @@ impl Servers {
             _companions: companions,
             processes,
             flushes,
-            started,
             reached,
             last_search,
         };
@@ -163,9 +158,6 @@ impl Servers {
                 forbid_new_privileges(&mut command);
             }
             self.processes.start_node((node.id.index(), index), command, Stdio::null())?;
-            if let Some(first) = self.children_of(node).first().copied().and_then(Process::read) {
-                self.started.get_or_init(|| first.started);
-            }
         }
         Ok(())
     }
@@ -262,10 +254,9 @@ impl Servers {
 
 impl Drop for Servers {
     fn drop(&mut self) {
-        let Some(&since) = self.started.get() else { return };
         let supervised =
             Vec::from_iter(self.processes.all().into_iter().flat_map(|(_, child)| descendants(child)));
-        for error in self.nodes.iter().filter_map(|node| end_strays(node, since, &supervised).err()) {
+        for error in self.nodes.iter().filter_map(|node| end_strays(node, &supervised).err()) {
             eprintln!("warning: a process was left running: {error}");
         }
     }

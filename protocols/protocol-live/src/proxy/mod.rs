@@ -64,10 +64,18 @@ impl ProxyLinks {
         };
         let mut dialler = Dialler::Gone;
         for _ in 0..MAX_LOOKUPS {
-            dialler = self.diallers.node(theirs.port(), ours.port()).await.unwrap_or(Dialler::Gone);
-            if matches!(dialler, Dialler::Node(_)) {
-                self.identified.fetch_add(1, Relaxed);
-                break;
+            match self.diallers.node(theirs.port(), ours.port()).await {
+                Some(node @ Dialler::Node(_)) => {
+                    self.identified.fetch_add(1, Relaxed);
+                    return node;
+                }
+                Some(Dialler::Stranger) => dialler = Dialler::Stranger,
+                // One reading may have missed the socket.
+                _ if dialler == Dialler::Stranger => {
+                    let again = self.diallers.node(theirs.port(), ours.port()).await;
+                    dialler = again.filter(|again| *again == Dialler::Gone).unwrap_or(dialler);
+                }
+                _ => {}
             }
         }
         dialler

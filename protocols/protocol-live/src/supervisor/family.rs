@@ -22,7 +22,7 @@ pub(crate) fn family_of(child: u32) -> Vec<u32> {
 
 /// Returns a child and its living descendants, the oldest first. This reads every process of the machine.
 pub(crate) fn members(child: u32) -> Vec<Process> {
-    let marked = Process::all().map(|process| (mark_of(&process), process));
+    let marked = Process::younger().map(|process| (mark_of(&process), process));
     let all = Vec::from_iter(marked.filter(|(mark, _)| *mark != Some(GUARD_MARK)));
     let (is_reused, seen) = (is_reused(child), locked(&UNMARKED).get(&child).cloned().unwrap_or_default());
     let (mut found, mut others): (Vec<_>, Vec<_>) = all.into_iter().partition(|(mark, process)| {

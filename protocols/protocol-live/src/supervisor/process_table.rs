@@ -8,7 +8,7 @@ use std::fs::{read_dir, read_to_string};
 pub(crate) struct Process {
     pub(crate) id: u32,
     /// The start time in clock ticks since boot. It tells apart processes that had the same id.
-    pub(crate) started: u64,
+    pub(super) started: u64,
     pub(super) parent: u32,
     pub(super) group: u32,
     name: String,
@@ -27,11 +27,17 @@ impl Process {
         all.filter(|process| process.group != 0 && (process.has_main_thread() || !process.is_gone()))
     }
 
+    /// Returns those of [`Process::all`] that are not older than this process. No other can descend from it.
+    pub(crate) fn younger() -> impl Iterator<Item = Process> {
+        let since = Process::read(std::process::id()).map_or(0, |own| own.started);
+        Process::all().filter(move |process| process.started >= since && process.id != std::process::id())
+    }
+
     fn parse(stat: &str) -> Option<Process> {
         // The name, in parentheses, may contain any character. The state, which follows it, is field 3 of proc(5).
         let (id, rest) = stat.split_once(" (")?;
         let (name, fields) = rest.rsplit_once(") ")?;
-        let fields = Vec::from_iter(fields.split_ascii_whitespace());
+        let fields = Vec::from_iter(fields.split(' ').take(20));
         let field = |number: usize| fields.get(number - 3).copied();
         Some(Process {
             id: id.parse().ok()?,
@@ -80,7 +86,7 @@ impl Process {
     /// Returns the number after a label in one of the process's files, such as `status` or `limits`.
     pub(super) fn number(&self, file: &str, label: &str) -> Option<u64> {
         let text = read_lossy(&format!("/proc/{}/{file}", self.id))?;
-        text.lines().find_map(|line| line.strip_prefix(label))?.split_ascii_whitespace().next()?.parse().ok()
+        text.split_once(&format!("\n{label}"))?.1.split_ascii_whitespace().next()?.parse().ok()
     }
 }
 

@@ -23,6 +23,8 @@ fn start(script: &str) -> (Child, Process) {
     die_with_parent(&mut command);
     let mut child = command.spawn().unwrap();
     let helper = helper_of(&mut child);
+    // A search of the tree may miss a process while its parent exits.
+    wait_until("the adoption", || Process::read(helper.id).is_some_and(|now| now.parent == child.id()));
     (child, helper)
 }
 

@@ -29,7 +29,7 @@ async def follow() -> None:
     host, _, port = address.rpartition(":")
     reader, writer = await asyncio.open_connection(host, int(port), limit=1 << 26)
     while not reader.at_eof():
-        writer.write(b"%d\n" % len(commands))
+        writer.write(b"%1000d\n" % len(commands))
         commands.extend((await reader.readline()).split())
         await asyncio.sleep(0.01)
 

@@ -132,13 +132,13 @@ async fn a_cut_fails_if_the_nodes_talk_past_the_proxy() {
     }
     for (way, why) in [
         ("direct", "have a connection that bypasses the proxy"),
-        ("file", "have sent nothing through the proxy"),
+        ("file", "but sent only 0 bytes through the proxy"),
         ("mixed", "nodes 0 and 1 were cut off from each other, but got 100 and 100 of the 100 commands"),
     ] {
         let (cluster, _folder) = launch(way, Launcher::Script("exec $SERVER")).await;
         let cluster = cluster.unwrap();
         replicate(&*cluster, &[0, 1, 2]).await;
-        let has_sent = || cluster.observe().total().traffic.iter().any(|traffic| traffic.bytes > 0);
+        let has_sent = || cluster.observe().total().traffic.iter().any(|traffic| traffic.bytes >= 1_000);
         wait_until("a heartbeat", async || way != "mixed" || has_sent()).await;
         let mut cut = isolate_follower(&*cluster).await;
         if cut.is_ok() {
