@@ -52,6 +52,8 @@ def server(node: str, folder: str, host: str, port: str, first_port: str) -> Non
 
     log, started = Path(f"log-{first_port}"), Path(folder, "started")
     log.touch()
+    source, commands = log.open("rb", buffering=0), list[bytes]()
+    unended = bytearray()
     if started.exists():
         reach("server restart")
     elif node == "0":
@@ -61,17 +63,20 @@ def server(node: str, folder: str, host: str, port: str, first_port: str) -> Non
     async def answer(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while line := await reader.readline():
             number, verb, *command = line.decode().split()
-            commands, answers = log.read_text().split("\n")[:-1], ["ok"]
+            *new, rest = (bytes(unended) + source.read()).split(b"\n")
+            unended[:] = rest
+            commands.extend(new)
+            count, answers = len(commands), ["ok"]
             if verb == "status":
-                answers = [f"ok 0 1 {len(commands)}"]
+                answers = [f"ok 0 1 {count}"]
             elif verb == "read_back":
-                if node == "0" and len(commands) > 5:
+                if node == "0" and count > 5:
                     reach("server read-back")
-                answers = [f"entry {slot} {one}" for slot, one in enumerate(commands)] + answers
+                answers = [f"entry {slot} {one.decode()}" for slot, one in enumerate(commands)] + answers
             elif node != "0":
                 answers = ["refused not the leader"]
             else:
-                if len(commands) > 5:
+                if count > 5:
                     reach("server load")
                 with log.open("a") as file:
                     print(command[0], file=file)
