@@ -76,8 +76,9 @@ const STAGES: [(&str, &str); 14] = [
     ("list", "compare ./child ./child"),
     ("block", "compare ./child ./child --protocol raft-rs"),
 ];
-/// The time limit of a child that hangs, on an idle machine.
-const LIMIT: Duration = Duration::from_secs(3);
+/// The time limit of a child that hangs, on an idle machine. It also applies to the healthy stages before, so it is
+/// close to their usual limit.
+const LIMIT: Duration = Duration::from_secs(8);
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Trouble {

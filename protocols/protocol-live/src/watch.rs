@@ -13,6 +13,8 @@ const EXIT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The intervals at which nodes are polled after a failure, and while they run.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const WATCH_INTERVAL: Duration = Duration::from_millis(200);
+/// The most silent nodes whose output one message quotes.
+const MAX_DESCRIBED_NODES: usize = 3;
 
 impl LiveCluster {
     /// Ends the run if a node has exited by itself. After a disk fault that is expected, and the run continues.
@@ -21,7 +23,7 @@ impl LiveCluster {
         let is_recent =
             |poll: &Option<(Instant, _)>| poll.as_ref().is_some_and(|(at, _)| at.elapsed() < WATCH_INTERVAL);
         let is_due = self.last_poll.try_lock().is_ok_and(|poll| !is_recent(&poll));
-        if is_due && (requests_fail || self.silent_node().is_some()) {
+        if is_due && (requests_fail || self.silent_nodes().next().is_some()) {
             self.poll_hosts();
         }
         if let Some((id, how)) = self.ids().find_map(|id| Some((id, self.exit_of(id)?))) {
@@ -51,19 +53,22 @@ impl LiveCluster {
         cause.unwrap_or_else(|| self.with_output(id, why))
     }
 
-    /// Describes the first node that should answer but does not, with its output.
+    /// Describes the nodes that should answer but do not, with their output. One that is only overloaded must not hide
+    /// another that hangs.
     pub(crate) fn describe_silent_node(&self) -> Option<String> {
-        let id = self.silent_node()?;
+        let silent = Vec::from_iter(self.silent_nodes());
+        let id = silent.first()?;
+        let describe = |&id: &ReplicaId| self.with_output(id, &format!("node {id} does not answer"));
         Some(match open_files::reserve(0) {
-            Ok(()) => self.with_output(id, &format!("node {id} does not answer")),
+            Ok(()) => Vec::from_iter(silent.iter().take(MAX_DESCRIBED_NODES).map(describe)).join("; "),
             Err(error) => {
                 format!("node {id} can't be reached, because the benchmark has reached a limit: {error}")
             }
         })
     }
 
-    fn silent_node(&self) -> Option<ReplicaId> {
-        self.ids().find(|&id| {
+    fn silent_nodes(&self) -> impl Iterator<Item = ReplicaId> {
+        self.ids().filter(|&id| {
             let known = self.members.known(id);
             known.is_up && !known.is_paused && !known.answers
         })

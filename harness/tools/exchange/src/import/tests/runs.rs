@@ -68,7 +68,8 @@ fn a_killed_run_of_go_ycsb_is_not_replaced_by_the_next() {
 
 #[test]
 fn a_falling_maximum_of_go_ycsb_begins_a_new_run() {
-    let totals = |seconds, us| go_ycsb("READ", seconds, 100 * seconds).replace('\n', &format!(", Max(us): {us}\n"));
+    let totals =
+        |seconds, us| go_ycsb("READ", seconds, 100 * seconds).replace('\n', &format!(", Max(us): {us}\n"));
     let rows = |last_us| outline(&(totals(10, 900) + "Run finished\n" + &totals(12, last_us))).len();
     assert_eq!([rows(900), rows(3)], [1, 2]);
 }
