@@ -6,7 +6,7 @@
 
 use std::fmt;
 
-use crate::error_messages::{extract_message, find_known_cause, to_single_line};
+use crate::error_messages::{extract_message, find_known_cause, strip_escapes, to_single_line};
 
 /// The number of bytes kept from the start of the output.
 const HEAD_BYTES: usize = 16 << 10;
@@ -223,35 +223,6 @@ fn is_error_word(word: &str) -> bool {
 fn words(line: &str) -> impl Iterator<Item = &str> {
     let words = line.split(|letter: char| !letter.is_alphanumeric() && !"-_./+".contains(letter));
     words.map(|word| word.trim_end_matches('.'))
-}
-
-/// Removes the escape sequences of terminals, ends a line at a carriage return, and replaces other characters that
-/// control the display with spaces.
-pub(crate) fn strip_escapes(text: &str) -> String {
-    let (mut plain, mut letters) = (String::with_capacity(text.len()), text.chars().peekable());
-    while let Some(letter) = letters.next() {
-        match letter {
-            ' '..='~' | '\n' => plain.push(letter),
-            '\r' if letters.peek() == Some(&'\n') => {}
-            '\r' => plain.push('\n'),
-            '\u{1b}' => match letters.next_if(|next| matches!(next, ' '..='~')) {
-                Some('[') => {
-                    while letters.next_if(|next| matches!(next, ' '..='?')).is_some() {}
-                    letters.next_if(|next| matches!(next, '@'..='~'));
-                }
-                // A string, such as a title or a link, ends with a bell or with another sequence.
-                Some(']' | 'P' | 'X' | '^' | '_') => {
-                    while letters.next_if(|next| !next.is_control()).is_some() {}
-                    letters.next_if_eq(&'\u{7}');
-                }
-                Some(' '..='/') => drop(letters.next_if(|next| matches!(next, '0'..='~'))),
-                _ => {}
-            },
-            '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => plain.push(' '),
-            _ => plain.push(if letter.is_control() { ' ' } else { letter }),
-        }
-    }
-    plain
 }
 
 #[cfg(test)]

@@ -7,8 +7,6 @@ use std::path::Path;
 
 use serde_json::Value;
 
-use crate::child_output::strip_escapes;
-
 /// The number of bytes that are searched at the end of a log.
 const LOG_TAIL_BYTES: u64 = 64 << 10;
 /// The number of lines that are searched at the end of a log.
@@ -136,6 +134,35 @@ pub(crate) fn extract_message(line: &str) -> String {
     let said = ["msg", "message", "error", "err"].iter().filter_map(|name| entry.get(*name)?.as_str());
     let said: Vec<&str> = said.collect();
     if said.is_empty() { line.into() } else { said.join(": ") }
+}
+
+/// Removes the escape sequences of terminals, ends a line at a carriage return, and replaces other characters that
+/// control the display with spaces.
+pub(crate) fn strip_escapes(text: &str) -> String {
+    let (mut plain, mut letters) = (String::with_capacity(text.len()), text.chars().peekable());
+    while let Some(letter) = letters.next() {
+        match letter {
+            ' '..='~' | '\n' => plain.push(letter),
+            '\r' if letters.peek() == Some(&'\n') => {}
+            '\r' => plain.push('\n'),
+            '\u{1b}' => match letters.next_if(|next| matches!(next, ' '..='~')) {
+                Some('[') => {
+                    while letters.next_if(|next| matches!(next, ' '..='?')).is_some() {}
+                    letters.next_if(|next| matches!(next, '@'..='~'));
+                }
+                // A string, such as a title or a link, ends with a bell or with another sequence.
+                Some(']' | 'P' | 'X' | '^' | '_') => {
+                    while letters.next_if(|next| !next.is_control()).is_some() {}
+                    letters.next_if_eq(&'\u{7}');
+                }
+                Some(' '..='/') => drop(letters.next_if(|next| matches!(next, '0'..='~'))),
+                _ => {}
+            },
+            '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => plain.push(' '),
+            _ => plain.push(if letter.is_control() { ' ' } else { letter }),
+        }
+    }
+    plain
 }
 
 #[cfg(test)]
