@@ -30,8 +30,8 @@ impl Program {
     }
 
     /// Runs a command. When `until` completes, the command receives SIGTERM, which stops it as Ctrl-C would. SIGINT is
-    /// not used because a background process may ignore it. There is no time limit, because the command has its own
-    /// and the assistant can cancel it.
+    /// not used because a background process may ignore it. The wait is unlimited, because the command has its own
+    /// timeouts and the assistant can cancel it.
     pub(crate) async fn run(
         &self,
         arguments: &[String],
